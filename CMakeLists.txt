@@ -1,7 +1,7 @@
 cmake_minimum_required(VERSION 3.25)
-project(dqlite VERSION 0.1.0 LANGUAGES CXX)
+project(dqlite VERSION 0.1.0 LANGUAGES C CXX)
 
-# DQLITE_SANITIZE: empty, "address" (with undefined behaviour) or "thread".
+# DQLITE_SANITIZE is empty, "address" (which includes undefined behaviour) or "thread".
 set(DQLITE_SANITIZE "" CACHE STRING "Sanitizer build: address or thread")
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo)
@@ -10,15 +10,17 @@ endif()
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_C_VISIBILITY_PRESET hidden)
 set(CMAKE_CXX_VISIBILITY_PRESET hidden)
 set(CMAKE_VISIBILITY_INLINES_HIDDEN ON)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
-set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")  # without NDEBUG: assertions stay on; lines for stacks
+set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")  # no NDEBUG, so assertions stay on; -g1 for stack traces
 
-add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Werror)
+add_compile_options(-Wall -Wextra -Wpedantic -Wshadow $<$<COMPILE_LANGUAGE:CXX>:-Wnon-virtual-dtor>
+  $<$<COMPILE_LANGUAGE:CXX>:-Woverloaded-virtual>)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-  add_compile_options(-Wthread-safety)
+  add_compile_options($<$<COMPILE_LANGUAGE:CXX>:-Wthread-safety>)
 endif()
 if(DQLITE_SANITIZE STREQUAL "address")
   add_compile_options(-fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer)
@@ -32,46 +34,79 @@ endif()
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
-pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
-pkg_check_modules(LZ4 REQUIRED IMPORTED_TARGET liblz4)
-pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)  # header only: see codec/checksum.cc
-pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.35)  # headers; only tests link the library
+include(packaging/static/libraries.cmake)  # the targets uv and lz4
+# xxHash is used as a header only (codec/checksum.cc). Before 0.8 its function returned other values.
+pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
+pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.35)  # only tests link it
 
-# One static library per room; the link line states who may know whom.
-function(dqlite_room name)
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${name}/*.cc)
+# dqlite_module(NAME FOLDER [LIBRARY...]): a module as a static library. It may include only the modules that it links.
+# For the folders inside a module tests/lib/layers.py checks this.
+function(dqlite_module name folder)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${folder}/*.cc)
+  list(FILTER sources EXCLUDE REGEX "/${folder}/base/")
   add_library(${name} STATIC ${sources})
   target_include_directories(${name} PUBLIC ${CMAKE_SOURCE_DIR})
   target_link_libraries(${name} PUBLIC Threads::Threads ${ARGN})
 endfunction()
 
-dqlite_room(codec PkgConfig::LZ4)
+dqlite_module(base codec/base)
+dqlite_module(codec codec base lz4)
 target_include_directories(codec PRIVATE ${XXHASH_INCLUDE_DIRS})
-dqlite_room(raft codec PkgConfig::LIBUV)
-dqlite_room(vfs codec)
+dqlite_module(raft raft codec uv)
+dqlite_module(vfs vfs codec)
 target_include_directories(vfs PUBLIC ${SQLITE_INCLUDE_DIRS})
 
 file(GLOB_RECURSE extension_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/*.cc)
+list(FILTER extension_sources EXCLUDE REGEX "/launcher/")
+if(DQLITE_SANITIZE)
+  list(FILTER extension_sources EXCLUDE REGEX "/operator_new\\.cc$")
+endif()
 add_library(dqlite MODULE ${extension_sources})
 target_include_directories(dqlite PRIVATE ${CMAKE_SOURCE_DIR})
 target_compile_definitions(dqlite PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
 target_link_libraries(dqlite PRIVATE vfs raft)
+dqlite_runs_on_old_glibc(dqlite)
 set_target_properties(dqlite PROPERTIES PREFIX "" SUFFIX ".so" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 target_link_options(dqlite PRIVATE
   -Wl,--version-script=${CMAKE_SOURCE_DIR}/extension/exports.map -Wl,--no-undefined -Wl,-z,nodelete)
 if(NOT DQLITE_SANITIZE)
-  target_link_options(dqlite PRIVATE -static-libstdc++ -static-libgcc)
+  # gcc's reference to __cxa_pure_virtual is weak, and would be left to the host.
+  target_link_options(dqlite PRIVATE -static-libstdc++ -static-libgcc -Wl,--undefined=__cxa_pure_virtual)
 else()
   target_link_options(dqlite PRIVATE -Wl,--undefined-version -Wl,--unresolved-symbols=ignore-all)
 endif()
 
-# The loader searches /usr/lib/<triplet>, and /usr/local/lib only for names that begin with "lib": so this is where
-# `.load dqlite` finds it by its bare name.
+# `.load dqlite` finds the library by its name only in /usr/lib/<triplet>: in /usr/local/lib the loader expects names
+# that begin with "lib".
 if(CMAKE_INSTALL_PREFIX_INITIALIZED_TO_DEFAULT)
   set(CMAKE_INSTALL_PREFIX /usr CACHE PATH "Where `cmake --install` puts the extension" FORCE)
 endif()
 include(GNUInstallDirs)
-install(TARGETS dqlite LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR})
+
+# dqlite-run and the small library that it has loaded into programs.
+add_library(dqlite_preload MODULE extension/launcher/preload.c extension/launcher/sqlite_library.c)
+set_target_properties(dqlite_preload PROPERTIES PREFIX "" SUFFIX ".so" OUTPUT_NAME dqlite-preload
+  LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR} UNITY_BUILD OFF)
+# -O2: dlopen() is left by a jump. ISO C does not know what dlsym() returns for functions.
+target_compile_options(dqlite_preload PRIVATE -O2 -Wno-pedantic)
+target_compile_definitions(dqlite_preload PRIVATE _GNU_SOURCE)
+set_source_files_properties(extension/launcher/sqlite_library.c PROPERTIES COMPILE_OPTIONS -Wno-pedantic)
+file(GLOB launcher_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.cc)
+add_executable(dqlite-run ${launcher_sources} extension/launcher/sqlite_library.c)
+target_link_libraries(dqlite-run PRIVATE base Threads::Threads ${CMAKE_DL_LIBS})
+target_compile_definitions(dqlite-run PRIVATE DQLITE_VERSION="${PROJECT_VERSION}"
+  DQLITE_LIBRARY_FOLDER="${CMAKE_INSTALL_LIBDIR}")
+set_target_properties(dqlite-run PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+foreach(target dqlite_preload dqlite-run)
+  target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR})
+endforeach()
+if(NOT DQLITE_SANITIZE)
+  target_link_options(dqlite-run PRIVATE -static-libstdc++ -static-libgcc)
+  dqlite_runs_on_old_glibc(dqlite-run DQLITE_PROGRAM)
+  dqlite_runs_on_old_glibc(dqlite_preload DQLITE_DL_ALONE)
+endif()
+
+include(packaging/packages.cmake)
 
 include(CTest)
 if(BUILD_TESTING)

@@ -1,5 +1,5 @@
-// Integers as SQLite writes them into its files, journals and WAL: big-endian. Everything of our own is
-// little-endian (bytes.h).
+// Big-endian integers, as SQLite writes them into its files, journals and WAL. Everything of this project's
+// own is little-endian (bytes.h).
 #pragma once
 
 #include <cstdint>

@@ -1,8 +1,8 @@
-// Byte strings, and the cursors with which every format of this project is written and read.
+// Byte strings, and the Writer and Reader with which every format of this project is written and read.
 //
-// All integers are little-endian and of fixed width. A `Reader` never reads past its view: the first
-// failed read makes it fail for good (`failed()`), returns zeros from then on and moves no further, so a
-// decoder can read a whole structure and ask once. Pure; any thread.
+// Integers are little-endian and of fixed width. A Reader never reads past its view. After the first failed
+// read it stays failed (`failed()`), returns zeros and moves no further, so a decoder can read a whole
+// structure and check once. Plain objects: each is used by one thread at a time.
 #pragma once
 
 #include <cstddef>
@@ -18,7 +18,7 @@ namespace dqlite {
 
 using Bytes = std::vector<uint8_t>;
 using ByteView = std::span<const uint8_t>;
-// Immutable and shared between threads and queues without a copy.
+// Immutable bytes, shared between threads and queues without a copy.
 using SharedBytes = std::shared_ptr<const Bytes>;
 
 namespace codec {
@@ -33,15 +33,15 @@ class Writer {
   void u64(uint64_t value) { integer(value); }
   // `bytes` must not point into `out` itself, which may move.
   void raw(ByteView bytes) { out_.insert(out_.end(), bytes.begin(), bytes.end()); }
-  // A length of 32 bits, then the bytes: fewer than 2^32 of them.
+  // Writes a length of 32 bits and then the bytes, of which there must be fewer than 2^32.
   void blob(ByteView bytes) {
     u32(static_cast<uint32_t>(bytes.size()));
     raw(bytes);
   }
   void text(std::string_view text) { blob({reinterpret_cast<const uint8_t*>(text.data()), text.size()}); }
   [[nodiscard]] size_t size() const { return out_.size(); }
-  // Overwrites four bytes that were written before: a length or checksum known only at the end. `offset`
-  // counts from the beginning of `out`, as `size()` does, and offset + 4 must not be above it.
+  // Overwrites four bytes that were written before, for a length or checksum that is known only at the end.
+  // `offset` counts from the beginning of `out`, as `size()` does, and offset + 4 must not be above it.
   void patch_u32(size_t offset, uint32_t value) {
     for (int i = 0; i < 4; i++) out_[offset + i] = static_cast<uint8_t>(value >> (8 * i));
   }
@@ -63,7 +63,7 @@ class Reader {
   uint16_t u16() { return integer<uint16_t>(); }
   uint32_t u32() { return integer<uint32_t>(); }
   uint64_t u64() { return integer<uint64_t>(); }
-  // A view into the reader's own bytes; empty after a failure.
+  // Returns a view into the reader's own bytes; empty after a failure.
   ByteView raw(size_t size) {
     if (failed_ || size > view_.size() - position_) {
       failed_ = true;
@@ -82,9 +82,9 @@ class Reader {
   [[nodiscard]] bool failed() const { return failed_; }
   [[nodiscard]] size_t position() const { return position_; }
   [[nodiscard]] size_t remaining() const { return failed_ ? 0 : view_.size() - position_; }
-  // What `remaining` counts, to look ahead.
+  // The bytes that `remaining` counts, to look ahead.
   [[nodiscard]] ByteView rest() const { return failed_ ? ByteView() : view_.subspan(position_); }
-  // Everything was there and nothing is left over: what most decoders demand at their end.
+  // True if everything was there and nothing is left over, which most decoders demand at their end.
   [[nodiscard]] bool finished() const { return !failed_ && position_ == view_.size(); }
 
  private:

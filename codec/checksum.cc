@@ -2,16 +2,17 @@
 
 #include <cstring>
 
-#define XXH_INLINE_ALL  // header only: the library exports no symbol of xxHash that could meet the host's own
+// Header only: the library exports no symbol of xxHash that could clash with the host's.
+#define XXH_INLINE_ALL
 #include <xxhash.h>
+static_assert(XXH_VERSION_NUMBER >= 800, "before xxHash 0.8 XXH3 gave other values than those on disks");
 
 namespace dqlite::codec {
 
 namespace {
 
-// The first byte decides for nearly every page (a b-tree page begins with its type, never 0), and libc's
-// vectorised memcmp for the rest: the page is zero if its first byte is and every byte equals the one before
-// it.
+// The first byte decides for nearly every page: a b-tree page begins with its type, which is never 0. For the
+// rest, libc's vectorised memcmp finds out whether every byte equals the one before it.
 bool is_all_zero(ByteView page) {
   return page.empty() || (page[0] == 0 && std::memcmp(page.data(), page.data() + 1, page.size() - 1) == 0);
 }

@@ -1,7 +1,8 @@
-// The one hash of this project: XXH3, 64 bits (Debian's libxxhash-dev, header only).
+// The hash function of this project: XXH3 with 64 bits (Debian's libxxhash-dev, header only).
 //
-// `checksum` guards records, messages and files against torn and rotten bytes; it does not guard against
-// an attacker. `page_hash` is what a database's rolling checksum is the XOR of. Pure; any thread.
+// `checksum` protects records, messages and files against torn and rotten bytes, not against an attacker. The
+// XOR of the `page_hash` of all pages is a database's rolling checksum. Pure functions; any thread may call
+// them.
 #pragma once
 
 #include <cstdint>
@@ -10,15 +11,16 @@
 
 namespace dqlite::codec {
 
-// The seed keeps apart bytes that are equal but belong to different things (a segment's salt, a page number).
+// Returns the hash of `bytes`. The seed distinguishes equal bytes that belong to different things: a
+// segment's salt, a page number.
 uint64_t checksum(ByteView bytes, uint64_t seed = 0);
 
-// The lower half, for formats that have four bytes for it.
+// Returns the lower half, for formats that have four bytes for it.
 uint32_t checksum32(ByteView bytes, uint64_t seed = 0);
 
-// The share of one page in its database's rolling checksum. A page of zeros has the share 0, so a page that
-// was never written since it came into range (the logical image reads it as zeros) needs no look-up.
-// `page` must be the canonical image (see codec/page.h); `page_number` counts from 1.
+// Returns the share of one page in its database's rolling checksum. `page` must have the canonical form
+// (codec/page.h), and `page_number` counts from 1. A page of zeros has the share 0: so a page that came into
+// the database's range and was never written, which reads as zeros, needs no lookup.
 uint64_t page_hash(uint32_t page_number, ByteView page);
 
 }  // namespace dqlite::codec

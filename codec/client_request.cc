@@ -5,7 +5,7 @@
 namespace dqlite::codec {
 namespace {
 
-// How the bodies are laid out.
+// The layouts of the bodies.
 enum class Shape : uint8_t {
   kUnknown,
   kNumber,        // u64
@@ -13,8 +13,8 @@ enum class Shape : uint8_t {
   kNumberText,    // u64, text
   kOpen,          // text, u64 flags, text name of a VFS
   kStatement,     // u32 database, u32 statement
-  kStatementRun,  // the same, and parameters
-  kSql,           // u64 database, text, and parameters
+  kStatementRun,  // u32 database, u32 statement, parameters
+  kSql,           // u64 database, text, parameters
   kAssign,        // u64 [, u64]
 };
 

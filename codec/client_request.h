@@ -1,6 +1,7 @@
-// What clients ask in dqlite's client protocol: the frame around every message, and the requests.
+// Requests in the client protocol of Canonical's dqlite, and the frame around every message.
 //
-// A client begins a connection with a word of eight bytes, the version of the protocol; then each side sends messages:
+// A client begins a connection with a word of eight bytes, the version of the protocol. Then each side sends
+// messages, with little-endian integers:
 //
 //   offset  size  field
 //        0     4  length of the body in words of eight bytes
@@ -9,9 +10,11 @@
 //        6     2  zero
 //        8        body
 //
-// PREPARE of 'SELECT 1' in database 0 is  03 00 00 00 04 00 00 00 | 0 x 8 | 53 45 4c 45 43 54 20 31 | 0 x 8.
-// Texts and values are as in codec/tuple.h. A body may be longer than what is known of it: newer clients say more.
-// Pure; any thread.
+// Example: PREPARE of 'SELECT 1' in database 0 is
+//   03 00 00 00 04 00 00 00 | 0 x 8 | 53 45 4c 45 43 54 20 31 | 0 x 8
+//
+// Texts and values are encoded as in codec/tuple.h. A body may be longer than the known fields: newer clients
+// say more. Pure functions; any thread may call them.
 #pragma once
 
 #include <optional>
@@ -21,7 +24,7 @@
 namespace dqlite::codec {
 
 constexpr uint64_t kClientProtocol = 1;
-// Of before the protocol had a number: the answer to LEADER is a text alone.
+// The version of clients from before the protocol had a number: their answer to LEADER is a text alone.
 constexpr uint64_t kLegacyClientProtocol = 0x86104dd760433fe5;
 constexpr size_t kMessageHeaderSize = 8;
 
@@ -31,9 +34,9 @@ struct MessageHeader {
   uint8_t schema = 0;
 };
 
-// `bytes`: kMessageHeaderSize of them.
+// `bytes` must have kMessageHeaderSize.
 MessageHeader read_message_header(ByteView bytes);
-// Begins a message at the end of `out`; `end_message` completes it. Returns where it begins.
+// Begins a message at the end of `out`, and returns where it begins. `end_message` completes it.
 size_t begin_message(Bytes& out, uint8_t type, uint8_t schema = 0);
 void end_message(Bytes& out, size_t begin);
 
@@ -61,17 +64,17 @@ enum class RequestType : uint8_t {
 struct ClientRequest {
   RequestType type = RequestType::kLeader;
   uint8_t schema = 0;
-  // The first number of the body: a database's or member's id, the format of an answer, a weight.
+  // The first number of the body: the id of a database or member, the format of an answer, or a weight.
   uint64_t number = 0;
   uint32_t statement = 0;          // kExec, kQuery, kFinalize
-  std::string_view text{};         // SQL, an address, or a database's name: not owned
+  std::string_view text{};         // SQL, an address or a database's name; not owned
   std::optional<uint64_t> role{};  // kAssign; unset: a voter
   std::vector<Value> parameters{};
 };
 
 Bytes encode(const ClientRequest& request);
-// kUnsupported: a type that this build does not know, or that only dqlite's own nodes send. kCorrupt: the body is not
-// what its type says. The request points into `body`.
+// Returns kUnsupported for a type that this build does not know, or that only nodes of Canonical's dqlite
+// send, and kCorrupt if the body does not fit its type. The request points into `body`.
 Result<ClientRequest> decode_request(const MessageHeader& header, ByteView body);
 
 }  // namespace dqlite::codec

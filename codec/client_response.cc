@@ -39,7 +39,7 @@ Status too_short() {
   return {Code::kCorrupt, "an answer is shorter than its type says"};
 }
 
-// What is left begins with a marker, or with a row.
+// Returns whether the message is the last one, if a marker comes next; nothing if a row does.
 std::optional<bool> marker_at(const Reader& reader) {
   Reader ahead(reader.rest());
   const uint64_t word = ahead.u64();
@@ -101,10 +101,17 @@ Bytes encode_metadata(uint64_t failure_domain, uint64_t weight) {
   return Message(ResponseType::kMetadata).u64(failure_domain).u64(weight).take();
 }
 
-Bytes encode_file_head(std::string_view name, uint64_t size) {
-  Bytes bytes = Message(ResponseType::kFiles).u64(1).text(name).u64(size).take();
-  const uint64_t body_size = bytes.size() - kMessageHeaderSize + size;
+Bytes encode_dump_head(std::string_view name, uint64_t size) {
+  Bytes bytes = Message(ResponseType::kFiles).u64(2).text(name).u64(size).take();
+  const uint64_t body_size = bytes.size() - kMessageHeaderSize + size + encode_dump_tail(name).size();
   Writer(bytes).patch_u32(0, static_cast<uint32_t>(body_size / 8));
+  return bytes;
+}
+
+Bytes encode_dump_tail(std::string_view name) {
+  Bytes bytes;
+  write_text(bytes, std::string(name) + "-wal");
+  Writer(bytes).u64(0);
   return bytes;
 }
 

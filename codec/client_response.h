@@ -1,12 +1,13 @@
-// What a node answers in dqlite's client protocol (codec/client_request.h has the frame and the questions).
+// Answers in the client protocol of Canonical's dqlite. codec/client_request.h has the frame and the
+// requests.
 //
-// The rows of a result come in one message or in several. Each begins with the names of all columns and ends with a
-// marker, which says whether another one follows:
+// The rows of a result come in one message or in several. Each message begins with the names of all columns
+// and ends with a marker, which says whether another one follows:
 //
 //   u64 number of columns | a text for each | rows as in codec/tuple.h | ff x 8: the end, ee x 8: more
 //
-// The first byte of a marker can be no row's, since it would be two values of the types 14 or 15.
-// Pure; any thread.
+// No row begins with the first byte of a marker, which would be two values of the types 14 or 15. Pure
+// functions; any thread may call them.
 #pragma once
 
 #include <string>
@@ -29,7 +30,7 @@ enum class ResponseType : uint8_t {
   kMetadata = 10,
 };
 
-// As clients number them.
+// Roles as clients number them.
 enum class ClientRole : uint8_t { kVoter = 0, kStandby = 1, kSpare = 2 };
 
 struct ClientMember {
@@ -54,26 +55,28 @@ struct ClientRows {
   bool is_last = true;
 };
 
-// --- the node's side: each makes a whole message ---
+// --- the node's side: each function returns a whole message ---
 
 Bytes encode_failure(const ClientFailure& failure);
-// `is_legacy`: for clients that began with kLegacyClientProtocol.
+// `is_legacy`: the client began with kLegacyClientProtocol.
 Bytes encode_server(uint64_t id, std::string_view address, bool is_legacy);
 Bytes encode_welcome(uint64_t heartbeat_timeout_ms);
 Bytes encode_servers(const std::vector<ClientMember>& members, bool with_roles);
 Bytes encode_database(uint32_t id);
-// `tail`: where the next statement begins in the SQL, for schema 1.
+// `tail`: where the next statement begins in the SQL; for schema 1 only.
 Bytes encode_statement(uint32_t id, uint64_t parameter_count, std::optional<uint64_t> tail);
 Bytes encode_result(const ClientResult& result);
 Bytes encode_empty();
 Bytes encode_metadata(uint64_t failure_domain, uint64_t weight);
-// The beginning of a message with one file, whose `size` bytes are to follow: a multiple of eight, below 32 GB.
-Bytes encode_file_head(std::string_view name, uint64_t size);
+// The answer to DUMP: a database and its WAL, which is empty, since clients look for both. The head is
+// followed by `size` bytes of the database (a multiple of eight below 32 GB), and these by the tail.
+Bytes encode_dump_head(std::string_view name, uint64_t size);
+Bytes encode_dump_tail(std::string_view name);
 
-// One message of a result, written row by row.
+// Writes one message of a result, row by row.
 class RowsWriter {
  public:
-  // `names` and `out` live as long as this object.
+  // `names` and `out` must outlive this object.
   RowsWriter(Bytes& out, const std::vector<std::string>& names);
 
   void add(std::span<const Value> row);
@@ -87,7 +90,7 @@ class RowsWriter {
   size_t row_count_ = 0;
 };
 
-// --- the client's side: each takes a body; what it returns may point into it ---
+// --- the client's side: each function takes a body, into which its result may point ---
 
 Result<ClientFailure> decode_failure(ByteView body);
 Result<ClientMember> decode_server(ByteView body);

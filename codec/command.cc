@@ -3,28 +3,28 @@
 //   u8   version            1. It also stands for what is used inside: XXH3 for hashes, LZ4 for pages [B16]
 //   u8   kind               1 CREATE DATABASE, 2 TRANSACTION, 3 CHECKPOINT, 4 PART, 5 CLOSE, 6 ABORT
 //
-// CREATE DATABASE          u32 page size, u32 length of the name, the name
-// CHECKPOINT               nothing more
-// TRANSACTION              u16 number of databases (1 or more), then for each, ascending by id:
+//   CREATE DATABASE          u32 page size, u32 length of the name, the name
+//   CHECKPOINT               nothing more
+//   TRANSACTION              u16 number of databases (1 or more), then for each, ascending by id:
 //
-//   u64  database           its id, from 1
-//   u32  page count         1 or more
-//   u64  checksum before, u64 checksum after
-//   u32  number of pages, then for each, ascending by number:
+//     u64  database            its id, from 1
+//     u32  page count          1 or more
+//     u64  checksum before, u64 checksum after
+//     u32  number of pages, then for each, ascending by number:
 //
-//     u32  page number      1 to page count
-//     u8   form             1 whole, 2 compressed, 3 difference (see page_diff.cc), 4 ranges (page_ranges.h)
-//     u64  previous hash    only with forms 3 and 4
-//     u32  length, bytes    whole: a page size, the same for all of this database; compressed: 1 to 65535;
-//                           difference: 0 to 65535
+//       u32  page number       1 to page count
+//       u8   form              1 whole, 2 compressed, 3 difference (page_diff.cc), 4 ranges (page_ranges.h)
+//       u64  previous hash     only with forms 3 and 4
+//       u32  length, bytes     whole: a page size, the same for all of this database; compressed and
+//                              ranges: 1 to 65535; difference: 0 to 65535
 //
-// A transaction that is too large for one entry:
+// A transaction that is too large for one entry is sent in fragments:
 //
-// PART                     u64 set, u32 number of the part (1 or more), then one database as in TRANSACTION, with one
-//                          page or more
-// CLOSE                    u64 set, u32 number of parts (1 or more), then as TRANSACTION, but without the number of
-//                          pages and the pages: it takes effect
-// ABORT                    u64 set: it never does
+//   PART                     u64 set, u32 number of the fragment (1 or more), then one database as in
+//                            TRANSACTION, with one page or more
+//   CLOSE                    u64 set, u32 number of fragments (1 or more), then as TRANSACTION, but
+//                            without the number of pages and the pages: the transaction takes effect
+//   ABORT                    u64 set: the transaction never takes effect
 //
 // There is exactly one encoding of a command: what `decode` accepts, `encode` gives back byte for byte.
 //
@@ -65,7 +65,7 @@ enum class Kind : uint8_t {
 constexpr size_t kHeadSize = 1 + 1;
 constexpr size_t kChangeHeadSize = 8 + 4 + 8 + 8;
 constexpr size_t kDatabaseChangeSize = kChangeHeadSize + 4;  // without its pages
-constexpr size_t kPageChangeSize = 4 + 1 + 4;                // at least: a difference has 8 more
+constexpr size_t kPageChangeSize = 4 + 1 + 4;                // at least: the forms 3 and 4 have 8 more
 constexpr size_t kMaxNameSize = 255;                         // what Linux file systems allow
 
 size_t encoded_size(const DatabaseChange& change) {
@@ -119,7 +119,7 @@ void put(Bytes& out, const Transaction& transaction) {
   put_head(writer, has_parts ? Kind::kClose : Kind::kTransaction);
   if (has_parts) {
     writer.u64(transaction.set);
-    writer.u32(transaction.part_count);
+    writer.u32(transaction.fragment_count);
   }
   writer.u16(static_cast<uint16_t>(transaction.changes.size()));
   for (const DatabaseChange& change : transaction.changes) {
@@ -127,7 +127,7 @@ void put(Bytes& out, const Transaction& transaction) {
   }
 }
 
-void put(Bytes& out, const TransactionPart& part) {
+void put(Bytes& out, const TransactionFragment& part) {
   out.reserve(kHeadSize + 8 + 4 + encoded_size(part.change));
   Writer writer(out);
   put_head(writer, Kind::kPart);
@@ -147,7 +147,7 @@ void put(Bytes& out, const Checkpoint&) {
   put_head(writer, Kind::kCheckpoint);
 }
 
-// Reads one command front to back. Every step checks what it read before anything is made of it.
+// Reads one command from front to back. Every value is checked before it is used.
 class Decoder {
  public:
   explicit Decoder(ByteView payload) : payload_(payload), reader_(payload) {}
@@ -165,7 +165,7 @@ class Decoder {
       case Kind::kCheckpoint:
         return whole<Checkpoint>(&Decoder::checkpoint);
       case Kind::kPart:
-        return whole<TransactionPart>(&Decoder::part);
+        return whole<TransactionFragment>(&Decoder::part);
       case Kind::kClose:
         return whole<Transaction>(&Decoder::close);
       case Kind::kAbort:
@@ -175,7 +175,7 @@ class Decoder {
   }
 
  private:
-  // A value of one kind, with nothing left over behind it.
+  // Reads a value of one kind, after which nothing may be left over.
   template <typename Value>
   Result<Command> whole(Status (Decoder::*read)(Value&)) {
     Value value;
@@ -206,11 +206,11 @@ class Decoder {
   }
 
   Status close(Transaction& transaction) {
-    if (Status status = set_and_number(transaction.set, transaction.part_count); !status) return status;
+    if (Status status = set_and_number(transaction.set, transaction.fragment_count); !status) return status;
     return changes(transaction, kChangeHeadSize, &Decoder::change_head);
   }
 
-  Status part(TransactionPart& part) {
+  Status part(TransactionFragment& part) {
     if (Status status = set_and_number(part.set, part.number); !status) return status;
     if (Status status = database_change(part.change, 0); !status) return status;
     return part.change.pages.empty() ? corrupt("a part without pages") : Status::ok();
@@ -302,7 +302,7 @@ class Decoder {
     return size < kMaxPageSize && (size > 0 || form == PageForm::kDifference);
   }
 
-  // A database has one page size.
+  // Checks that all whole pages have one size, since a database has one page size.
   Status check_whole_pages(const DatabaseChange& change) const {
     size_t page_size = 0;
     for (const PageChange& page : change.pages) {

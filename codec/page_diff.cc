@@ -2,13 +2,13 @@
 //
 //   nothing                              the page equals its previous version
 //   one LZ4 block                        page sizes up to 32768
-//   u16 length, LZ4 block, LZ4 block     page size 65536: two stretches of 32768 bytes, each standing on the
-//   same
-//                                        stretch of the previous version; the length is the first block's
+//   u16 length, LZ4 block, LZ4 block     page size 65536: two stretches of 32768 bytes, each with the same
+//                                        stretch of the previous version as dictionary; the length is the
+//                                        first block's
 //
 // LZ4 reaches back 65535 bytes at most. A byte and its own old version are as far apart as the dictionary is
-// long, so a dictionary of 65536 bytes would hold every byte just out of its reach. With stretches of 32768
-// every byte of the dictionary is within reach of every byte of the stretch (32768 + 32767 = 65535).
+// long, so a dictionary of 65536 bytes would have every byte just out of reach. With stretches of 32768
+// bytes, every byte of the dictionary is within reach of every byte of the stretch (32768 + 32767 = 65535).
 //
 // Example: page size 512, only the last five bytes changed (to "hello"):
 //
@@ -33,7 +33,7 @@ namespace {
 
 constexpr size_t kMaxStretch = 32768;
 constexpr size_t kLengthSize = 2;
-// Ranges that take no more bytes are taken without a look at LZ4, which could hardly do better.
+// The size up to which ranges are taken without trying LZ4, which could hardly do better.
 constexpr size_t kFewBytes = 128;
 static_assert(LZ4_COMPRESSBOUND(kMaxStretch) <= UINT16_MAX, "a block's length must fit its field");
 
@@ -47,7 +47,7 @@ int length(ByteView bytes) {
   return static_cast<int>(bytes.size());
 }
 
-// Both return the number of bytes written, or 0 if `room` is too small for the form.
+// Both functions return the number of bytes written, or 0 if `room` is too small for the form.
 
 size_t compress(LZ4_stream_t& state, ByteView page, std::span<uint8_t> room) {
   return static_cast<size_t>(
@@ -61,7 +61,7 @@ size_t differ(LZ4_stream_t& state, ByteView page, ByteView previous, std::span<u
     const size_t head = offset + stretch < page.size() ? kLengthSize : 0;
     if (room.size() <= used + head) return 0;
     const std::span<uint8_t> target = room.subspan(used + head);
-    // Forgets all that was in `state`.
+    // LZ4_loadDict forgets all that was in `state`.
     LZ4_loadDict(&state, chars(previous.subspan(offset, stretch)), static_cast<int>(stretch));
     const int size =
         LZ4_compress_fast_continue(&state, chars(page.subspan(offset, stretch)), mutable_chars(target),
@@ -107,7 +107,7 @@ Result<Bytes> decode_compressed(ByteView bytes, uint32_t page_size) {
   return page;
 }
 
-// One stretch: `block` on top of `dictionary` must fill `target` exactly.
+// Decodes one stretch: `block` with `dictionary` must fill `target` exactly.
 Status decode_stretch(ByteView bytes, ByteView block, ByteView dictionary, std::span<uint8_t> target) {
   if (block.empty()) return corrupt("difference", bytes, "a block of it is empty");
   const int size = LZ4_decompress_safe_usingDict(chars(block), mutable_chars(target), length(block),
@@ -146,26 +146,26 @@ Result<Bytes> decode_ranges(ByteView bytes, ByteView previous, uint32_t page_siz
 }  // namespace
 
 PageForm encode_page(ByteView page, ByteView previous, Bytes& out) {
-  if (!is_page_size(page.size())) {  // the caller's mistake; this form at least loses nothing
+  if (!is_page_size(page.size())) {  // a caller's mistake; this form at least loses nothing
     out.insert(out.end(), page.begin(), page.end());
     return PageForm::kWhole;
   }
   const bool has_previous = previous.size() == page.size();
   if (has_previous && std::memcmp(page.data(), previous.data(), page.size()) == 0)
     return PageForm::kDifference;
+  uint8_t ranges[kFewBytes];
+  if (const size_t few = has_previous ? encode_ranges(page, previous, ranges) : 0; few != 0) {
+    out.insert(out.end(), ranges, ranges + few);
+    return PageForm::kRanges;
+  }
 
-  // Room for both forms side by side. Each gets only as much as lets it win, so LZ4 gives up early on the
-  // loser.
+  // The two LZ4 forms are written side by side. Each gets only as much room as lets it win, so that LZ4 gives
+  // up early on the loser.
   const size_t start = out.size();
   out.resize(start + 2 * page.size());
   const std::span<uint8_t> room = std::span<uint8_t>(out).subspan(start);
-  LZ4_stream_t state;  // 16 KiB; initialised by whoever uses it
+  LZ4_stream_t state;  // 16 KiB; initialised by the functions that use it
   const size_t most = page.size() - 1;
-  const size_t few = has_previous ? encode_ranges(page, previous, room.first(kFewBytes)) : 0;
-  if (few != 0) {
-    out.resize(start + few);
-    return PageForm::kRanges;
-  }
   const size_t difference = has_previous ? differ(state, page, previous, room.first(most)) : 0;
   // On equal sizes the form that needs no previous version wins.
   const size_t compressed = compress(state, page, room.subspan(most, difference != 0 ? difference : most));

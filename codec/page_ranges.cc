@@ -7,7 +7,7 @@ namespace dqlite::codec {
 
 namespace {
 
-// So many equal bytes within a range cost less than beginning another.
+// The number of equal bytes that end a range. For fewer, it costs less to go on than to begin another range.
 constexpr size_t kMinGap = 3;
 
 bool equal_words(ByteView a, ByteView b, size_t at) {
@@ -20,7 +20,7 @@ size_t next_difference(ByteView page, ByteView previous, size_t at) {
   return at;
 }
 
-// Of the range that begins at `at`.
+// Returns the end of the range that begins at `at`.
 size_t end_of_range(ByteView page, ByteView previous, size_t at) {
   size_t end = at + 1;
   for (size_t i = end; i < page.size() && i - end < kMinGap; i++) {
@@ -57,7 +57,7 @@ class Sink {
   bool is_full_ = false;
 };
 
-// False: not there, or larger than any page.
+// Returns false if there is no whole number, or if it is larger than any page.
 bool read_varint(Reader& reader, size_t& value) {
   value = 0;
   for (int shift = 0; shift <= 14; shift += 7) {

@@ -1,7 +1,8 @@
-// The bytes of a page that differ from its previous version, in place: for the small changes that most transactions make.
+// The bytes of a page that differ from its previous version, with their places: for the small changes that
+// most transactions make.
 //
-// Beside LZ4 (codec/page_diff.h), of which every long match costs a byte for each 255, and whose tables must be cleared
-// for each page. Pure; any thread.
+// LZ4 (codec/page_diff.h) needs more for these: a long match costs it a byte for each 255, and its tables
+// must be cleared for each page. Pure functions; any thread may call them.
 //
 // The format: for each changed range, ascending,
 //
@@ -22,10 +23,12 @@
 
 namespace dqlite::codec {
 
-// Two pages of one size. Returns the number of bytes written, or 0 if `room` is too small, or the pages are equal.
+// Both pages must have one size. Returns the number of bytes written, or 0 if `room` is too small or the
+// pages are equal.
 size_t encode_ranges(ByteView page, ByteView previous, std::span<uint8_t> room);
 
-// `page` holds the previous version. False for bytes that are no ranges of it: then `page` is of no use.
+// `page` holds the previous version, and is changed in place. Returns false if the bytes are no ranges of it;
+// then `page` is of no use.
 bool apply_ranges(ByteView ranges, std::span<uint8_t> page);
 
 }  // namespace dqlite::codec

@@ -56,7 +56,7 @@ Result<ByteView> read_blob(Reader& reader) {
   return bytes;
 }
 
-// `value` has its type.
+// `value` has its type already.
 Status read_value(Reader& reader, Value& value) {
   if (value.type == ValueType::kText || value.type == ValueType::kIso8601) {
     Result<std::string_view> text = read_text(reader);
@@ -82,8 +82,8 @@ Status read_value(Reader& reader, Value& value) {
   return Status::ok();
 }
 
-// `type_of(i)`: the code of the i-th value. Every value takes a word at least, so what is allocated here stays within
-// a few times what has arrived.
+// `type_of(i)` returns the type of the i-th value. Every value takes at least one word, so what is allocated
+// here stays within a few times what has arrived.
 template <typename TypeOf>
 Result<std::vector<Value>> read_values(Reader& reader, size_t count, TypeOf type_of) {
   if (count > reader.remaining() / kWord) return cut_short("its values");

@@ -4,17 +4,19 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "extension/gateway/remote_backup.h"
 #include "extension/interrupt_probe.h"
 #include "extension/node_registry.h"
-#include "vfs/backup.h"
-#include "vfs/sqlite_vfs.h"
+#include "vfs/database/backup.h"
+#include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
 
 const char kNodeDirectory[] = "dqlite-node";
 
-// The absolute path of a file that is not there yet, in a directory that is no node's.
+// Returns the absolute path of the file that is to be written. Its directory must exist, and
+// belong to no node.
 Result<std::string> check_target(const std::string& path) {
   const size_t slash = path.rfind('/');
   const std::string name = slash == std::string::npos ? path : path.substr(slash + 1);
@@ -41,22 +43,45 @@ Result<std::string> check_target(const std::string& path) {
   return (parent == "/" ? "" : parent) + "/" + name;
 }
 
-// As a read of this connection does: a node that was just started shows what it acknowledged before, and who asked
-// for linearizable reads gets all that is committed.
+// Waits as a read on this connection would: after a start until the node shows what it had acknowledged
+// before, and with read=linearizable until it has applied all that is committed.
 Status wait_to_read(const ConnectionNode& node) {
   raft::Node& consensus = node.node->node();
   if (consensus.standing() == raft::Standing::kNew) return Status::ok();
   (void)node.node->databases().waited_in_vain(
       std::chrono::milliseconds(node.connection->options().timeout_ms));
+  if (Status there = node.node->databases().has_state(node.connection->database()); !there) return there;
   if (!node.connection->options().linearizable) return Status::ok();
   return consensus.read_barrier(node.deadline()).in("read=linearizable");
 }
 
+// Runs `write`, and ends it when the connection is interrupted.
+Result<BackupOutcome> run(sqlite3* handle,
+                          const std::function<Result<uint64_t>(const std::function<Status()>&)>& write) {
+  InterruptProbe probe(handle);
+  BackupOutcome outcome;
+  const Result<uint64_t> written = write([&]() -> Status {
+    if (!probe.is_interrupted()) return Status::ok();
+    outcome.was_interrupted = true;
+    return {Code::kBusy, "interrupted"};
+  });
+  if (outcome.was_interrupted) return outcome;
+  if (!written) return written.status();
+  outcome.value = *written;
+  return outcome;
+}
+
 }  // namespace
+
+Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, const std::string& place) {
+  const Result<std::string> target = check_target(path);
+  if (!target) return target.status();
+  return run(handle, [&](const auto& pause) { return fetch_backup(place, *target, pause); });
+}
 
 Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const std::string& schema) {
   vfs::Connection* connection = vfs::connection_of(handle, schema.c_str());
-  // An attached database may be another node's.
+  // An attached database may belong to another node than the main one.
   RunningNode* node = connection == nullptr ? nullptr : node_registry().node_of(connection->databases());
   if (node == nullptr) {
     return Status(Code::kRefused, "'" + schema +
@@ -66,18 +91,9 @@ Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const st
   Result<std::string> target = check_target(path);
   if (!target) return target.status();
   if (Status status = wait_to_read({connection, node}); !status) return status;
-  InterruptProbe probe(handle);
-  BackupOutcome outcome;
-  Result<uint64_t> written =
-      vfs::write_backup(vfs::posix_files(), connection->database(), *target, [&]() -> Status {
-        if (!probe.is_interrupted()) return Status::ok();
-        outcome.was_interrupted = true;
-        return {Code::kBusy, "interrupted"};
-      });
-  if (outcome.was_interrupted) return outcome;
-  if (!written) return written.status();
-  outcome.index = *written;
-  return outcome;
+  return run(handle, [&](const auto& pause) {
+    return vfs::write_backup(vfs::posix_files(), connection->database(), *target, pause);
+  });
 }
 
 }  // namespace dqlite::extension

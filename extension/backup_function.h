@@ -1,5 +1,6 @@
-// What dqlite_backup() does: finds the database, waits for what its connection would wait for before a read, checks
-// where the file is to go, and has it written (vfs/backup.h). Application threads, inside a call of SQLite.
+// The work of the SQL function dqlite_backup(): finds the database, waits as a read on its connection would,
+// checks the target path, and has the backup written (vfs/database/backup.h). Called on application threads,
+// inside a call of SQLite.
 #pragma once
 
 #include <string>
@@ -9,10 +10,13 @@
 namespace dqlite::extension {
 
 struct BackupOutcome {
-  uint64_t index = 0;
-  bool was_interrupted = false;  // by sqlite3_interrupt(): nothing was left
+  // log index of the state that was written; for a remote database the size of the file in bytes
+  uint64_t value = 0;
+  bool was_interrupted = false;  // sqlite3_interrupt() ended the backup; no file is left
 };
 
+// `place` names a database as 'host:port/name'. Its node may run in any process and belong to any cluster.
+Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, const std::string& place);
 Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const std::string& schema);
 
 }  // namespace dqlite::extension

@@ -1,5 +1,5 @@
-// dqlite_cluster: one row for each member of the cluster, as this node knows it; none for a node that is new.
-// Described in the main README.
+// The table dqlite_cluster: one row for each member of the cluster, as this node knows it, and no row on a
+// new node. docs/reference.md describes it.
 #pragma once
 
 #include "extension/row_table.h"
@@ -9,7 +9,7 @@ namespace dqlite::extension {
 
 extern const RowTable kClusterTable;
 
-// "voter", "standby" or "spare"; "removed" for this node itself, after its removal.
+// Returns "voter", "standby" or "spare"; for this node after its removal "removed".
 const char* role_of(const raft::MemberStatus& status);
 
 }  // namespace dqlite::extension

@@ -1,8 +1,8 @@
 #include "extension/connection_node.h"
 
 #include "extension/node_registry.h"
-#include "vfs/connection_registry.h"
-#include "vfs/error_codes.h"
+#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 
@@ -50,8 +50,8 @@ int result_code(const Status& status) {
     case Code::kTimeout:
       break;
   }
-  // The caller's mistakes, and waits that ended: not SQLITE_BUSY, which shells and drivers show without its
-  // sentence.
+  // Mistakes of the caller and time-outs remain. They are not SQLITE_BUSY, for which shells and drivers show
+  // a text of their own instead of the sentence.
   return SQLITE_ERROR;
 }
 

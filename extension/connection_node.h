@@ -1,12 +1,13 @@
-// Which node an SQL function or table speaks of: that of the connection it is called on.
+// The node that an SQL function or table works on: that of the connection on which it is called.
 //
-// The node of the main database if that is replicated, else of the first replicated database that was
-// attached. Application threads, inside a call of SQLite.
+// This is the node of the main database if that is replicated, else the node of the first replicated database
+// that was attached. Called on application threads, inside a call of SQLite.
 #pragma once
 
-#include "codec/status.h"
+#include "codec/base/clock.h"
+#include "codec/base/status.h"
 #include "extension/running_node.h"
-#include "vfs/connection.h"
+#include "vfs/sqlite/connection.h"
 
 namespace dqlite::extension {
 
@@ -14,16 +15,16 @@ struct ConnectionNode {
   vfs::Connection* connection = nullptr;
   RunningNode* node = nullptr;
 
-  // The time that this connection gives the cluster.
-  [[nodiscard]] raft::Deadline deadline() const {
-    return raft::Clock::now() + std::chrono::milliseconds(connection->options().timeout_ms);
+  // The cluster must answer by then: the connection's time-out, counted from this call.
+  [[nodiscard]] Deadline deadline() const {
+    return Clock::now() + std::chrono::milliseconds(connection->options().timeout_ms);
   }
 };
 
-// kRefused with what to do on a connection that has no replicated database, and in a forked child.
+// Returns kRefused, with what to do, if the connection has no replicated database, and in a forked child.
 Result<ConnectionNode> node_of_connection(sqlite3* handle);
 
-// The SQLite result code for a failure of a function or table.
+// Returns the SQLite result code for a function or table that failed.
 int result_code(const Status& status);
 
 }  // namespace dqlite::extension

@@ -1,25 +1,30 @@
-// The entry point of the shared library, and what happens on every connection opened after it was loaded.
+// The entry point of the shared library, and what happens on every connection that is opened after the load.
 //
-// Loading starts no thread and opens no file: the first open with vfs=dqlite does. The library stays for the
-// life of the process, since nodes outlive the connection that loaded it. Loading it again, also by SQL's
-// load_extension(), changes nothing.
+// Loading starts no thread and opens no file: the first open with vfs=dqlite does. The library stays until
+// the process ends, since nodes outlive the connection that loaded it. Loading it again, also by SQL's
+// load_extension(), only reads the environment anew (vfs/sqlite/environment.h).
+#include <unistd.h>
+
 #include <new>
+#include <string>
 
 #include "extension/cluster_table.h"
 #include "extension/connection_node.h"
 #include "extension/gateway/remote_functions.h"
+#include "extension/host_sqlite.h"
 #include "extension/node_registry.h"
 #include "extension/sql_functions.h"
 #include "extension/status_table.h"
 #include "extension/verify_table.h"
-#include "vfs/error_codes.h"
-#include "vfs/sqlite_vfs.h"
+#include "vfs/sqlite/default_vfs.h"
+#include "vfs/sqlite/environment.h"
+#include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/open_request.h"
+#include "vfs/sqlite/sqlite_vfs.h"
+#include "vfs/sqlite/uri_parameters.h"
 
 namespace dqlite::extension {
 namespace {
-
-// Of 2021: the newest call that the extension makes is sqlite3_txn_state (3.34).
-constexpr int kOldestSqlite = 3035000;
 
 int failed(char** message, const char* what, int rc) {
   if (message != nullptr && *message == nullptr) {
@@ -30,7 +35,7 @@ int failed(char** message, const char* what, int rc) {
 
 int register_on(sqlite3* handle, char** message) {
   int rc = register_functions(handle);
-  // A running statement keeps functions from being replaced, and only functions that are there already.
+  // SQLITE_BUSY: the functions are there already, and a running statement keeps them from being replaced.
   if (rc == SQLITE_BUSY) return SQLITE_OK;
   if (rc == SQLITE_OK) rc = register_remote_functions(handle);
   if (rc == SQLITE_OK) rc = register_table(handle, kClusterTable);
@@ -39,13 +44,55 @@ int register_on(sqlite3* handle, char** message) {
   return rc == SQLITE_OK ? rc : failed(message, "the SQL functions cannot be registered", rc);
 }
 
-// Every connection opened after the load. A replicated main database waits for other writers unless the
-// application says otherwise; all others are left as they are [V-C5].
+int refuse_connection(char** message, const std::string& sentence) {
+  if (message != nullptr) *message = sqlite3_mprintf("%s", sentence.c_str());
+  return SQLITE_CANTOPEN;
+}
+
+// Returns the path of the main database if that is a plain file; else null.
+const char* plain_file_of(sqlite3* handle) {
+  const char* name = sqlite3_db_filename(handle, "main");
+  return name == nullptr || *name == 0 || vfs::connection_of(handle, "main") != nullptr ? nullptr : name;
+}
+
+// Removes the empty file, too, which the host's VFS has made by now.
+int refuse_mistaken_uri(sqlite3* handle, char** message) {
+  const char* name = plain_file_of(handle);
+  if (name == nullptr || !vfs::is_mistaken_uri(name)) return SQLITE_OK;
+  ::unlink(name);
+  return refuse_connection(message, vfs::mistaken_uri(name).sentence());
+}
+
+int refuse_misspelt_vfs(sqlite3* handle, char** message) {
+  const char* name = plain_file_of(handle);
+  const char* typed = name == nullptr ? nullptr : vfs::UriParameters::misspelt_vfs(name);
+  if (typed == nullptr) return SQLITE_OK;
+  return refuse_connection(message, std::string("SQLite does not know '") + typed + "' in the URI, so " +
+                                        name + " would not be replicated: write vfs=dqlite");
+}
+
+// Drivers load extensions through an open connection, and it is natural to take that of the database.
+int refuse_open_before_load(sqlite3* handle, char** message) {
+  const char* name = plain_file_of(handle);
+  if (name == nullptr || !vfs::environment_names(name)) return SQLITE_OK;
+  return refuse_connection(message,
+                           std::string(name) +
+                               " was opened before dqlite was loaded, so this connection is not "
+                               "replicated: load it through a connection to :memory:, then open the file");
+}
+
+// Called by SQLite for every connection that is opened after the load. One with a replicated main database
+// gets a busy time-out, so that it waits for other writers; all others stay as they are [V-C5].
 int connection_opened(sqlite3* handle, char** message, const sqlite3_api_routines*) {
   try {
     if (int rc = register_on(handle, message); rc != SQLITE_OK) return rc;
+    if (int rc = refuse_mistaken_uri(handle, message); rc != SQLITE_OK) return rc;
+    if (int rc = refuse_misspelt_vfs(handle, message); rc != SQLITE_OK) return rc;
     vfs::Connection* connection = vfs::connection_of(handle, "main");
-    if (connection != nullptr) sqlite3_busy_timeout(handle, connection->options().timeout_ms);
+    if (connection != nullptr) {
+      sqlite3_busy_timeout(handle, connection->options().timeout_ms);
+      connection->opened();
+    }
     return SQLITE_OK;
   } catch (const std::bad_alloc&) {
     return failed(message, "a connection cannot be set up", SQLITE_NOMEM);
@@ -53,20 +100,37 @@ int connection_opened(sqlite3* handle, char** message, const sqlite3_api_routine
 }
 
 int load(sqlite3* handle, char** message, const sqlite3_api_routines* api) {
-  if (api->libversion_number() < kOldestSqlite) {
+  if (const std::string obstacle = obstacle_in(*api); !obstacle.empty()) {
+    if (message != nullptr) *message = api->mprintf("%s", obstacle.c_str());
+    return SQLITE_ERROR;
+  }
+  if (sqlite3_api != nullptr && sqlite3_api->vfs_find != api->vfs_find) {
     if (message != nullptr) {
-      *message =
-          api->mprintf("dqlite needs SQLite 3.35 or later, and this program has %s", api->libversion());
+      *message = api->mprintf(
+          "this process has two copies of SQLite, and dqlite was loaded into the other one: use one driver "
+          "for all replicated databases");
     }
     return SQLITE_ERROR;
   }
   vfs::set_sqlite_api(api);
+  if (const std::string reason = vfs::why_no_tables(); !reason.empty()) {
+    if (message != nullptr) *message = api->mprintf("dqlite needs virtual tables, and %s", reason.c_str());
+    return SQLITE_ERROR;
+  }
   if (int rc = vfs::register_vfs(node_registry()); rc != SQLITE_OK) {
     return failed(message, "the VFS cannot be registered", rc);
   }
+  const bool was_named = vfs::environment_names_databases();
+  if (const Status read = vfs::read_environment(); !read) return refuse_connection(message, read.sentence());
+  if (int rc = vfs::register_default_vfs(); rc != SQLITE_OK) {
+    return failed(message, "the VFS for plain paths cannot be registered", rc);
+  }
   int rc = sqlite3_auto_extension(reinterpret_cast<void (*)()>(connection_opened));
   if (rc != SQLITE_OK) return failed(message, "later connections cannot be set up", rc);
-  if (handle != nullptr) rc = register_on(handle, message);
+  if (handle == nullptr) return SQLITE_OK_LOAD_PERMANENTLY;
+  rc = register_on(handle, message);
+  if (rc == SQLITE_OK) rc = refuse_mistaken_uri(handle, message);
+  if (rc == SQLITE_OK && !was_named) rc = refuse_open_before_load(handle, message);
   return rc == SQLITE_OK ? SQLITE_OK_LOAD_PERMANENTLY : rc;
 }
 
@@ -75,6 +139,7 @@ int load(sqlite3* handle, char** message, const sqlite3_api_routines* api) {
 
 extern "C" __attribute__((visibility("default"))) int sqlite3_dqlite_init(sqlite3* handle, char** message,
                                                                           const sqlite3_api_routines* api) {
+  if (api == nullptr) return SQLITE_ERROR;  // SQLITE_OMIT_LOAD_EXTENSION: there is no routine for a message
   try {
     return dqlite::extension::load(handle, message, api);
   } catch (const std::bad_alloc&) {

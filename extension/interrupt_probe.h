@@ -1,9 +1,10 @@
-// Was sqlite3_interrupt() called while a function or table of ours works?
+// Tells whether sqlite3_interrupt() was called while an SQL function or table of this extension runs.
 //
-// SQLite 3.40 does not tell a function, but every statement that is stepped meanwhile. On the connection's thread.
+// SQLite 3.40 has no call for this, but every statement that is stepped after the interrupt fails. Used on
+// the connection's thread.
 #pragma once
 
-#include "vfs/sqlite_api.h"
+#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
 
@@ -11,7 +12,7 @@ class InterruptProbe {
  public:
   explicit InterruptProbe(sqlite3* handle) {
     sqlite3_prepare_v2(handle, "SELECT 1", -1, &statement_,
-                       nullptr);  // null if refused: then none is noticed
+                       nullptr);  // null if SQLite refuses: interrupts then go unnoticed
   }
   ~InterruptProbe() { sqlite3_finalize(statement_); }
   InterruptProbe(const InterruptProbe&) = delete;

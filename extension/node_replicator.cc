@@ -2,12 +2,13 @@
 
 #include <algorithm>
 
+#include "codec/base/clock.h"
 #include "codec/command.h"
 
 namespace dqlite::extension {
 namespace {
 
-// A member that is not heard of for so long is passed over, and not asked again for a while.
+// A member that is silent for kMemberSilence is skipped, and is not asked again for kSilenceRemembered.
 constexpr std::chrono::seconds kMemberSilence{2};
 constexpr std::chrono::seconds kSilenceRemembered{20};
 
@@ -15,12 +16,13 @@ Status not_open_yet() {
   return {Code::kNoQuorum, "the node is still reading its log"};
 }
 
-// Those in contact first, as far as this node knows.
+// Returns the ids of the other members, those with the latest contact first.
 std::vector<raft::NodeId> others_by_contact(const raft::NodeStatus& status) {
   std::vector<std::pair<uint64_t, raft::NodeId>> others;
   for (const raft::MemberStatus& member : status.members) {
     if (member.is_self) continue;
-    others.emplace_back(static_cast<uint64_t>(member.last_contact_ms), member.member.id);  // -1: last
+    // No contact is -1, which becomes the largest number.
+    others.emplace_back(static_cast<uint64_t>(member.last_contact_ms), member.member.id);
   }
   std::sort(others.begin(), others.end());
   std::vector<raft::NodeId> ids;
@@ -54,13 +56,13 @@ vfs::Standing NodeReplicator::standing() {
   return vfs::Standing::kFailed;
 }
 
-// What was adopted is seen from the databases themselves.
-Status NodeReplicator::bootstrap(bool, vfs::Deadline deadline) {
-  return node() == nullptr ? not_open_yet() : beginnings_->found(deadline);
+// ClusterBootstrap sees from the databases whether a file was adopted.
+Status NodeReplicator::bootstrap(bool, Deadline deadline) {
+  return node() == nullptr ? not_open_yet() : cluster_bootstrap_->found(deadline);
 }
 
-// A proposal comes from a connection or from the leader's checkpoint thread, and both need an open node: this
-// one leads.
+// Connections and the leader's checkpoint thread propose, and the applier thread aborts what a connection has
+// begun. All of this needs an open node, so no proposal is lost if there is none.
 void NodeReplicator::propose(vfs::ReplicatedProposal proposal) {
   raft::Node* opened = node();
   if (opened == nullptr) return;
@@ -74,12 +76,12 @@ void NodeReplicator::propose(vfs::ReplicatedProposal proposal) {
   opened->propose(std::move(translated));
 }
 
-Status NodeReplicator::confirm_leadership(uint64_t term, vfs::Deadline deadline) {
+Status NodeReplicator::confirm_leadership(uint64_t term, Deadline deadline) {
   raft::Node* opened = node();
   return opened == nullptr ? not_open_yet() : opened->confirm_leadership(term, deadline);
 }
 
-Status NodeReplicator::read_barrier(vfs::Deadline deadline) {
+Status NodeReplicator::read_barrier(Deadline deadline) {
   raft::Node* opened = node();
   return opened == nullptr ? not_open_yet() : opened->read_barrier(deadline);
 }
@@ -94,17 +96,38 @@ bool NodeReplicator::is_caught_up() {
   return opened != nullptr && opened->is_caught_up();
 }
 
-Status NodeReplicator::wait_caught_up(vfs::Deadline deadline) {
+// A joining node has no state yet. A member has one when it has applied the entry that made it a member,
+// whose index is its id.
+bool NodeReplicator::awaits_first_state() {
+  raft::Node* opened = node();
+  if (opened == nullptr || has_state_.load(std::memory_order_relaxed)) return false;
+  switch (opened->standing()) {
+    case raft::Standing::kJoining:
+      return true;
+    case raft::Standing::kLeader:
+    case raft::Standing::kFollower:
+    case raft::Standing::kLeaderless:
+      break;
+    default:
+      return false;
+  }
+  const raft::NodeStatus status = opened->status();
+  if (status.applied_index < status.identity.node_id) return true;
+  has_state_.store(true, std::memory_order_relaxed);
+  return false;
+}
+
+Status NodeReplicator::wait_caught_up(Deadline deadline) {
   raft::Node* opened = node();
   return opened == nullptr ? not_open_yet() : opened->wait_caught_up(deadline);
 }
 
-Status NodeReplicator::wait_leader(vfs::Deadline deadline) {
+Status NodeReplicator::wait_leader(Deadline deadline) {
   raft::Node* opened = node();
   return opened == nullptr ? not_open_yet() : opened->wait_leader(deadline);
 }
 
-Result<uint64_t> NodeReplicator::request_checkpoint(vfs::Deadline deadline) {
+Result<uint64_t> NodeReplicator::request_checkpoint(Deadline deadline) {
   raft::Node* opened = node();
   if (opened == nullptr) return not_open_yet();
   auto payload = std::make_shared<const Bytes>(codec::encode(codec::Command(codec::Checkpoint{})));
@@ -123,7 +146,7 @@ void NodeReplicator::copy_differs(const Status& reason) {
   if (raft::Node* opened = node()) opened->fail(reason);
 }
 
-Result<Bytes> NodeReplicator::ask_others(const Bytes& question, vfs::Deadline deadline) {
+Result<Bytes> NodeReplicator::ask_others(const Bytes& question, Deadline deadline) {
   Status failure(Code::kRefused, "there is no other member to ask");
   raft::Node* opened = node();
   if (opened == nullptr) return not_open_yet();
@@ -145,12 +168,12 @@ Result<Bytes> NodeReplicator::ask_others(const Bytes& question, vfs::Deadline de
 bool NodeReplicator::was_silent(raft::NodeId id) {
   std::lock_guard lock(mutex_);
   const auto found = silent_until_.find(id);
-  return found != silent_until_.end() && raft::Clock::now() < found->second;
+  return found != silent_until_.end() && Clock::now() < found->second;
 }
 
 void NodeReplicator::note_silence(raft::NodeId id) {
   std::lock_guard lock(mutex_);
-  silent_until_[id] = raft::Clock::now() + kSilenceRemembered;
+  silent_until_[id] = Clock::now() + kSilenceRemembered;
 }
 
 std::string NodeReplicator::fault() {
@@ -159,6 +182,9 @@ std::string NodeReplicator::fault() {
   raft::NodeStatus status = opened->status();
   if (!status.fault.empty()) return status.fault;
   if (status.standing == raft::Standing::kRemoved) return status.warning;
+  // A node that joins by a list of machines says which of them are missing.
+  if (status.standing == raft::Standing::kJoining)
+    return status.identity.join_target.find(',') == std::string::npos ? "" : status.warning;
   return "it was told to end, by dqlite_stop() or by the end of the process";
 }
 

@@ -5,26 +5,27 @@
 
 #include <cstdlib>
 
+#include "codec/base/clock.h"
 #include "extension/node_registry.h"
-#include "vfs/error_codes.h"
+#include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 namespace {
 
 pid_t owner = 0;  // the process that has the nodes
 
-// Every node gets an equal share of the time that is left.
+// Ends all nodes. Each gets an equal share of the time that is left.
 void stop_all_nodes() {
   if (::getpid() != owner) return;
   vfs::end_log();
-  raft::Deadline end = raft::Clock::now() + kExitTime;
+  Deadline end = Clock::now() + kExitTime;
   int left = 0;
   for (RunningNode* node = node_registry().first(); node != nullptr; node = node->next) {
     node->gateway().freeze();
     left++;
   }
   for (RunningNode* node = node_registry().first(); node != nullptr; node = node->next, left--) {
-    raft::Deadline now = raft::Clock::now();
+    Deadline now = Clock::now();
     node->stop(now < end ? now + (end - now) / left : now);
   }
 }
@@ -33,7 +34,7 @@ void at_exit() {
   try {
     stop_all_nodes();
   } catch (...) {
-    // Out of memory: the process ends as if it was killed, and loses nothing.
+    // Memory has run out: the process ends as if it was killed, and loses nothing.
   }
 }
 
@@ -45,13 +46,13 @@ void after_fork_in_parent() {
 }
 void after_fork_in_child() {
   node_registry().after_fork_in_child();
-  // Its nodes are its own to end, in the exit handler that it has inherited.
+  // The child has inherited the exit handler, which must end the nodes that the child opens itself.
   if (!node_registry().forked()) owner = ::getpid();
 }
 
 bool prepare() {
   owner = ::getpid();
-  // A failure of either leaves exit and fork as they are without it: like a kill, which loses nothing.
+  // If one of these calls fails, exit() or fork() runs without its handler: like a kill, which loses nothing.
   std::atexit(at_exit);
   pthread_atfork(before_fork, after_fork_in_parent, after_fork_in_child);
   return true;

@@ -1,10 +1,13 @@
-// The ends of a process that has nodes: exit() and fork() [B6].
+// What a process with running nodes does at exit() and fork() [B6].
 //
-// Exit hands leadership over and moves what is committed into the database files, within kExitTime in all; it
-// waits for no reader, no write turn and no thread beyond that time, so it may come from inside a statement
-// and while other threads run. A forked child closes the nodes' descriptors at once, or it would keep the
-// parent's locks and ports alive; nothing of the nodes works in it, its own exit included. A process that is
-// killed, or that ends by _exit, needs none of this.
+// exit() hands leadership over and moves committed transactions into the database files, within kExitTime in
+// all. It waits for no reader, write turn or thread beyond that time, so it may be called inside a statement,
+// and while other threads run.
+//
+// A forked child closes the nodes' descriptors at once, or it would keep the parent's locks and ports alive.
+// The nodes do not work in the child, and its exit() does not touch them.
+//
+// A process that is killed, or ends by _exit(), needs none of this.
 #pragma once
 
 #include <chrono>
@@ -13,7 +16,8 @@ namespace dqlite::extension {
 
 constexpr std::chrono::seconds kExitTime{2};
 
-// Once per process, before its first node starts: servers load the extension first and fork later.
+// Installs the handlers; a second call does nothing. Called before the first node starts, and not at load,
+// since servers load the extension first and fork later.
 void prepare_for_process_end();
 
 }  // namespace dqlite::extension

@@ -1,6 +1,6 @@
 #include "extension/read_only_table.h"
 
-#include "vfs/error_codes.h"
+#include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 

@@ -1,8 +1,8 @@
-// What every table of this extension is to SQLite: read-only, and eponymous-only, so that it needs no CREATE and is no part
-// of any schema. Called by SQLite on application threads; no exception leaves it.
+// The base of all tables of this extension. They are read-only and eponymous-only: they need no CREATE and
+// are part of no schema. SQLite calls them on application threads.
 //
-// A table is two classes. `Table` derives from ReadOnlyTable and is made with a connection and what it was registered
-// with; it has
+// A table consists of two classes. `Table` derives from ReadOnlyTable, is constructed from a connection and
+// the pointer that was registered, and has
 //   int declare();                                tells SQLite the columns
 //   int best_index(sqlite3_index_info* info);
 // `Cursor` derives from sqlite3_vtab_cursor and has
@@ -11,20 +11,21 @@
 //   bool is_at_end() const;
 //   int column(sqlite3_context* context, int number) const;
 //   sqlite3_int64 row_id() const;
-// All `int` are result codes of SQLite. Memory that runs out may be thrown.
+// Each `int` is an SQLite result code. Exceptions become SQLITE_NOMEM, but is_at_end() and row_id()
+// must not throw any.
 #pragma once
 
 #include <memory>
 #include <string>
 
-#include "vfs/sqlite_api.h"
+#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
 
 struct ReadOnlyTable : sqlite3_vtab {
   explicit ReadOnlyTable(sqlite3* connection) : sqlite3_vtab{}, handle(connection) {}
 
-  // The sentence becomes the text of the SQL error, and that of dqlite_last_error(). Returns `code`.
+  // Makes `sentence` the text of the SQL error and of dqlite_last_error(). Returns `code`.
   int fail(int code, const std::string& sentence);
 
   sqlite3* handle;
@@ -35,7 +36,7 @@ class ReadOnlyModule {
  public:
   static sqlite3_module make() {
     sqlite3_module module{};
-    module.xConnect = connect;  // without xCreate: eponymous only
+    module.xConnect = connect;  // no xCreate: eponymous-only
     module.xBestIndex = [](sqlite3_vtab* table, sqlite3_index_info* info) {
       return guard([&] { return static_cast<Table*>(table)->best_index(info); });
     };

@@ -1,7 +1,7 @@
 #include "extension/replicated_databases.h"
 
-#include "vfs/error_codes.h"
-#include "vfs/snapshot.h"
+#include "codec/base/log_queue.h"
+#include "vfs/replica/snapshot.h"
 
 namespace dqlite::extension {
 namespace {
@@ -56,7 +56,7 @@ void ReplicatedDatabases::proposal_dropped(raft::ProposalId id, const Status& re
 }
 
 void ReplicatedDatabases::poisoned(const Status& reason) {
-  vfs::queue_log("the node of " + databases_.paths().directory + " stopped: " + reason.sentence());
+  base::queue_log("the node of " + databases_.paths().directory + " stopped: " + reason.sentence());
   databases_.failed(reason);
 }
 
@@ -86,7 +86,7 @@ void ReplicatedDatabases::inquire(Bytes question, std::function<void(Result<Byte
   databases_.verifier().ask(question, std::move(answer));
 }
 
-// A failure leaves a file that the next installation begins with.
+// If the file cannot be removed, the next installation begins with it.
 void ReplicatedDatabases::discard_kept_install() {
   (void)vfs::discard_kept_stream(databases_);
 }

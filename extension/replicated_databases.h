@@ -1,14 +1,14 @@
-// The databases of a node as the consensus sees them: raft::StateMachine over vfs::DatabaseSet.
+// The adapter through which the consensus changes the databases of a node: raft::StateMachine on top of
+// vfs::DatabaseSet.
 //
-// Adds nothing of its own but the translation: both sides state the same order of events. Called by the
-// node's applier thread, and by its reader thread for snapshots. A failing apply stops the node (see
-// raft/state_machine.h).
+// It only translates, since both interfaces state the same order of events. Called by the node's applier, and
+// for snapshots by its reader thread. A failure of `apply` stops the node (see raft/state_machine.h).
 #pragma once
 
 #include <memory>
 
 #include "raft/state_machine.h"
-#include "vfs/database_set.h"
+#include "vfs/replica/database_set.h"
 
 namespace dqlite::extension {
 

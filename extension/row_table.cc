@@ -4,7 +4,7 @@
 
 #include "extension/connection_node.h"
 #include "extension/read_only_table.h"
-#include "vfs/error_codes.h"
+#include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 namespace {
@@ -19,7 +19,7 @@ struct Table : ReadOnlyTable {
     return SQLITE_OK;
   }
 
-  // Few rows, and no index: every query reads all of them.
+  // There are few rows and no index, so every query reads all of them.
   int best_index(sqlite3_index_info* info) const {
     info->estimatedCost = definition.is_costly ? 1e12 : 100;
     info->estimatedRows = 30;
@@ -32,7 +32,7 @@ struct Table : ReadOnlyTable {
 struct Cursor : sqlite3_vtab_cursor {
   int filter(int, sqlite3_value**) {
     auto& table = *static_cast<Table*>(pVtab);
-    vfs::flush_log();
+    vfs::pass_on_log_lines();
     Result<std::vector<SqlRow>> computed = table.definition.rows(table.handle);
     if (!computed) {
       const Status& status = computed.status();

@@ -1,16 +1,15 @@
-// A read-only table whose rows are computed when a statement begins to read it: eponymous-only, so it needs
-// no CREATE and is no part of any schema.
+// A read-only table that computes all its rows when a statement begins to read it (see read_only_table.h).
 //
-// The base of dqlite_cluster, dqlite_status and dqlite_verify. Called by SQLite on application threads; no exception
-// leaves it, and a failure is an SQL error with the sentence as its text.
+// dqlite_cluster, dqlite_status and dqlite_verify are such tables. SQLite calls them on application threads.
+// A failure is an SQL error whose text is the sentence.
 #pragma once
 
 #include <string>
 #include <variant>
 #include <vector>
 
-#include "codec/status.h"
-#include "vfs/sqlite_api.h"
+#include "codec/base/status.h"
+#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
 
@@ -19,14 +18,15 @@ using SqlRow = std::vector<SqlValue>;
 
 struct RowTable {
   const char* name;
-  const char* declaration;  // CREATE TABLE x(...), as sqlite3_declare_vtab takes it
-  // kBusy: sqlite3_interrupt() was called.
+  const char* declaration;  // CREATE TABLE x(...), as sqlite3_declare_vtab() expects it
+  // Computes the rows. kBusy: sqlite3_interrupt() was called.
   Result<std::vector<SqlRow>> (*rows)(sqlite3* handle);
-  // Its rows take long, or ask others: read once where it is joined, and never by a view or trigger.
+  // True if the rows take long, or come from other members. SQLite then reads the table only once in a join,
+  // and refuses it in views and triggers.
   bool is_costly = false;
 };
 
-// `table` lives as long as the process. An SQLite result code.
+// `table` must live as long as the process. Returns an SQLite result code.
 int register_table(sqlite3* handle, const RowTable& table);
 
 }  // namespace dqlite::extension

@@ -5,16 +5,18 @@
 #include <algorithm>
 #include <tuple>
 
-#include "raft/log/random.h"
-#include "raft/net/address.h"
-#include "vfs/error_codes.h"
+#include "codec/base/clock.h"
+#include "codec/base/log_queue.h"
+#include "codec/base/random.h"
+#include "extension/changed_files.h"
+#include "raft/net/address_list.h"
 
 namespace dqlite::extension {
 namespace {
 
 using std::chrono::milliseconds;
 
-// An open that fails ends what it has started within this time.
+// Time limit for ending what a failed open has started.
 constexpr std::chrono::seconds kUndoTime{5};
 
 bool is_directory(const std::string& path) {
@@ -24,14 +26,25 @@ bool is_directory(const std::string& path) {
 
 Status check_addresses(const vfs::OpenParameters& parameters) {
   if (parameters.listen) {
-    Result<raft::net::Address> address = raft::net::parse_address(*parameters.listen);
+    const Result<std::string> address = raft::net::complete_address(*parameters.listen);
     if (!address) return address.status().in("listen= in the URI");
   }
   if (parameters.join) {
-    Result<raft::net::Address> address = raft::net::parse_address(*parameters.join);
-    if (!address) return address.status().in("join= in the URI");
+    Result<std::vector<raft::net::Address>> addresses = raft::net::parse_address_list(*parameters.join);
+    if (!addresses) return addresses.status().in("join= in the URI");
   }
   return Status::ok();
+}
+
+// Requires parameters that `check_addresses` has accepted.
+std::string listen_address(const vfs::OpenParameters& parameters, const std::string& otherwise) {
+  return parameters.listen ? *raft::net::complete_address(*parameters.listen) : otherwise;
+}
+
+// A misspelt `join=` would make the new node found a cluster of its own, and take writes that no other
+// node ever sees.
+Status refuse_doubtful(const vfs::OpenParameters& parameters) {
+  return {Code::kInvalid, "no new node is made with a mistake in its URI: " + parameters.doubt};
 }
 
 Status refuse_copy(const std::string& node_directory) {
@@ -45,9 +58,9 @@ Status refuse_copy(const std::string& node_directory) {
               "as they were after the last checkpoint or orderly end"};
 }
 
-// A directory that was copied before it belonged to any cluster is a node of its own.
+// Makes a copied directory a node of its own. The original belonged to no cluster when it was copied.
 Status settle_copy_of_new(raft::IdentityFile& file) {
-  Result<uint64_t> instance = raft::random_number();
+  Result<uint64_t> instance = base::random_number();
   if (!instance) return instance.status();
   raft::Identity identity = file.identity();
   identity.instance = *instance;
@@ -70,7 +83,8 @@ void take_parameters_of(raft::Identity& identity, const raft::Identity& other) {
   identity.weight = other.weight;
 }
 
-// After an open that failed: a node that cannot start with new parameters starts with the old ones again.
+// Restores the parameters after a failed open: a node that cannot start with new ones must start with the
+// old ones again.
 void restore_parameters(const std::string& node_directory, const raft::Identity& before) {
   Result<std::unique_ptr<raft::IdentityFile>> file =
       raft::IdentityFile::open(raft::posix_disk(), node_directory);
@@ -80,11 +94,7 @@ void restore_parameters(const std::string& node_directory, const raft::Identity&
     take_parameters_of(identity, before);
     restored = (*file)->save(identity);
   }
-  if (!restored) vfs::queue_log(restored.in("going back to the parameters of before").sentence());
-}
-
-bool belongs_to_nothing(const raft::Identity& identity) {
-  return identity.node_id == 0 && !identity.cluster_id.is_set() && identity.join_target.empty();
+  if (!restored) base::queue_log(restored.in("going back to the parameters of before").sentence());
 }
 
 }  // namespace
@@ -99,19 +109,20 @@ Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& direct
                       " is not the directory of a node yet, and this open may not make it one: "
                       "open it once for reading and writing");
   }
+  if (!parameters.doubt.empty() && !is_directory(node->node_directory())) return refuse_doubtful(parameters);
   Status status = node->start(parameters);
   if (status) return node;
   std::optional<raft::Identity> before = node->before_;
   std::string node_directory = node->node_directory();
-  node.reset();  // gives the directory up
+  node.reset();  // unlocks the directory
   if (before) restore_parameters(node_directory, *before);
   return status;
 }
 
 RunningNode::~RunningNode() {
-  if (gateway_) gateway_->stop(raft::Deadline::max());
-  if (node_) node_->stop(raft::Clock::now() + kUndoTime);
-  if (databases_) databases_->stop_reading();  // what they answer or ask goes through the node
+  if (gateway_) gateway_->stop(Deadline::max());
+  if (node_) node_->stop(Clock::now() + kUndoTime);
+  if (databases_) databases_->stop_reading();  // their threads use the node, to ask and answer members
   if (databases_) databases_->checkpointer().stop();
 }
 
@@ -119,20 +130,23 @@ std::string RunningNode::node_directory() const {
   return directory_ + "/dqlite-node";
 }
 
-raft::Deadline RunningNode::deadline() const {
-  return raft::Clock::now() + milliseconds(timeout_ms_);
+Deadline RunningNode::deadline() const {
+  return Clock::now() + milliseconds(timeout_ms_);
 }
 
 Status RunningNode::start(const vfs::OpenParameters& parameters) {
   Result<std::unique_ptr<raft::IdentityFile>> file =
       raft::IdentityFile::open(raft::posix_disk(), node_directory());
   if (!file) return file.status();
+  if (!parameters.doubt.empty() && (*file)->identity().belongs_to_nothing())
+    return refuse_doubtful(parameters);
+  note_doubt(parameters);
   bool is_copy = (*file)->was_copied();
-  if (is_copy && belongs_to_nothing((*file)->identity())) {
+  if (is_copy && (*file)->identity().belongs_to_nothing()) {
     if (Status status = settle_copy_of_new(**file); !status) return status;
     is_copy = false;
   }
-  // One that is a member is judged by the other members or, where there are none, by its operator: see
+  // A copy of a member is judged by the other members or, if there are none, by its operator: see
   // raft/node/member_files.h.
   if (is_copy && (*file)->identity().node_id == 0) return refuse_copy(node_directory());
   if (Status status = remember_parameters(**file, parameters); !status) return status;
@@ -147,7 +161,7 @@ Status RunningNode::start(const vfs::OpenParameters& parameters) {
 
 Status RunningNode::remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters) {
   raft::Identity identity = file.identity();
-  listen_ = parameters.listen.value_or(identity.listen);
+  listen_ = listen_address(parameters, identity.listen);
   timeout_ms_ = parameters.timeout_ms.value_or(identity.timeout_ms);
   raft::Identity wanted = identity;
   wanted.listen = listen_;
@@ -168,6 +182,17 @@ Status RunningNode::remember_parameters(raft::IdentityFile& file, const vfs::Ope
 Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   Result<std::unique_ptr<vfs::DatabaseSet>> databases =
       vfs::DatabaseSet::open(vfs::posix_files(), {directory_, node_directory()});
+  if (databases.status().code() == Code::kRefused) {
+    Status refusal = databases.status();
+    const Result<std::string> taken = take_changed_files({directory_, node_directory()}, *file);
+    if (taken.status().code() == Code::kRefused) {
+      return Status(refusal.code(), refusal.sentence() + ". " + taken.status().sentence());
+    }
+    if (!taken) return refusal;
+    base::queue_log(*taken);
+    notice_ = *taken;
+    databases = vfs::DatabaseSet::open(vfs::posix_files(), {directory_, node_directory()});
+  }
   if (!databases) return databases.status();
   databases_ = std::move(*databases);
   databases_->attach(replicator_);
@@ -186,14 +211,22 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   };
   options.log_leaves_free = [databases = databases_.get()] { return databases->checkpoint_space(); };
   const bool is_new = file->identity().node_id == 0 && file->identity().join_target.empty();
+  const raft::ClusterId cluster = file->identity().cluster_id;
   Result<std::unique_ptr<raft::Node>> node = raft::Node::open(options, std::move(file), *machine_);
   if (!node) return node.status();
   node_ = std::move(*node);
-  beginnings_ = std::make_unique<Beginnings>(*node_, *databases_, listen_);
-  replicator_.connect(*node_, *beginnings_);
+  if (const raft::ClusterId now = node_->status().identity.cluster_id; now != cluster) {
+    base::queue_log(
+        node_directory() +
+        " was copied or moved on this machine: it goes on with what it holds, as a cluster of its own with "
+        "the new id " +
+        now.text());
+  }
+  cluster_bootstrap_ = std::make_unique<ClusterBootstrap>(*node_, *databases_, listen_);
+  replicator_.connect(*node_, *cluster_bootstrap_);
   databases_->begin_reading();
-  // An adoption that was cut off between the record and the founding of the cluster.
-  if (is_new && databases_->has_data()) return beginnings_->found(deadline());
+  // An adoption was cut off after the checkpoint record was written, and before the cluster was founded.
+  if (is_new && databases_->has_data()) return cluster_bootstrap_->found(deadline());
   return Status::ok();
 }
 
@@ -203,8 +236,9 @@ Status RunningNode::check_parameters(const vfs::OpenParameters& parameters) {
     return {Code::kRefused, "the node of " + directory_ +
                                 " was ended by dqlite_stop(): it starts again with the next process"};
   }
-  if (parameters.listen && *parameters.listen != listen_) {
-    return {Code::kRefused, "listen=" + *parameters.listen + " in the URI, but the node of " + directory_ +
+  note_doubt(parameters);
+  if (const std::string listen = listen_address(parameters, listen_); listen != listen_) {
+    return {Code::kRefused, "listen=" + listen + " in the URI, but the node of " + directory_ +
                                 " runs in this process " +
                                 (listen_.empty() ? "without network" : "at " + listen_) +
                                 ": end the process to start it with another address"};
@@ -212,24 +246,41 @@ Status RunningNode::check_parameters(const vfs::OpenParameters& parameters) {
   return Status::ok();
 }
 
+void RunningNode::note_doubt(const vfs::OpenParameters& parameters) {
+  if (parameters.doubt.empty()) return;
+  std::string doubt = "a URI has a mistake: " + parameters.doubt;
+  base::queue_log(doubt);
+  std::lock_guard lock(mutex_);
+  doubt_ = std::move(doubt);
+}
+
+std::string RunningNode::doubt() {
+  std::lock_guard lock(mutex_);
+  return doubt_;
+}
+
 Status RunningNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
   bool has_foreign_data = database.id() == 0 && !database.versions().file().found().empty;
   raft::Standing standing = node_->standing();
   bool joins = parameters.join && (standing == raft::Standing::kNew || standing == raft::Standing::kJoining);
   if (has_foreign_data && joins) {
-    return {Code::kRefused, "join= in the URI, but " + directory_ + "/" + database.name() +
-                                " holds data of its own: move it away, and open again"};
+    return {Code::kRefused,
+            "join= in the URI, but " + directory_ + "/" + database.name() +
+                " holds data of its own: move it away, and open again; or, to begin a cluster with it, open "
+                "it once without join="};
   }
-  if (has_foreign_data) return beginnings_->adopt(database, deadline());
+  if (has_foreign_data) return cluster_bootstrap_->adopt(database, deadline());
+  if (parameters.join && !joins) node_->look_for_members_at(*parameters.join);
   if (!joins) return Status::ok();
-  Status joined = beginnings_->join(*parameters.join, deadline());
+  Status joined = cluster_bootstrap_->join(*parameters.join, deadline());
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
-  vfs::queue_log(joined.sentence());  // it goes on in the background
+  base::queue_log(joined.sentence());  // the join goes on in the background
   return Status::ok();
 }
 
-Result<std::string> RunningNode::recover(bool force, raft::Deadline deadline) {
-  // What a failed node could read of a damaged log is in memory, and the log may have to begin behind the files.
+Result<std::string> RunningNode::recover(bool force, Deadline deadline) {
+  // A failed node has what it could read of its damaged log in memory only, and the new log may have to begin
+  // after the files.
   if (force && node_->standing() == raft::Standing::kPoisoned) {
     Status saved = databases_->checkpoint_locally(deadline);
     if (!saved) return saved.in("moving what was read into the database files, before anything is given up");
@@ -237,19 +288,21 @@ Result<std::string> RunningNode::recover(bool force, raft::Deadline deadline) {
   return node_->recover(force, deadline);
 }
 
-void RunningNode::stop(raft::Deadline deadline) {
+void RunningNode::stop(Deadline deadline) {
   if (stopped_.exchange(true)) return;
-  raft::Deadline now = raft::Clock::now();
-  raft::Clock::duration time = std::max(deadline - now, raft::Clock::duration::zero());
-  gateway_->stop(now + time / 8);
-  // What does not succeed in time is in the log.
+  Deadline now = Clock::now();
+  Clock::duration time = std::max(deadline - now, Clock::duration::zero());
+  gateway_->end_service(now + time / 8);
+  // Entries that are not applied in time are in the log.
   (void)node_->wait_applied(node_->status().commit_index, now + time / 4);
   node_->stop(now + time * 5 / 8);
   databases_->failed(
       {Code::kUnknown, "the node was told to end, by dqlite_stop() or by the end of the process"});
   Status checkpointed = databases_->checkpoint_locally(deadline);
-  if (!checkpointed) vfs::queue_log(checkpointed.sentence());
+  if (!checkpointed) base::queue_log(checkpointed.sentence());
   databases_->checkpointer().end();
+  // The gateway ends last, so that it can name another member to clients for as long as possible.
+  gateway_->stop(deadline);
 }
 
 }  // namespace dqlite::extension

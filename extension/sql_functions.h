@@ -1,16 +1,16 @@
-// The SQL functions of the extension, described for users in the main README.
+// The SQL functions of the extension; docs/reference.md describes them.
 //
-// Those that act on the cluster are SQLITE_DIRECTONLY, so that a hostile schema cannot call them; a failure
-// is an SQL error with the sentence as its text, which dqlite_last_error() keeps. Called by SQLite on
-// application threads; no exception leaves them.
+// Functions that change the cluster are SQLITE_DIRECTONLY, so that a hostile schema cannot call them. A
+// failure is an SQL error whose text is the sentence, which dqlite_last_error() keeps. SQLite calls the
+// functions on application threads; they let no exception out.
 #pragma once
 
-#include "vfs/sqlite_api.h"
+#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
 
-// Registers all of them on one connection; an SQLite result code. SQLITE_BUSY, having changed nothing: they
-// are there already and a statement is running.
+// Registers all functions on one connection and returns an SQLite result code. SQLITE_BUSY: the functions are
+// there already, and a statement is running; nothing was changed.
 int register_functions(sqlite3* handle);
 
 }  // namespace dqlite::extension

@@ -4,8 +4,10 @@
 #include <cinttypes>
 #include <cstdio>
 
+#include "codec/base/clock.h"
 #include "extension/cluster_table.h"
 #include "extension/connection_node.h"
+#include "raft/node.h"
 
 namespace dqlite::extension {
 namespace {
@@ -14,7 +16,7 @@ class Rows {
  public:
   void number(const char* name, uint64_t value) { add(name, static_cast<sqlite3_int64>(value)); }
   void real(const char* name, double value) { add(name, value); }
-  // 0 stands for unknown, or none.
+  // A value of 0 stands for unknown, or none.
   void number_or_null(const char* name, uint64_t value) {
     if (value != 0) return number(name, value);
     add(name, nullptr);
@@ -72,6 +74,19 @@ void add_identity(Rows& rows, RunningNode& node, const raft::NodeStatus& status)
   rows.number("boot_counter", identity.boot_counter);
 }
 
+// Returns everything that needs attention at present, as one text.
+std::string warning_of(RunningNode& node, const raft::NodeStatus& status) {
+  std::vector<std::string> warnings = {status.warning, node.doubt(), node.notice()};
+  for (vfs::Database* database : node.databases().databases()) {
+    warnings.push_back(database->long_wait(Clock::now()));
+  }
+  std::string all;
+  for (const std::string& warning : warnings) {
+    if (!warning.empty()) all += (all.empty() ? "" : "; ") + warning;
+  }
+  return all;
+}
+
 void add_log(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
   rows.number("commit_index", status.commit_index);
   rows.number("applied_index", status.applied_index);
@@ -95,7 +110,7 @@ void add_log(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
   rows.number_or_null("snapshot_size", status.snapshot_size);
   rows.number("is_caught_up", node.node().is_caught_up() ? 1 : 0);
   rows.text("fault", status.fault);
-  rows.text("warning", status.warning);
+  rows.text("warning", warning_of(node, status));
 }
 
 std::string describe(const vfs::DatabaseStatus& database) {

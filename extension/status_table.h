@@ -1,5 +1,8 @@
-// dqlite_status: names and values of what this node knows of itself. Every name is always there, NULL if
-// unknown; `database` comes once for each database. Described in the main README.
+// The table dqlite_status: names and values that describe this node. Every name is always there, with NULL
+// for an unknown value; `database` has one row for each database. docs/reference.md describes it.
+//
+// A value of the consensus is a field of raft::NodeStatus, which MemberRuntime::fill sets on the loop thread
+// (raft/node/member_status.cc). Others are read on the application's thread.
 #pragma once
 
 #include "extension/row_table.h"

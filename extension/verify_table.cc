@@ -4,14 +4,16 @@
 #include <cinttypes>
 #include <cstdio>
 
+#include "codec/base/clock.h"
 #include "extension/connection_node.h"
 #include "extension/interrupt_probe.h"
-#include "vfs/verification.h"
+#include "raft/node.h"
+#include "vfs/replica/verification.h"
 
 namespace dqlite::extension {
 namespace {
 
-// How soon an interruption is noticed.
+// How soon an interrupt is noticed.
 constexpr std::chrono::milliseconds kLook{50};
 
 struct Asked {
@@ -21,7 +23,7 @@ struct Asked {
   std::vector<vfs::CopyFinding> findings{};
 };
 
-// All at once: the reading takes as long as that of the slowest.
+// Asks all members at the same time, so that verification takes as long as the slowest one.
 std::vector<Asked> ask_all(const ConnectionNode& node) {
   raft::Node& consensus = node.node->node();
   const auto question = std::make_shared<const Bytes>(vfs::encode_verify_question());
@@ -45,7 +47,7 @@ Status wait_for_answers(sqlite3* handle, std::vector<Asked>& all) {
   InterruptProbe probe(handle);
   for (Asked& asked : all) {
     std::optional<Result<Bytes>> answer;
-    while (!(answer = asked.pending->wait(raft::Clock::now() + kLook))) {
+    while (!(answer = asked.pending->wait(Clock::now() + kLook))) {
       if (probe.is_interrupted()) return {Code::kBusy, "interrupted"};
     }
     take_answer(asked, *answer);

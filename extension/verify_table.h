@@ -1,5 +1,5 @@
-// dqlite_verify: every member reads its copies of all databases again, and says what it found; one row for each member
-// and database. Described in the main README.
+// The table dqlite_verify: every member reads its copies of all databases and reports what it found, in one
+// row for each member and database. docs/reference.md describes it.
 #pragma once
 
 #include "extension/row_table.h"

@@ -4,25 +4,27 @@
 
 #include <atomic>
 
-#include "raft/net/address.h"
+#include "codec/base/clock.h"
+#include "raft/net/address_list.h"
 #include "raft/node/completion.h"
 #include "raft/node/driver.h"
+#include "raft/node/promise_marker.h"
 
 namespace dqlite::raft {
 
 namespace {
 
-// For a loop that is late with what it ends at a deadline.
+// Time that the loop has, after a deadline, to end a request with the reason.
 constexpr std::chrono::milliseconds kGrace{500};
-// For a roll call, a save of the identity and an election of one.
+// Time for a quorum probe, a save of the identity, and the election of a cluster of one.
 constexpr std::chrono::seconds kDecision{20};
 
-// The calling thread gives way to the others: it may read a whole database for a member that joins, and on busy processors
-// a COMMIT would wait for it at each of its steps. Not the lowest priority: it takes locks that a COMMIT needs, too, and
-// must get on where the processors are never idle.
+// Lowers the priority of the calling thread. The reader may read a whole database for a member that joins,
+// and on busy processors a COMMIT would wait for it at each of its steps. The priority is not the lowest one:
+// the reader takes locks that a COMMIT needs, too, and must get on where the processors are never idle.
 void give_way() {
-  constexpr int kSteps = 10;  // leaves it a tenth of what another one gets
-  (void)!::nice(kSteps);      // on Linux of this thread alone
+  constexpr int kSteps = 10;  // leaves it a tenth of what another thread gets
+  (void)!::nice(kSteps);      // on Linux, of this thread alone
 }
 
 Status timed_out(const std::string& what) {
@@ -31,42 +33,43 @@ Status timed_out(const std::string& what) {
 
 class CompletionAnswer final : public PendingAnswer {
  public:
-  CompletionAnswer(AnswerCompletion completion, const Published& published)
-      : completion_(std::move(completion)), published_(published) {}
+  CompletionAnswer(AnswerCompletion completion, const SharedNodeState& shared)
+      : completion_(std::move(completion)), shared_(shared) {}
 
   std::optional<Result<Bytes>> wait(Deadline deadline) override {
     std::optional<Result<Bytes>> answer = completion_->wait(deadline);
     // A loop that died by an exception completes nothing.
-    if (!answer && !published_.ended()) answer = Result<Bytes>(published_.ended());
+    if (!answer && !shared_.ended()) answer = Result<Bytes>(shared_.ended());
     return answer;
   }
 
  private:
   const AnswerCompletion completion_;
-  const Published& published_;
+  const SharedNodeState& shared_;
 };
 
-// The parts in the order in which they are made; their threads end in the opposite order.
+// Node with real threads, disk and network. Its parts are made in the order of the members, and their threads
+// end in the opposite order.
 class RealNode final : public Node {
  public:
   RealNode(const NodeOptions& options, std::unique_ptr<IdentityFile> identity, StateMachine& machine)
       : options_(options),
         file_(std::move(identity)),
-        reader_(std::make_unique<ThreadLane>()),
-        writer_(std::make_unique<ThreadLane>(),
+        reader_(std::make_unique<ThreadExecutor>()),
+        writer_(std::make_unique<ThreadExecutor>(),
                 {[this] { driver_.loop().poke(); }, [this](const Status& reason) { report_fault(reason); },
                  [this](const Status& status) {
                    driver_.loop().post([this, status] { driver_.disk_full(status); });
                  }}),
-        applier_(std::make_unique<ThreadLane>(), machine, published_,
+        applier_(std::make_unique<ThreadExecutor>(), machine, shared_,
                  {[this] { driver_.loop().poke(); }, [this](const Status& reason) { report_fault(reason); },
                   [this](uint64_t ticket, const Result<Index>& outcome) {
                     driver_.loop().post([this, ticket, outcome] { driver_.ticket_decided(ticket, outcome); });
                   }}),
-        driver_({options_, posix_disk(), *file_, machine, published_, reader_, writer_, applier_}),
+        driver_({options_, posix_disk(), *file_, machine, shared_, reader_, writer_, applier_}),
         machine_(machine) {}
 
-  // Only tests come here: a host process leaks its nodes. Waits for every thread.
+  // Called by tests alone: a host process leaks its nodes. Waits for every thread.
   ~RealNode() override {
     RealNode::stop(Clock::now());
     wait_for_threads(Deadline::max());
@@ -74,14 +77,18 @@ class RealNode final : public Node {
 
   Status start();
 
+  Status check_unclaimed(bool has_data) override;
   Status bootstrap(bool adopted, Deadline deadline) override;
   Status join(const std::string& address, Deadline deadline) override;
+  Status found_without_missing(Deadline deadline) override;
+  void look_for_members_at(const std::string& addresses) override;
   Result<MemberAnswer> change_members(const MemberChange& change, Deadline deadline) override;
   Result<std::string> recover(bool force, Deadline deadline) override;
   void stop(Deadline deadline) override;
   void propose(Proposal proposal) override;
   Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline) override;
   Status confirm_leadership(Term term, Deadline deadline) override;
+  Result<Index> read_index(Deadline deadline) override;
   Status read_barrier(Deadline deadline) override;
   std::unique_ptr<PendingAnswer> inquire(NodeId member, SharedBytes question,
                                          Clock::duration silence) override;
@@ -94,10 +101,10 @@ class RealNode final : public Node {
   Result<uint64_t> drop_log_prefix(Deadline deadline) override;
   Status wait_applied(Index index, Deadline deadline) override;
   Status wait_caught_up(Deadline deadline) override;
-  [[nodiscard]] bool is_caught_up() const override { return published_.caught_up.load(); }
+  [[nodiscard]] bool is_caught_up() const override { return shared_.caught_up.load(); }
   Status wait_leader(Deadline deadline) override;
-  [[nodiscard]] Standing standing() const override { return published_.standing.load(); }
-  [[nodiscard]] Index durable_index() const override { return published_.durable.load(); }
+  [[nodiscard]] Standing standing() const override { return shared_.standing.load(); }
+  [[nodiscard]] Index durable_index() const override { return shared_.durable.load(); }
   [[nodiscard]] NodeStatus status() const override;
   void close_after_fork() override;
 
@@ -110,13 +117,13 @@ class RealNode final : public Node {
   void hand_leadership_over(Deadline deadline);
   void wait_for_threads(Deadline deadline);
 
-  // Any thread.
+  // May be called from any thread.
   void report_fault(const Status& reason) {
     driver_.loop().post([this, reason] { driver_.poison(reason); });
   }
-  // What a call gets when the loop has ended.
+  // Status of a call that comes after the end of the loop.
   [[nodiscard]] Status ended() const {
-    const Status reason = published_.ended();
+    const Status reason = shared_.ended();
     return reason
                ? Status(
                      Code::kPoisoned,
@@ -126,15 +133,15 @@ class RealNode final : public Node {
 
   const NodeOptions options_;
   const std::unique_ptr<IdentityFile> file_;
-  Published published_;
+  SharedNodeState shared_;
   Worker reader_;
   LogWriter writer_;
   Applier applier_;
-  mutable Driver driver_;  // `status` asks it
+  mutable Driver driver_;  // `status` posts to its loop
   StateMachine& machine_;
-  Index replay_to_ = 0;                  // what `open` waits for
-  Status failed_;                        // why this node takes no part from its first moment on; ok: it does
-  std::optional<LonePlan> failed_plan_;  // how it could go on alone
+  Index replay_to_ = 0;                        // last entry that `open` waits for
+  Status failed_;                              // why this node fails right after its start; ok: it does not
+  std::optional<NewClusterPlan> failed_plan_;  // if it could go on alone
   std::atomic<bool> stopping_{false};
 };
 
@@ -147,15 +154,15 @@ Status RealNode::start() {
   if (opened) driver_.refresh_details();
   if (opened) opened = start_threads();
   if (!opened) return opened;
-  Status replayed = published_.wait([this] { return published_.applied.load() >= replay_to_; },
-                                    Deadline::max(), "the log was replayed");
+  Status replayed = shared_.wait([this] { return shared_.applied.load() >= replay_to_; }, Deadline::max(),
+                                 "the log was replayed");
   return failed_ || !replayed ? replayed : show_as_failed();
 }
 
-// What could be read of a damaged node is there to be read on: so this is no failure of the open.
+// Shows a damaged node as failed. Opening it succeeds, so that what is readable can be read.
 Status RealNode::show_as_failed() {
   report_fault(failed_);
-  (void)published_.wait([] { return false; }, Deadline::max(), "the node had failed");
+  (void)shared_.wait([] { return false; }, Deadline::max(), "the node had failed");
   return Status::ok();
 }
 
@@ -163,16 +170,22 @@ Status RealNode::listen() {
   if (options_.listen.empty()) return Status::ok();
   Result<net::Address> address = net::parse_address(options_.listen);
   if (!address) return address.status().in("listen");
-  Result<sockaddr_storage> socket_address = net::resolve_blocking(*address);
-  if (!socket_address) return socket_address.status().in("listen");
-  if (net::is_wildcard(*socket_address)) {
+  const Result<std::vector<sockaddr_storage>> found = net::resolve_blocking(*address);
+  if (!found) return found.status().in("listen");
+  if (net::is_wildcard(found->front())) {
     return {Code::kInvalid,
             "listen=" + options_.listen +
                 " is no address that other nodes could connect to: give the host name or address under "
                 "which they reach this machine"};
   }
   net::Address bound;
-  Status listening = driver_.transport().listen(*address, *socket_address, bound);
+  // A name may have an address of another machine, or of a family that this machine does not speak. An
+  // address that is in use is this machine's, and the one that is meant.
+  Status listening;
+  for (const sockaddr_storage& each : *found) {
+    listening = driver_.transport().listen(*address, each, bound);
+    if (listening || listening.code() == Code::kBusy) break;
+  }
   if (listening) driver_.set_address(bound.text());
   return listening;
 }
@@ -183,7 +196,7 @@ Status RealNode::begin_as_what_it_is() {
     Result<MemberFiles> files = open_member_files(posix_disk(), options_, *file_, machine_);
     if (!files) return files.status();
     failed_ = files->failed;
-    if (!failed_ && files->may_become_alone) failed_plan_ = plan_for(files->identity, *files);
+    if (!failed_ && files->may_force_new_cluster) failed_plan_ = plan_for(files->identity, *files);
     if (files->log == nullptr) {
       driver_.begin_as_failed();
       return Status::ok();
@@ -191,9 +204,11 @@ Status RealNode::begin_as_what_it_is() {
     replay_to_ = files->recovered.commit;
     driver_.begin_as_member(*files);
   } else if (!identity.join_target.empty()) {
-    Result<net::Address> target = net::parse_address(identity.join_target);
-    if (!target) return target.status().in("the join that was begun");
-    driver_.resume_join(*target);
+    Result<Addresses> targets = net::parse_address_list(identity.join_target);
+    if (!targets) return targets.status().in("the join that was begun");
+    Result<FoundingPromise> promise = read_promise_marker(posix_disk(), options_.directory);
+    if (!promise) return promise.status();
+    driver_.resume_join(*targets, *promise);
   }
   return Status::ok();
 }
@@ -204,10 +219,10 @@ Status RealNode::start_threads() {
   if (started) started = reader_.start("dqlite-reader", failed);
   if (started) reader_.post(give_way);
   if (started) started = writer_.start();
-  // A loop that failed cannot be told: all who wait for it are.
+  // A loop that failed takes no `poison`: everybody who waits for it is told directly.
   const auto loop_failed = [this](const Status& reason) {
     const Status poisoned(Code::kPoisoned, reason.sentence());
-    published_.end(Standing::kPoisoned, poisoned);
+    shared_.end(Standing::kPoisoned, poisoned);
     applier_.poison(poisoned);
   };
   if (started) started = driver_.loop().start(options_.tick_ms, loop_failed);
@@ -215,6 +230,13 @@ Status RealNode::start_threads() {
 }
 
 // --- the life of the cluster ---
+
+Status RealNode::check_unclaimed(bool has_data) {
+  auto completion = std::make_shared<Completion<Status>>();
+  if (!driver_.loop().post([this, has_data, completion] { driver_.check_unclaimed(has_data, completion); }))
+    return ended();
+  return completion->wait(Clock::now() + kDecision).value_or(timed_out("this node had listened for members"));
+}
 
 Status RealNode::bootstrap(bool adopted, Deadline deadline) {
   auto completion = std::make_shared<Completion<Status>>();
@@ -224,17 +246,17 @@ Status RealNode::bootstrap(bool adopted, Deadline deadline) {
 }
 
 Status RealNode::join(const std::string& address, Deadline deadline) {
-  Result<net::Address> target = net::parse_address(address);
-  if (!target) return target.status().in("join");
+  Result<Addresses> targets = net::parse_address_list(address);
+  if (!targets) return targets.status().in("join");
   if (options_.listen.empty()) {
     return {Code::kRefused, "a node that joins a cluster must be reachable: open it with listen=host:port"};
   }
   auto completion = std::make_shared<Completion<Result<Index>>>();
-  const net::Address where = *target;
-  if (!driver_.loop().post([this, where, completion] { driver_.join(where, completion); })) return ended();
+  if (!driver_.loop().post([this, where = *targets, completion] { driver_.join(where, completion); }))
+    return ended();
   const std::optional<Result<Index>> taken_in = completion->wait(deadline);
   if (!taken_in) {
-    const std::string warning = published_.warning();
+    const std::string warning = shared_.warning();
     return {Code::kTimeout,
             warning.empty() ? "joining the cluster at " + address + ": no answer yet" : warning};
   }
@@ -242,10 +264,25 @@ Status RealNode::join(const std::string& address, Deadline deadline) {
   const Index goal = **taken_in;
   Status applied = wait_applied(goal, deadline);
   if (!applied) return applied.in("joining the cluster at " + address);
-  // A member is one as soon as it has the data; the vote comes when the leader has seen that it keeps up.
+  // The node is a member as soon as it has the data. Its vote comes when the leader has seen that it keeps
+  // up, which may be after the deadline.
   Status votes =
-      published_.wait([this] { return published_.has_its_role.load(); }, deadline, "the node had a vote");
+      shared_.wait([this] { return shared_.has_its_role.load(); }, deadline, "the node had a vote");
   return votes.code() == Code::kTimeout ? Status::ok() : votes;
+}
+
+Status RealNode::found_without_missing(Deadline deadline) {
+  auto completion = std::make_shared<Completion<Status>>();
+  if (!driver_.loop().post([this, completion] { driver_.found_without_missing(completion); })) return ended();
+  const std::optional<Status> founded = completion->wait(deadline);
+  if (founded) return *founded;
+  const std::string warning = shared_.warning();
+  return warning.empty() ? timed_out("this node belonged to a cluster") : Status(Code::kTimeout, warning);
+}
+
+void RealNode::look_for_members_at(const std::string& addresses) {
+  Result<Addresses> places = net::parse_address_list(addresses);
+  if (places) driver_.loop().post([this, where = *places] { driver_.look_for_members_at(where); });
 }
 
 Result<MemberAnswer> RealNode::change_members(const MemberChange& change, Deadline deadline) {
@@ -253,58 +290,59 @@ Result<MemberAnswer> RealNode::change_members(const MemberChange& change, Deadli
   const bool posted = driver_.loop().post(
       [this, change, deadline, completion] { driver_.change_members(change, deadline, completion); });
   if (!posted) return ended();
-  // The loop ends it, at the deadline, with the reason.
+  // The loop ends the request at the deadline, with the reason.
   Result<MemberAnswer> answer =
       completion->wait(deadline + kGrace)
           .value_or(Status(Code::kUnknown,
                            "the node did not answer in time: the change may or may not take effect"));
   if (!answer) return answer;
-  // It is done; the caller is to see it here, too, if this node is near enough to the leader.
+  // The change is made. The caller should see it on this node, too, if this node learns of it in time.
   const auto is_seen = [this, &answer] {
     if (standing() == Standing::kRemoved) return true;
-    return answer->index != 0 ? published_.applied.load() >= answer->index
-                              : published_.leader.load() == answer->leader;
+    return answer->index != 0 ? shared_.applied.load() >= answer->index
+                              : shared_.leader.load() == answer->leader;
   };
-  (void)published_.wait(is_seen, deadline, "this node saw the change");
+  (void)shared_.wait(is_seen, deadline, "this node saw the change");
   return answer;
 }
 
-// Not bounded by the deadline alone: a decision is awaited.
+// Waits beyond the deadline if it must, since the caller has to know the decision.
 Result<std::string> RealNode::recover(bool force, Deadline deadline) {
   if (!failed_) return recover_failed(force);
-  auto completion = std::make_shared<Completion<Result<LoneAnswer>>>();
+  auto completion = std::make_shared<Completion<Result<NewClusterAnswer>>>();
   if (!driver_.loop().post([this, force, completion] { driver_.recover(force, completion); })) return ended();
   const Deadline patience = std::max(deadline, Clock::now() + kDecision);
-  Result<LoneAnswer> answer = completion->wait(patience).value_or(
+  Result<NewClusterAnswer> answer = completion->wait(patience).value_or(
       Status(Code::kUnknown,
              "the node did not answer in time: it may or may not become a "
              "cluster of one, and cluster_id in dqlite_status tells"));
   if (!answer) return answer.status();
   if (!answer->leads) return answer->text;
-  // It was founded long ago: this waits until it leads.
+  // `bootstrap` founds nothing here: it waits until this member leads its cluster of one.
   Status leads = bootstrap(false, patience);
   if (!leads && leads.code() != Code::kTimeout) return leads;
   return answer->text;
 }
 
-// Nothing of it runs, so nobody can be asked: only where nobody is known.
+// Makes a node that failed at its start a cluster of one. Such a node can ask no other member, so this is
+// done only if it knows of none.
 Result<std::string> RealNode::recover_failed(bool force) {
   if (!failed_plan_) {
     return Status(Code::kRefused,
                   "this node has failed, and has other members to help it: " + failed_.sentence());
   }
-  const LonePlan& plan = *failed_plan_;
+  const NewClusterPlan& plan = *failed_plan_;
   if (!force) return text_of_proposal(plan) + " It would take effect at the next start of this process.";
   auto completion = std::make_shared<Completion<Result<Identity>>>();
   const bool posted = reader_.post([this, completion] {
-    const bool is_decided = file_->identity().becomes_alone;
-    completion->complete(is_decided ? Result<Identity>(file_->identity()) : decide_to_be_alone(*file_));
+    const bool is_decided = file_->identity().forces_new_cluster;
+    completion->complete(is_decided ? Result<Identity>(file_->identity()) : decide_new_cluster(*file_));
   });
   if (!posted) return ended();
   const Result<Identity> identity = completion->wait(Deadline::max()).value_or(ended());
   if (!identity) return identity.status().in("making this node a cluster of one");
-  published_.set_warning("this node was made a cluster of one by dqlite_recover('force'). " +
-                         std::string(kAtNextStart));
+  shared_.set_warning("this node was made a cluster of one by dqlite_recover('force'). " +
+                      std::string(kAtNextStart));
   return text_of_report(plan, identity->cluster_id) + " " + kAtNextStart;
 }
 
@@ -317,7 +355,7 @@ void RealNode::stop(Deadline deadline) {
 }
 
 void RealNode::wait_for_threads(Deadline deadline) {
-  // A loop that never ran could not tell the log writer.
+  // The log writer is closed here, too: a loop that never ran could not do it.
   const bool loop_ended = driver_.loop().wait_ended(deadline);
   if (loop_ended) writer_.close(0);
   reader_.close();
@@ -332,7 +370,7 @@ void RealNode::hand_leadership_over(Deadline deadline) {
   if (standing() != Standing::kLeader || Clock::now() >= deadline) return;
   auto completion = std::make_shared<Completion<Status>>();
   if (!driver_.loop().post([this, completion] { driver_.transfer_leadership(completion); })) return;
-  // The rest of the time is for the disk. Without a successor the others elect one by themselves.
+  // The rest of the time is for the disk. Without a successor the others elect a leader by themselves.
   const Deadline now = Clock::now();
   (void)completion->wait(deadline > now ? now + (deadline - now) * 3 / 4 : deadline);
 }
@@ -340,7 +378,16 @@ void RealNode::hand_leadership_over(Deadline deadline) {
 // --- proposals ---
 
 void RealNode::propose(Proposal proposal) {
-  driver_.loop().post([this, taken = std::move(proposal)]() mutable { driver_.propose(std::move(taken)); });
+  // A small proposal need not wake a loop that holds entries back until followers answer
+  // (CoreOptions::gathers_entries). A few larger ones reach `gathered_bytes`, and are sent at once.
+  constexpr size_t kSmallBytes = 4 << 10;
+  const bool is_small = proposal.payload == nullptr || proposal.payload->size() < kSmallBytes;
+  EventLoop::Job job = [this, taken = std::move(proposal)]() mutable { driver_.propose(std::move(taken)); };
+  if (is_small) {
+    driver_.loop().post_gathered(std::move(job));
+  } else {
+    driver_.loop().post(std::move(job));
+  }
 }
 
 Result<Index> RealNode::propose_anywhere(SharedBytes payload, Deadline deadline) {
@@ -349,7 +396,7 @@ Result<Index> RealNode::propose_anywhere(SharedBytes payload, Deadline deadline)
     driver_.propose_anywhere(payload, deadline, completion);
   });
   if (!posted) return ended();
-  // The loop ends it, at the deadline, with the reason.
+  // The loop ends the request at the deadline, with the reason.
   return completion->wait(deadline + kGrace)
       .value_or(Status(Code::kUnknown,
                        "the node did not answer in time: the "
@@ -364,30 +411,35 @@ Status RealNode::confirm_leadership(Term term, Deadline deadline) {
 }
 
 Status RealNode::read_barrier(Deadline deadline) {
+  const Result<Index> index = read_index(deadline);
+  return index ? wait_applied(*index, deadline) : index.status();
+}
+
+Result<Index> RealNode::read_index(Deadline deadline) {
   while (true) {
     auto completion = std::make_shared<Completion<Result<Index>>>();
     if (!driver_.loop().post([this, completion] { driver_.read_index(completion); })) return ended();
     const std::optional<Result<Index>> confirmed = completion->wait(deadline);
     if (!confirmed) return timed_out("a leader confirmed with a majority that it still leads");
-    if (*confirmed) return wait_applied(**confirmed, deadline);
+    if (*confirmed) return *confirmed;
     const Code code = confirmed->status().code();
     const bool is_passing =
         code == Code::kNotLeader ||
         (code == Code::kNoQuorum && standing() != Standing::kNew && standing() != Standing::kJoining);
-    if (!is_passing || Clock::now() >= deadline) return confirmed->status();
+    if (!is_passing || Clock::now() >= deadline) return *confirmed;
   }
 }
 
 std::unique_ptr<PendingAnswer> RealNode::inquire(NodeId member, SharedBytes question,
                                                  Clock::duration silence) {
   auto completion = std::make_shared<Completion<Result<Bytes>>>();
-  // The job goes with its copy of the completion, so that the loop sees when the asker has given up.
+  // The job holds a copy of the completion, so that the loop sees when the asker has given up.
   const bool posted =
       driver_.loop().post([this, member, question = std::move(question), silence, completion] {
         driver_.inquire(member, question, silence, completion);
       });
   if (!posted) completion->complete(ended());
-  return std::make_unique<CompletionAnswer>(std::move(completion), published_);
+  return std::make_unique<CompletionAnswer>(std::move(completion), shared_);
 }
 
 void RealNode::set_doubt(const std::string& reason) {
@@ -407,28 +459,29 @@ Result<uint64_t> RealNode::drop_log_prefix(Deadline deadline) {
 // --- waiting and looking ---
 
 Status RealNode::wait_applied(Index index, Deadline deadline) {
-  return published_.wait([this, index] { return published_.applied.load() >= index; }, deadline,
-                         "entry " + std::to_string(index) + " was applied");
+  return shared_.wait([this, index] { return shared_.applied.load() >= index; }, deadline,
+                      "entry " + std::to_string(index) + " was applied");
 }
 
 Status RealNode::wait_caught_up(Deadline deadline) {
-  return published_.wait([this] { return is_caught_up(); }, deadline,
-                         "this node knew what was committed before its restart");
+  return shared_.wait([this] { return is_caught_up(); }, deadline,
+                      "this node knew what was committed before its restart");
 }
 
 Status RealNode::wait_leader(Deadline deadline) {
   const auto is_decided = [this] {
-    return published_.leader.load() != 0 || standing() == Standing::kNew || standing() == Standing::kRemoved;
+    return shared_.leader.load() != 0 || standing() == Standing::kNew || standing() == Standing::kRemoved;
   };
-  Status waited = published_.wait(is_decided, deadline, "a leader was known");
+  Status waited = shared_.wait(is_decided, deadline, "a leader was known");
   if (!waited) return waited.code() == Code::kTimeout ? Status(Code::kNoQuorum, waited.sentence()) : waited;
-  if (published_.leader.load() != 0) return Status::ok();
+  if (shared_.leader.load() != 0) return Status::ok();
   if (standing() == Standing::kRemoved) return refusal_of_removed();
   return {Code::kNoQuorum, "this node belongs to no cluster yet, so there is no leader to wait for"};
 }
 
 NodeStatus RealNode::status() const {
-  // As of now, so that who just joined sees who leads; as of the last turn if the loop has ended or is busy.
+  // The loop refreshes the details first, so that a node that just joined shows who leads. If the loop has
+  // ended or is busy, they are those of its last turn.
   constexpr std::chrono::milliseconds kPatience{100};
   auto refreshed = std::make_shared<Completion<bool>>();
   const bool posted = driver_.loop().post([this, refreshed] {
@@ -436,22 +489,22 @@ NodeStatus RealNode::status() const {
     refreshed->complete(true);
   });
   if (posted) (void)refreshed->wait(Clock::now() + kPatience);
-  NodeStatus status = published_.details();
+  NodeStatus status = shared_.details();
   status.standing = standing();
-  status.commit_index = published_.commit.load();
-  status.applied_index = published_.applied.load();
-  status.durable_index = published_.durable.load();
-  status.messages_sent = published_.messages_sent.load();
-  // What is wrong with the log, and beside it what else is in the way just now.
+  status.commit_index = shared_.commit.load();
+  status.applied_index = shared_.applied.load();
+  status.durable_index = shared_.durable.load();
+  status.messages_sent = shared_.messages_sent.load();
+  // The warning gets both: what is wrong with the log, and what else is in the way just now.
   const std::string warning =
-      status.standing == Standing::kRemoved ? refusal_of_removed().sentence() : published_.warning();
+      status.standing == Standing::kRemoved ? refusal_of_removed().sentence() : shared_.warning();
   if (!warning.empty()) status.warning += (status.warning.empty() ? "" : "; ") + warning;
-  const Status reason = published_.ended();
+  const Status reason = shared_.ended();
   if (!reason) status.fault = reason.sentence();
   return status;
 }
 
-// The threads of the parent do not exist here, and whatever they held is held for ever: no lock is taken.
+// Takes no lock: the parent's threads do not exist in the child, and whatever they held is held for ever.
 void RealNode::close_after_fork() {
   driver_.loop().context().descriptors.close_all();
   file_->close_after_fork();

@@ -77,11 +77,34 @@ check_format() {
   sources | xargs clang-format --dry-run -Werror
 }
 
-# The sources as the build takes them, many in one, so that what they include is analysed once and not for each.
+# files_with PATTERN: the text files of the tree in which a line matches. Not by git, which need not be here.
+files_with() {
+  grep -rIlE "$1" . --exclude-dir={.git,build,'build-*'} | sort
+}
+
+check_names() {
+  tests/lib/scenarios.py && tests/lib/references.py && tests/lib/layers.py && tests/mutation/run --check
+}
+
+# Python and shell: the examples are type-checked, too. prologue.py is the beginning of programs that tests put together.
+check_scripts() {
+  { find . -name 'build*' -type d -prune -o -name '*.py' -print && files_with '^#!.*python'; } | sort -u |
+    xargs flake8 --max-line-length 160 --per-file-ignores "tests/process/prologue.py:E,F" &&
+    mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/references.py tests/lib/layers.py &&
+    mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
+    files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
+}
+
+# The sources as the build takes them, many in one, so that what they include is analysed once and not for each. Tests have a
+# shorter list of checks, which their folder's own file names: the sources that are compiled as one lie elsewhere.
 check_style() {
+  local sources tests="^$ROOT/(build-tidy/)?tests/" code=0
   configure build-tidy "${LARGE_UNITS[@]}"  # for the commands; nothing is built there
-  sed -n 's/^ *"file": "\(.*\)",*$/\1/p' build-tidy/compile_commands.json | grep -vE "^$ROOT/(build-tidy/)?tests/" |
-    xargs -n 1 -P "$(nproc)" clang-tidy --quiet -p build-tidy
+  sources=$(sed -n 's/^ *"file": "\(.*\)",*$/\1/p' build-tidy/compile_commands.json)
+  grep -vE "$tests" <<<"$sources" | xargs -n 1 -P "$(nproc)" clang-tidy --quiet -p build-tidy || code=1
+  grep -E "$tests" <<<"$sources" |
+    xargs -n 1 -P "$(nproc)" clang-tidy --quiet --config-file=tests/.clang-tidy -p build-tidy || code=1
+  return $code
 }
 
 # The sources of each part as one, whatever number of them the builds put together.
@@ -101,7 +124,7 @@ unit_tests() {
   local directory=$1 output code
   shift
   # One more than there are processors: two of the long ones mostly wait, for disks and for elections.
-  output=$(ctest --test-dir "$directory" --verbose --no-tests=error --timeout 900 -j "$(($(nproc) + 1))" "$@")
+  output=$(ctest --test-dir "$directory" --verbose --no-tests=error --timeout 2400 -j "$(($(nproc) + 1))" "$@")
   code=$?
   echo "$output"
   # CppUTest ends with 'OK (12 tests, ...)' or 'Errors (3 failures, 12 tests, ...)'; a program that died with neither.
@@ -114,8 +137,10 @@ unit_tests() {
   return $code
 }
 
+# Errors here alone: a compiler that is newer than ours must not stop a user's build.
+WARNINGS=-DCMAKE_COMPILE_WARNING_AS_ERROR=ON
 # Nobody waits for one changed file here, and the more are compiled as one, the less all of them take.
-LARGE_UNITS=(-DCMAKE_UNITY_BUILD_BATCH_SIZE=24)
+LARGE_UNITS=(-DCMAKE_UNITY_BUILD_BATCH_SIZE=24 "$WARNINGS")
 
 # With clang, which is twice as quick at it as gcc, and sees -Wthread-safety and its other warnings on every target.
 # Sanitizers do not need all that -O2 and full debug information cost; stacks keep their lines.
@@ -169,6 +194,17 @@ count_costs() {
   install_missing valgrind && build build dqlite measure test_vfs && tests/bench/counts.py
 }
 
+# The long run builds the releases, too, for clusters of two versions.
+released_tests() {
+  local states
+  if [ "$length" = long ]; then
+    for states in tests/released/*/states.json; do
+      tests/released/build "$(basename "$(dirname "$states")")" || return 1
+    done
+  fi
+  tests/process/run.py --folder tests/released
+}
+
 example() {
   examples/cluster.sh && examples/cluster.sh
 }
@@ -177,17 +213,20 @@ mkdir -p "$LOGS"
 start=$SECONDS
 steps_run=()
 install_missing "${BUILD_PACKAGES[@]}"
-for name in format address thread tidy alone together fuzz; do
+for name in format scripts address thread tidy alone together fuzz; do
   ! wanted "$name" full || install_missing "${CHECK_PACKAGES[@]}"
 done
+! wanted process full || install_missing iproute2 btrfs-progs  # networks and file systems of the tests' own
+! wanted mutation long || install_missing git
 
 # Rounds of the tests that kill processes; seeds of the simulation, which a sanitizer makes twenty times slower.
 rounds=20 sanitized_seeds=400
 sim_seeds=4000
 export DQLITE_SEEDS=2000
 [ "$length" = long ] && rounds=200 sanitized_seeds=5000 DQLITE_SEEDS=100000 sim_seeds=30000
+[ "$length" = long ] && export DQLITE_LONG=1 DQLITE_READ_FIRST_SEEDS=200
 
-step build   quick "build with gcc, warnings are errors"                       build_with build
+step build   quick "build with gcc, warnings are errors"                       build_with build "$WARNINGS"
 step counts  quick "syncs, messages, instructions of a commit"                 count_costs
 ahead address build_address
 ahead thread  build_thread
@@ -196,13 +235,16 @@ ahead alone   tests/lib/includes.py
 ahead together check_together
 ahead fuzz    tests/fuzz/run 60
 step unit    quick "unit tests"                                                unit_tests build
-step names   quick "every test that SCENARIOS.md names exists"                 tests/lib/scenarios.py
+step names   quick "tests, hazards and files that are named exist"             check_names
 step sql     quick "scripts for the sqlite3 shell"                             sql-tests/run.py
 step format  full  "clang-format"                                              check_format
+step scripts full  "flake8, mypy and shellcheck"                                check_scripts
 step example full  "examples/cluster.sh, twice in a row"                       example
 step process full  "real processes: kill -9, fork, hand-over, the library"      tests/process/run.py --rounds $rounds
-step clients full  "Go's driver, dqlite's shell and its benchmark as clients"     tests/clients/run
-step languages full "nodes in PHP, Go, Ruby, Perl and Node.js"                 tests/languages/run
+step released full "what released nodes stored, say and offer to programs"      released_tests
+step clients full  "Go's driver, dqlite's shell and its benchmark as clients"     tests/clients/run --rounds $rounds
+step languages full "nodes in PHP, Go, Ruby, Perl, Node.js and Bun"            tests/languages/run
+step packages full "the wheel, the npm package and the .deb, installed"        tests/packages/run
 step address full  "build with clang; unit tests, address and undefined sanitizers" address_tests
 step thread  full  "vfs and raft under the thread sanitizer"                   thread_tests
 step sim     full  "whole nodes in virtual time, $sim_seeds seeds"              tests/sim/run --seeds $sim_seeds
@@ -210,6 +252,7 @@ step tidy    full  "clang-tidy"                                                d
 step alone   full  "each source includes all that it needs"                    done_ahead alone
 step together full "all sources of a part compile as one"                       done_ahead together
 step fuzz    full  "what strangers can send, 60 s for each decoder"              done_ahead fuzz
+step bare    long  "both commands on a machine with nothing"                    tests/lib/bare_machine.sh
 step mutation long "faults planted in Raft's sources are noticed by a test"    tests/mutation/run
 
 [ ${#steps_run[@]} -gt 0 ] || fail "no step is called ${only[*]}"

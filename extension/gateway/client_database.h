@@ -1,8 +1,12 @@
-// The database of one client: an ordinary connection to a database of the node, its prepared statements, and the
-// answers that they give.
+// The database of one client: an ordinary connection to a database of the node, and the client's
+// prepared statements.
 //
-// Used by the client's own thread. A statement runs until it is done, is interrupted, or the client is gone; a client
-// that waits for its turn to write waits for the node's time-out, as any connection does. SQL runs on the leader only.
+// Used by the client's own thread. A statement runs until it is done or interrupted, or the client is
+// gone. A client waits for the write turn up to the node's time-out, as any connection does. SQL runs on
+// the leader only.
+//
+// A driver may repeat a request that failed (driver_codes.h). So a request that may have taken effect, be it
+// in one of several statements, never fails with a code that makes the driver repeat it.
 #pragma once
 
 #include <chrono>
@@ -10,6 +14,7 @@
 #include <string>
 
 #include "extension/gateway/client_socket.h"
+#include "extension/gateway/client_transaction.h"
 #include "extension/gateway/failure.h"
 #include "extension/running_node.h"
 
@@ -17,14 +22,28 @@ namespace dqlite::extension {
 
 class ClientDatabase {
  public:
-  // Both live as long as this object.
-  ClientDatabase(RunningNode& node, ClientSocket& socket) : node_(node), socket_(socket) {}
-  // Rolls back what is open.
+  // All three must outlive this object.
+  ClientDatabase(RunningNode& node, ClientSocket& socket, Service& service)
+      : node_(node), socket_(socket), service_(service) {}
+  // Rolls an open transaction back.
   ~ClientDatabase();
   ClientDatabase(const ClientDatabase&) = delete;
   ClientDatabase& operator=(const ClientDatabase&) = delete;
 
-  // Each does what the request says, and sends the answer if it succeeds.
+  // Carries the request out, and sends the answer if that succeeds.
+  Failure handle(const codec::ClientRequest& request);
+  // Called for a client that is a driver. Drivers repeat a request that fails with kOutcomeUnknown, so this
+  // client never gets that code.
+  void serve_driver() { is_driver_ = true; }
+  // Rolls the open transaction back, since the client does not go on with it. The client's next statements
+  // fail with `reason`.
+  void roll_back(const codec::ClientFailure& reason);
+
+  [[nodiscard]] bool in_transaction() const { return transaction_.is_open(handle_); }
+
+ private:
+  using Parameters = std::span<const codec::Value>;
+
   Failure open(const codec::ClientRequest& request);
   Failure prepare(const codec::ClientRequest& request);
   Failure finalize(const codec::ClientRequest& request);
@@ -32,36 +51,41 @@ class ClientDatabase {
   Failure query(const codec::ClientRequest& request);
   Failure exec_sql(const codec::ClientRequest& request);
   Failure query_sql(const codec::ClientRequest& request);
-
-  [[nodiscard]] bool in_transaction() const {
-    return handle_ != nullptr && sqlite3_get_autocommit(handle_) == 0;
-  }
-
- private:
-  using Parameters = std::span<const codec::Value>;
-
+  Failure do_request(const codec::ClientRequest& request);
   Failure set_up();
   Failure check(const codec::ClientRequest& request);
   Failure check_leader();
-  // `sql`: the text of a request, or its tail.
+  // `sql` is the text of a request or a tail of it, so a NUL follows its end.
   Failure compile(std::string_view sql, unsigned flags, sqlite3_stmt** statement, std::string_view& tail);
   Failure find(const codec::ClientRequest& request, sqlite3_stmt** statement);
-  bool is_blank(std::string_view sql);
   Failure bind(sqlite3_stmt* statement, Parameters parameters);
-  // To its end; rows of what changes something are dropped.
+  // Runs a statement to its end. Drops the rows of one that changes something.
   Failure run(sqlite3_stmt* statement, Parameters parameters);
   Failure send_rows(sqlite3_stmt* statement, Parameters parameters);
+  void end_changes(sqlite3_stmt* statement);
   Failure send_result(int64_t changes_before);
+  // Returns why the newest call of SQLite failed.
+  [[nodiscard]] codec::ClientFailure reason() const;
+  [[nodiscard]] codec::ClientFailure for_client(const codec::ClientFailure& failure) const;
   int wait_for_turn(int attempt);
+  bool may_go_on();
+  bool is_wanted();
+  [[noreturn]] void stop_for_good();
 
   RunningNode& node_;
   ClientSocket& socket_;
+  Service& service_;
+  bool is_driver_ = false;
   sqlite3* handle_ = nullptr;
   sqlite3_vfs* vfs_ = nullptr;
-  int turn_patience_ms_ = 0;  // of a client in line to write
+  int turn_patience_ms_ = 0;  // how long this client waits for the write turn
   std::chrono::steady_clock::time_point turn_deadline_;
   std::map<uint32_t, sqlite3_stmt*> statements_;
   uint32_t next_statement_ = 0;
+  ClientTransaction transaction_;
+  bool is_committing_ = false;  // SQLite has begun to commit in the current statement
+  bool has_effect_ = false;     // a statement of the current request was committed
+  bool returns_rows_ = false;   // the current statement returns rows after its changes (RETURNING)
 };
 
 }  // namespace dqlite::extension

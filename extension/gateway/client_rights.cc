@@ -9,10 +9,10 @@
 namespace dqlite::extension {
 namespace {
 
-// These hold for the whole process.
+// Pragmas that change settings of the whole process.
 constexpr const char* kDeniedPragmas[] = {"temp_store_directory", "data_store_directory", "soft_heap_limit",
                                           "hard_heap_limit"};
-// These write files, reach other machines, or end what the client is served by.
+// Functions that write files, reach other machines, or end the node.
 constexpr const char* kDeniedFunctions[] = {"dqlite_backup", "dqlite_recover", "dqlite_stop", "dqlite_exec",
                                             "load_extension"};
 constexpr const char* kDeniedTables[] = {"dqlite_query"};
@@ -33,7 +33,7 @@ int judge_action(void* turn_patience_ms, int action, const char* first, const ch
     case SQLITE_PRAGMA:
       if (::strcasecmp(first, "busy_timeout") == 0 && second != nullptr) {
         *static_cast<int*>(turn_patience_ms) =
-            std::atoi(second);  // as SQLite reads it, and also while it compiles
+            std::atoi(second);  // parsed as by SQLite, which also sets it while it compiles
         return SQLITE_IGNORE;
       }
       return judge(first, kDeniedPragmas);

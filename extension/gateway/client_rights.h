@@ -1,18 +1,18 @@
-// What the SQL of a client may not do.
+// Limits what the SQL of a client may do.
 //
-// A client has the databases of the node, whole, and nothing else of the host: no other files, none of the settings
-// that all connections of the process share, and not the end of the node that serves it. Refused statements fail with
+// A client may use all databases of the node, and nothing else of the host: no other files, no settings that
+// all connections of the process share, and nothing that ends the node. A refused statement fails with
 // SQLITE_AUTH, "not authorized".
 //
-// PRAGMA busy_timeout, which many applications begin with, would replace the busy handler, and with it the look after
-// clients that have gone: it sets `turn_patience_ms` instead.
+// Many applications begin with PRAGMA busy_timeout. It would replace the busy handler, which also notices
+// that a client has gone, so here it sets `turn_patience_ms` instead.
 #pragma once
 
-#include "vfs/sqlite_api.h"
+#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
 
-// `turn_patience_ms` lives as long as the handle.
+// `turn_patience_ms` must live as long as the handle.
 void limit_rights(sqlite3* handle, int& turn_patience_ms);
 
 }  // namespace dqlite::extension

@@ -1,5 +1,6 @@
 #include "extension/gateway/client_session.h"
 
+#include <new>
 #include <thread>
 
 #include "extension/gateway/database_dump.h"
@@ -12,7 +13,7 @@ using codec::ClientFailure;
 using codec::ClientRequest;
 using codec::RequestType;
 
-// Clients take it, and never send the heartbeats that it is for.
+// Clients expect this value, but never send the heartbeats that it is for.
 constexpr uint64_t kHeartbeatMs = 15000;
 constexpr std::chrono::milliseconds kLongestElection{2000};
 constexpr std::chrono::milliseconds kBetweenLooks{5};
@@ -30,15 +31,15 @@ void ClientSession::run() {
         answer();
         break;
       case Arrival::kIdle:
-        socket_.send(codec::encode_failure(
-            {SQLITE_ABORT_ROLLBACK,
-             "the transaction was idle for " + std::to_string(idle_ms_) +
-                 " ms and was rolled back: idle= in the URI of the node's first open"}));
-        return;
+        database_.roll_back({SQLITE_ABORT_ROLLBACK,
+                             "the transaction was idle for " + std::to_string(idle_ms_) +
+                                 " ms and was rolled back: idle= in the URI of the node's first open"});
+        break;
       case Arrival::kTooLong:
         socket_.send(codec::encode_failure(
             {SQLITE_TOOBIG, "a request may have " + std::to_string(kLongestRequest >> 20) + " MB"}));
-        return;
+        if (!socket_.skip_body()) return;
+        break;
       case Arrival::kClosed:
         return;
     }
@@ -47,55 +48,67 @@ void ClientSession::run() {
 
 void ClientSession::answer() {
   Failure failure;
-  if (const Result<ClientRequest> request = codec::decode_request(socket_.header(), socket_.body())) {
-    failure = handle(*request);
-  } else {
-    failure = ClientFailure{kUnknownRequest, request.status().sentence()};
+  try {
+    const Result<ClientRequest> request = codec::decode_request(socket_.header(), socket_.body());
+    failure = request ? handle(*request) : ClientFailure{kUnknownRequest, request.status().sentence()};
+  } catch (const std::bad_alloc&) {  // without an answer a driver may repeat what was done
+    failure = ClientFailure{SQLITE_NOMEM, "out of memory"};
   }
-  if (failure && failure->code == kNotLeaderFailure) wait_for_next_leader();
-  // Who interrupts waits for the answer to that, and for no other.
-  if (failure && socket_.look() != ClientSocket::Wish::kInterrupt)
-    socket_.send(codec::encode_failure(*failure));
+  if (!failure) return;
+  const Service::Answer answer(service_);
+  if (failure->code == kNotLeaderFailure) wait_for_next_leader();
+  // A client that interrupts a request gets one answer for both.
+  const bool was_interrupted =
+      failure->code == SQLITE_INTERRUPT && socket_.look() == ClientSocket::Wish::kInterrupt;
+  if (!was_interrupted) socket_.send(codec::encode_failure(*failure));
 }
 
-// Clients that are told to go elsewhere ask around at once, and Go's driver only once: so they are told when this node
-// knows who leads. That takes milliseconds where leadership is handed over, and an election where it was lost.
+// Delays the answer "not leader" until this node knows the new leader: clients that get it look for the
+// leader at once, and Go's driver only once. This takes milliseconds if leadership was handed over, and an
+// election if it was lost.
 void ClientSession::wait_for_next_leader() {
   const auto deadline = std::chrono::steady_clock::now() + kLongestElection;
   const auto is_open = [this] {
     const raft::Standing standing = node_.node().standing();
     return standing == raft::Standing::kLeader || standing == raft::Standing::kLeaderless;
   };
-  while (is_open() && std::chrono::steady_clock::now() < deadline &&
-         socket_.look() == ClientSocket::Wish::kAnswer) {
+  while (is_open() && std::chrono::steady_clock::now() < deadline) {
+    const ClientSocket::Wish wish = socket_.look();
+    if (wish == ClientSocket::Wish::kGone || wish == ClientSocket::Wish::kInterrupt) return;
     std::this_thread::sleep_for(kBetweenLooks);
   }
+}
+
+// A client that was told by this node that it leads has come to the right place, but Go's driver reports a
+// refused OPEN to the program. So OPEN appears to succeed, and the first statement is refused instead, which
+// the driver takes to the new leader.
+Failure ClientSession::open(const ClientRequest& request) {
+  Failure failure = database_.handle(request);
+  if (!failure || failure->code != kNotLeaderFailure || !cluster_.has_named_this_node()) return failure;
+  socket_.send(codec::encode_database(0));
+  return {};
 }
 
 Failure ClientSession::handle(const ClientRequest& request) {
   switch (request.type) {
     case RequestType::kLeader:
-      return cluster_.leader(is_legacy_);
-    case RequestType::kClient:
+      return cluster_.leader(is_legacy_, service_.is_over());
+    case RequestType::kClient:  // the first request of a driver; nodes never send it
+      database_.serve_driver();
       socket_.send(codec::encode_welcome(kHeartbeatMs));
       return {};
-    case RequestType::kInterrupt:  // whatever it was meant for has ended
+    case RequestType::kInterrupt:  // the request that it was meant for has ended
       socket_.send(codec::encode_empty());
       return {};
     case RequestType::kOpen:
-      return database_.open(request);
+      return open(request);
     case RequestType::kPrepare:
-      return database_.prepare(request);
     case RequestType::kFinalize:
-      return database_.finalize(request);
     case RequestType::kExec:
-      return database_.exec(request);
     case RequestType::kQuery:
-      return database_.query(request);
     case RequestType::kExecSql:
-      return database_.exec_sql(request);
     case RequestType::kQuerySql:
-      return database_.query_sql(request);
+      return database_.handle(request);
     case RequestType::kDump:
       return send_dump(node_, socket_, request.text);
     case RequestType::kCluster:

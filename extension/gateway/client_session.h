@@ -1,9 +1,12 @@
-// One client from its first word to its last: takes its requests one after the other, and answers each.
+// The session of one client: takes its requests one after the other, and answers each.
 //
-// Runs on a thread of its own, as an application's connection does: a statement that takes long, a COMMIT that waits
-// for a majority and a client in line for its turn to write hold up nobody else, and whoever has the turn can always go
-// on. A transaction that is idle for too long is rolled back by ending its connection, since the next statement would
-// else commit by itself; the client finds the reason where it looks for its next answer.
+// A session has a thread of its own, as an application's connection has. So a long statement, a COMMIT that
+// waits for a majority and a client that waits for the write turn delay nobody else, and whoever has the
+// write turn can always go on. A transaction that is idle for too long is rolled back; the client's next
+// request fails with the reason.
+//
+// When the node ends, a running COMMIT completes, other statements are interrupted, and every further request
+// is answered with "not leader" as soon as another member leads.
 #pragma once
 
 #include "extension/gateway/client_database.h"
@@ -13,20 +16,28 @@ namespace dqlite::extension {
 
 class ClientSession {
  public:
-  // Both live as long as this object. `idle_ms`: of a client with an open transaction.
-  ClientSession(RunningNode& node, ClientSocket& socket, int idle_ms)
-      : node_(node), socket_(socket), idle_ms_(idle_ms), cluster_(node, socket), database_(node, socket) {}
+  // `node`, `socket` and `service` must outlive this object. `idle_ms` is how long a client with an open
+  // transaction may send nothing.
+  ClientSession(RunningNode& node, ClientSocket& socket, Service& service, int idle_ms)
+      : node_(node),
+        socket_(socket),
+        service_(service),
+        idle_ms_(idle_ms),
+        cluster_(node, socket),
+        database_(node, socket, service) {}
 
-  // Until the client or the socket is gone.
+  // Serves the client until it or the socket is gone.
   void run();
 
  private:
   void answer();
   void wait_for_next_leader();
   Failure handle(const codec::ClientRequest& request);
+  Failure open(const codec::ClientRequest& request);
 
   RunningNode& node_;
   ClientSocket& socket_;
+  Service& service_;
   const int idle_ms_;
   bool is_legacy_ = false;
   ClusterRequests cluster_;

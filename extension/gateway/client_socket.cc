@@ -1,7 +1,9 @@
 #include "extension/gateway/client_socket.h"
 
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -13,22 +15,22 @@ namespace {
 
 constexpr size_t kBufferSize = 16 << 10;
 constexpr size_t kKeptBody = 1 << 20;
-constexpr int kProtocolMs = 10000;  // to say the first word
+constexpr int kProtocolMs = 10000;  // how long the client's first word may take
 
 }  // namespace
 
-ClientSocket::ClientSocket(int descriptor, Bytes first_bytes, raft::Descriptors& descriptors,
-                           const std::atomic<bool>& is_frozen, int patience_ms)
+ClientSocket::ClientSocket(int descriptor, Bytes first_bytes, base::Descriptors& descriptors,
+                           const Service& service, int patience_ms)
     : descriptor_(descriptor),
       descriptors_(descriptors),
-      is_frozen_(is_frozen),
+      service_(service),
       patience_ms_(patience_ms),
       buffer_(std::move(first_bytes)),
       end_(buffer_.size()) {
   try {
     buffer_.resize(std::max(kBufferSize, buffer_.size()));
   } catch (...) {
-    ::close(descriptor_);  // the destructor of what was not made is not called
+    ::close(descriptor_);  // a constructor that throws has no destructor call
     throw;
   }
   descriptors_.add(descriptor_);
@@ -49,18 +51,12 @@ bool ClientSocket::wait_for(short events, int patience_ms) const {
   return count > 0;
 }
 
-// Signals are blocked: nothing ends the pause but the process.
-void ClientSocket::maybe_freeze() const {
-  while (is_frozen_.load()) ::pause();
-}
-
 ClientSocket::Arrival ClientSocket::fill(int patience_ms) {
   if (patience_ms >= 0 && !wait_for(POLLIN, patience_ms)) return Arrival::kIdle;
   ssize_t size = 0;
   do {
     size = ::recv(descriptor_, buffer_.data(), buffer_.size(), 0);
   } while (size < 0 && errno == EINTR);
-  maybe_freeze();
   if (size <= 0) return Arrival::kClosed;
   begin_ = 0;
   end_ = static_cast<size_t>(size);
@@ -91,15 +87,27 @@ ClientSocket::Arrival ClientSocket::receive_protocol(uint64_t& protocol) {
 
 ClientSocket::Arrival ClientSocket::receive(int idle_ms) {
   if (is_stuck_) return Arrival::kClosed;
+  is_idle_ = buffered() == 0;
   if (body_.capacity() > kKeptBody) Bytes().swap(body_);
   body_.clear();
   Arrival arrival = read(body_, codec::kMessageHeaderSize, idle_ms);
+  is_idle_ = false;
   if (arrival != Arrival::kWhole) return body_.empty() ? arrival : Arrival::kClosed;
   header_ = codec::read_message_header(body_);
   if (header_.body_size > kLongestRequest) return Arrival::kTooLong;
   body_.clear();
   arrival = read(body_, header_.body_size, patience_ms_);
   return arrival == Arrival::kWhole ? arrival : Arrival::kClosed;
+}
+
+bool ClientSocket::skip_body() {
+  for (uint64_t left = header_.body_size; left > 0;) {
+    if (buffered() == 0 && fill(patience_ms_) != Arrival::kWhole) return false;
+    const size_t part = std::min<uint64_t>(left, buffered());
+    begin_ += part;
+    left -= part;
+  }
+  return true;
 }
 
 bool ClientSocket::send(ByteView bytes) {
@@ -116,9 +124,8 @@ bool ClientSocket::send(ByteView bytes) {
   return !is_stuck_;
 }
 
-// Clients send nothing while they wait, but for an INTERRUPT. Whatever else has arrived is the next request.
+// A client that waits sends nothing but INTERRUPT. Anything else that has arrived is the next request.
 ClientSocket::Wish ClientSocket::look() {
-  maybe_freeze();
   if (is_stuck_) return Wish::kGone;
   pollfd polled{descriptor_, POLLIN | POLLRDHUP, 0};
   if (::poll(&polled, 1, 0) > 0) {
@@ -132,15 +139,21 @@ ClientSocket::Wish ClientSocket::look() {
       if (size > 0) end_ += static_cast<size_t>(size);
     }
   }
-  if (buffered() < codec::kMessageHeaderSize) return Wish::kAnswer;
+  const Wish otherwise = service_.is_over() ? Wish::kNodeEnds : Wish::kAnswer;
+  if (buffered() < codec::kMessageHeaderSize) return otherwise;
   const codec::MessageHeader next =
       codec::read_message_header(ByteView(buffer_).subspan(begin_, codec::kMessageHeaderSize));
   const bool interrupts = next.type == static_cast<uint8_t>(codec::RequestType::kInterrupt);
-  return interrupts ? Wish::kInterrupt : Wish::kAnswer;
+  return interrupts ? Wish::kInterrupt : otherwise;
 }
 
-void ClientSocket::shut_down() {
-  ::shutdown(descriptor_, SHUT_RD);
+void ClientSocket::hang_up() {
+  int unread = 0;
+  const bool has_all_answers = is_idle_.load() && ::ioctl(descriptor_, SIOCOUTQ, &unread) == 0 && unread == 0;
+  const linger at_once{1, 0};
+  if (has_all_answers) ::setsockopt(descriptor_, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
+  // When the process ends, requests are answered to the last; its end closes the socket.
+  if (service_.phase() != Service::Phase::kProcessEnds) ::shutdown(descriptor_, SHUT_RD);
 }
 
 }  // namespace dqlite::extension

@@ -1,68 +1,74 @@
-// The connection of one client: whole requests in, answers out.
+// The socket of one client: receives whole requests, and sends answers.
 //
-// Used by the client's own thread, which waits here; only `shut_down` comes from others. What a request claims to be
-// long is never allocated before it has arrived, and a client that neither sends nor takes what it began with is given
-// up after a while. No call raises a signal.
+// Used by the client's own thread, which blocks here; only `hang_up` is called by others. Memory is allocated
+// for bytes that have arrived, not for the length that a request claims. A client that stalls within a
+// request, or does not read its answer, is given up after a while. No call raises SIGPIPE.
 #pragma once
 
 #include <atomic>
 
+#include "codec/base/descriptors.h"
 #include "codec/client_request.h"
-#include "raft/descriptors.h"
+#include "extension/gateway/service.h"
 
 namespace dqlite::extension {
 
-// The longest request, and the longest value that a client may read or write.
+// The longest request, and the longest value that a client may read or write, in bytes.
 constexpr uint64_t kLongestRequest = 64 << 20;
 
 class ClientSocket {
  public:
-  // Takes the descriptor, from which `first_bytes` were read already, and notes it in `descriptors`. Where this object
-  // waits or looks, the thread stops for good once `is_frozen` (see Gateway::freeze).
-  // `patience_ms`: for the next byte of what was begun, in either direction.
-  ClientSocket(int descriptor, Bytes first_bytes, raft::Descriptors& descriptors,
-               const std::atomic<bool>& is_frozen, int patience_ms);
+  // Takes ownership of the descriptor, from which `first_bytes` were read already, and lists it in
+  // `descriptors`. `patience_ms` is how long the next byte of a request or answer may take.
+  ClientSocket(int descriptor, Bytes first_bytes, base::Descriptors& descriptors, const Service& service,
+               int patience_ms);
   ~ClientSocket();
   ClientSocket(const ClientSocket&) = delete;
   ClientSocket& operator=(const ClientSocket&) = delete;
 
   enum class Arrival : uint8_t { kWhole, kClosed, kIdle, kTooLong };
-  // The protocol that the client speaks: its first word.
+  // Receives the client's first word, the version of its protocol.
   Arrival receive_protocol(uint64_t& protocol);
-  // The next request: `header` and `body` are its until the next call. kIdle: none began within `idle_ms`; below zero
-  // there is no limit.
+  // Receives the next request, and sets `header` and `body` until the next call. kIdle: none began within
+  // `idle_ms`; a negative value sets no limit.
   Arrival receive(int idle_ms);
   [[nodiscard]] const codec::MessageHeader& header() const { return header_; }
   [[nodiscard]] ByteView body() const { return body_; }
+  // Reads the rest of a request that was kTooLong, and drops it: clients read no answer before they have
+  // sent everything.
+  bool skip_body();
 
-  // Everything, or false: the client is gone or does not take it.
+  // Returns false if the client is gone or does not read the answer.
   bool send(ByteView bytes);
-  // What was promised cannot be sent: nothing more is, and the client is as good as gone.
+  // Ends the connection within an answer, the rest of which cannot be sent. The client then counts as gone.
   void give_up() { is_stuck_ = true; }
 
-  // While a request is being worked on: does the client still want its answer?
-  enum class Wish : uint8_t { kAnswer, kInterrupt, kGone };
+  // What is to become of the request that is being worked on: the client still wants the answer, it
+  // interrupts, it is gone, or the node ends. Never blocks.
+  enum class Wish : uint8_t { kAnswer, kInterrupt, kGone, kNodeEnds };
   Wish look();
 
-  // Any thread: nothing more is received. An answer that is due can still be sent.
-  void shut_down();
+  // Ends the connection the next time it waits for a request. Any thread. A client that has got all its
+  // answers sees a reset instead of an orderly end: Go's driver takes a reset for "nothing was done" and uses
+  // another connection, but reports an orderly end to the program.
+  void hang_up();
 
  private:
   Arrival read(Bytes& out, uint64_t size, int first_patience_ms);
   Arrival fill(int patience_ms);
   bool wait_for(short events, int patience_ms) const;
-  void maybe_freeze() const;
   [[nodiscard]] size_t buffered() const { return end_ - begin_; }
 
   const int descriptor_;
-  raft::Descriptors& descriptors_;
-  const std::atomic<bool>& is_frozen_;
+  base::Descriptors& descriptors_;
+  const Service& service_;
   const int patience_ms_;
-  // What has arrived and is not taken yet: from begin_ to end_.
+  // Bytes that have arrived and are not taken yet, from begin_ to end_.
   Bytes buffer_;
   size_t begin_ = 0;
   size_t end_ = 0;
-  bool is_stuck_ = false;  // an answer was not taken
+  bool is_stuck_ = false;             // the client does not read an answer, or was given up
+  std::atomic<bool> is_idle_{false};  // all requests that have arrived are answered
   codec::MessageHeader header_;
   Bytes body_;
 };

@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <charconv>
 
+#include "codec/base/clock.h"
 #include "codec/checksum.h"
 #include "extension/gateway/remote_node.h"
+#include "raft/node.h"
 
 namespace dqlite::extension {
 namespace {
@@ -14,14 +16,14 @@ using codec::ClientRequest;
 using codec::ClientRole;
 using raft::MemberRole;
 
-constexpr std::chrono::seconds kLongestChange{60};  // a member that is to vote gets the log first
+constexpr std::chrono::seconds kLongestChange{60};  // a future voter first gets the log
 
 ClientRole role_for_clients(MemberRole role) {
   if (role == MemberRole::kVoter) return ClientRole::kVoter;
   return role == MemberRole::kStandby ? ClientRole::kStandby : ClientRole::kSpare;
 }
 
-// Clients know failure domains as numbers: a word becomes one that only this word has.
+// Clients know failure domains as numbers, so a name is sent as its checksum.
 uint64_t number_of_domain(const std::string& domain) {
   if (domain.empty()) return 0;
   uint64_t number = 0;
@@ -36,13 +38,15 @@ ClientFailure unknown_format(uint64_t format) {
 
 }  // namespace
 
-raft::Deadline ClusterRequests::deadline() const {
-  return raft::Clock::now() + std::chrono::milliseconds(node_.timeout_ms());
+Deadline ClusterRequests::deadline() const {
+  return Clock::now() + std::chrono::milliseconds(node_.timeout_ms());
 }
 
-Failure ClusterRequests::leader(bool is_legacy) {
+Failure ClusterRequests::leader(bool is_legacy, bool is_ending) {
   const raft::NodeStatus status = node_.node().status();
-  const bool is_known = status.leader != 0 && !status.leader_address.empty();
+  const bool is_this = status.leader == status.identity.node_id;
+  const bool is_known = status.leader != 0 && !status.leader_address.empty() && !(is_this && is_ending);
+  has_named_this_node_ = is_known && is_this;
   socket_.send(
       codec::encode_server(is_known ? status.leader : 0, is_known ? status.leader_address : "", is_legacy));
   return {};
@@ -83,7 +87,8 @@ Failure ClusterRequests::add(const ClientRequest& request) {
   const std::string address(request.text);
   const raft::NodeStatus status = node_.node().status();
   if (status.standing == raft::Standing::kNew || status.standing == raft::Standing::kJoining) {
-    if (Status joined = node_.beginnings().join(address, deadline()); !joined) return failure_of(joined);
+    if (Status joined = node_.cluster_bootstrap().join(address, deadline()); !joined)
+      return failure_of(joined);
     socket_.send(codec::encode_empty());
     return {};
   }
@@ -98,22 +103,27 @@ Failure ClusterRequests::add(const ClientRequest& request) {
     if (!joined) return failure_of(joined.status());
   }
   added_[request.number] = address;
+  node_.gateway().member_numbers().note(request.number, address);
   socket_.send(codec::encode_empty());
   return {};
+}
+
+std::string ClusterRequests::address_of(uint64_t number) {
+  if (const auto added = added_.find(number); added != added_.end()) return added->second;
+  const std::vector<raft::MemberStatus> members = node_.node().status().members;
+  const auto has_it = [number](const raft::MemberStatus& each) { return each.member.id == number; };
+  if (std::any_of(members.begin(), members.end(), has_it)) return "";
+  return node_.gateway().member_numbers().address_of(number);
 }
 
 Failure ClusterRequests::change_members(raft::MemberAction action, uint64_t id, MemberRole role) {
   raft::MemberChange change;
   change.action = action;
   change.role = role;
-  const auto added = added_.find(id);
-  if (added == added_.end()) {
-    change.id = id;
-  } else {
-    change.address = added->second;
-  }
+  change.address = address_of(id);
+  if (change.address.empty()) change.id = id;
   const Result<raft::MemberAnswer> answer =
-      node_.node().change_members(change, std::max(deadline(), raft::Clock::now() + kLongestChange));
+      node_.node().change_members(change, std::max(deadline(), Clock::now() + kLongestChange));
   if (!answer) return failure_of(answer.status());
   socket_.send(codec::encode_empty());
   return {};
@@ -121,7 +131,7 @@ Failure ClusterRequests::change_members(raft::MemberAction action, uint64_t id, 
 
 Failure ClusterRequests::assign(const ClientRequest& request) {
   constexpr MemberRole kRoles[] = {MemberRole::kVoter, MemberRole::kStandby,
-                                   MemberRole::kSpare};  // as clients count
+                                   MemberRole::kSpare};  // in the protocol's order
   const uint64_t role = request.role.value_or(0);
   if (role >= std::size(kRoles))
     return ClientFailure{kUnknownRequest, "unrecognized role " + std::to_string(role)};

@@ -1,13 +1,15 @@
-// What clients ask about the cluster, and ask of it: the same as the SQL functions dqlite_role(), dqlite_remove() and
-// dqlite_transfer() do, and the table dqlite_cluster shows. Any member answers.
+// Requests of clients about the cluster. They do what the SQL functions dqlite_role(), dqlite_remove() and
+// dqlite_transfer() do, and return what the table dqlite_cluster shows. Any member answers.
 //
-// Members have the numbers that this cluster gave them. A client that adds one gives it a number of its own: that one is
-// good on the same connection for what comes after.
+// A member's number is the id that this cluster gave it. A client that adds a member chooses a number itself,
+// which is valid, too (member_numbers.h). If a number is both, it means the client's member on the connection
+// that added it, and the cluster's on all others.
 #pragma once
 
 #include <atomic>
 #include <map>
 
+#include "codec/base/clock.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
 #include "extension/running_node.h"
@@ -16,16 +18,20 @@ namespace dqlite::extension {
 
 class ClusterRequests {
  public:
-  // Both live as long as this object.
+  // Both must outlive this object.
   ClusterRequests(RunningNode& node, ClientSocket& socket) : node_(node), socket_(socket) {}
 
-  // Each sends the answer if it succeeds.
-  Failure leader(bool is_legacy);
+  // Each of these requests sends the answer if it succeeds.
+  // `is_ending`: this node ends, and must not be named to clients.
+  Failure leader(bool is_legacy, bool is_ending);
+  // Returns true if this client was told that this node leads.
+  [[nodiscard]] bool has_named_this_node() const { return has_named_this_node_; }
   Failure members(const codec::ClientRequest& request);
   Failure describe(const codec::ClientRequest& request);
   Failure set_weight(const codec::ClientRequest& request);
-  // On a member: the node at that address, which must be new, becomes one. On a new node: it joins the cluster of the
-  // node at that address. So a member passes the request on, with its own address.
+  // Adds a member. If this node is a member, the address is that of a new node, which joins the cluster. If
+  // this node is new, it joins the cluster of the node at that address. So a member passes the request on,
+  // with its own address.
   Failure add(const codec::ClientRequest& request);
   Failure assign(const codec::ClientRequest& request);
   Failure remove(const codec::ClientRequest& request);
@@ -34,11 +40,16 @@ class ClusterRequests {
  private:
   Failure change_members(raft::MemberAction action, uint64_t id,
                          raft::MemberRole role = raft::MemberRole::kVoter);
-  [[nodiscard]] raft::Deadline deadline() const;
+  // Returns the address of the member to which a client gave this number; empty if it is an id
+  // of the cluster.
+  std::string address_of(uint64_t number);
+  [[nodiscard]] Deadline deadline() const;
 
   RunningNode& node_;
   ClientSocket& socket_;
-  std::map<uint64_t, std::string> added_;  // by the client's number: its address
+  bool has_named_this_node_ = false;
+  // By the number that the client gave on this connection: the member's address.
+  std::map<uint64_t, std::string> added_;
 };
 
 }  // namespace dqlite::extension

@@ -11,7 +11,7 @@ namespace {
 using codec::Value;
 using codec::ValueType;
 
-// Reads a text from left to right; the first thing that does not fit is remembered.
+// Reads a text from left to right, and remembers whether something did not fit.
 class TimeReader {
  public:
   explicit TimeReader(std::string_view text) : rest_(text) {}
@@ -112,8 +112,10 @@ Value column_value(sqlite3_stmt* statement, int column, ColumnKind kind) {
       return codec::real_value(sqlite3_column_double(statement, column));
     case SQLITE_TEXT: {
       Value value = text_of(statement, column);
-      if (kind == ColumnKind::kTime && is_time(value.text())) value.type = ValueType::kIso8601;
-      // The protocol ends a text at its first NUL: so nothing is lost.
+      // Clients read an empty text as no time, like NULL.
+      const bool is_time_or_none = value.bytes.empty() || is_time(value.text());
+      if (kind == ColumnKind::kTime && is_time_or_none) value.type = ValueType::kIso8601;
+      // The protocol ends a text at its first NUL, so such a text is sent as a blob.
       if (std::find(value.bytes.begin(), value.bytes.end(), 0) != value.bytes.end())
         value.type = ValueType::kBlob;
       return value;

@@ -7,7 +7,7 @@
 #include <atomic>
 #include <filesystem>
 
-#include "vfs/backup.h"
+#include "vfs/database/backup.h"
 
 namespace dqlite::extension {
 namespace {
@@ -15,7 +15,7 @@ namespace {
 constexpr char kDumpPrefix[] = "dump-";
 constexpr size_t kDumpPart = 256 << 10;
 constexpr uint64_t kMostBytes = (32ULL << 30) - (1 << 20);
-constexpr uint64_t kUnknownDatabase = 1002;  // as dqlite has it
+constexpr uint64_t kUnknownDatabase = 1002;  // as in Canonical's dqlite
 
 vfs::Database* find_database(vfs::DatabaseSet& databases, std::string_view name) {
   for (vfs::Database* database : databases.databases()) {
@@ -42,7 +42,7 @@ bool send_file(ClientSocket& socket, int descriptor, uint64_t size) {
   Bytes part(kDumpPart);
   for (uint64_t offset = 0; offset < size;) {
     const ssize_t got = ::pread(descriptor, part.data(), part.size(), static_cast<off_t>(offset));
-    // What was promised cannot be taken back: the client sees a connection that ends within its answer.
+    // The length was sent already, so after a failure the connection ends within the answer.
     if (got <= 0 || !socket.send(ByteView(part).first(static_cast<size_t>(got)))) return false;
     offset += static_cast<uint64_t>(got);
   }
@@ -65,6 +65,7 @@ Failure send_dump(RunningNode& node, ClientSocket& socket, std::string_view name
   if (database == nullptr) {
     return codec::ClientFailure{kUnknownDatabase, "this node has no database '" + std::string(name) + "'"};
   }
+  if (Status there = node.databases().has_state(*database); !there) return failure_of(there);
   const std::string path =
       node.databases().paths().node_directory + "/" + kDumpPrefix + std::to_string(count.fetch_add(1));
   const Result<uint64_t> written =
@@ -83,8 +84,9 @@ Failure send_dump(RunningNode& node, ClientSocket& socket, std::string_view name
   if (size > kMostBytes) {
     return codec::ClientFailure{SQLITE_TOOBIG, "the protocol has no room for a file of more than 32 GB"};
   }
-  socket.send(codec::encode_file_head(name, size));
+  socket.send(codec::encode_dump_head(name, size));
   if (!send_file(socket, file.get(), size)) socket.give_up();
+  socket.send(codec::encode_dump_tail(name));
   return {};
 }
 

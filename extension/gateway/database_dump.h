@@ -1,8 +1,9 @@
-// One database as a plain SQLite file, for a client.
+// Sends one database to a client as a plain SQLite file.
 //
-// The file is written into the node's own directory first, by what dqlite_backup() uses (vfs/backup.h), and has no name
-// any more while it is sent: so it is whole and checked before its first byte leaves, takes no memory whatever its
-// size, and a slow client holds up neither commits nor checkpoints. On the client's thread; any member answers.
+// The file is first written into the node's own directory, as dqlite_backup() does it
+// (vfs/database/backup.h), and is unlinked before it is sent. So it is whole and checked before its first
+// byte leaves, needs no memory whatever its size, and a slow client delays neither commits nor checkpoints.
+// Runs on the client's thread; any member answers.
 #pragma once
 
 #include "extension/gateway/client_socket.h"
@@ -11,7 +12,7 @@
 
 namespace dqlite::extension {
 
-// Files that a process left which was killed meanwhile.
+// Deletes files that a killed process left behind.
 void remove_old_dumps(const std::string& node_directory);
 
 Failure send_dump(RunningNode& node, ClientSocket& socket, std::string_view name);

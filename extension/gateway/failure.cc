@@ -1,12 +1,12 @@
 #include "extension/gateway/failure.h"
 
 #include "extension/connection_node.h"
-#include "vfs/error_codes.h"
+#include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 namespace {
 
-// The codes of this VFS become those that dqlite has for the same.
+// Translates the codes of this VFS into those of Canonical's dqlite.
 uint64_t code_for_clients(int code) {
   switch (code) {
     case vfs::kNotLeader:
@@ -21,15 +21,15 @@ uint64_t code_for_clients(int code) {
 }
 
 bool is_of_this_vfs(int code) {
-  return code == vfs::kNodeFailed || code == vfs::kSnapshotLost || code == vfs::kReadUnconfirmed ||
-         code_for_clients(code) != static_cast<uint64_t>(code);
+  return code == vfs::kLeadershipLost || code == vfs::kNodeFailed || code == vfs::kSnapshotLost ||
+         code == vfs::kReadUnconfirmed || code_for_clients(code) != static_cast<uint64_t>(code);
 }
 
 }  // namespace
 
 codec::ClientFailure failure_of(sqlite3* handle) {
   const int code = sqlite3_extended_errcode(handle);
-  // SQLite has no words for the codes that it does not know.
+  // SQLite has no text for codes that it does not know.
   const std::string sentence = is_of_this_vfs(code) || code == SQLITE_CANTOPEN ? vfs::last_error(handle) : "";
   if (code == SQLITE_OK) return {SQLITE_INTERRUPT, "interrupted"};
   return {code_for_clients(code), sentence.empty() ? sqlite3_errmsg(handle) : sentence};

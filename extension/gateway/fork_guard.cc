@@ -4,12 +4,13 @@
 
 #include <iterator>
 
-#include "vfs/sqlite_api.h"
+#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
 namespace {
 
-// From the outermost: the VFS asks for random numbers, those once for a VFS, and everybody for memory.
+// SQLite's lock order, outermost first: the VFS asks for random numbers, their generator looks for a VFS when
+// it starts, and everybody allocates memory.
 constexpr int kMutexes[] = {SQLITE_MUTEX_STATIC_OPEN, SQLITE_MUTEX_STATIC_VFS1, SQLITE_MUTEX_STATIC_PRNG,
                             SQLITE_MUTEX_STATIC_MAIN, SQLITE_MUTEX_STATIC_LRU,  SQLITE_MUTEX_STATIC_PMEM,
                             SQLITE_MUTEX_STATIC_MEM};

@@ -3,21 +3,24 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <cerrno>
+#include <cstring>
 #include <exception>
 
+#include "codec/base/clock.h"
+#include "codec/base/log_queue.h"
+#include "codec/base/thread.h"
 #include "extension/gateway/client_session.h"
 #include "extension/gateway/database_dump.h"
 #include "extension/gateway/fork_guard.h"
-#include "vfs/error_codes.h"
-#include "vfs/quiet_thread.h"
 
 namespace dqlite::extension {
 namespace {
 
-// A host may have been built for one thread, or have asked for it with sqlite3_config(): then a connection has no mutex,
-// even if it wants one.
+// Returns false if SQLite was built for a single thread, or set to one with sqlite3_config(): its connections
+// then have no mutex, even if one is asked for.
 bool sqlite_has_threads() {
-  if (sqlite3_threadsafe() == 0) return false;
+  if (sqlite3_threadsafe() == 0 || vfs::lacks_mutexes()) return false;
   sqlite3* probe = nullptr;
   constexpr int kFlags =
       SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_MEMORY | SQLITE_OPEN_FULLMUTEX;
@@ -27,20 +30,28 @@ bool sqlite_has_threads() {
   return has_mutex;
 }
 
+// Returns an empty text if this process can serve clients.
+std::string why_no_service() {
+  static const bool has_threads = sqlite_has_threads();
+  const std::string reason = vfs::why_no_clients();
+  return reason.empty() && !has_threads ? "the SQLite of this process works for a single thread only"
+                                        : reason;
+}
+
 }  // namespace
 
 void Gateway::begin(RunningNode& node) {
   if (limits_.clients == 0) return;
-  const bool has_threads = sqlite_has_threads();
-  if (has_threads) {
+  const std::string reason = why_no_service();
+  if (reason.empty()) {
     guard_forks();
     remove_old_dumps(node.databases().paths().node_directory);
   }
   std::lock_guard lock(mutex_);
-  if (has_threads) {
+  if (reason.empty()) {
     node_ = &node;
   } else {
-    problem_ = "clients are not served: the SQLite of this process works for a single thread only";
+    problem_ = "clients are not served: " + reason;
   }
 }
 
@@ -53,17 +64,42 @@ void Gateway::client_arrived(int descriptor, Bytes first_bytes) {
     return refuse(descriptor, problem_);
   }
   try {
-    vfs::start_quiet_thread("dqlite-client", [this, descriptor, first = std::move(first_bytes)]() mutable {
-      serve(descriptor, std::move(first));
-    }).detach();
-    threads_++;
+    start(*node_, descriptor, std::move(first_bytes));
   } catch (const std::exception& error) {
     problem_ = std::string("a client was refused, since there is no thread for it: ") + error.what();
     refuse(descriptor, problem_);
   }
 }
 
-// Clients take what they find for the answer to their first request.
+// Requires mutex_. Throws if no thread can be started.
+void Gateway::start(RunningNode& node, int descriptor, Bytes first_bytes) {
+  base::start_thread("dqlite-client", [this, &node, descriptor, first = std::move(first_bytes)]() mutable {
+    serve(node, descriptor, std::move(first));
+  }).detach();
+  threads_++;
+}
+
+Result<int> Gateway::connect_own(RunningNode& node) {
+  if (const std::string reason = why_no_service(); !reason.empty()) {
+    return Status(Code::kRefused, "this node leads, and runs no SQL for dqlite_exec() and dqlite_query(): " +
+                                      reason + ". Run the statement here without them");
+  }
+  guard_forks();
+  int ends[2];
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) != 0) {
+    return Status(Code::kBusy, std::string("no socket is to be had: ") + std::strerror(errno));
+  }
+  try {
+    std::lock_guard lock(mutex_);
+    start(node, ends[1], {});
+    return ends[0];
+  } catch (const std::exception& error) {
+    for (const int end : ends) ::close(end);
+    return Status(Code::kBusy, std::string("there is no thread for it: ") + error.what());
+  }
+}
+
+// Clients take whatever they find for the answer to their first request.
 void Gateway::refuse(int descriptor, const std::string& reason) {
   if (!reason.empty()) {
     const Bytes answer = codec::encode_failure({SQLITE_BUSY, reason});
@@ -72,13 +108,11 @@ void Gateway::refuse(int descriptor, const std::string& reason) {
   ::close(descriptor);
 }
 
-void Gateway::serve(int descriptor, Bytes first_bytes) {
+void Gateway::serve(RunningNode& node, int descriptor, Bytes first_bytes) {
   try {
-    ClientSocket socket(descriptor, std::move(first_bytes), descriptors_, is_frozen_, limits_.idle_ms);
-    RunningNode* node = nullptr;
+    ClientSocket socket(descriptor, std::move(first_bytes), descriptors_, service_, limits_.idle_ms);
     {
       std::lock_guard lock(mutex_);
-      node = node_;
       sockets_.insert(&socket);
     }
     struct Listed {
@@ -89,22 +123,32 @@ void Gateway::serve(int descriptor, Bytes first_bytes) {
       Gateway& gateway;
       ClientSocket& socket;
     } listed{*this, socket};
-    if (node != nullptr) ClientSession(*node, socket, limits_.idle_ms).run();
+    if (!service_.is_over()) ClientSession(node, socket, service_, limits_.idle_ms).run();
   } catch (const std::exception& error) {
-    vfs::queue_log(std::string("a client's connection was ended: ") + error.what());
+    base::queue_log(std::string("a client's connection was ended: ") + error.what());
   }
   std::lock_guard lock(mutex_);
   threads_--;
   changed_.notify_all();
 }
 
-void Gateway::stop(raft::Deadline deadline) {
+void Gateway::end_service(Deadline deadline) {
+  {
+    std::lock_guard lock(mutex_);
+    node_ = nullptr;
+  }
+  service_.end(Service::Phase::kNodeEnds);
+  (void)service_.wait_empty(deadline);
+}
+
+void Gateway::stop(Deadline deadline) {
+  end_service(deadline);
+  if (service_.phase() == Service::Phase::kProcessEnds) (void)service_.wait_answered(deadline);
   std::unique_lock lock(mutex_);
-  node_ = nullptr;
-  if (is_frozen_) return;
-  for (ClientSocket* socket : sockets_) socket->shut_down();
+  for (ClientSocket* socket : sockets_) socket->hang_up();
+  if (service_.phase() == Service::Phase::kProcessEnds) return;
   const auto ended = [this] { return threads_ == 0; };
-  if (deadline == raft::Deadline::max()) {
+  if (deadline == Deadline::max()) {
     changed_.wait(lock, ended);
   } else {
     changed_.wait_until(lock, deadline, ended);

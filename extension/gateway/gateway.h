@@ -1,19 +1,22 @@
-// Clients of dqlite's own protocol, served by this node at its `listen` address.
+// Serves clients that speak the protocol of Canonical's dqlite, at the `listen` address of the node.
 //
-// The consensus has the port; what does not begin as a node arrives here. Each client has a thread of its own (see
-// client_session.h for why), up to a number that the URI gives. These threads call SQLite, as the application's do, and
-// so there are none where SQLite was made for a single thread; like all threads of the node they block every signal.
+// The consensus owns the port, and hands over every connection that does not begin as another node's does.
+// Each client has a thread of its own (client_session.h says why), up to a number that the URI sets. These
+// threads call SQLite, as the application's threads do, so no client is served if SQLite was made for a
+// single thread. Like all threads of the node they block every signal.
 #pragma once
 
-#include <atomic>
 #include <condition_variable>
 #include <mutex>
 #include <set>
 #include <string>
 
+#include "codec/base/clock.h"
+#include "codec/base/descriptors.h"
+#include "codec/base/status.h"
 #include "codec/bytes.h"
-#include "raft/descriptors.h"
-#include "raft/node.h"
+#include "extension/gateway/member_numbers.h"
+#include "extension/gateway/service.h"
 
 namespace dqlite::extension {
 
@@ -21,45 +24,56 @@ class ClientSocket;
 class RunningNode;
 
 struct GatewayLimits {
-  int clients = 500;    // at once; 0: none are served
-  int idle_ms = 10000;  // for which a transaction, a request or an answer may wait for its client
+  int clients = 500;    // at the same time; 0: no client is served
+  int idle_ms = 10000;  // how long a transaction, a request or an answer may wait for its client
 };
 
 class Gateway {
  public:
   explicit Gateway(const GatewayLimits& limits) : limits_(limits) {}
-  ~Gateway() { stop(raft::Deadline::max()); }
+  ~Gateway() { stop(Deadline::max()); }
   Gateway(const Gateway&) = delete;
   Gateway& operator=(const Gateway&) = delete;
 
-  // From now on clients are served. On the thread of an application. `node` lives as long as this object.
+  // Begins to serve clients. Called on an application thread. `node` must outlive this object.
   void begin(RunningNode& node);
-  // The loop thread: somebody connected, and sent this. Never waits.
+  // Takes over a new connection, and the first bytes that came from it. Called on the loop
+  // thread; never blocks.
   void client_arrived(int descriptor, Bytes first_bytes);
-  // Takes no more clients, interrupts what runs, and waits until every client has ended, or for the deadline. Not
-  // from a client's own thread.
-  void stop(raft::Deadline deadline);
-  // The process ends: its clients' threads stop where they are, at their next step. An interrupted statement would have
-  // SQLite call the log function of the host, whose main function has returned already, and what that function uses may
-  // be gone with it. Never waits; `stop` does not either then.
-  void freeze() { is_frozen_ = true; }
-  // In a forked child: closes the clients' sockets. Takes no lock.
+  // Connects a client in this process, without network, even if no other clients are served. Returns the
+  // client's end of the connection, which is non-blocking and which the caller must close. Called on
+  // application threads.
+  Result<int> connect_own(RunningNode& node);
+  // Called when the process ends: no request begins any more, and running ones stop where they are
+  // (service.h). Never blocks.
+  void freeze() { service_.end(Service::Phase::kProcessEnds); }
+  // Called when the node ends: takes no new clients, interrupts running requests, and waits until they have
+  // ended or the deadline has passed. The connected clients are told to use another member once there is a
+  // new leader. Not for a client's own thread.
+  void end_service(Deadline deadline);
+  // Calls end_service(), and then ends the connections. A client that waits for a COMMIT gets its
+  // outcome before.
+  void stop(Deadline deadline);
+  // Closes the clients' sockets in a forked child. Takes no lock.
   void close_after_fork() { descriptors_.close_all(); }
 
+  [[nodiscard]] MemberNumbers& member_numbers() { return member_numbers_; }
   [[nodiscard]] size_t client_count();
-  // Why clients are not served, or not all; empty if they are.
+  // Why no clients are served, or why some were refused; else empty.
   [[nodiscard]] std::string problem();
 
  private:
-  void serve(int descriptor, Bytes first_bytes);
+  void start(RunningNode& node, int descriptor, Bytes first_bytes);
+  void serve(RunningNode& node, int descriptor, Bytes first_bytes);
   void refuse(int descriptor, const std::string& reason);
 
   const GatewayLimits limits_;
-  std::atomic<bool> is_frozen_{false};
-  raft::Descriptors descriptors_;
+  Service service_;
+  MemberNumbers member_numbers_;
+  base::Descriptors descriptors_;
   std::mutex mutex_;  // guards what follows
   std::condition_variable changed_;
-  RunningNode* node_ = nullptr;  // null: not begun, or stopped
+  RunningNode* node_ = nullptr;  // null before `begin` and after `end_service`
   std::string problem_;
   int threads_ = 0;
   std::set<ClientSocket*> sockets_;

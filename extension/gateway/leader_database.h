@@ -1,53 +1,75 @@
-// A database on the leader of a cluster, reached as a client: what dqlite_query() and dqlite_exec() work with.
+// A database on the leader of a cluster, used as a client would: dqlite_query() and
+// dqlite_exec() work with it.
 //
-// On application threads, inside a call of SQLite. Nothing of it takes part in the transaction of the connection that
-// calls.
+// Called on application threads, inside a call of SQLite. The statements are no part of the calling
+// connection's transaction. One object runs one SQL text, which may have several statements.
 #pragma once
 
+#include <chrono>
 #include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
-#include "extension/gateway/remote_node.h"
+#include "codec/base/clock.h"
+#include "extension/connection_node.h"
+#include "extension/gateway/leader_connector.h"
+#include "extension/gateway/remote_failure.h"
 #include "extension/interrupt_probe.h"
 
 namespace dqlite::extension {
-
-// A failure, with the code that SQLite is to give.
-struct RemoteFailure {
-  int code = SQLITE_ERROR;
-  std::string sentence;
-};
 
 class LeaderDatabase {
  public:
   explicit LeaderDatabase(sqlite3* handle) : handle_(handle), probe_(handle) {}
 
-  // `place`: 'host:port' of any member, for the database of the same name as this connection's, or 'host:port/name';
-  // unset: this connection's own cluster. Runs `request` on whoever leads, and on the next leader if that one does not
-  // any more; `answer` is the body of what came first.
+  // Runs `request` on the leader, and on the next leader if that one does not lead any more. `answer` is the
+  // body of the first message.
+  //
+  // `place` is 'host:port/name', with the address of any member; without '/name' the database has the name of
+  // this connection's. Unset, it means the database of this connection in its own cluster, which a new node
+  // founds for the first statement that writes.
   std::optional<RemoteFailure> run(const std::optional<std::string>& place,
                                    const codec::ClientRequest& request, codec::ResponseType expected,
                                    ByteView& answer);
-  // The next message of the same answer.
+  // Receives the next message of the same answer.
   std::optional<RemoteFailure> next(codec::ResponseType expected, ByteView& answer);
+  // Called after the last message, which is not valid any more on return. Fails if the text has left a
+  // transaction open, which is rolled back. Else waits until this node has applied what was written, so
+  // that the next SELECT here finds it. A time-out of this wait is no failure: dqlite_last_error() then
+  // says what is in the way.
+  std::optional<RemoteFailure> finish();
+  // The wait of `finish` alone, for a caller that may not read up to the last message.
+  void wait_until_seen();
 
  private:
   struct Target {
-    std::string address;  // empty: this connection's cluster knows
+    std::string address;  // empty: the leader of this connection's own cluster
     std::string database;
     std::chrono::milliseconds patience{5000};
   };
 
   Result<Target> find(const std::optional<std::string>& place);
-  Status connect(const Target& target);
-  Result<std::string> leader_of(const Target& target);
-  [[nodiscard]] RemoteFailure failure_of_node(const Status& status) const;
+  [[nodiscard]] std::optional<RemoteFailure> obstacle(const codec::ClientRequest& request) const;
+  Status found_cluster(Clock::time_point deadline);
+  Status connect(Clock::time_point deadline);
+  Status ask(const codec::ClientRequest& request, codec::ResponseType expected, ByteView& answer,
+             Clock::time_point deadline);
+  Status pause();
+  [[nodiscard]] bool may_be_repeated(const Status& status) const;
+  RemoteFailure failure_of(const Status& status);
+  // Rolls back on the leader. Returns whether a transaction was open there; unset if nobody knows.
+  std::optional<bool> roll_back();
+  [[nodiscard]] bool will_be_seen() const;
 
   sqlite3* handle_;
   InterruptProbe probe_;
   bool was_interrupted_ = false;
+  std::optional<ConnectionNode> own_;  // unset if this connection has no node
+  Target target_;
+  std::string sql_;
+  bool may_write_ = false;
+  bool was_asked_ = false;  // the SQL text was sent, or may have been
+  bool is_here_ = false;    // see LeaderConnection::is_here
   std::unique_ptr<RemoteNode> node_;
 };
 

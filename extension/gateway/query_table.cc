@@ -16,7 +16,7 @@ namespace {
 using codec::Value;
 using codec::ValueType;
 
-// The columns: the row, the arguments of the function, the values.
+// Columns, in this order: the row as JSON, the arguments of the function, the values.
 constexpr int kRowColumn = 0;
 constexpr int kAddressColumn = 1;
 constexpr int kSqlColumn = 2;
@@ -38,14 +38,14 @@ struct QueryTable : ReadOnlyTable {
   int best_index(sqlite3_index_info* info);
 };
 
-// The arguments come as conditions on hidden columns: the first ones of an unbroken row of them.
+// Arguments arrive as conditions on hidden columns. They count up to the first column that has none.
 int QueryTable::best_index(sqlite3_index_info* info) {
-  std::array<int, kFirstValue> condition_of{};  // by column: the place of its condition, from 1
+  std::array<int, kFirstValue> condition_of{};  // by column: the number of its condition, from 1
   for (int i = 0; i < info->nConstraint; i++) {
     const auto& constraint = info->aConstraint[i];
     const bool is_argument = constraint.iColumn >= kAddressColumn && constraint.iColumn < kFirstValue;
     if (!is_argument || constraint.op != SQLITE_INDEX_CONSTRAINT_EQ) continue;
-    if (constraint.usable == 0) return SQLITE_CONSTRAINT;  // an argument from a table that is read later
+    if (constraint.usable == 0) return SQLITE_CONSTRAINT;  // the argument is from a table that is read later
     condition_of[static_cast<size_t>(constraint.iColumn)] = i + 1;
   }
   int count = 0;
@@ -60,7 +60,7 @@ int QueryTable::best_index(sqlite3_index_info* info) {
                 "dqlite_query takes an address or NULL and a statement, as in "
                 "dqlite_query(NULL, 'SELECT * FROM t')");
   }
-  info->estimatedCost = 1e12;  // once, and not for each row of another table
+  info->estimatedCost = 1e12;  // high, so that SQLite calls this once and not for each row of another table
   return SQLITE_OK;
 }
 
@@ -80,7 +80,7 @@ void append_quoted(std::string& json, std::string_view text) {
   json += '"';
 }
 
-// A blob as its hexadecimal digits: JSON has no bytes.
+// A blob becomes hexadecimal digits, since JSON has no bytes.
 void append_value(std::string& json, const Value& value) {
   std::array<char, 40> number{};
   switch (value.type) {
@@ -93,7 +93,7 @@ void append_value(std::string& json, const Value& value) {
       sqlite3_snprintf(number.size(), number.data(), "%!.15g", value.real);
       json += std::isfinite(value.real) ? number.data()
               : value.real > 0          ? "9e999"
-                                        : "-9e999";  // as SQLite has it
+                                        : "-9e999";  // infinity, as SQLite writes it
       return;
     case ValueType::kText:
     case ValueType::kIso8601:
@@ -129,13 +129,13 @@ struct QueryCursor : sqlite3_vtab_cursor {
   int column(sqlite3_context* context, int number) const;
   [[nodiscard]] sqlite3_int64 row_id() const { return passed + 1; }
 
-  // What the leader answered.
+  // Takes the next message of the leader's answer, or the failure to get one.
   int take_rows(const std::optional<RemoteFailure>& failure, ByteView message);
 
   std::unique_ptr<LeaderDatabase> leader;
-  codec::ClientRows rows;  // of the newest message
+  codec::ClientRows rows;  // those of the newest message
   size_t position = 0;
-  sqlite3_int64 passed = 0;  // rows, of all messages
+  sqlite3_int64 passed = 0;  // rows read so far, in all messages
 };
 
 int QueryCursor::take_rows(const std::optional<RemoteFailure>& failure, ByteView message) {
@@ -145,7 +145,9 @@ int QueryCursor::take_rows(const std::optional<RemoteFailure>& failure, ByteView
   if (!decoded) return table.fail(SQLITE_ERROR, decoded.status().sentence());
   rows = std::move(*decoded);
   position = 0;
-  return SQLITE_OK;
+  if (!rows.is_last) return SQLITE_OK;
+  const std::optional<RemoteFailure> unfinished = leader->finish();
+  return unfinished ? table.fail(unfinished->code, unfinished->sentence) : SQLITE_OK;
 }
 
 int QueryCursor::filter(int count, sqlite3_value** values) {
@@ -153,15 +155,21 @@ int QueryCursor::filter(int count, sqlite3_value** values) {
   if (sqlite3_value_type(values[0]) != SQLITE_NULL) {
     place = reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
   }
+  auto& table = *static_cast<QueryTable*>(pVtab);
   const unsigned char* sql = sqlite3_value_text(values[1]);
+  if (sql == nullptr) return table.fail(SQLITE_ERROR, "the statement for dqlite_query() is NULL");
   codec::ClientRequest request{.type = codec::RequestType::kQuerySql, .schema = 1};
-  request.text = sql == nullptr ? "" : reinterpret_cast<const char*>(sql);
-  for (int i = 2; i < count; i++) request.parameters.push_back(value_of(values[i]));
-  leader = std::make_unique<LeaderDatabase>(static_cast<QueryTable*>(pVtab)->handle);
+  request.text = reinterpret_cast<const char*>(sql);
+  Result<std::vector<Value>> parameters = statement_parameters(count, values, 2);
+  if (!parameters) return table.fail(SQLITE_ERROR, parameters.status().sentence());
+  request.parameters = std::move(*parameters);
+  leader = std::make_unique<LeaderDatabase>(table.handle);
   passed = 0;
   ByteView answer;
   const auto failure = leader->run(place, request, codec::ResponseType::kRows, answer);
-  return take_rows(failure, answer);
+  const int rc = take_rows(failure, answer);
+  if (rc == SQLITE_OK && !rows.is_last) leader->wait_until_seen();  // LIMIT may end the reading early
+  return rc;
 }
 
 int QueryCursor::next() {

@@ -1,10 +1,11 @@
-// The table behind dqlite_query(address, sql, argument, ...): a row for each row of the result.
+// The table-valued function dqlite_query(address, sql, argument, ...): one row for each row of the result.
 //
-// SQLite wants to know the columns before the statement is known. So there is one for the whole row, as JSON, and behind
-// it, not shown by '*', c1 to c64 for the values as they are. Rows are read from the leader as they are asked for.
+// SQLite asks for the columns before the statement is known. So one column has the whole row as JSON, and the
+// hidden columns c1 to c64 have the values as they are; '*' does not show them. Rows are fetched from the
+// leader as they are read.
 #pragma once
 
-#include "vfs/sqlite_api.h"
+#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
 

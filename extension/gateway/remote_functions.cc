@@ -1,11 +1,14 @@
 #include "extension/gateway/remote_functions.h"
 
 #include <new>
+#include <optional>
+#include <utility>
+#include <vector>
 
 #include "extension/gateway/leader_database.h"
 #include "extension/gateway/query_table.h"
 #include "extension/gateway/sql_value.h"
-#include "vfs/error_codes.h"
+#include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 namespace {
@@ -24,7 +27,9 @@ void exec_on_leader(sqlite3_context* context, int count, sqlite3_value** values)
   }
   codec::ClientRequest request{.type = codec::RequestType::kExecSql, .schema = 1};
   request.text = reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
-  for (int i = 1; i < count; i++) request.parameters.push_back(value_of(values[i]));
+  Result<std::vector<codec::Value>> parameters = statement_parameters(count, values, 1);
+  if (!parameters) return fail_remote(context, {SQLITE_ERROR, parameters.status().sentence()});
+  request.parameters = std::move(*parameters);
   LeaderDatabase leader(sqlite3_context_db_handle(context));
   ByteView answer;
   if (const auto failure = leader.run(std::nullopt, request, codec::ResponseType::kResult, answer)) {
@@ -32,6 +37,7 @@ void exec_on_leader(sqlite3_context* context, int count, sqlite3_value** values)
   }
   const Result<codec::ClientResult> result = codec::decode_result(answer);
   if (!result) return fail_remote(context, {SQLITE_ERROR, result.status().sentence()});
+  if (const auto failure = leader.finish()) return fail_remote(context, *failure);
   sqlite3_result_int64(context, static_cast<sqlite3_int64>(result->changes));
 }
 

@@ -1,12 +1,13 @@
-// dqlite_exec() and the table-valued function dqlite_query(), which run SQL on the leader from any node, and from
-// connections without a node. Described in the main README. Application threads, inside a call of SQLite.
+// The SQL function dqlite_exec() and the table-valued function dqlite_query(). They run SQL on the leader,
+// from any node and from connections without a node; docs/reference.md describes them. Called on application
+// threads, inside a call of SQLite.
 #pragma once
 
-#include "vfs/sqlite_api.h"
+#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
 
-// An SQLite result code.
+// Returns an SQLite result code.
 int register_remote_functions(sqlite3* handle);
 
 }  // namespace dqlite::extension

@@ -1,47 +1,55 @@
-// A connection to another node, as a client of dqlite's own protocol: one request, one answer, with a deadline for each.
+// A connection to another node, as a client of it: sends one request at a time, and waits for the answer.
 //
-// Blocking; one thread at a time. Every failure says with whom, and leaves the connection unusable.
+// Speaks the protocol of Canonical's dqlite. Blocking; one thread at a time. The connection is unusable after a failure, except for a FAILURE message,
+// in which the node itself refuses a request.
 #pragma once
 
-#include <chrono>
-#include <functional>
 #include <string>
 
+#include "codec/base/clock.h"
 #include "codec/client_response.h"
+#include "extension/gateway/host_connector.h"
 
 namespace dqlite::extension {
 
 class RemoteNode {
  public:
-  using Clock = std::chrono::steady_clock;
-  // Asked about ten times a second while it waits; a failure of it ends the wait.
-  using Pause = std::function<Status()>;
-
-  // `patience`: for each byte on the way, since an answer may take as long as it takes the node to work it out.
+  // `patience` limits the connection attempt, over all addresses of the host, and then each wait for further
+  // bytes. A whole answer has no time limit, since the node may work on it for long.
   static Result<RemoteNode> connect(const std::string& address, Clock::duration patience, Pause pause = {});
+  // Takes ownership of a socket that is connected already.
+  static Result<RemoteNode> over(int descriptor, const std::string& name, Clock::duration patience,
+                                 Pause pause = {});
   RemoteNode(RemoteNode&& other) noexcept;
   RemoteNode& operator=(RemoteNode&&) = delete;
   ~RemoteNode();
 
-  // The body of the answer, valid until the next call. A FAILURE of the node is one here, with `failure_code`.
+  void set_patience(Clock::duration patience) { patience_ = patience; }
+  [[nodiscard]] const std::string& name() const { return name_; }
+
+  // Sends a request and returns the body of the answer, which is valid until the next call. A FAILURE message
+  // is returned as kRefused, and `failure_code` has its code.
   Result<ByteView> ask(const codec::ClientRequest& request, codec::ResponseType expected);
-  // The next message of an answer that has several.
+  // Sends a request whose answer is too long for memory. Returns the length of the body, which
+  // `receive_part` then reads.
+  Result<uint64_t> ask_for_parts(const codec::ClientRequest& request, codec::ResponseType expected);
+  Status receive_part(Bytes& out, uint64_t size) { return read(out, size); }
+  // Receives the next message of an answer that has several.
   Result<ByteView> receive(codec::ResponseType expected);
+  // Returns the code of the newest FAILURE message; 0 if there was none.
   [[nodiscard]] uint64_t failure_code() const { return failure_code_; }
 
  private:
-  RemoteNode(int descriptor, std::string address, Clock::duration patience, Pause pause)
-      : descriptor_(descriptor),
-        address_(std::move(address)),
-        patience_(patience),
-        pause_(std::move(pause)) {}
+  RemoteNode(int descriptor, std::string name, Clock::duration patience, Pause pause)
+      : descriptor_(descriptor), name_(std::move(name)), patience_(patience), pause_(std::move(pause)) {}
 
   Status send(ByteView bytes);
+  Result<uint64_t> receive_head(codec::ResponseType expected);
   Status read(Bytes& out, uint64_t size);
   Status wait_for(short events);
 
   int descriptor_ = -1;
-  std::string address_;
+  std::string name_;
   Clock::duration patience_;
   Pause pause_;
   Bytes body_;

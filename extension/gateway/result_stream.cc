@@ -6,6 +6,7 @@ namespace dqlite::extension {
 namespace {
 
 constexpr size_t kMessageSize = 32 << 10;
+constexpr size_t kMostHeldBack = 64 << 20;
 
 }  // namespace
 
@@ -18,12 +19,8 @@ ResultStream::ResultStream(sqlite3_stmt* statement, ClientSocket& socket)
     kinds_.push_back(kind_of_declaration(sqlite3_column_decltype(statement, column)));
   }
   row_.resize(kinds_.size());
-  // Clients loop for ever over a result without columns.
+  // Clients never stop reading a result without columns.
   if (names_.empty()) names_.emplace_back("");
-}
-
-int ResultStream::step() {
-  return statement_ == nullptr ? SQLITE_DONE : sqlite3_step(statement_);
 }
 
 void ResultStream::read_row() {
@@ -32,22 +29,34 @@ void ResultStream::read_row() {
   }
 }
 
-// Only the last message may be without a row: clients look for exactly one after each of the others.
-int ResultStream::run() {
-  int rc = step();
+bool ResultStream::flush() {
+  for (const Bytes& message : unsent_) {
+    if (!socket_.send(message)) return false;
+  }
+  unsent_.clear();
+  return true;
+}
+
+// Only the last message may have no row: clients read one from each of the others without looking.
+int ResultStream::run(int first_step) {
+  int rc = first_step;
   bool is_last = false;
+  const bool writes = sqlite3_stmt_readonly(statement_) == 0;
+  size_t total_bytes = 0;
   while (!is_last) {
-    Bytes message;
+    Bytes& message = unsent_.emplace_back();
     codec::RowsWriter rows(message, names_);
     while (rc == SQLITE_ROW && (rows.row_count() == 0 || message.size() < kMessageSize)) {
       read_row();
       rows.add(row_);
-      rc = step();
+      rc = sqlite3_step(statement_);
     }
     if (rc != SQLITE_ROW && rc != SQLITE_DONE) return rc;
     is_last = rc == SQLITE_DONE;
     rows.finish(is_last);
-    if (!socket_.send(message)) return SQLITE_INTERRUPT;
+    total_bytes += message.size();
+    if (writes && !is_last && total_bytes < kMostHeldBack) continue;
+    if (!flush()) return SQLITE_INTERRUPT;
     if (!is_last && socket_.look() != ClientSocket::Wish::kAnswer) return SQLITE_INTERRUPT;
   }
   return SQLITE_DONE;

@@ -1,7 +1,10 @@
-// The rows of a statement on their way to a client, in messages of about 32 KB.
+// Sends the rows of a statement to a client, in messages of about 32 KB.
 //
-// The next message is made when the client has taken the one before: so a result of any length takes little memory, and
-// a client that does not read holds up nothing but its own statement. On the client's thread.
+// A message is made when the client has taken the one before. So a result of any length needs little memory,
+// and a client that does not read delays only its own statement. Used on the client's thread.
+//
+// Rows of a statement that writes (RETURNING) are held back until it has ended, up to 64 MB: its commit may
+// fail, and a client that reads only the first row would not learn of it.
 #pragma once
 
 #include "extension/gateway/client_socket.h"
@@ -11,22 +14,26 @@ namespace dqlite::extension {
 
 class ResultStream {
  public:
-  // A null statement, and one without columns, has an empty result.
+  // `statement` must have been stepped once: before that SQLite does not notice that its tables have changed
+  // since it was prepared. A null statement, and one without columns, has an empty result.
   ResultStream(sqlite3_stmt* statement, ClientSocket& socket);
 
-  // SQLITE_DONE: all of it was sent. SQLITE_INTERRUPT: the client does not want more, or is gone. Else the error of the
-  // statement: what was begun of a message was not sent, so that a failure may follow.
-  int run();
+  // Sends all rows. `first_step` is what the first step returned, SQLITE_ROW or SQLITE_DONE. Returns
+  // SQLITE_DONE if everything was sent, and SQLITE_INTERRUPT if the client wants no more or is gone.
+  // Any other value is an error of the statement; the unfinished message is not sent, so that a
+  // FAILURE may follow.
+  int run(int first_step);
 
  private:
-  int step();
   void read_row();
+  bool flush();
 
   sqlite3_stmt* statement_;
   ClientSocket& socket_;
   std::vector<std::string> names_;
   std::vector<ColumnKind> kinds_;
   std::vector<codec::Value> row_;
+  std::vector<Bytes> unsent_;
 };
 
 }  // namespace dqlite::extension

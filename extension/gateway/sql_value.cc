@@ -1,9 +1,14 @@
 #include "extension/gateway/sql_value.h"
 
+#include <new>
+#include <string>
+
 namespace dqlite::extension {
 
 using codec::Value;
 using codec::ValueType;
+
+namespace {
 
 Value value_of(sqlite3_value* value) {
   switch (sqlite3_value_type(value)) {
@@ -13,7 +18,8 @@ Value value_of(sqlite3_value* value) {
       return codec::real_value(sqlite3_value_double(value));
     case SQLITE_TEXT: {
       const char* text = reinterpret_cast<const char*>(sqlite3_value_text(value));
-      return codec::text_value(text);  // up to its first NUL: the protocol has no more
+      if (text == nullptr) throw std::bad_alloc();
+      return codec::text_value({text, static_cast<size_t>(sqlite3_value_bytes(value))});
     }
     case SQLITE_BLOB: {
       const auto* bytes = static_cast<const uint8_t*>(sqlite3_value_blob(value));
@@ -22,6 +28,21 @@ Value value_of(sqlite3_value* value) {
     default:
       return {};
   }
+}
+
+}  // namespace
+
+Result<std::vector<Value>> statement_parameters(int count, sqlite3_value** arguments, int skip) {
+  std::vector<Value> parameters;
+  for (int i = skip; i < count; i++) {
+    parameters.push_back(value_of(arguments[i]));
+    const Value& value = parameters.back();
+    if (value.type != ValueType::kText || value.text().find('\0') == std::string_view::npos) continue;
+    return Status(Code::kInvalid, "argument " + std::to_string(i + 1) +
+                                      " is a text with a NUL, which cannot be sent: give it as a blob, and "
+                                      "CAST(? AS TEXT) in the statement");
+  }
+  return parameters;
 }
 
 void set_result(sqlite3_context* context, const Value& value) {

@@ -1,16 +1,16 @@
 // The members of a cluster, as one immutable value that a log entry carries.
 //
 // A configuration takes effect when its entry is appended and is rolled back when the entry is truncated.
-// Changes are made one voter at a time (Ongaro's dissertation, 4.1), so that any two consecutive
-// configurations share a majority; the five conditions of a change are checked in raft/core/membership.cc.
-// Pure; any thread.
+// Changes are made one voter at a time (Ongaro's dissertation, 4.1), so that the majorities of any two
+// consecutive configurations overlap. The five conditions of a change are checked in raft/core/membership.cc.
+// Pure functions; any thread may call them.
 #pragma once
 
 #include <optional>
 #include <vector>
 
+#include "codec/base/status.h"
 #include "codec/bytes.h"
-#include "codec/status.h"
 #include "raft/core/types.h"
 
 namespace dqlite::raft {
@@ -28,19 +28,21 @@ struct Configuration {
 
 // "voter", "standby" or "spare".
 const char* role_name(MemberRole role);
-// For sentences: "member 3 (127.0.0.1:9001)", and "1 (127.0.0.1:9001), 3 (127.0.0.1:9003)".
+// Text for messages: "member 3 (127.0.0.1:9001)", and "1 (127.0.0.1:9001), 3 (127.0.0.1:9003)".
 std::string text(const Member& member);
 std::string text(const Configuration& configuration);
 
-// Format: u8 version (1), u32 count, then per member u64 id, u64 instance, u8 role, u8 flags
-// (1: promote, 2: pinned), text address.
+// Format, little-endian: u8 version (1), u32 count, then for each member u64 id, u64 instance, u8 role, u8
+// flags (1: promote, 2: pinned), u32 length of the address, address. Example: voter 1, instance 11, at a:1:
+//     01  01 00 00 00  01 00 00 00 00 00 00 00  0b 00 00 00 00 00 00 00  01  00  03 00 00 00  61 3a 31
 Bytes encode(const Configuration& configuration);
 Result<Configuration> decode_configuration(ByteView bytes);
 
-// The state that precedes the first entry of a log: what a snapshot or a compaction leaves in its place.
+// The state before the first entry of a log: what a snapshot or a compaction leaves in place of older
+// entries.
 struct LogStart {
-  EntryId last;                 // the newest entry that is no longer in the log; 0/0 for a whole log
-  Configuration configuration;  // the last one COMMITTED at or below `last` (raft.md 1.5 e)
+  EntryId last;                 // the newest entry that is no longer in the log; 0/0 if the log is complete
+  Configuration configuration;  // the last one that was committed at or below `last` [M7]
   Index configuration_index = 0;
 };
 

@@ -1,9 +1,8 @@
-// The configurations that a log holds, so that an appended one takes effect at once and a truncated one is
-// undone.
+// The configurations that a log holds. An appended one takes effect at once, and if its entry is truncated
+// the one before it counts again [M6] (Ongaro's dissertation, 4.1).
 //
-// The first element is the one the log's start carries; the others are the configuration entries behind it,
-// ascending. A configuration may vanish again until its entry is committed (Ongaro's dissertation, 4.1;
-// raft.md 1.5 d, e). Part of the core; one thread.
+// The first element comes from the log's start; the others are the configuration entries after it, in
+// ascending order. Part of Core; used by one thread at a time.
 #pragma once
 
 #include <utility>
@@ -19,11 +18,11 @@ class ConfigurationHistory {
 
   [[nodiscard]] const Configuration& newest() const { return history_.back().second; }
   [[nodiscard]] Index newest_index() const { return history_.back().first; }
-  // The last one at or below `index`; `index` is not below the log's start.
+  // Returns the last configuration at or below `index`, which must not be below the log's start.
   [[nodiscard]] const std::pair<Index, Configuration>& at(Index index) const;
 
   void append(Index index, Configuration configuration);
-  // True if the newest one changed.
+  // Returns true if the newest configuration changed.
   bool truncate_from(Index from);
   void compact_to(Index start);
   void reset(const LogStart& start);

@@ -10,12 +10,12 @@ namespace dqlite::raft {
 bool Output::empty() const {
   return persist.empty() && send.empty() && apply_to == 0 && leadership.empty() && proposals.empty() &&
          reads.empty() && log_reads.empty() && snapshots.empty() && snapshot_chunks.empty() &&
-         snapshot_acks.empty() && !transfer && !configuration_changed && !repaired && !poisoned;
+         snapshot_acks.empty() && !transfer && !configuration_changed && !set_back && !repaired && !poisoned;
 }
 
 Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
     : options(core_options),
-      // Members that were given the same seed must not time out together.
+      // Members may have been given the same seed, and must not time out together.
       random(member_seed(core_options.seed, core_options.self)),
       term(recovered.hard_state.term),
       vote(recovered.hard_state.vote),
@@ -26,6 +26,9 @@ Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
       applied(recovered.start.last.index),
       apply_told(recovered.start.last.index),
       mute_below(recovered.mute_below),
+      kept{recovered.hard_state.term, recovered.last_index},
+      heard(recovered.heard),
+      may_consent(recovered.was_set_back),
       asked(core_options.first_question) {
   if (recovered.last_index < commit) {
     poison({Code::kPoisoned, "the log ends at index " + std::to_string(recovered.last_index) +
@@ -33,8 +36,8 @@ Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
                                  " is known to be committed: entries were lost; " + kJoinAnew});
     return;
   }
-  // A log's start may come from elsewhere (a snapshot, an adopted state) and run ahead of the stored term;
-  // its own entries may not.
+  // The log's start may come from elsewhere (a snapshot, an adopted state) and have a higher term than the
+  // stored one; the log's own entries may not.
   if (term < log.last().term && log.last_index() > log.start().index) {
     poison({Code::kPoisoned, "the log's last entry is " + text(log.last()) + ", but the stored term is " +
                                  std::to_string(term) + ": a vote may be forgotten; " + kJoinAnew});
@@ -53,29 +56,43 @@ Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
 
 void Core::State::step(const Message& message) {
   if (fault || message.to != options.self || message.from == options.self || message.from == 0) return;
+  note_promise(message);
+  if (const auto* report = std::get_if<PromiseReport>(&message.body))
+    return handle_promises(message, *report);
   if (const auto* request = std::get_if<VoteRequest>(&message.body)) {
     return handle_vote_request(message, *request);
   }
   if (const auto* response = std::get_if<VoteResponse>(&message.body)) {
     return handle_vote_response(message, *response);
   }
+  if (const auto* consent = std::get_if<VoteConsent>(&message.body)) {
+    return handle_vote_consent(message, *consent);
+  }
   const bool from_leader = std::holds_alternative<AppendRequest>(message.body) ||
                            std::holds_alternative<SnapshotChunk>(message.body) ||
                            std::holds_alternative<TimeoutNow>(message.body);
   if (message.term < term) {
-    // A leader of the past that nobody else tells: with pre-vote and check-quorum, this answer is what lets
-    // it (and a member stuck at a higher term) join the others again.
+    // The answer tells an outdated leader of the newer term, even if nobody else does. With pre-vote and
+    // check-quorum it is what lets that leader, and a member stuck at a higher term, join the others again.
     if (from_leader && !std::holds_alternative<TimeoutNow>(message.body)) {
       answer(message.from, term, 0, AppendResponse{.rejected = true, .last = log.last_index()});
     }
     return;
   }
+  const bool is_overtaken =
+      role == Role::kLeader && message.term > term && std::holds_alternative<AppendResponse>(message.body);
   if (message.term > term) become_follower(message.term, from_leader ? message.from : 0);
+  // The higher term came from a follower that did not campaign, such as one that was set back. Most often
+  // nobody else leads and this log is the longest, so this member campaigns soon; if another one leads, its
+  // heartbeat arrives first.
+  if (is_overtaken) election_timeout = static_cast<uint64_t>(options.heartbeat_ticks) + 1;
   if (fault) return;
 
   if (const auto* append = std::get_if<AppendRequest>(&message.body)) handle_append(message, *append);
-  if (const auto* response = std::get_if<AppendResponse>(&message.body))
+  if (const auto* response = std::get_if<AppendResponse>(&message.body)) {
     handle_append_response(message, *response);
+    if (!vote_checks.empty()) maybe_promote();
+  }
   if (std::holds_alternative<TimeoutNow>(message.body)) handle_timeout_now(message);
   if (const auto* chunk = std::get_if<SnapshotChunk>(&message.body)) handle_chunk(message, *chunk);
   if (const auto* request = std::get_if<ReadRequest>(&message.body)) handle_read_request(message, *request);
@@ -96,7 +113,8 @@ void Core::State::tick() {
     tick_follower();
   }
   tick_transfer();
-  give_up_asked_reads();
+  give_up_forwarded_reads();
+  answer_held_requests();
 }
 
 Output Core::State::take() {
@@ -116,8 +134,8 @@ Output Core::State::take() {
   maybe_end_mute();
   release_held_chunk();
   out.persist = storage.take(commit, now);
-  // Nothing is applied here that this member's own disk could lose: after a crash the databases would be
-  // ahead of the log (raft.md 1.11).
+  // An entry is applied only when it is durable on this member's own disk: otherwise the databases could be
+  // ahead of the log after a crash [R11].
   const Index ready = std::min(commit, storage.durable_index());
   if (ready > apply_told) out.apply_to = apply_told = ready;
   return std::exchange(out, {});
@@ -136,8 +154,8 @@ void Core::State::persisted(uint64_t token) {
 
 void Core::State::applied_to(Index index) {
   if (fault) return;
-  // Before the first output this is what the state machine brought along, and may be known to be committed
-  // there only.
+  // Before the first output, `index` is what the state machine holds from an earlier run. Perhaps only the
+  // state machine knows that this is committed.
   if (index > commit && !started && index <= storage.durable_index()) commit_to(index);
   if (index > std::min(commit, storage.durable_index())) {
     return poison({Code::kPoisoned, "index " + std::to_string(index) + " was applied, but only " +
@@ -149,8 +167,9 @@ void Core::State::applied_to(Index index) {
   evict_handed_out();
 }
 
-// What the driver was told to apply it has taken, or reads from the log, where it is durable: a state machine
-// that lags must not keep it in memory a second time. Not from `take`, after which the driver asks for it.
+// Drops entries from memory that the driver was told to apply: it has taken them, or reads them from the log,
+// where they are durable. A state machine that lags must not keep them in memory a second time. `take` does
+// not call this, because the driver asks for the cached entries after it.
 void Core::State::evict_handed_out() {
   log.evict(std::min(apply_told, storage.durable_index()), options.cache_bytes);
 }
@@ -164,12 +183,14 @@ void Core::State::poison(const Status& reason) {
 }
 
 void Core::State::send(NodeId to, Term message_term, Body body) {
+  note_own_promise(message_term, body);
   out.send.push_back({options.self, to, message_term, std::move(body)});
 }
 
 void Core::State::answer(NodeId to, Term message_term, Index index, Body body) {
   if (auto* response = std::get_if<AppendResponse>(&body)) response->cannot_lead = !may_campaign || is_mute();
   if (storage.is_durable(index)) return send(to, message_term, std::move(body));
+  note_own_promise(message_term, body);
   storage.after({options.self, to, message_term, std::move(body)});
 }
 
@@ -177,7 +198,7 @@ void Core::State::commit_to(Index index) {
   if (index <= commit) return;
   if (role == Role::kLeader) {
     for (Index i = std::max(commit + 1, noop); i <= index; i++) {
-      // Not committed yet, so never handed out to be applied, and still in memory.
+      // An uncommitted entry was never handed out to be applied, so it is still in memory.
       if (const Entry* entry = log.cached(i)) {
         uncommitted_bytes -= std::min(uncommitted_bytes, entry->size_bytes());
       }
@@ -186,7 +207,7 @@ void Core::State::commit_to(Index index) {
   commit = index;
 }
 
-// --- the public face ---
+// --- Core: the public interface ---
 
 Core::Core(const CoreOptions& options, const Recovered& recovered)
     : state_(std::make_unique<State>(options, recovered)) {}
@@ -242,9 +263,12 @@ Result<Index> Core::change_address(NodeId id, const std::string& address) {
 Result<Index> Core::remove_member(NodeId id) {
   return state_->remove_member(id);
 }
+bool Core::majority_answers_without(NodeId id) {
+  return state_->majority_answers_without(id);
+}
 
-Result<Index> Core::become_alone(uint64_t instance, const std::string& address) {
-  return state_->become_alone(instance, address);
+Result<Index> Core::force_new_cluster(uint64_t instance, const std::string& address) {
+  return state_->force_new_cluster(instance, address);
 }
 
 void Core::entries_read(NodeId peer, std::vector<Entry> entries) {
@@ -269,7 +293,7 @@ void Core::compacted(const LogStart& start) {
                                           ", durable up to " + std::to_string(s.storage.durable_index()) +
                                           " and ends at " + text(s.log.last())});
   }
-  // What is durable outside the log was applied.
+  // The log drops only entries whose effect is durable outside it, so they are applied.
   s.applied_to(start.last.index);
   s.log.compact_to(start.last);
   s.configurations.compact_to(start.last.index);
@@ -288,7 +312,7 @@ void Core::peer_unreachable(NodeId peer) {
   State& s = *state_;
   auto found = s.peers.find(peer);
   if (found == s.peers.end() || found->second.state != Progress::State::kReplicate) return;
-  // What is in flight is probably lost.
+  // Messages in flight are probably lost.
   found->second.become_probe(found->second.match + 1);
 }
 
@@ -320,6 +344,13 @@ bool Core::has_commit_to_tell() const {
   return s.role == Role::kLeader && std::any_of(s.peers.begin(), s.peers.end(), [&](const auto& peer) {
            return s.can_learn_commit(peer.second);
          });
+}
+
+bool Core::is_gathering() const {
+  const State& s = *state_;
+  return s.role == Role::kLeader && configuration().voter_count() > 1 &&
+         std::all_of(s.peers.begin(), s.peers.end(),
+                     [&](const auto& peer) { return s.gathers_for(peer.second); });
 }
 
 Index Core::applied_index() const {

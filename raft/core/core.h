@@ -1,23 +1,23 @@
 // The Raft consensus of one member, as a pure state machine.
 //
-// No clock, thread, socket, file, random device or log line of its own. Time comes in as ticks, randomness as
-// a seed, messages and disk completions as calls; what must be stored, sent, applied and answered comes out
-// of `take()`. The node's loop thread and the simulator drive the same class; it is used by one thread at a
-// time.
+// Core has no clock, thread, socket, file, random device or log output. Ticks, messages, disk completions and
+// a random seed go in; `take()` returns what must be stored, sent, applied and answered. The node's loop
+// thread and the simulator drive the same class, from one thread at a time.
 //
 // The driver's duties, after any number of inputs:
-//   1. `Output out = core.take()`
-//   2. hand `out.persist` to the disk, in order; when a token is durable: `core.persisted(token)`
-//   3. send `out.send` at once, and each persist's `after` messages only when that persist is durable
-//   4. apply entries up to `out.apply_to`, in order; `core.applied(index)` when done. They are in `cached`
-//      until the next input, or else in the log
+//   1. call `Output out = core.take()`
+//   2. hand `out.persist` to the disk, in order; when a token is durable, call `core.persisted(token)`
+//   3. send `out.send` at once, but the `after` messages of a Persist only when that Persist is durable
+//   4. apply entries up to `out.apply_to`, in order, and then call `core.applied(index)`. The entries are in
+//      `cached` until the next input, or else in the log
 //   5. answer proposals, reads, transfers and log reads
 //
-// What it implements: pre-vote whose rejection carries the voter's own term, vote withholding, check-quorum,
-// leadership transfer, learners, one membership change at a time with the five conditions (raft.md 1.5),
-// commit by count only in the leader's own term, ReadIndex with numbered rounds, also for the other members, windows by count and bytes,
-// term-based back-up on mismatch, the leader's disk in parallel with its sends, tokens against the append ABA
-// race, compare-and-append for proposals, a leader with a hung disk that stops its heartbeats.
+// What is implemented: pre-vote, whose rejections carry the voter's own term; no votes while a leader is
+// heard; check-quorum; leadership transfer; learners; membership changes by one voter at a time
+// (membership.cc); commit by counting only in the leader's own term; ReadIndex with numbered rounds, also for
+// reads on other members; flow control by messages and bytes; back-up by whole terms when logs differ; the
+// leader's disk writes in parallel with its messages; tokens against the append ABA race (storage_queue.h);
+// compare-and-append for proposals (append_precondition.h); a leader with a hung disk falls silent.
 #pragma once
 
 #include <cstdint>
@@ -28,98 +28,113 @@
 #include <string>
 #include <vector>
 
-#include "codec/status.h"
+#include "codec/base/status.h"
 #include "raft/core/configuration.h"
 #include "raft/core/message.h"
+#include "raft/core/peer_record.h"
 #include "raft/core/types.h"
 
 namespace dqlite::raft {
 
 struct CoreOptions {
   NodeId self = 0;
-  uint64_t seed = 1;  // of the election time-outs
+  uint64_t seed = 1;  // randomizes the election time-outs
   int heartbeat_ticks = 2;
   int election_ticks = 20;  // the shortest time-out; the longest is just under twice that
-  // A leader whose disk has not finished a write for longer falls silent, so that another one can lead.
+  // A leader whose disk has finished no write for longer than this falls silent, so that another member can
+  // lead.
   int disk_patience_ticks = 20;
-  // A leader that has entries to commit and has made no step towards it for so many of the shortest election
-  // time-outs steps down: others may be better placed.
+  // A leader with uncommitted entries that makes no progress for this many of the shortest election time-outs
+  // steps down: another member may be better placed [C13].
   int stall_timeouts = 20;
-  size_t max_message_bytes = 1 << 20;        // entries of one AppendRequest; a single larger entry goes alone
+  size_t max_message_bytes = 1 << 20;        // entries of one AppendRequest; a larger entry goes alone
   size_t max_inflight_messages = 64;         // per follower
   size_t max_inflight_bytes = 16 << 20;      // per follower
-  size_t max_uncommitted_bytes = 512 << 20;  // proposals beyond are refused at admission
-  // Joiners get a vote by themselves while there are fewer voters.
+  size_t max_uncommitted_bytes = 512 << 20;  // proposals beyond this are refused
+  // Joiners are promoted to voters automatically while there are fewer voters than this.
   size_t max_voters = std::numeric_limits<size_t>::max();
-  // The second voter comes only together with a third: of two voters either one stops the cluster [C1].
+  // The second voter is promoted only when a third is ready, too: with two voters, the loss of either one
+  // stops the cluster [C1].
   bool avoids_two_voters = false;
-  // A follower learns what is committed with the next entries, a heartbeat or `tell_commit`; else by a
-  // message of its own at once, which costs each commit a second round of messages.
+  // True: a follower learns the commit index with the next entries, a heartbeat or `tell_commit`. False: it
+  // is sent in a message of its own at once, which costs each commit a second round of messages.
   bool waits_to_tell_commit = false;
-  // While a follower has several entries to acknowledge, new ones wait for that, unless they are so many that they fill a
-  // message of `gathered_bytes`: all that come meanwhile share one message and one sync there. With a single one they do
-  // not: where one writer commits again and again, each entry then goes to every follower at once, and the fastest counts.
+  // While a follower has several entries to acknowledge, new ones wait for that, and then share one message
+  // and one sync there; but not if they have `gathered_bytes` or more. While it has only one to acknowledge,
+  // new ones are sent at once: where a single writer commits again and again, each entry then goes to every
+  // follower immediately, and the fastest ones decide.
   bool gathers_entries = false;
   size_t gathered_bytes = 64 << 10;
-  // Where this life of the member begins to number its questions to leaders. Never in a range that an earlier
-  // life used: a random number will do.
+  // The number of this process's first ReadRequest. It must not lie in a range that an earlier process of
+  // this member has used; a random number will do.
   uint64_t first_question = 1;
-  size_t cache_bytes = 16 << 20;  // of what was handed out to be applied: for followers that lag a little
+  // The number of terms that the first campaign of this process skips, drawn at random. Members that were all
+  // set back to different moments, and start one after another, could otherwise use a term a second time with
+  // other entries, and nobody could tell the two apart [A13].
+  Term skipped_terms = 0;
+  // A member that was just started neither votes nor campaigns until all others had the chance to tell it
+  // what it may have forgotten (`greeted`), but for one election time-out at most.
+  bool hears_others_first = false;
+  // Entries in memory that were handed out to be applied, for followers that lag a little.
+  size_t cache_bytes = 16 << 20;
 };
 
-// What the disk gave back at the start (raft/log).
+// What the disk held when the node started (raft/log).
 struct Recovered {
   HardState hard_state;
   LogStart start;
   // The terms of the entries in the log, as runs: (first index of the run, term).
   std::vector<EntryId> term_runs;
   Index last_index = 0;  // start.last.index for an empty log
-  // The configuration entries in the log, ascending.
+  // The configuration entries in the log, in ascending order.
   std::vector<std::pair<Index, Configuration>> configurations;
-  // Known to be committed: the highest durable commit index, at least start.last.index.
+  // The highest commit index found on the disk, at least start.last.index.
   Index commit = 0;
-  // Not 0: the disk lost entries that this member may have acknowledged. It is mute until its log holds an
-  // entry of this term or a later one; see `Core::State::is_mute`. Above every term this member took part in,
-  // and stored as its term already.
+  // 0, unless the disk lost entries that this member may have acknowledged. Then the member is mute until its
+  // log holds an entry of this term or a later one; see `Core::State::maybe_end_mute`. This term is above
+  // every term in which the member took part, and is stored as its current term already.
   Term mute_below = 0;
+  // True if the member is mute because it was set back (raft/core/peer_record.h), not because its disk lost
+  // entries.
+  bool was_set_back = false;
+  HeardCommit heard{};  // may be beyond the end of the log
 };
 
 using ProposalId = uint64_t;  // from 1
 
-// Names the entry that a proposal's content stands on [A1]. A stream is one database.
+// The entry on which a proposal's content was computed [A1]. A stream is one database.
 struct Base {
   uint64_t stream = 0;
   EntryId newest;
-  // Not 0: that entry by the proposal of this term which becomes it, since its index was not known yet; `newest` says
-  // nothing then.
+  // 0, or an earlier proposal of the same term: then the base is the entry that it becomes. Its index was not
+  // known yet, so `newest` is unused.
   ProposalId after = 0;
 };
 
 struct Proposal {
   ProposalId id = 0;
-  // The term in which its content was computed; 0 for a content that depends on nothing. The core appends
-  // only if it leads in this very term, and every base is the newest entry of its stream: the one this leader
-  // appended last for it in this term or, if none, one from before this term's no-op, or the entry that
-  // created the stream (a stream's name is that entry's index). One refusal refuses everything of the term
-  // that names a refused or later base, since their bases do not exist.
+  // The term in which the content was computed; 0 if the content depends on nothing. The core appends the
+  // proposal only if it leads this very term and every base is the newest entry of its stream
+  // (append_precondition.h). If a proposal is refused, later ones of the term that name it as their base are
+  // refused, too.
   Term term = 0;
   std::vector<Base> bases{};
   SharedBytes payload;
 };
 
-// Something to make durable. Persists are carried out in order; several may share one sync.
+// A set of changes to make durable. The disk carries them out in order; several sets may share one sync.
 struct Persist {
   uint64_t token = 0;                   // ascending, never reused
-  std::optional<HardState> hard_state;  // before the entries
-  Index truncate_from = 0;              // remove this and all later entries first; 0: nothing
-  std::vector<Entry> entries;           // contiguous
-  Index commit = 0;                     // the commit index known now, recorded with the batch [A2]
-  std::vector<Message> after;           // to be sent when durable
+  std::optional<HardState> hard_state;  // stored before the entries
+  Index truncate_from = 0;  // truncate the log from this index on, before `entries` are appended; 0: do not
+  std::vector<Entry> entries;  // contiguous
+  Index commit = 0;            // the current commit index, stored with the batch [A2]
+  std::vector<Message> after;  // to be sent when all of this is durable
 };
 
 struct ProposalOutcome {
   ProposalId id = 0;
-  Status status;  // ok: appended as `entry`; else why it was refused, having had no effect
+  Status status;  // ok: appended as `entry`; otherwise the reason for the refusal, which had no effect
   EntryId entry;
 };
 
@@ -129,7 +144,8 @@ struct ReadOutcome {
   Index index = 0;
 };
 
-// A follower lags behind the cache: read entries from the log, then `core.entries_read`.
+// A follower needs entries that are no longer in memory: read them from the log, then call
+// `core.entries_read`.
 struct LogReadRequest {
   NodeId peer = 0;
   Index from = 0;
@@ -137,8 +153,9 @@ struct LogReadRequest {
   size_t max_bytes = 0;
 };
 
-// A follower lags behind the log: send it a snapshot, then `core.snapshot_sent`. Chunks go out only while
-// this node leads the term of the request; when it does not lead any more, the stream is dropped.
+// A follower needs entries that are no longer in the log: send it a snapshot, then call `core.snapshot_sent`.
+// Chunks may go out only while this node leads the term of the request; after that the driver drops the
+// stream.
 struct SnapshotRequest {
   NodeId peer = 0;
 };
@@ -146,25 +163,27 @@ struct SnapshotRequest {
 struct LeadershipEvent {
   bool gained = false;
   Term term = 0;
-  // Gained: the no-op of this term; the node may write when it is applied. Lost: 0.
+  // Gained: the index of this term's no-op; the node may write when that is applied. Lost: 0.
   Index noop = 0;
 };
 
 struct Output {
   std::vector<Persist> persist;
   std::vector<Message> send;
-  Index apply_to = 0;                       // 0: nothing new
+  Index apply_to = 0;                       // apply entries up to this index; 0: nothing new
   std::vector<LeadershipEvent> leadership;  // in order
   std::vector<ProposalOutcome> proposals;
   std::vector<ReadOutcome> reads;
   std::vector<LogReadRequest> log_reads;
   std::vector<SnapshotRequest> snapshots;
-  std::vector<Message> snapshot_chunks;  // accepted for this term: store, then answer with `SnapshotAck`
-  std::vector<Message> snapshot_acks;    // to the sender of the stream
-  std::optional<Status> transfer;        // a transfer this node began ended so
+  std::vector<Message> snapshot_chunks;  // accepted for this term: store them, then answer with `SnapshotAck`
+  std::vector<Message> snapshot_acks;    // from followers, for the snapshot that this node sends them
+  std::optional<Status> transfer;        // how a transfer that this node began has ended
   bool configuration_changed = false;    // see `configuration()`
-  bool repaired = false;                 // what `Recovered::mute_below` asked for is on the disk: once
-  std::optional<Status> poisoned;        // an invariant is broken: stop acknowledging for good, and say why
+  // This member was set back: store that, then call `core.set_back_noted`; set once.
+  std::optional<SetBack> set_back;
+  bool repaired = false;           // the entry that `Recovered::mute_below` requires is on the disk; set once
+  std::optional<Status> poisoned;  // an invariant is broken: stop acknowledging for good, and say why
 
   [[nodiscard]] bool empty() const;
 };
@@ -187,54 +206,84 @@ class Core {
   // --- inputs ---
   void tick();
   void step(const Message& message);
-  // Any bytes of `peer` arrived, of a message that is not whole yet: counts as contact [B13].
+  // Tells that a part of a message from `peer` has arrived. It counts as contact, so that a long message does
+  // not look like silence [B13].
   void heard_from(NodeId peer);
   void persisted(uint64_t token);
-  // Entries up to `index` are applied. Before the first `take`: what the state machine's durable state holds
-  // already, which is committed even if the log does not say so.
+  // Tells that entries up to `index` are applied. Before the first `take` it tells what the state machine
+  // holds on disk already, which is committed even if the log does not say so.
   void applied(Index index);
   void propose(Proposal proposal);
-  // Leader: the next `take` tells every follower what is committed; see CoreOptions::waits_to_tell_commit.
+  // Leader: makes the next `take` send the commit index to every follower; see
+  // CoreOptions::waits_to_tell_commit.
   void tell_commit();
-  // A ReadIndex round begun now confirms that whoever leads still led when this was called. `term` not 0: that
-  // is this very node, leading this term, or the read fails at once. `term` 0: any leader; a node that does not
-  // lead asks the one that does, again and again, for two election time-outs.
+  // Begins a ReadIndex round, which confirms that the leader still led when this was called; the outcome is
+  // in `Output::reads`. If `term` is not 0, this node must lead that very term, or the read fails at once. If
+  // it is 0, any leader will do: a node that does not lead asks the leader, again and again, for two election
+  // time-outs.
   void read(uint64_t id, Term term);
-  // Leader only. `target` 0: the most up-to-date voter that would lead. Ends in `Output::transfer`.
+  // Leader only: hands leadership over to `target`, or if that is 0 to the most up-to-date voter that is able
+  // to lead. The outcome is in `Output::transfer`.
   void transfer(NodeId target);
-  // The first entry of a cluster: a configuration of this node alone, committed like any entry. Only on an
-  // empty log whose start is 0, or an adopted start whose configuration is empty.
+  // Appends the first entry of a cluster: a configuration of this node alone, committed like any entry.
+  // Refused unless the log is empty, and begins at 0 or after an adopted state without configuration.
   Status bootstrap(uint64_t instance, const std::string& address);
-  // Leader only, one at a time: returns a refusal, or ok with the index of the configuration entry.
-  Result<Index> add_member(uint64_t instance,
-                           const std::string& address);  // as a standby; promoted when caught up
-  // To kVoter: at once if it has caught up, else the member becomes a standby that is promoted when it has.
-  // To any other role: stays there until the next call.
-  // `pinned`: by hand, so that the role keeper leaves it alone.
+  // Membership changes: leader only, one at a time. Each returns the index of its configuration entry, or why
+  // it was refused. A new member begins as a standby and is promoted when it has caught up.
+  Result<Index> add_member(uint64_t instance, const std::string& address);
+  // A change to kVoter takes effect at once if the member has caught up; otherwise the member becomes a
+  // standby that is promoted when it has. Any other role stays until the next call. `pinned`: the role was
+  // given by hand, so the role policy leaves it alone.
   Result<Index> change_role(NodeId id, MemberRole role, bool pinned = false);
   Result<Index> change_address(NodeId id, const std::string& address);
   Result<Index> remove_member(NodeId id);
+  // Leader: whether `id` can lose its vote, since a majority of the other voters answers now, or since `id` does
+  // not answer either. False: the members are being asked, so call it again.
+  [[nodiscard]] bool majority_answers_without(NodeId id);
   void entries_read(NodeId peer,
-                    std::vector<Entry> entries);  // the answer to a LogReadRequest; empty: unreadable
+                    std::vector<Entry> entries);  // answers a LogReadRequest; empty: unreadable
+  // Answers a SnapshotRequest. `ok`: the follower has installed the snapshot, which ends with `last`.
   void snapshot_sent(NodeId peer, EntryId last, bool ok);
-  // A snapshot became durable here and the log starts behind it, empty. From the chunk with `done` on (which
-  // comes out only when no entry is on its way to the disk) until one of these two calls, no entry is
-  // accepted, so the log may be reset without a race.
+  // Tells that a received snapshot is durable here, and that the log is empty and begins after it. The last
+  // chunk (`done`) comes out only when no entry is on its way to the disk. From then on until this call or
+  // `snapshot_failed` no entry is accepted, so the driver can reset the log without a race.
   void snapshot_installed(const LogStart& start);
-  // The stream whose last chunk came out was given up: its checksum was wrong, or the state machine refused
-  // it.
+  // Tells that the stream whose last chunk came out was given up: its checksum was wrong, or the state
+  // machine refused it.
   void snapshot_failed();
-  // The log's prefix up to `start.last` was dropped.
+  // Tells that the log has dropped its entries up to `start.last`.
   void compacted(const LogStart& start);
-  // This member is to go on alone, in a cluster of its own: no message of another member may be handed in any more.
-  // Keeps all of its log, also what is not known to be committed, and appends the configuration of this member alone in
-  // a new term; it leads soon after. Returns the index of that entry. Not while this member leads, installs a snapshot
-  // or is mute.
-  Result<Index> become_alone(uint64_t instance, const std::string& address);
-  // A node with a database in doubt, or still without a cluster id of its own, votes and stores but does not
-  // campaign.
+  // Makes this member a cluster of its own. No message of another member may be passed in from then on. The
+  // member keeps its whole log, including what may not be committed, appends a configuration of itself alone
+  // in a new term, and leads soon after. Returns the index of that entry. Refused while this member leads,
+  // installs a snapshot or is mute.
+  Result<Index> force_new_cluster(uint64_t instance, const std::string& address);
+  // False: the node votes and stores entries but does not campaign, as with a database in doubt, or before it
+  // has a cluster id of its own.
   void set_may_campaign(bool may_campaign);
+  // Tells that the connection to `peer` is gone: messages in flight are probably lost.
   void peer_unreachable(NodeId peer);
+
+  // --- greetings; see raft/core/peer_record.h ---
+  // The record that this member sends when it greets `peer`; 0: a stranger.
+  [[nodiscard]] PeerRecord peer_record_for(NodeId peer) const;
+  // Tells that a connection with `peer` was made, before any message that arrives over it. `is_new_process`:
+  // the peer was restarted since the last one.
+  void greeted(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process);
+  // Tells that the driver found this member's directory to be older than what the member had confirmed.
+  void found_set_back(const std::string& reason);
+  // Tells that the disk records this member as mute below this term.
+  void set_back_noted(Term mute_below);
+  // Members that should be greeted soon: until then this member gives no vote.
+  [[nodiscard]] std::vector<NodeId> unheard() const;
+  // The newest entry that other members said is committed, if it may be missing here.
+  [[nodiscard]] HeardCommit heard_commit() const;
+  // True if that member holds a committed entry that is not in this member's history and can never become
+  // part of it.
+  [[nodiscard]] bool contradicts(const PeerRecord& told) const;
+  // True if this member was elected although voters had forgotten entries, because no voter had any entry
+  // that it lacks.
+  [[nodiscard]] bool leads_by_consent() const;
 
   // --- outputs ---
   Output take();
@@ -245,28 +294,31 @@ class Core {
   [[nodiscard]] NodeId self() const;
   [[nodiscard]] NodeId leader() const;  // 0: unknown
   [[nodiscard]] Index commit_index() const;
-  [[nodiscard]] bool has_commit_to_tell() const;  // a follower could know more to be committed
+  [[nodiscard]] bool has_commit_to_tell() const;  // some follower may not know the commit index yet
+  // True if a leader would send a small new entry to nobody before an answer comes (`gathers_entries`), and
+  // could not commit it alone.
+  [[nodiscard]] bool is_gathering() const;
   [[nodiscard]] Index applied_index() const;
   [[nodiscard]] Index durable_index() const;  // entries at or below are on this node's disk
   [[nodiscard]] EntryId last() const;
-  [[nodiscard]] bool is_mute() const;                        // its log was damaged and is not repaired yet
-  [[nodiscard]] bool is_installing() const;                  // a snapshot takes the place of its log
+  [[nodiscard]] bool is_mute() const;        // its log is damaged or was set back, and is not repaired yet
+  [[nodiscard]] bool is_installing() const;  // a snapshot is replacing its log
   [[nodiscard]] const Configuration& configuration() const;  // the newest in the log
   [[nodiscard]] const Configuration& committed_configuration() const;
-  // The last configuration committed at or below `index`, and its term: what a LogStart at `index` needs.
+  // The log start at `index`: the term there, and the last configuration committed at or below it.
   [[nodiscard]] Result<LogStart> log_start_at(Index index) const;
   [[nodiscard]] std::vector<PeerStatus> peers() const;
-  // Entries from the cache; stops where the cache has a gap (the rest is in the log).
+  // Entries that are in memory, from `from` up to the first that is not; the rest is in the log.
   [[nodiscard]] std::vector<Entry> cached(Index from, Index to) const;
 
-  // Leader: it sends to this one, or still tells it that it was removed.
+  // Leader: true if it still sends to this member, or still has to tell it that it was removed.
   [[nodiscard]] bool has_follower(NodeId id) const;
-  // The cluster agreed to remove it: by its id it should be in the committed configuration, and is not.
+  // True if the cluster has agreed to remove this member.
   [[nodiscard]] bool was_removed(NodeId id) const;
-  // Has answered this leader within an election time-out, or is this member itself.
+  // True if the member has answered this leader within an election time-out, or is this node itself.
   [[nodiscard]] bool is_in_contact(NodeId id) const;
 
-  // Checks every invariant that one member alone can know; a sentence for the first that is broken.
+  // Checks every invariant that one member alone can know, and returns a text for the first that is broken.
   [[nodiscard]] Status check_invariants() const;
 
  private:

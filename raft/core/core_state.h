@@ -1,33 +1,39 @@
-// The state of one member, and the steps that change it. Private to raft/core; see core.h for what it
-// promises.
+// The state of one member, and the steps that change it. Private to raft/core; core.h has the contract.
 //
-// The functions are grouped by the file that defines them. Rules that hold between any two inputs are checked
-// by `check_invariants` (invariants.cc). After `poison` every input is ignored and nothing more comes out.
+// Functions are grouped by the file that defines them. `check_invariants` (invariants.cc) checks what must
+// hold between any two inputs. After `poison` every input is ignored and nothing more comes out.
 #pragma once
 
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
-#include "raft/core/asked_reads.h"
+#include "raft/core/append_precondition.h"
 #include "raft/core/configuration_history.h"
 #include "raft/core/core.h"
+#include "raft/core/forwarded_reads.h"
 #include "raft/core/log_window.h"
 #include "raft/core/progress.h"
 #include "raft/core/random.h"
 #include "raft/core/read_rounds.h"
 #include "raft/core/storage_queue.h"
-#include "raft/core/stream_fence.h"
 
 namespace dqlite::raft {
 
-// A leadership transfer this node began. It goes on after the node stepped down, until the next leader is
-// known.
+// A leadership transfer that this node began. It stays open after the node has stepped down, until the next
+// leader is known or an election time-out has passed.
 struct Transfer {
   NodeId target = 0;
   uint64_t began_at = 0;
+};
+
+// The read round that shows who answers, before a member gets or loses its vote.
+struct VoteCheck {
+  uint64_t round = 0;
+  uint64_t asked_at = 0;  // tick
 };
 
 struct Core::State {
@@ -42,7 +48,8 @@ struct Core::State {
   void evict_handed_out();
   void poison(const Status& reason);
   void send(NodeId to, Term message_term, Body body);
-  // A promise: sent when the term, the vote and entries up to `index` are durable; at once if they are.
+  // Sends a message that promises something: only when the term, the vote and the entries up to `index` are
+  // durable.
   void answer(NodeId to, Term message_term, Index index, Body body);
   void commit_to(Index index);
   void set_configuration_changed() { out.configuration_changed = true; }
@@ -62,13 +69,37 @@ struct Core::State {
   void count_votes();
   void handle_vote_request(const Message& message, const VoteRequest& request);
   void handle_vote_response(const Message& message, const VoteResponse& response);
+  void handle_vote_consent(const Message& message, const VoteConsent& consent);
+  void vote_for_itself();
+  [[nodiscard]] bool is_unanimous() const;
   void tick_follower();
   void reset_election_timer();
+
+  // --- peer_record.cc: what others remember of this member, and it of them ---
+  void note_promise(const Message& message);
+  void note_own_promise(Term in, const Body& body);
+  [[nodiscard]] PeerRecord peer_record_for(NodeId peer) const;
+  [[nodiscard]] HeardCommit newest_committed() const;
+  void tell_promises();
+  void handle_promises(const Message& message, const PromiseReport& report);
+  void greeted(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process);
+  [[nodiscard]] bool is_void(const HeardCommit& commit_heard) const;
+  void hear_committed(const HeardCommit& told);
+  [[nodiscard]] bool contradicts(const PeerRecord& told) const;
+  void check_promise(const Promise& promise, NodeId heard_by);
+  void become_set_back(Term seen, const std::string& reason);
+  void set_back_noted(Term below);
+  [[nodiscard]] bool is_settled() const;
+  [[nodiscard]] std::vector<NodeId> unheard() const;
+  void answer_held_requests();
+  [[nodiscard]] bool vouches_for(EntryId candidate) const;
+  [[nodiscard]] bool consents_to(EntryId candidate) const;
 
   // --- follower.cc: what a leader asks of this member ---
   bool follow(NodeId from);
   void handle_append(const Message& message, const AppendRequest& request);
   void reject_append(NodeId to, const AppendRequest& request);
+  [[nodiscard]] bool replaces_committed(EntryId id) const;
   void accept_entries(NodeId from, const AppendRequest& request);
   bool append_as_follower(const std::vector<Entry>& entries, size_t first);
   void handle_timeout_now(const Message& message);
@@ -77,7 +108,7 @@ struct Core::State {
   void snapshot_installed(const LogStart& start);
   void snapshot_failed();
 
-  // --- leader.cc: duties of a leader by the clock, and the commit rule ---
+  // --- leader.cc: periodic duties of a leader, and the commit rule ---
   void tick_leader();
   void check_quorum();
   void broadcast_heartbeats();
@@ -98,9 +129,11 @@ struct Core::State {
   void send_entries(NodeId id, Progress& peer, std::vector<Entry> entries);
   void send_heartbeat(NodeId id, Progress& peer);
   void request_log_read(NodeId id, Progress& peer);
+  [[nodiscard]] bool gathers_for(const Progress& peer) const;
   [[nodiscard]] bool window_is_full(const Progress& peer) const;
   [[nodiscard]] bool is_in_contact(const Progress& peer) const;
   void note_contact(Progress& peer);
+  void show_other_history(Progress& peer);
   void handle_append_response(const Message& message, const AppendResponse& response);
   void entries_read(NodeId id, std::vector<Entry> entries);
   void snapshot_sent(NodeId id, EntryId last, bool ok);
@@ -115,7 +148,7 @@ struct Core::State {
   Result<Index> change_role(NodeId id, MemberRole wanted, bool pinned);
   Result<Index> change_address(NodeId id, const std::string& address);
   Result<Index> remove_member(NodeId id);
-  Result<Index> become_alone(uint64_t instance, const std::string& address);
+  Result<Index> force_new_cluster(uint64_t instance, const std::string& address);
   [[nodiscard]] Status may_change_membership() const;
   Result<Index> change_configuration(Configuration next);
   void note_catch_up(Progress& peer);
@@ -124,6 +157,10 @@ struct Core::State {
   [[nodiscard]] bool wants_voter() const;
   [[nodiscard]] bool would_be_second() const;
   [[nodiscard]] bool is_ready_to_vote(const Member& member) const;
+  bool promise_another_vote(Configuration& next, NodeId besides) const;
+  [[nodiscard]] bool majority_answers(const Configuration& next, NodeId changed);
+  [[nodiscard]] bool majority_answers_without(NodeId id);
+  void forget_vote_checks();
 
   // --- read_index.cc ---
   void read(uint64_t id, Term in_term);
@@ -133,7 +170,7 @@ struct Core::State {
   void fail_own_reads(Term led);
   void ask_leader();
   void handle_read_response(const ReadResponse& response);
-  void give_up_asked_reads();
+  void give_up_forwarded_reads();
 
   // --- transfer.cc ---
   void begin_transfer(NodeId target);
@@ -150,19 +187,19 @@ struct Core::State {
 
   CoreOptions options;
   Random random;
-  uint64_t now = 0;      // ticks
-  bool started = false;  // something was taken
+  uint64_t now = 0;      // in ticks
+  bool started = false;  // `take` was called
 
   Term term = 0;
   NodeId vote = 0;
   Role role = Role::kFollower;
   NodeId leader = 0;
 
-  LogWindow log;
+  LogWindow log;  // in memory; the log on the disk is the driver's
   ConfigurationHistory configurations;
-  StorageQueue storage;
+  StorageQueue storage;  // changes on their way to the disk
   Index commit = 0;
-  bool commit_asked = false;  // by `tell_commit`, for the next `take`
+  bool commit_asked = false;  // the next `take` tells followers the commit index
   Index applied = 0;
   Index apply_told = 0;  // the highest `Output::apply_to` so far
 
@@ -170,12 +207,24 @@ struct Core::State {
   bool may_campaign = true;
   Term mute_below = 0;  // see `maybe_end_mute`; 0: not mute
   uint64_t leader_heard_at = 0;
-  uint64_t election_began_at = 0;  // of the present time-out
+  uint64_t election_began_at = 0;  // the tick at which the present time-out began
   uint64_t election_timeout = 0;
   std::map<NodeId, bool> votes;
+  std::set<NodeId> consents;
 
-  // A snapshot that is being installed: no entries meanwhile. The last chunk is held until no entry is being
-  // written.
+  // Peer records.
+  std::map<NodeId, Promise> promises;       // promises of other members, as heard since this process started
+  Promise kept;                             // this member's promises from before this process started
+  std::map<Term, Index> made;               // its promises since then: the highest index in each term
+  std::map<NodeId, EntryId> told_ends;      // the end of each member's log, as of its last greeting
+  std::set<NodeId> attended;                // members that were greeted since this process started
+  std::map<NodeId, Message> held_requests;  // vote requests, held back until `is_settled`
+  HeardCommit heard;
+  bool is_set_back = false;  // found out, but not recorded on the disk yet
+  bool may_consent = false;  // mute because it was set back
+
+  // A snapshot is being installed, and no entry is accepted. Its last chunk is held back until no entry is
+  // being written.
   bool installing = false;
   std::optional<Message> held_chunk;
 
@@ -184,13 +233,16 @@ struct Core::State {
   Index noop = 0;
   uint64_t quorum_checked_at = 0;
   uint64_t heartbeat_at = 0;
-  uint64_t progress_at = 0;  // when an entry was last stored anywhere, or nothing waited to be
+  uint64_t promises_told_at = 0;
+  bool is_elected_by_consent = false;
+  uint64_t progress_at = 0;  // the last tick with progress towards a commit, or with nothing to commit
   size_t uncommitted_bytes = 0;
-  StreamFence fence;
+  AppendPrecondition append_precondition;  // refuses proposals that do not stand on the newest entries [A1]
   ReadRounds reads;
+  std::map<NodeId, VoteCheck> vote_checks;  // by the member whose vote is to change
 
-  // Everybody else: reads that the leader is asked about.
-  AskedReads asked;
+  // All others: reads for which the leader is asked.
+  ForwardedReads asked;
 
   std::optional<Transfer> transfer;
 

@@ -1,5 +1,4 @@
-// What a leader asks of this member: entries, a campaign, a snapshot (dissertation 3.5, 3.10; raft.md 1.8
-// to 1.11, 1.14).
+// Handles what a leader sends: entries, a request to campaign, a snapshot (dissertation 3.5, 3.10).
 #include <algorithm>
 
 #include "raft/core/core_state.h"
@@ -8,8 +7,8 @@ namespace dqlite::raft {
 
 namespace {
 
-// The index is in every entry and checked on receipt: one log was once corrupted by entries with a gap
-// (LogCabin#160).
+// Every entry carries its index, which is checked on receipt: in another implementation, entries with a gap
+// once corrupted a log (LogCabin#160).
 bool is_well_formed(const AppendRequest& request, Term message_term) {
   EntryId previous = request.previous;
   if ((previous.index == 0) != (previous.term == 0) || previous.term > message_term) return false;
@@ -23,9 +22,9 @@ bool is_well_formed(const AppendRequest& request, Term message_term) {
   return true;
 }
 
-Status lost_committed(EntryId leaders, Term own, NodeId leader) {
+Status lost_committed(EntryId leaders, NodeId leader) {
   return {Code::kPoisoned, "member " + std::to_string(leader) + " leads with entry " + text(leaders) +
-                               " where this node has a committed entry of term " + std::to_string(own)};
+                               " where this node has another one that is committed: " + kTwoHistories};
 }
 
 }  // namespace
@@ -45,7 +44,7 @@ bool Core::State::follow(NodeId from) {
 void Core::State::handle_append(const Message& message, const AppendRequest& request) {
   if (!follow(message.from)) return;
   if (installing) {
-    // Alive, but the log is about to be replaced.
+    // The answer only shows that this member is alive: its log is about to be replaced.
     return answer(message.from, term, 0,
                   AppendResponse{.last = log.last_index(), .read_round = request.read_round});
   }
@@ -62,27 +61,29 @@ void Core::State::reject_append(NodeId to, const AppendRequest& request) {
                         .read_round = request.read_round});
 }
 
+// True if `id` differs from a committed entry of this log, which happens only if a disk has lost entries.
+// Before the log's start no entry has a higher term than the one there.
+bool Core::State::replaces_committed(EntryId id) const {
+  if (id.index < log.start().index) return id.term > log.start().term;
+  return id.index <= commit && log.term_at(id.index) != id.term;
+}
+
 void Core::State::accept_entries(NodeId from, const AppendRequest& request) {
   const Index end = request.previous.index + request.entries.size();
-  // Up to the commit index both logs are the same, or the algorithm is broken.
-  auto differs_below_commit = [this](EntryId id) {
-    return id.index <= commit && log.term_at(id.index).value_or(id.term) != id.term;
-  };
-  if (differs_below_commit(request.previous)) {
-    return poison(lost_committed(request.previous, *log.term_at(request.previous.index), from));
-  }
+  if (request.commit > end) hear_committed({{request.commit, 0}, term});
+  if (replaces_committed(request.previous)) return poison(lost_committed(request.previous, from));
   if (request.previous.index > commit && !log.holds(request.previous)) return reject_append(from, request);
 
   size_t fresh = 0;  // the first entry that this log does not hold
   for (; fresh < request.entries.size(); fresh++) {
     const EntryId id = request.entries[fresh].id();
-    if (differs_below_commit(id)) return poison(lost_committed(id, *log.term_at(id.index), from));
+    if (replaces_committed(id)) return poison(lost_committed(id, from));
     if (id.index > commit && !log.holds(id)) break;
   }
   if (fresh < request.entries.size() && !append_as_follower(request.entries, fresh)) return;
 
-  // Only what the leader has just shown to be its own: beyond it this log may hold entries that will be
-  // overwritten.
+  // The commit index is taken only up to `end`, which the leader has just shown to match: entries after that
+  // may still be overwritten.
   commit_to(std::min(request.commit, end));
   const Index known = std::min(commit, storage.durable_index());
   const Index match = std::max(end, known);
@@ -97,7 +98,7 @@ bool Core::State::append_as_follower(const std::vector<Entry>& entries, size_t f
     Result<Configuration> decoded =
         decode_configuration(entries[i].payload ? ByteView(*entries[i].payload) : ByteView());
     if (!decoded) {
-      // Never skipped [B16]; nothing was appended yet.
+      // An entry that cannot be decoded is never skipped [B16]. Nothing was appended yet.
       poison(decoded.status().in("entry " + text(entries[i].id())));
       return false;
     }
@@ -121,14 +122,17 @@ bool Core::State::append_as_follower(const std::vector<Entry>& entries, size_t f
 
 void Core::State::handle_timeout_now(const Message& message) {
   if (!follow(message.from)) return;
-  // Only a voter of the newest configuration: the leader chose it as such.
-  if (configuration().is_voter(options.self) && may_campaign_now()) campaign(true);
+  // The leader asks a voter of the newest configuration, so this is stricter than `may_campaign_now`.
+  const bool may_lead = configuration().is_voter(options.self) && vouches_for(log.last());
+  if (may_lead && may_campaign_now()) campaign(true);
 }
 
 void Core::State::handle_chunk(const Message& message, const SnapshotChunk& chunk) {
   if (!follow(message.from) || installing) return;
+  if (replaces_committed(chunk.last)) return poison(lost_committed(chunk.last, message.from));
   if (chunk.last.index <= commit || log.holds(chunk.last)) {
-    // The log already reaches it: everything up to there is committed and the same, so replication can go on.
+    // The log already reaches the snapshot: everything up to there is committed and equal, so replication can
+    // go on.
     commit_to(chunk.last.index);
     const Index match = std::max(chunk.last.index, std::min(commit, storage.durable_index()));
     return answer(message.from, term, match, AppendResponse{.match = match, .last = log.last_index()});
@@ -141,7 +145,8 @@ void Core::State::handle_chunk(const Message& message, const SnapshotChunk& chun
   held_chunk = message;
 }
 
-// The last chunk goes to the driver when no entry is on its way to the disk, so that the log can be replaced.
+// Hands the last chunk to the driver when no entry is on its way to the disk, so that the log can be
+// replaced.
 void Core::State::release_held_chunk() {
   if (!held_chunk || storage.changes_log()) return;
   out.snapshot_chunks.push_back(std::move(*held_chunk));
@@ -168,7 +173,7 @@ void Core::State::snapshot_installed(const LogStart& start) {
   commit = applied = apply_told = start.last.index;
   set_configuration_changed();
   if (leader == 0 || leader == options.self) return;
-  // Any leader has what the snapshot holds, since it was committed.
+  // Every leader has what the snapshot holds, since it was committed.
   answer(leader, term, commit, AppendResponse{.match = commit, .last = log.last_index()});
 }
 

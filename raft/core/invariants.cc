@@ -1,6 +1,6 @@
-// What must hold between any two inputs, as far as one member alone can know. What only the cluster as a
-// whole can show (one leader per term, log matching, leader completeness) is checked by
-// tests/raft/core/simulation.
+// Invariants that hold between any two inputs, as far as one member alone can check them. Those of the whole
+// cluster (one leader per term, log matching, leader completeness) are checked by
+// tests/raft/core/simulation.cc.
 #include <algorithm>
 
 #include "raft/core/core_state.h"

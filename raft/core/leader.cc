@@ -1,4 +1,4 @@
-// A leader's duties by the clock, and the commit rule (dissertation 3.6, 6.2; raft.md 1.2, 1.13, 1.20).
+// Periodic duties of a leader, and the commit rule (dissertation 3.6, 6.2).
 #include <algorithm>
 
 #include "raft/core/core_state.h"
@@ -8,18 +8,24 @@ namespace dqlite::raft {
 void Core::State::tick_leader() {
   if (now - quorum_checked_at >= static_cast<uint64_t>(options.election_ticks)) check_quorum();
   if (role != Role::kLeader) return;
-  // First: who is told now that its removal is committed keeps its link until that is sent.
+  // `sync_peers` comes first: a follower that learns in this tick that its removal is committed keeps its
+  // connection until that message is sent.
   sync_peers();
   if (now - heartbeat_at >= static_cast<uint64_t>(options.heartbeat_ticks)) {
     heartbeat_at = now;
     broadcast_heartbeats();
     maybe_send_timeout_now();
   }
+  if (now - promises_told_at >= static_cast<uint64_t>(options.election_ticks)) {
+    promises_told_at = now;
+    tell_promises();
+  }
   for (auto& [id, peer] : peers) note_catch_up(peer);
+  forget_vote_checks();
   maybe_promote();
 }
 
-// A leader that does not hear of a majority may have been replaced without knowing, and stops.
+// A leader that has not heard from a majority may have been replaced without knowing it, and steps down.
 void Core::State::check_quorum() {
   quorum_checked_at = now;
   const bool alive = has_quorum([this](NodeId id) {
@@ -30,7 +36,8 @@ void Core::State::check_quorum() {
   if (!alive || is_stalled()) become_follower(term, 0);
 }
 
-// Followers with a hung disk answer heartbeats, so a quorum is no proof that anything can be committed [C13].
+// Followers with a hung disk still answer heartbeats, so a quorum is no proof that anything can be committed
+// [C13].
 bool Core::State::is_stalled() {
   if (commit == log.last_index()) progress_at = now;
   return now - progress_at >
@@ -41,13 +48,13 @@ void Core::State::broadcast_heartbeats() {
   if (disk_hangs()) return;
   for (auto& [id, peer] : peers) {
     send_heartbeat(id, peer);
-    // A heartbeat stands on what is known to agree, so it cannot show that entries sent since were lost. If
-    // nothing was acknowledged for a heartbeat's time, an empty message at the end of the window does: it is
-    // refused, and probing begins; also when the window is full (raft.md 1.8).
+    // A heartbeat refers to the last entry that is known to match, so it cannot show that later ones were
+    // lost. If nothing was acknowledged since the last heartbeat, an empty message at the end of the window
+    // can: it is refused, and probing begins. This works with a full window, too [R8].
     if (peer.state == Progress::State::kReplicate && !peer.inflights.empty() &&
         peer.match == peer.match_at_heartbeat) {
       if (peer.next <= log.start().index) {
-        // The log was cut under the window: only a snapshot helps.
+        // The log was compacted beyond what the follower needs: only a snapshot helps.
         peer.become_probe(peer.match + 1);
       } else {
         send_entries(id, peer, {});
@@ -57,8 +64,8 @@ void Core::State::broadcast_heartbeats() {
   }
 }
 
-// A leader whose disk does not answer would freeze the cluster by its heartbeats: it falls silent, and the
-// others elect one whose disk works.
+// A leader whose disk hangs would keep its followers by heartbeats and commit nothing. So it falls silent,
+// and the others elect a member whose disk works.
 bool Core::State::disk_hangs() const {
   const std::optional<uint64_t> since = storage.waits_since();
   return since && now - *since > static_cast<uint64_t>(options.disk_patience_ticks);
@@ -86,22 +93,24 @@ void Core::State::advance_commit() {
   if (matches.empty()) return;
   std::sort(matches.begin(), matches.end(), std::greater<>());
   const Index agreed = matches[configuration().quorum() - 1];
-  // Entries of earlier terms are never committed by counting (dissertation 3.6.2, figure 3.7); the first of
-  // this term commits them too.
+  // Entries of earlier terms are never committed by counting (dissertation 3.6.2, figure 3.7); the first
+  // entry of this term commits them.
   if (agreed <= commit || log.term_at(agreed) != term) return;
   const bool changes_members = configurations.newest_index() > commit;
   commit_to(agreed);
-  // Who was removed gets nothing from now on: the next tick would be too late.
+  // A removed member gets nothing from this moment on: the next tick would be too late.
   if (changes_members) sync_peers();
   leave_if_removed();
+  // While there are two voters, either one stops the cluster: the third does not wait for a tick.
+  if (changes_members && options.avoids_two_voters) maybe_promote();
 }
 
-// A leader that is no voter any more leads until the change is committed, and stops then
-// (dissertation 4.2.2).
+// A leader that is no longer a voter leads until that change is committed, and then steps down (dissertation
+// 4.2.2).
 void Core::State::leave_if_removed() {
   if (configurations.newest_index() > commit || configuration().is_voter(options.self)) return;
   commit_asked = true;
-  replicate();  // tells the others what is committed
+  replicate();  // tells the others the commit index
   const NodeId successor = most_up_to_date_voter();
   if (successor != 0 && peers.at(successor).match == log.last_index()) send(successor, term, TimeoutNow{});
   become_follower(term, 0);
@@ -111,6 +120,7 @@ void Core::State::step_down(Term led) {
   out.leadership.push_back({false, led, 0});
   fail_own_reads(led);
   peers.clear();
+  vote_checks.clear();
   noop = 0;
   uncommitted_bytes = 0;
 }

@@ -55,7 +55,7 @@ void LogWindow::truncate_from(Index from) {
 
 void LogWindow::compact_to(EntryId start) {
   while (!cache_.empty() && cache_.front().index <= start.index) forget_front();
-  // The run that holds the first entry kept goes on from there.
+  // The run of the first remaining entry now begins with that entry.
   size_t keep = 0;
   while (keep < runs_.size() && runs_[keep].index <= start.index) keep++;
   if (keep > 0) {

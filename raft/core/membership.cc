@@ -1,9 +1,10 @@
-// Changes of the membership, one voter at a time (dissertation 4.1 to 4.3; raft.md 1.4, 1.5).
+// Membership changes, one voter at a time (dissertation 4.1 to 4.3).
 //
 // The five conditions: (a) the previous configuration is committed; (b) an entry of the leader's own term is
-// committed, Ongaro's correction of 2015, without which two leaders can each commit a change that the other
-// never saw; (c) the new one differs by one voter; (d) it takes effect when appended and is undone when
-// truncated (configuration_history.h); (e) a log's start carries the last committed one (Core::log_start_at).
+// committed (Ongaro's correction of 2015; without it two leaders can each commit a change that the other
+// never saw); (c) the new configuration differs by one voter; (d) it takes effect when appended and is undone
+// when truncated (configuration_history.h); (e) a log's start carries the last committed one
+// (Core::log_start_at).
 #include <algorithm>
 
 #include "raft/core/core_state.h"
@@ -72,8 +73,8 @@ Result<Index> Core::State::add_member(uint64_t instance, const std::string& addr
   for (const Member& member : configuration().members) {
     const std::string id = std::to_string(member.id);
     if (member.instance == instance) {
-      // The request came again: its first answer may have been lost. An id is the index of the entry that
-      // added it.
+      // The request was repeated: its first answer may have been lost. A member's id is the index of the
+      // entry that added it.
       if (member.address == address) return member.id;
       return Status(Code::kRefused, "this node is member " + id + " already, at " + member.address +
                                         ": change its address instead of adding it again");
@@ -85,13 +86,7 @@ Result<Index> Core::State::add_member(uint64_t instance, const std::string& addr
     }
   }
   Configuration next = configuration();
-  bool promote = wants_voter();
-  if (promote && would_be_second()) {
-    const auto waits = std::find_if(next.members.begin(), next.members.end(),
-                                    [this](const Member& member) { return is_ready_to_vote(member); });
-    promote = waits != next.members.end();
-    if (promote) waits->promote = true;
-  }
+  const bool promote = wants_voter() && (!would_be_second() || promise_another_vote(next, 0));
   next.members.push_back({log.last_index() + 1, instance, address, MemberRole::kStandby, promote});
   return change_configuration(std::move(next));
 }
@@ -106,14 +101,18 @@ Result<Index> Core::State::change_role(NodeId id, MemberRole wanted, bool pinned
   if (wanted != MemberRole::kVoter) {
     member->role = wanted;
     member->promote = false;
-  } else if (before.role == MemberRole::kStandby && is_caught_up(id)) {
+  } else if (before.role != MemberRole::kVoter) {
+    const bool is_ready = before.role == MemberRole::kStandby && is_caught_up(id);
+    const bool needs_another = !pinned && would_be_second();
     member->role = MemberRole::kVoter;
     member->promote = false;
-  } else if (before.role != MemberRole::kVoter) {
-    member->role = MemberRole::kStandby;
-    member->promote = true;
+    if (!is_ready || needs_another || !majority_answers(next, id)) {
+      member->role = MemberRole::kStandby;
+      member->promote = true;
+      if (needs_another) promise_another_vote(next, id);
+    }
   }
-  if (*member == before) return configurations.newest_index();
+  if (next == configuration()) return configurations.newest_index();
   return change_configuration(std::move(next));
 }
 
@@ -141,11 +140,12 @@ Result<Index> Core::State::remove_member(NodeId id) {
   return change_configuration(std::move(next));
 }
 
-// By force, and the only change that asks nobody: the majority is lost, so no condition of above can be met. It is safe
-// because the result is another cluster, which no member of this one talks to any more (raft/node/lone_cluster.h). The
-// tail stays, since the majority may have acknowledged it before it was lost [C2]; the term rises, since this member's
-// vote of the present one may be another's.
-Result<Index> Core::State::become_alone(uint64_t instance, const std::string& address) {
+// The only change that needs no agreement: the majority is lost, so none of the conditions above can be met.
+// It is safe because the result is another cluster, which no member of the old one talks to
+// (raft/node/force_new_cluster.h). Uncommitted entries stay, since the majority may have acknowledged them
+// before it was lost [C2]. The term rises, since this member may have voted for another one in the present
+// term.
+Result<Index> Core::State::force_new_cluster(uint64_t instance, const std::string& address) {
   if (fault) return Status(Code::kPoisoned, fault->sentence());
   if (role == Role::kLeader) {
     return Status(Code::kRefused, "this node leads its cluster: there is nothing to recover");
@@ -158,6 +158,9 @@ Result<Index> Core::State::become_alone(uint64_t instance, const std::string& ad
                                       std::to_string(options.self) + ": it has no state of the cluster");
   }
   become_follower(term + 1, 0);
+  // The others spoke of a cluster that this member has left.
+  heard = {};
+  told_ends.clear();
   Configuration alone;
   alone.members.push_back({options.self, instance, address, MemberRole::kVoter});
   const EntryId entry =
@@ -167,7 +170,7 @@ Result<Index> Core::State::become_alone(uint64_t instance, const std::string& ad
   return entry.index;
 }
 
-// Counts joiners that are on their way to a vote.
+// True if there are fewer voters than `max_voters`. Joiners that are to be promoted count as voters.
 bool Core::State::wants_voter() const {
   const auto& members = configuration().members;
   const auto voting = std::count_if(members.begin(), members.end(), [](const Member& member) {
@@ -186,8 +189,58 @@ bool Core::State::is_ready_to_vote(const Member& member) const {
          peer != peers.end() && is_in_contact(peer->second);
 }
 
-// Rounds (dissertation 4.2.1): a round ends when the follower has what the log held when the round began. One
-// that took less than an election time-out shows that the follower keeps up, and would not hold up commits as
+bool Core::State::promise_another_vote(Configuration& next, NodeId besides) const {
+  const auto ready = std::find_if(next.members.begin(), next.members.end(), [&](const Member& member) {
+    return member.id != besides && is_ready_to_vote(member);
+  });
+  if (ready == next.members.end()) return false;
+  ready->promote = true;
+  return true;
+}
+
+// Whether enough voters of `next` answer now to commit it. `changed` is the member whose vote it gives or takes.
+//
+// A member that died within the last election time-out still counts as in contact. If `next` needs its
+// acknowledgement, nothing is committed until it returns, and the change cannot be undone. So the leader asks all
+// members anew, and makes the change when they have answered. A new voter that leaves the quorum as it is needs
+// no such check.
+bool Core::State::majority_answers(const Configuration& next, NodeId changed) {
+  const bool grows = next.voter_count() > configuration().voter_count();
+  if (grows && next.quorum() == configuration().quorum()) return true;
+  if (commit < noop) return false;
+  if (!vote_checks.contains(changed)) {
+    reads.begin_round(commit);
+    confirm_reads();
+    vote_checks[changed] = {reads.round(), now};
+  }
+  const uint64_t round = vote_checks[changed].round;
+  const auto answering = std::count_if(next.members.begin(), next.members.end(), [&](const Member& member) {
+    const auto peer = peers.find(member.id);
+    const bool answers =
+        member.id == options.self || (peer != peers.end() && peer->second.acknowledged_round >= round);
+    return member.role == MemberRole::kVoter && answers;
+  });
+  if (static_cast<size_t>(answering) < next.quorum()) return false;
+  vote_checks.erase(changed);
+  return true;
+}
+
+bool Core::State::majority_answers_without(NodeId id) {
+  const auto peer = peers.find(id);
+  if (role != Role::kLeader || (peer != peers.end() && !is_in_contact(peer->second))) return true;
+  Configuration next = configuration();
+  std::erase_if(next.members, [id](const Member& member) { return member.id == id; });
+  return next.voter_count() == 0 || majority_answers(next, id);
+}
+
+void Core::State::forget_vote_checks() {
+  std::erase_if(vote_checks, [this](const auto& check) {
+    return now - check.second.asked_at >= static_cast<uint64_t>(options.election_ticks);
+  });
+}
+
+// Catch-up rounds (dissertation 4.2.1): a round ends when the follower has what the log held when the round
+// began. If that took less than an election time-out, the follower keeps up, and would not hold up commits as
 // a voter.
 void Core::State::note_catch_up(Progress& peer) {
   const bool fast = now - peer.catch_up_began < static_cast<uint64_t>(options.election_ticks);
@@ -213,13 +266,14 @@ void Core::State::maybe_promote() {
   });
   for (const Member& member : members) {
     if (member.role != MemberRole::kStandby || !member.promote || !is_caught_up(member.id)) continue;
-    // Another one may have become a voter in its place meanwhile.
+    // Another member may have become a voter in the meantime.
     if (!member.pinned && configuration().voter_count() >= options.max_voters) continue;
     if (!member.pinned && would_be_second() && ready < 2) continue;
     Configuration next = configuration();
     find(next, member.id)->role = MemberRole::kVoter;
     find(next, member.id)->promote = false;
-    // Cannot be refused: it changes one voter, and was allowed a moment ago.
+    if (!majority_answers(next, member.id)) return;
+    // The change cannot be refused: it concerns one voter, and changes were allowed a moment ago.
     if (Result<Index> changed = change_configuration(std::move(next)); !changed) poison(changed.status());
     return;
   }

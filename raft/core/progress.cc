@@ -41,12 +41,18 @@ void Progress::become_snapshot() {
   inflights.clear();
 }
 
+void Progress::start_over() {
+  const Index acknowledged = match;
+  match = commit_told = match_at_heartbeat = 0;
+  if (state != State::kSnapshot) become_probe(acknowledged + 1);
+}
+
 bool Progress::accept(Index acknowledged) {
   const bool news = acknowledged > match;
   match = std::max(match, acknowledged);
   if (state == State::kProbe) {
-    // A heartbeat's answer proves life, not where the logs part: only the probe's own answer ends probing, or
-    // entries that the follower has would be sent again.
+    // The answer to a heartbeat proves life, but not where the logs differ. Only the probe's own answer ends
+    // probing; otherwise entries that the follower has would be sent again.
     if (match + 1 >= next) {
       become_replicate();
       return true;

@@ -1,4 +1,4 @@
-// Commands from this node's state machine, and the first entry of a cluster.
+// Proposals of this node's state machine, and the first entry of a cluster.
 #include <algorithm>
 
 #include "raft/core/core_state.h"
@@ -7,12 +7,12 @@ namespace dqlite::raft {
 
 void Core::State::propose(Proposal proposal) {
   if (fault) return;
-  if (Status refusal = admit(proposal); !refusal) {
-    out.proposals.push_back({proposal.id, std::move(refusal), {}});
+  if (Status status = admit(proposal); !status) {
+    out.proposals.push_back({proposal.id, std::move(status), {}});
     return;
   }
   const EntryId entry = append_as_leader(EntryKind::kCommand, std::move(proposal.payload));
-  fence.appended(proposal.bases, entry, proposal.id);
+  append_precondition.appended(proposal.bases, entry, proposal.id);
   out.proposals.push_back({proposal.id, Status::ok(), entry});
 }
 
@@ -31,14 +31,14 @@ Status Core::State::admit(const Proposal& proposal) const {
     return {Code::kBusy, "leadership is being handed over to member " + std::to_string(transfer->target) +
                              ": nothing was appended, try again"};
   }
-  // A single proposal is never too large by itself.
+  // A proposal that would be the only uncommitted one is never too large.
   const size_t size = proposal.payload ? proposal.payload->size() : 0;
   if (uncommitted_bytes > 0 && uncommitted_bytes + size > options.max_uncommitted_bytes) {
     return {Code::kBusy, std::to_string(uncommitted_bytes) + " bytes wait to be committed, the limit is " +
                              std::to_string(options.max_uncommitted_bytes) +
                              ": nothing was appended, try again"};
   }
-  return fence.check(proposal.bases, log);
+  return append_precondition.check(proposal.bases, log);
 }
 
 Status Core::State::bootstrap(uint64_t instance, const std::string& address) {
@@ -55,7 +55,7 @@ Status Core::State::bootstrap(uint64_t instance, const std::string& address) {
                                 " and ends at " + text(log.last())};
   }
   options.self = 1;
-  // No leader ever has this term's entry in dispute: the first election is for the next one.
+  // Term 1 needs no election and no leader can dispute it: the first election is for the next term.
   if (term == 0) become_follower(1, 0);
   Configuration alone;
   alone.members.push_back({1, instance, address, MemberRole::kVoter, false});

@@ -1,5 +1,5 @@
-// ReadIndex (dissertation 6.4; raft.md 1.6): the leader's rounds are in read_rounds.h, the questions of the
-// other members in asked_reads.h.
+// ReadIndex (dissertation 6.4). The leader's rounds are in read_rounds.h, the questions of the other members
+// in forwarded_reads.h.
 #include <algorithm>
 
 #include "raft/core/core_state.h"
@@ -24,7 +24,8 @@ void Core::State::read(uint64_t id, Term in_term) {
 
 // --- the leader ---
 
-// Also for a cluster of one: before an entry of its own term is committed, a leader does not know what is.
+// Reads wait until an entry of the leader's own term is committed, even in a cluster of one: until then the
+// leader does not know what is committed.
 void Core::State::begin_read_round() {
   if (!reads.is_waiting() || commit < noop) return;
   reads.begin_round(commit);
@@ -56,7 +57,7 @@ void Core::State::handle_read_request(const Message& message, const ReadRequest&
   reads.add({message.from, request.number});
 }
 
-// Other members ask the next leader.
+// Only this node's own reads fail: other members ask the next leader.
 void Core::State::fail_own_reads(Term led) {
   for (const ReadOrigin& origin : reads.take_all()) {
     if (origin.peer != 0) continue;
@@ -81,7 +82,7 @@ void Core::State::handle_read_response(const ReadResponse& response) {
   }
 }
 
-void Core::State::give_up_asked_reads() {
+void Core::State::give_up_forwarded_reads() {
   const auto patience = 2 * static_cast<uint64_t>(options.election_ticks);
   if (now < patience) return;
   for (const uint64_t id : asked.take_older_than(now - patience)) {

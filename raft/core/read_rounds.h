@@ -1,11 +1,11 @@
-// ReadIndex: proves that this member still led when a read came in, without writing to the log
-// (dissertation 6.4).
+// ReadIndex: proves that this member still led when a read came in, without writing to the log (dissertation
+// 6.4).
 //
-// A read takes the commit index and waits for a *round* of messages begun after it came in: when a majority
-// has echoed that round's number, no newer leader can have committed anything before the read began. Numbers
-// only grow and are never reused, so a late answer proves nothing about a newer read (etcd#20418). Reads that
-// come before the leader has committed an entry of its own term wait for that: until then it does not know
-// the newest commit index. Part of the core; one thread.
+// A read records the commit index and waits for a *round* of messages that began after the read came in. When
+// a majority has echoed that round's number, no newer leader can have committed anything before the read
+// began. Round numbers only grow, so a late answer proves nothing about a newer read (etcd#20418). Reads that
+// come before the leader has committed an entry of its own term wait for that, since until then the leader
+// does not know the newest commit index. Part of Core; used by one thread at a time.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +16,7 @@
 
 namespace dqlite::raft {
 
-// Who asked: this node's own read by its id, or another member by the number of its question.
+// The origin of a read: this node, with the read's id, or another member, with the number of its question.
 struct ReadOrigin {
   NodeId peer = 0;  // 0: this node
   uint64_t id = 0;
@@ -31,12 +31,12 @@ class ReadRounds {
  public:
   void add(ReadOrigin origin) { waiting_.push_back(origin); }
   [[nodiscard]] bool is_waiting() const { return !waiting_.empty(); }
-  // All that came so far share one new round.
+  // Puts all waiting reads into one new round.
   void begin_round(Index commit);
   [[nodiscard]] uint64_t round() const { return round_; }
-  // A majority has echoed `round`: these are done.
+  // Returns the reads of all rounds up to `round`, which a majority has echoed.
   std::vector<ConfirmedRead> confirm(uint64_t round);
-  // Everything that is not done yet; nothing is left.
+  // Removes and returns all reads that are not confirmed yet.
   std::vector<ReadOrigin> take_all();
   [[nodiscard]] bool is_pending() const { return !pending_.empty(); }
 

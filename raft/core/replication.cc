@@ -1,6 +1,6 @@
-// Entries from a leader to its followers (dissertation 3.5, 10.2; raft.md 1.8 to 1.10).
+// Entries from a leader to its followers (dissertation 3.5, 10.2).
 //
-// Nothing is sent while inputs are taken in: `replicate` runs once per `take`, so that many proposals share a
+// A proposal sends nothing by itself: `replicate` runs once per `take`, so that many proposals share a
 // message.
 #include <algorithm>
 #include <set>
@@ -9,9 +9,9 @@
 
 namespace dqlite::raft {
 
-// Every voter and standby of the newest configuration is replicated to, and of the committed one as long as
-// the newest may be undone. One that has left is kept until it knows that its removal is committed, but not
-// for long, and gets nothing more from behind that entry.
+// Updates the followers: every voter and standby of the newest configuration and, as long as that may be
+// undone, of the committed one. A member that has left is kept until it knows that its removal is committed,
+// but for one election time-out at most, and gets no entry after its removal.
 void Core::State::sync_peers() {
   std::set<NodeId> wanted;
   for (const Configuration* source : {&configuration(), &configurations.at(commit).second}) {
@@ -45,27 +45,28 @@ void Core::State::replicate() {
   for (auto& [id, peer] : peers) replicate_to(id, peer);
 }
 
-// Nothing behind this is sent to it, or told to be committed.
+// The last index that this follower gets, or is told to be committed.
 Index Core::State::end_for(const Progress& peer) const {
   return peer.leaving ? peer.leaving->last : log.last_index();
 }
 
-// What this follower may learn to be committed.
+// The commit index that this follower may learn.
 Index Core::State::commit_for(const Progress& peer) const {
   return std::min(commit, end_for(peer));
+}
+
+bool Core::State::gathers_for(const Progress& peer) const {
+  const Index unacknowledged = peer.next - 1 - peer.match;
+  return options.gathers_entries && unacknowledged > 1 && !peer.inflights.empty();
 }
 
 void Core::State::replicate_to(NodeId id, Progress& peer) {
   const Index end = end_for(peer);
   while (peer.state != Progress::State::kSnapshot && !window_is_full(peer)) {
     if (peer.next > end && peer.state == Progress::State::kReplicate) break;
-    const Index unacknowledged = peer.next - 1 - peer.match;
-    if (options.gathers_entries && unacknowledged > 1 && !peer.inflights.empty() &&
-        !log.has_bytes(peer.next, options.gathered_bytes)) {
-      break;
-    }
+    if (gathers_for(peer) && !log.has_bytes(peer.next, options.gathered_bytes)) break;
     if (peer.next <= log.start().index) {
-      // Not to one that may be down: its snapshot would be old before it comes back (raft.md 1.14).
+      // A follower that may be down gets no snapshot: it would be outdated when the follower comes back.
       if (is_in_contact(peer) && !peer.leaving) {
         peer.become_snapshot();
         out.snapshots.push_back({id});
@@ -103,7 +104,7 @@ void Core::State::note_contact(Progress& peer) {
 }
 
 void Core::State::send_entries(NodeId id, Progress& peer, std::vector<Entry> entries) {
-  // The callers saw to it that `next` is behind the log's start, so the term is known.
+  // All callers ensure that `next` is after the log's start, so the term is known.
   const EntryId previous{peer.next - 1, log.term_at(peer.next - 1).value_or(0)};
   size_t bytes = 0;
   for (const Entry& entry : entries) bytes += entry.size_bytes();
@@ -122,8 +123,8 @@ void Core::State::send_entries(NodeId id, Progress& peer, std::vector<Entry> ent
 }
 
 void Core::State::send_heartbeat(NodeId id, Progress& peer) {
-  // Never beyond what is known to agree: the follower could take the commit index for entries that are not
-  // the leader's.
+  // The commit index in a heartbeat never exceeds what is known to match: after that, the follower may have
+  // entries that are not the leader's.
   const std::optional<Term> known = log.term_at(peer.match);
   const EntryId previous = known ? EntryId{peer.match, *known} : EntryId{};
   const Index told = std::min(commit_for(peer), previous.index);
@@ -143,15 +144,16 @@ void Core::State::entries_read(NodeId id, std::vector<Entry> entries) {
   if (fault || role != Role::kLeader || found == peers.end()) return;
   Progress& peer = found->second;
   if (!std::exchange(peer.reading, false)) return;
-  // It may be one that leaves, perhaps since they were asked for.
+  // The follower may have been removed since the entries were requested.
   while (!entries.empty() && entries.back().index > end_for(peer)) entries.pop_back();
-  // The log may have been cut or the follower moved on meanwhile.
+  // Meanwhile the log may have been compacted, or the follower may have moved on.
   bool usable = !entries.empty() && peer.next > log.start().index;
   for (size_t i = 0; usable && i < entries.size(); i++) {
     usable = entries[i].index == peer.next + i && log.holds(entries[i].id());
   }
   if (!usable) {
-    // Not at once again: the log may be in trouble, or was cut and a snapshot is due.
+    // A failed read is not repeated at once: the log may be in trouble, or was compacted and a snapshot is
+    // due.
     if (entries.empty()) peer.read_again_at = now + static_cast<uint64_t>(options.heartbeat_ticks);
     return;
   }
@@ -165,9 +167,16 @@ void Core::State::snapshot_sent(NodeId id, EntryId last, bool ok) {
   Progress& peer = found->second;
   if (peer.state != Progress::State::kSnapshot) return;
   peer.become_probe(ok ? last.index + 1 : peer.match + 1);
-  // After a failure wait for a sign of life before the next try.
+  // After a failure the follower must show a sign of life before the next try.
   peer.probe_sent = !ok;
   peer.probe_sent_at = now;
+}
+
+// The follower has committed entries beyond the end of this log. The next entry conflicts with them, and
+// makes the follower fail with the reason (kTwoHistories).
+void Core::State::show_other_history(Progress& peer) {
+  const bool is_due = now - peer.probe_sent_at >= static_cast<uint64_t>(options.heartbeat_ticks);
+  if (peer.state != Progress::State::kSnapshot && is_due) peer.become_probe(log.last_index() + 1);
 }
 
 void Core::State::handle_append_response(const Message& message, const AppendResponse& response) {
@@ -175,14 +184,11 @@ void Core::State::handle_append_response(const Message& message, const AppendRes
   if (role != Role::kLeader || found == peers.end()) return;
   Progress& peer = found->second;
   note_contact(peer);
-  if (response.read_round > reads.round() || (!response.rejected && response.match > log.last_index())) {
-    return poison({Code::kPoisoned, "member " + std::to_string(message.from) + " acknowledges index " +
-                                        std::to_string(response.match) + " and read round " +
-                                        std::to_string(response.read_round) + " in term " +
-                                        std::to_string(term) + ", but this leader's log ends at " +
-                                        std::to_string(log.last_index()) + " and its newest round is " +
-                                        std::to_string(reads.round())});
-  }
+  // An answer from beyond this leader's rounds or log comes only after a member was set back: this leader to
+  // before a term that it led, or a majority to before what is committed at the follower. One answer proves
+  // nothing against the majority that elected this leader.
+  if (response.read_round > reads.round()) return;
+  if (!response.rejected && response.match > log.last_index()) return show_other_history(peer);
   peer.cannot_lead = response.cannot_lead;
   peer.acknowledged_round = std::max(peer.acknowledged_round, response.read_round);
   confirm_reads();
@@ -193,19 +199,19 @@ void Core::State::handle_append_response(const Message& message, const AppendRes
   }
   const bool news = peer.accept(response.match);
   if (peer.probe_sent && now - peer.probe_sent_at >= static_cast<uint64_t>(options.heartbeat_ticks)) {
-    // It is alive and has not answered the probe: lost, or the follower is busy with a snapshot. Not more
-    // often, or answers and probes would chase each other.
+    // The follower is alive but has not answered the probe: the probe was lost, or the follower is busy with
+    // a snapshot. Probes are repeated no more often than this, or answers and probes would cause each other.
     peer.probe_sent = false;
   }
   if (peer.state == Progress::State::kSnapshot && peer.match >= log.start().index) {
-    // It can go on from the log, whatever became of the snapshot.
+    // The follower can continue from the log, whatever became of the snapshot.
     peer.become_replicate();
   }
   note_catch_up(peer);
   if (!news) return;
   progress_at = now;
   if (transfer && transfer->target == message.from) maybe_send_timeout_now();
-  advance_commit();  // may end this leadership: `peer` is gone then
+  advance_commit();  // may end this leadership, and `peer` with it
 }
 
 }  // namespace dqlite::raft

@@ -30,8 +30,8 @@ void StorageQueue::truncate_from(Index from) {
   tail_ = std::min(tail_, from - 1);
   for (Written& written : written_) written.durable_to = std::min(written.durable_to, tail_);
   for (Index& queued_to : queued_to_) queued_to = std::min(queued_to, tail_);
-  // What is queued already may carry promises about the entries that go now: it stays as it is, and the
-  // truncation is a Persist of its own behind it.
+  // A queued Persist may carry promises about the entries that are truncated now. So it stays as it is, and
+  // the truncation becomes a Persist of its own.
   if (!queued_.empty() && (!queued_.back().entries.empty() || queued_.back().truncate_from != 0)) {
     queued_.emplace_back();
     queued_to_.push_back(tail_);
@@ -49,7 +49,7 @@ bool StorageQueue::is_durable(Index index) const {
 }
 
 std::vector<Persist> StorageQueue::take(Index commit, uint64_t now) {
-  // What a later one removes was never committed: no earlier one may say so, since the disk may be left
+  // No Persist may record an entry as committed that a later one truncates: a crash may leave the disk
   // between the two.
   for (auto persist = queued_.rbegin(); persist != queued_.rend(); ++persist) {
     persist->commit = commit;

@@ -1,13 +1,13 @@
-// What is on its way to this member's disk, and what may be said only when it has arrived.
+// Changes on their way to this member's disk, and messages that must wait for them.
 //
 // The core changes its memory at once and hands the changes out as `Persist`s, which the disk carries out in
-// order. Two things depend on their completion: the messages that promise something (they travel inside the
-// Persist), and what this member counts as durable.
+// order. Two things depend on their completion: messages that promise something, which travel inside the
+// Persist, and what this member counts as durable.
 //
-// The append ABA race (raft.md 1.11): entries are appended, truncated and appended again with the same index
-// and term; the disk's late answer for the first write must not count for the second. So every Persist
-// remembers up to which index the log *of now* will be durable when it completes, and a truncation lowers
-// that for all Persists before it. Part of the core; one thread.
+// The append ABA race [R10]: entries are appended, truncated, and appended again with the same index and
+// term. The disk's late completion of the first write must not count for the second. So every Persist
+// remembers up to which index the *present* log is durable when it completes, and a truncation lowers that
+// index for all Persists before it. Part of Core; used by one thread at a time.
 #pragma once
 
 #include <cstdint>
@@ -30,29 +30,30 @@ class StorageQueue {
   void set_hard_state(HardState hard_state);
   void append(const Entry& entry);
   void truncate_from(Index from);
-  // Sent when everything queued so far is durable.
+  // Queues a message to be sent when everything queued so far is durable.
   void after(Message message);
-  // Everything up to `index`, and the newest term and vote, is durable now.
+  // True if all entries up to `index`, and the newest term and vote, are durable.
   [[nodiscard]] bool is_durable(Index index) const;
 
-  // What was queued since the last call. `now`: the tick, for `waits_since`.
+  // Returns what was queued since the last call. `now`: the tick, for `waits_since`.
   std::vector<Persist> take(Index commit, uint64_t now);
   void persisted(uint64_t token, uint64_t now);
-  // The log was replaced by a snapshot at `index`, which is durable.
+  // Tells that a durable snapshot at `index` has replaced the log.
   void reset(Index index);
 
   [[nodiscard]] Index durable_index() const { return durable_index_; }
   [[nodiscard]] HardState durable_hard_state() const { return durable_hard_state_; }
   [[nodiscard]] bool is_idle() const { return queued_.empty() && written_.empty(); }
-  // An append or a truncation is queued or being written.
+  // True if an append or a truncation is queued or being written.
   [[nodiscard]] bool changes_log() const;
-  // Since when the disk has finished nothing, though there is something to finish. A long queue alone is no trouble.
+  // The tick since which the disk has finished nothing although it has work. A long queue alone is no sign of
+  // a hang.
   [[nodiscard]] std::optional<uint64_t> waits_since() const;
 
  private:
   struct Written {
     uint64_t token;
-    Index durable_to;  // of the log of now, once this one is durable
+    Index durable_to;  // the index up to which the present log is durable when this Persist is
     HardState hard_state;
     bool changes_log;
     uint64_t taken_at;
@@ -66,9 +67,9 @@ class StorageQueue {
   Index durable_index_;
   Index tail_;  // the last index of the log in memory
   std::vector<Persist> queued_;
-  std::vector<Index> queued_to_;  // durable_to of each one queued
+  std::vector<Index> queued_to_;  // `durable_to` of each queued Persist
   std::deque<Written> written_;
-  uint64_t finished_at_ = 0;  // the newest that is durable
+  uint64_t finished_at_ = 0;  // tick of the last completion
 };
 
 }  // namespace dqlite::raft

@@ -1,8 +1,8 @@
-// Leadership transfer (dissertation 3.10; raft.md 1.3).
+// Leadership transfer (dissertation 3.10).
 //
-// Proposals stop, the target gets the rest of the log, then it is asked to campaign at once. If it does not
-// lead within an election time-out, this leader goes on. Voters grant a transfer's vote although they hear a
-// leader; nobody votes twice.
+// The leader refuses proposals, sends the rest of its log to the target, and then asks it to campaign at
+// once. If the target does not lead within an election time-out, this leader goes on. Voters answer the
+// target although they hear a leader; nobody votes twice.
 #include "raft/core/core_state.h"
 
 namespace dqlite::raft {
@@ -59,8 +59,8 @@ void Core::State::end_transfer(const Status& status) {
   out.transfer = status;
 }
 
-// That would lead. Whoever did not take leadership over when asked comes after those that were asked less often, or
-// it would be asked for ever.
+// The most up-to-date voter that is able to lead. A voter that did not take leadership over when asked comes
+// after those that were asked less often, or it would be asked for ever.
 NodeId Core::State::most_up_to_date_voter() const {
   const auto is_better = [](const Progress& one, const Progress& other) {
     if (one.transfers_in_vain != other.transfers_in_vain)

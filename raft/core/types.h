@@ -1,4 +1,5 @@
-// The nouns of the consensus: terms, indexes, entries, members. Plain data, no behaviour beyond comparison.
+// The basic types of the consensus: terms, indexes, entries, members. Plain data, with no behaviour beyond
+// comparison.
 #pragma once
 
 #include <compare>
@@ -12,18 +13,18 @@ namespace dqlite::raft {
 
 using Term = uint64_t;   // 0: before any election
 using Index = uint64_t;  // position in the log, from 1; 0: before the first entry
-// The index of the configuration entry that added the member (1 for the node that bootstrapped), so that an
-// id is never used twice in one cluster. 0: no member yet.
+// The id of a member: the index of the configuration entry that added it (1 for the node that bootstrapped),
+// so that an id is never used twice in one cluster. 0: no member yet.
 using NodeId = uint64_t;
 
-// Names one entry for good: two logs that hold the same (index, term) hold the same entry there.
+// Identifies an entry for good: two logs that hold the same index and term hold the same entry there.
 struct EntryId {
   Index index = 0;
   Term term = 0;
   auto operator<=>(const EntryId&) const = default;
 };
 
-// For sentences: "12 (term 3)".
+// Text for messages: "12 (term 3)".
 inline std::string text(EntryId id) {
   return std::to_string(id.index) + " (term " + std::to_string(id.term) + ")";
 }
@@ -31,7 +32,7 @@ inline std::string text(EntryId id) {
 enum class EntryKind : uint8_t {
   kNoop = 1,           // a leader's first entry, without payload
   kConfiguration = 2,  // payload: a Configuration (raft/core/configuration.h)
-  kCommand = 3,        // payload: the state machine's, opaque here
+  kCommand = 3,        // payload: opaque bytes of the state machine
 };
 
 struct Entry {
@@ -44,7 +45,8 @@ struct Entry {
   [[nodiscard]] size_t size_bytes() const { return payload ? payload->size() : 0; }
 };
 
-// Of one cluster, and drawn when it begins. Every greeting and every segment of the log carries it.
+// The id of a cluster, drawn at random when the cluster begins. Every greeting and every segment of the log
+// carries it.
 struct ClusterId {
   uint64_t high = 0;
   uint64_t low = 0;
@@ -53,7 +55,7 @@ struct ClusterId {
   bool operator==(const ClusterId&) const = default;
 };
 
-// Durable before any answer that depends on it.
+// What must be durable before any answer that depends on it.
 struct HardState {
   Term term = 0;
   NodeId vote = 0;  // 0: none in this term
@@ -62,28 +64,28 @@ struct HardState {
 
 enum class MemberRole : uint8_t {
   kVoter = 1,
-  kStandby = 2,  // gets the log, has no vote: a joiner that catches up is one
-  kSpare = 3,    // gets nothing
+  kStandby = 2,  // gets the log and has no vote; a joiner that catches up is one
+  kSpare = 3,    // gets no log
 };
 
 struct Member {
   NodeId id = 0;
-  // Drawn at random by the node before it first asks to join: finds a repeated request, and a copied
-  // directory.
+  // A random number that the node draws before it first asks to join. It reveals a repeated request, and a
+  // copied directory.
   uint64_t instance = 0;
-  std::string address;  // host:port as other members reach it
+  std::string address;  // host:port at which other members reach it
   MemberRole role = MemberRole::kStandby;
-  // A standby that wants to vote: the leader makes it a voter when it has caught up
+  // True for a standby that is to vote: the leader makes it a voter when it has caught up
   // (raft/core/membership.cc).
   bool promote = false;
   bool pinned = false;  // the role was given by hand: the leader does not change it by itself
   bool operator==(const Member&) const = default;
 };
 
-// What may be asked of the members of a cluster (Node::change_members), and of which: by id or, with id 0, by
-// address.
+// A change that may be requested of a cluster (Node::change_members). It concerns a member that is named by
+// id or, with id 0, by address.
 enum class MemberAction : uint8_t {
-  kTransfer = 1,  // to lead; without id and address: anybody but the present leader
+  kTransfer = 1,  // make it the leader; without id and address: any member but the present leader
   kRemove = 2,
   kSetRole = 3,
 };
@@ -92,13 +94,22 @@ struct MemberChange {
   MemberAction action = MemberAction::kTransfer;
   NodeId id = 0;
   std::string address;
-  MemberRole role = MemberRole::kVoter;  // kSetRole
+  MemberRole role = MemberRole::kVoter;  // the new role, for kSetRole
 };
 
-// For sentences that end the life of a node directory: ids are never used twice, so the way back is a new id.
+// The end of messages that give a node's directory up: ids are never used twice, so the node must join again
+// and get a new one.
 inline constexpr const char* kJoinAnew =
     "remove the member with dqlite_remove() on another node, empty this node's directory, and let it join "
     "again (the same address will do)";
+
+// The message for two members that hold different committed entries at one index. Either of them may report
+// it.
+inline constexpr const char* kTwoHistories =
+    "the cluster has two histories, as after backups of several nodes were put back and the older ones went on without the "
+    "newest. To go on with that of its leader, end the node that has failed, remove it with dqlite_remove(), empty its "
+    "directory, and let it join again. If there is no leader, or to go on with the other one, end all nodes, start one that "
+    "has the right one, make it a new cluster with dqlite_recover('force'), and let the others join it with empty directories";
 
 enum class Role : uint8_t { kFollower, kPreCandidate, kCandidate, kLeader };
 

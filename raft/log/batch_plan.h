@@ -1,7 +1,8 @@
-// Which records of an append go into which segment. Pure.
+// Decides which records of an append go into which segment. Pure functions.
 //
-// A batch never crosses segments: an append that does is split into parts, each a batch of its own, written
-// and synced before the next is begun. So a record in a segment proves that the segment before it is whole.
+// A batch never crosses segments. An append that needs several is split into parts, and each part is a batch
+// of its own, written and synced before the next one begins. So a record in a segment proves that the segment
+// before it is complete.
 #pragma once
 
 #include <cstdint>
@@ -20,19 +21,19 @@ struct NewRecord {
   Index index = 0;
   Term term = 0;
   SharedBytes payload;
-  Index next = 0;  // the index of the next entry if all records before this one are written
+  Index next = 0;  // the index of the next entry when all records before this one are written
 
   [[nodiscard]] uint64_t bytes() const { return record_bytes(payload ? payload->size() : 0); }
 };
 
 struct BatchPart {
-  uint64_t segment_bytes =
-      0;  // 0: goes into the present segment; else a new one of at least this size is needed
+  // 0: the part goes into the present segment; otherwise it needs a new one of at least this size.
+  uint64_t segment_bytes = 0;
   size_t first_record = 0;
-  size_t record_count = 0;  // may be 0: nothing fits, the segment is only sealed
-  bool begins = false;      // a begin record first
-  bool seals = false;       // a footer last
-  Index next = 0;           // the next index at its beginning
+  size_t record_count = 0;  // may be 0: nothing fits, and the segment is only sealed
+  bool begins = false;      // a begin record comes first
+  bool seals = false;       // a footer comes last
+  Index next = 0;           // the index of the next entry at its beginning
   Index next_after = 0;
 };
 
@@ -41,7 +42,7 @@ struct PresentSegment {
   uint64_t size_bytes = 0;
 };
 
-// `records` is not empty. New segments have `segment_bytes`, or more if a single record needs it.
+// `records` must not be empty. New segments have `segment_bytes`, or more if a single record needs it.
 std::vector<BatchPart> plan_batches(const std::vector<NewRecord>& records, const PresentSegment& present,
                                     uint64_t segment_bytes);
 

@@ -4,10 +4,10 @@ namespace dqlite::raft {
 
 namespace {
 
-constexpr size_t kFlushBytes =
-    1 << 20;  // beyond, a batch takes several writes, and no second copy of a large payload
+// A larger batch takes several writes, so that a large payload is not copied.
+constexpr size_t kFlushBytes = 1 << 20;
 
-// Encodes records one behind the other and writes them in large pieces.
+// Encodes records one after the other, and writes them in large pieces.
 class BatchEncoder {
  public:
   BatchEncoder(const Segment& segment, const BatchPosition& position)
@@ -41,7 +41,7 @@ class BatchEncoder {
     return status;
   }
 
-  // What is left, and all that went before it is on the disk then.
+  // Writes the rest. On return the whole batch is durable.
   Status finish() {
     if (flushed_ == position_.offset) return segment_.file->append_synced(flushed_, buffer_);
     Status status = flush();
@@ -55,7 +55,7 @@ class BatchEncoder {
   const Segment& segment_;
   const BatchPosition& position_;
   Bytes buffer_;
-  uint64_t flushed_;  // the file's offset of the buffer's first byte
+  uint64_t flushed_;  // file offset of the buffer's first byte
   uint32_t previous_;
 };
 

@@ -31,7 +31,7 @@ std::optional<Copy> decode_copy(uint32_t magic, ByteView bytes) {
   copy.content.sequence = reader.u64();
   uint32_t length = reader.u32();
   reader.u32();
-  ByteView body = reader.raw(length);  // fails, without allocating, if the length is wrong
+  ByteView body = reader.raw(length);  // fails without allocating if the length is wrong
   if (reader.failed()) return std::nullopt;
   ByteView guarded = bytes.subspan(kCopyGuardedFrom, kCopyHeaderBytes - kCopyGuardedFrom + length);
   if (codec::checksum(guarded, seed_of(magic, copy.version)) != checksum) return std::nullopt;

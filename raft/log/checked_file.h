@@ -1,7 +1,10 @@
-// Small files whose content must be right or be known to be wrong: two checksummed copies in one file.
+// Small files whose content is either right or known to be wrong: each holds two copies of it with checksums.
 //
-// Used for the state slots, the identity and the peers' boot counters. One rotten sector leaves the other
-// copy; a torn write may leave none, which the caller handles (alternating slots, or a rename). A copy begins
+// Used for term and vote, the identity, the peers' boot counters and other small facts of a node. If one
+// sector rots, the other copy remains. A torn write may leave no valid copy, which the callers prevent by
+// alternating slots or a rename. A copy begins at a multiple of 4096 at which its magic stands; of several
+// valid ones the highest sequence number counts. Calls block, and may come from any thread.
+//
 // at every multiple of 4096 at which its magic stands; of several valid ones the highest sequence number
 // counts. Blocking; any thread.
 //
@@ -11,15 +14,19 @@
 //        8      8  checksum of all that follows, seeded with magic and version
 //       16      8  sequence number of the writing
 //       24      4  length of the body
-//       28      4  zeros
-//       32      -  body
+//
+// Example: the first copy of `peers` (magic "DLQP", body: a count of 0), written for the seventh time:
+//
+//   44 4c 51 50  01 00 00 00  51 e5 39 41 d1 2b c7 29   magic, version, checksum
+//   07 00 00 00 00 00 00 00  04 00 00 00  00 00 00 00   sequence number, length, zeros
+//   00 00 00 00                                         body
 #pragma once
 
 #include <cstdint>
 #include <string>
 
+#include "codec/base/status.h"
 #include "codec/bytes.h"
-#include "codec/status.h"
 #include "raft/log/disk.h"
 
 namespace dqlite::raft {
@@ -33,24 +40,24 @@ struct CheckedContent {
   int valid_copies = 0;
 };
 
-// The whole file: both copies, each on its own blocks.
+// Returns the content of the whole file: both copies, each on blocks of its own.
 Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body);
 
-// kCorrupt if no copy is valid; kUnsupported if a valid copy has a version that this build does not know.
-// `path` is for the sentence.
+// Returns kCorrupt if no copy is valid, and kUnsupported if a valid copy has a version that this build does
+// not know. `path` is for the message.
 Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::string& path);
 
 Result<Bytes> read_whole_file(Disk& disk, const std::string& path);
 
-// Puts `bytes` in the place of `<directory>/<name>`, durably and whole or not at all: new file, sync, rename,
-// directory sync.
+// Replaces `<directory>/<name>` by `bytes`, durably and atomically: new file, sync, rename, directory sync.
 Status replace_file(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes);
 
-// The same for a file that exists with both copies valid and has the size of `bytes`, without any new space:
-// one copy after the other, each synced, so that one is whole at every moment. Its name must be durable.
+// Rewrites a file without taking new space. It must exist with both copies valid, have the size of `bytes`,
+// and have a durable name. One copy is written and synced after the other, so that one is valid at every
+// moment.
 Status rewrite_copies(Disk& disk, const std::string& path, ByteView bytes);
 
-// Makes the directory if it is missing and its name in the parent durable.
+// Creates the directory if it is missing, and makes its name in the parent durable.
 Status ensure_directory(Disk& disk, const std::string& path);
 
 }  // namespace dqlite::raft

@@ -21,7 +21,7 @@ void DirectWriter::close() {
   ::close(std::exchange(direct_, -1));
 }
 
-// By its descriptor, since its name may have changed.
+// Opens the file a second time through its descriptor, since its name may have changed.
 bool DirectWriter::open() {
   if (direct_ >= 0) return true;
   if (!is_possible_) return false;
@@ -40,7 +40,7 @@ bool DirectWriter::is_inside(uint64_t end) {
   return end <= size_;
 }
 
-// What stands before `offset` in its block.
+// Loads the bytes of the first block that are in front of `offset`.
 bool DirectWriter::load_first_block(uint64_t block, uint64_t offset) {
   if (end_ == offset) return true;
   const size_t size = offset - block;
@@ -59,12 +59,14 @@ Result<bool> DirectWriter::append(uint64_t offset, ByteView bytes) {
   std::memcpy(blocks_.get() + before, bytes.data(), bytes.size());
   std::memset(blocks_.get() + used, 0, size - used);
   const ssize_t put = pwrite(direct_, blocks_.get(), size, static_cast<off_t>(block));
-  if (put < 0 && errno != EINVAL && errno != EINTR) {
-    const bool is_full = errno == ENOSPC || errno == EDQUOT;
-    return Status(is_full ? Code::kFull : Code::kIo, std::strerror(errno));
-  }
-  // Some file systems refuse only now. What was written of it is written again the long way.
-  if (put < 0) is_possible_ = errno == EINTR;
+  // Without space, all of it is written again through the page cache. That tells a failed write, which may be
+  // repeated, from a failed sync, which must not.
+  const bool is_full = put < 0 && (errno == ENOSPC || errno == EDQUOT);
+  if (put < 0 && !is_full && errno != EINVAL && errno != EINTR)
+    return Status(Code::kIo, std::strerror(errno));
+  // Some file systems refuse direct writes only here. What was written is written again through the page
+  // cache.
+  if (put < 0) is_possible_ = is_full || errno == EINTR;
   if (put != static_cast<ssize_t>(size)) return false;
   const size_t last = (used - 1) / kBlockBytes * kBlockBytes;
   if (used % kBlockBytes != 0 && last != 0) std::memcpy(blocks_.get(), blocks_.get() + last, kBlockBytes);

@@ -4,9 +4,14 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <charconv>
 #include <cstring>
+#include <thread>
+
+#include "codec/base/clock.h"
+#include "codec/base/node_files.h"
 
 namespace dqlite::raft {
 
@@ -23,7 +28,7 @@ struct flock whole_file(short type) {
   return lock;
 }
 
-// 0: the file names nobody (the owner has not written yet).
+// Returns 0 if the file names nobody, because the owner has not written yet.
 pid_t read_owner(int descriptor) {
   char text[24] = {};
   ssize_t got = pread(descriptor, text, sizeof(text) - 1, 0);
@@ -43,6 +48,17 @@ Status held_by_other(const std::string& directory, pid_t owner) {
   return {Code::kBusy, what + "pid " + pid};
 }
 
+std::string lock_path(const std::string& directory) {
+  return directory + "/lock";
+}
+
+int open_or_create(const std::string& path) {
+  const int descriptor = base::open_file(path, O_RDWR);
+  if (descriptor >= 0 || errno != ENOENT) return descriptor;
+  const int created = base::create_file(path, O_RDWR, 0600);
+  return created >= 0 || errno != EEXIST ? created : base::open_file(path, O_RDWR);
+}
+
 Status write_owner(int descriptor, const std::string& path) {
   std::string text = std::to_string(getpid()) + "\n";
   if (ftruncate(descriptor, 0) != 0) return failed("truncation", path);
@@ -57,13 +73,13 @@ Status write_owner(int descriptor, const std::string& path) {
 DirectoryLock::~DirectoryLock() {
   if (descriptor_ < 0) return;
   struct flock unlock = whole_file(F_UNLCK);
-  fcntl(descriptor_, F_OFD_SETLK, &unlock);  // closing alone would leave it with a forked child
-  close(descriptor_);
+  fcntl(descriptor_, F_OFD_SETLK, &unlock);  // closing alone would leave the lock with a forked child
+  base::close_file(descriptor_);
 }
 
 Status DirectoryLock::take(const std::string& directory) {
-  std::string path = directory + "/lock";
-  int descriptor = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+  const std::string path = lock_path(directory);
+  const int descriptor = open_or_create(path);
   if (descriptor < 0) return failed("opening", path);
   struct flock lock = whole_file(F_WRLCK);
   Status status;
@@ -74,11 +90,30 @@ Status DirectoryLock::take(const std::string& directory) {
     status = write_owner(descriptor, path);
   }
   if (!status) {
-    close(descriptor);  // of another open file description: whoever holds the lock keeps it
+    base::close_file(descriptor);  // another open file description, so the holder keeps its lock
     return status;
   }
   descriptor_ = descriptor;
   return status;
+}
+
+bool DirectoryLock::wait_until_free(const std::string& directory, Deadline deadline) {
+  constexpr std::chrono::milliseconds kFirstPause{1};
+  constexpr std::chrono::milliseconds kLongestPause{20};
+  const int descriptor = base::open_file(lock_path(directory), O_RDWR);
+  if (descriptor < 0) return true;  // never locked yet, or `take` reports why it cannot be
+  bool is_free = false;
+  auto pause = kFirstPause;
+  for (;;) {
+    struct flock lock = whole_file(F_WRLCK);
+    is_free = fcntl(descriptor, F_OFD_GETLK, &lock) != 0 || lock.l_type == F_UNLCK;
+    const Deadline now = std::chrono::steady_clock::now();
+    if (is_free || now >= deadline || read_owner(descriptor) == getpid()) break;
+    std::this_thread::sleep_for(std::min<Deadline::duration>(pause, deadline - now));
+    pause = std::min(pause * 2, kLongestPause);
+  }
+  base::close_file(descriptor);
+  return is_free;
 }
 
 void DirectoryLock::close_after_fork() {

@@ -1,27 +1,32 @@
-// One process at a time on a node directory.
+// A lock that lets only one process at a time use a node directory.
 //
-// An open-file-description lock on `<directory>/lock`, whose content is the owner's pid as text. A POSIX lock
-// would vanish when any descriptor of the file closes anywhere in the process; this one ends with its last
-// descriptor, which a forked child may hold beyond its parent's death: the sentence then says so [B6]. Used
-// by IdentityFile, and in a forked child.
+// It is an open-file-description lock on `<directory>/lock`, which contains the owner's pid as text. A POSIX
+// lock would vanish when any descriptor of the file closes anywhere in the process; this one ends with its
+// last descriptor. A forked child may hold that beyond its parent's death, and the message says so then [B6].
+// Used by IdentityFile, by callers that are about to open a node, and in a forked child.
 #pragma once
 
+#include <chrono>
 #include <string>
 
-#include "codec/status.h"
+#include "codec/base/clock.h"
+#include "codec/base/status.h"
 
 namespace dqlite::raft {
 
 class DirectoryLock {
  public:
   DirectoryLock() = default;
-  ~DirectoryLock();  // gives the lock up, children or not
+  ~DirectoryLock();  // releases the lock, even if a forked child has its descriptor
   DirectoryLock(const DirectoryLock&) = delete;
   DirectoryLock& operator=(const DirectoryLock&) = delete;
 
-  // kBusy if somebody else holds it, with a sentence naming the pid; never waits.
+  // Never waits. Returns kBusy if another process holds the lock, with its pid in the message.
   Status take(const std::string& directory);
-  // In a forked child: closes the inherited descriptor; the parent keeps its lock.
+  // Waits until nobody holds the lock, as when the previous process is still ending. Returns false if it is
+  // held at the deadline, or by this process itself. The kernel reports no release of a lock, so this polls.
+  static bool wait_until_free(const std::string& directory, Deadline deadline);
+  // In a forked child: closes the inherited descriptor. The parent keeps its lock.
   void close_after_fork();
 
  private:

@@ -49,7 +49,7 @@ Term EntryIndex::term_at(Index index) const {
 Index EntryIndex::tail_begin(uint64_t bytes) const {
   uint64_t end = end_of(last_index());
   Index low = start_.index;
-  Index high = last_index();  // always satisfies
+  Index high = last_index();  // always satisfies the condition
   while (low < high) {
     Index middle = low + (high - low) / 2;
     if (end - end_of(middle) <= bytes) {

@@ -1,8 +1,7 @@
-// Where every entry of the log is: 16 bytes an entry in memory, whatever its payload.
+// The place of every log entry on disk, in 16 bytes of memory for each, whatever its payload.
 //
-// Filled by recovery and Log::append, asked by Log::read and the node. Holds the entries above `start`, which
-// stand for all that was compacted. Offsets are kept in units of 8 bytes, terms as runs. Pure; not
-// synchronised: Log guards it.
+// Filled by recovery and Log::append, read by Log::read. Holds the entries above `start`; those up to it were
+// compacted. Offsets are stored in units of 8 bytes, terms as runs. Not synchronised: Log guards it.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +15,7 @@ namespace dqlite::raft {
 
 struct EntryPlace {
   uint64_t segment = 0;       // sequence number
-  uint64_t offset = 0;        // of the record
+  uint64_t offset = 0;        // where the record begins
   uint64_t record_bytes = 0;  // header, payload and padding
   Term term = 0;
 };
@@ -29,25 +28,25 @@ class EntryIndex {
   void append(Term term, uint64_t segment, uint64_t offset, uint64_t record_bytes);
   // Removes the entries from `from` on.
   void truncate(Index from);
-  // The log starts behind `start` now.
+  // Removes the entries up to `start`.
   void drop_prefix(EntryId start);
 
   [[nodiscard]] EntryId start() const { return start_; }
   [[nodiscard]] Index last_index() const { return start_.index + places_.size(); }
   [[nodiscard]] bool contains(Index index) const { return index > start_.index && index <= last_index(); }
   [[nodiscard]] EntryPlace place(Index index) const;  // `index` must be contained
-  // 0 outside the log; the start's own term at the start.
+  // Returns 0 outside the log, and the start's own term for its index.
   [[nodiscard]] Term term_at(Index index) const;
   [[nodiscard]] std::vector<EntryId> term_runs() const { return {runs_.begin(), runs_.end()}; }
   [[nodiscard]] uint64_t size_bytes() const { return end_of(last_index()) - base_; }
-  // The smallest index such that at most `bytes` of records lie above it.
+  // The smallest index above which the records have at most `bytes`.
   [[nodiscard]] Index tail_begin(uint64_t bytes) const;
 
  private:
   struct Place {
     uint32_t segment;       // the low half of the sequence number
-    uint32_t offset_units;  // a segment is at most 32 GiB
-    uint64_t end;           // sum of all record sizes up to and with this one
+    uint32_t offset_units;  // so a segment has at most 32 GiB
+    uint64_t end;           // sum of the sizes of all records up to this one
   };
   static_assert(sizeof(Place) == 16);
   [[nodiscard]] uint64_t end_of(Index index) const {
@@ -57,7 +56,7 @@ class EntryIndex {
   EntryId start_;
   uint64_t base_ = 0;  // `end` of the entry at the start
   std::deque<Place> places_;
-  std::deque<EntryId> runs_;  // the first index of each run of one term, ascending
+  std::deque<EntryId> runs_;  // the first index and the term of each run, ascending
 };
 
 }  // namespace dqlite::raft

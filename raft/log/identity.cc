@@ -8,8 +8,8 @@
 #include <cstdio>
 #include <cstring>
 
+#include "codec/base/random.h"
 #include "raft/log/checked_file.h"
-#include "raft/log/random.h"
 #include "raft/log/segment.h"
 
 namespace dqlite::raft {
@@ -43,7 +43,7 @@ Bytes encode_identity(const Identity& identity) {
     writer.u64(former.high);
     writer.u64(former.low);
   }
-  writer.u8(identity.becomes_alone ? 1 : 0);
+  writer.u8(identity.forces_new_cluster ? 1 : 0);
   writer.text(identity.machine_id);
   writer.u64(identity.device);
   writer.u64(identity.inode);
@@ -72,7 +72,7 @@ Result<Identity> decode_identity(ByteView bytes, const std::string& path) {
     const uint64_t high = reader.u64();
     identity.former_clusters.push_back({high, reader.u64()});
   }
-  identity.becomes_alone = reader.u8() == 1;
+  identity.forces_new_cluster = reader.u8() == 1;
   identity.machine_id = reader.text();
   identity.device = reader.u64();
   identity.inode = reader.u64();
@@ -83,7 +83,7 @@ Result<Identity> decode_identity(ByteView bytes, const std::string& path) {
   return identity;
 }
 
-// Empty if the machine has none: then device and inode alone tell.
+// Returns an empty string if the machine has no id.
 std::string read_machine_id() {
   int descriptor = ::open("/etc/machine-id", O_RDONLY | O_CLOEXEC);
   if (descriptor < 0) return "";
@@ -103,6 +103,15 @@ std::string ClusterId::text() const {
   return digits;
 }
 
+int remembered_timeout_ms(Disk& disk, const std::string& directory) {
+  const std::string path = directory + "/" + kIdentityName;
+  const Result<Bytes> bytes = read_whole_file(disk, path);
+  if (!bytes) return Identity().timeout_ms;
+  const Result<CheckedContent> content = decode_checked(kIdentityMagic, *bytes, path);
+  const Result<Identity> identity = content ? decode_identity(content->body, path) : content.status();
+  return identity ? identity->timeout_ms : Identity().timeout_ms;
+}
+
 Result<std::unique_ptr<IdentityFile>> IdentityFile::open(Disk& disk, const std::string& directory) {
   if (Status status = ensure_directory(disk, directory); !status) return status;
   std::unique_ptr<IdentityFile> file(new IdentityFile(disk, directory));
@@ -112,8 +121,9 @@ Result<std::unique_ptr<IdentityFile>> IdentityFile::open(Disk& disk, const std::
   if (!exists) return exists.status();
   if (Status status = *exists ? file->load() : file->create(); !status) return status;
   if (Status status = file->load_peers(); !status) return status;
-  if (Status status = disk.sync_directory(directory); !status) return status;  // a kill may have come before
-  Result<uint64_t> nonce = random_number();
+  // The previous start may have been killed before this.
+  if (Status status = disk.sync_directory(directory); !status) return status;
+  Result<uint64_t> nonce = base::random_number();
   if (!nonce) return nonce.status();
   Identity identity = file->identity_;
   identity.boot_nonce = *nonce;
@@ -152,15 +162,16 @@ Status IdentityFile::load() {
   sequence_ = content->sequence;
   in_place_size_ = content->valid_copies == 2 ? bytes->size() : 0;
   was_copied_ = is_elsewhere(identity_);
-  if (!was_copied_) identity_.device = device_;
+  if (!was_copied_) identity_ = at_this_place();
   return Status::ok();
 }
 
 bool IdentityFile::is_elsewhere(const Identity& identity) const {
-  return identity.machine_id != machine_id_ || identity.inode != inode_;
+  return identity.inode != inode_ || (identity.belongs_to_nothing() && identity.machine_id != machine_id_);
 }
 
-// Only in a directory without a past: a log or a vote without an identity must not get a new one.
+// Creates an identity only in a directory without a past: a log or a vote whose identity was lost must not
+// get a new one.
 Status IdentityFile::create() {
   Result<std::vector<std::string>> names = disk_.list(directory_);
   if (!names) return names.status();
@@ -170,7 +181,7 @@ Status IdentityFile::create() {
                                   " was lost: " + kJoinAnew};
     }
   }
-  Result<uint64_t> instance = random_number();
+  Result<uint64_t> instance = base::random_number();
   if (!instance) return instance.status();
   identity_.instance = *instance;
   identity_.machine_id = machine_id_;
@@ -185,7 +196,7 @@ Status IdentityFile::save(const Identity& identity) {
                       ? rewrite_copies(disk_, directory_ + "/" + kIdentityName, bytes)
                       : replace_file(disk_, directory_, kIdentityName, bytes);
   if (!status) {
-    in_place_size_ = 0;  // a copy may be torn: the next writing must not touch the other one
+    in_place_size_ = 0;  // a copy may be torn: the next write must not touch the other one
     return status.in("identity");
   }
   in_place_size_ = bytes.size();
@@ -249,7 +260,7 @@ Status IdentityFile::forget_peers() {
   return knows_peers() ? store_peers({}) : Status::ok();
 }
 
-// With `writing_` held.
+// Called with `writing_` held.
 Status IdentityFile::store_peers(std::map<uint64_t, uint64_t> peers) {
   Bytes body;
   codec::Writer writer(body);

@@ -1,10 +1,11 @@
-// Who this node is: the durable facts about a node directory that outlive every process, and the lock on it.
+// The identity of a node: the durable facts about its directory, which outlive every process, and the lock on
+// it.
 //
-// `<node directory>/identity` and `peers` (two copies, checksummed, written by temp + sync + rename + directory
-// sync) and `<node directory>/lock` (an open-file-description lock that holds the owner's pid as text). The
-// boot counter is raised and durable before `open` returns; peers keep the highest they saw, so that a copied
-// or restored directory is found out [B7]. Called from the thread that opens the node, but for what says
-// otherwise. A failed write is kIo or kFull, and leaves on disk what was there before.
+// Files in the node directory: `identity` and `peers` (raft/log/checked_file.h), and `lock`
+// (raft/log/directory_lock.h). The boot counter is raised and durable before `open` returns. Peers remember
+// the highest one that they saw, so that a copied or restored directory is found out [B7]. Methods are called
+// from the thread that opens the node, unless they say otherwise. A failed write returns kIo or kFull, and
+// leaves on disk what was there before.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/status.h"
+#include "codec/base/status.h"
 #include "raft/core/types.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/disk.h"
@@ -24,73 +25,87 @@ namespace dqlite::raft {
 struct Identity {
   static constexpr uint32_t kNoLimit = 0xffffffff;
 
-  uint64_t instance = 0;  // drawn once, at the directory's creation
-  NodeId node_id = 0;     // 0: new, member of nothing
+  uint64_t instance = 0;  // drawn once, when the directory is created
+  NodeId node_id = 0;     // 0: a new node, not a member yet
   ClusterId cluster_id;
-  uint64_t boot_counter = 0;  // of the present life
-  uint64_t boot_nonce = 0;    // drawn for the present life, not kept
-  std::string listen;         // as given, or empty
-  std::string join_target;    // a join that was begun and has not ended: forbids bootstrap
+  uint64_t boot_counter = 0;  // number of the present start
+  uint64_t boot_nonce = 0;    // drawn at each start, not stored
+  std::string listen;         // the user's address, or empty
+  std::string join_target;    // address of a join that has begun and not ended; forbids bootstrap
   int timeout_ms = 5000;
-  // As given; see raft::NodeOptions.
+  // Options of the user; see raft::NodeOptions.
   uint32_t voters = 3;
   uint32_t standbys = kNoLimit;
   uint32_t grace_ms = 10000;
   std::string failure_domain;
   uint32_t weight = 0;
   bool removed = false;  // the cluster agreed to remove this node
-  // Clusters to which this node belonged before it was made a cluster of one, newest last: their segments are
+  // Clusters to which this node belonged before it became a cluster of one, newest last. Their segments are
   // still in the log.
   std::vector<ClusterId> former_clusters;
-  // It was decided that this node is a cluster of one, and its log does not say so yet (raft/node/lone_cluster.h).
-  bool becomes_alone = false;
-  // Where the directory was when it was created or last accepted. Another machine-id or inode now means
-  // copied or moved. The device is for whoever reads the file: its number changes with a reboot or another
-  // order of mounts, and a copy on another file system has another inode, too.
+  // True if it was decided that this node becomes a cluster of one, and its log does not say so yet
+  // (raft/node/force_new_cluster.h).
+  bool forces_new_cluster = false;
+  // The place of the directory when it was created or last accepted. Another inode now means that it was
+  // copied or moved. The machine-id only tells whether that was on the same machine: containers and read-only
+  // roots draw a new one at each start. The device is stored for people who read the file: its number changes
+  // with a reboot or another order of mounts, and a copy on another file system has another inode, too.
   std::string machine_id;
   uint64_t device = 0;
   uint64_t inode = 0;
+
+  // True if the node is neither a member nor about to join a cluster: no other node counts on it.
+  [[nodiscard]] bool belongs_to_nothing() const {
+    return node_id == 0 && !cluster_id.is_set() && join_target.empty();
+  }
 };
 
-// What a node remembers of its peers' starts. Calls from any thread.
+// Returns the time-out that the node of `directory` was last given, even while another process uses the
+// directory; the default if it cannot be read.
+int remembered_timeout_ms(Disk& disk, const std::string& directory);
+
+// What a node remembers of its peers' boot counters. Any thread may call the methods.
 class BootMemory {
  public:
   virtual ~BootMemory() = default;
-  // The highest boot counter that this peer ever showed: durable on return, written only when raised (so
-  // nearly never). A hello with a lower counter, or an equal one and another nonce, comes from a copied or
-  // restored directory [B7].
+  // Remembers the highest boot counter that this peer has shown. It is durable on return, and written only
+  // when raised, which is rare. A greeting with a lower counter, or an equal one and another nonce, comes
+  // from a copied or restored directory [B7].
   virtual Status remember_peer(uint64_t instance, uint64_t boot_counter) = 0;
   [[nodiscard]] virtual uint64_t peer_boot_counter(uint64_t instance) const = 0;  // 0: never seen
 };
 
 class IdentityFile final : public BootMemory {
  public:
-  // Takes the lock, creates or reads the identity and raises the boot counter. kBusy if another process holds
-  // the lock, with a sentence naming its pid, or "a child of dead pid N" if that process is gone. kCorrupt if
-  // neither copy of the identity is valid, or the file is missing where a log is.
+  // Takes the lock, creates or reads the identity, and raises the boot counter. Returns kBusy if another
+  // process holds the lock; the message names its pid, or "a child of dead pid N" if that process is gone.
+  // Returns kCorrupt if neither copy of the identity is valid, or if the file is missing where a log is.
   static Result<std::unique_ptr<IdentityFile>> open(Disk& disk, const std::string& directory);
   ~IdentityFile() override;  // releases the lock
 
   [[nodiscard]] const Identity& identity() const { return identity_; }
-  // True if the directory lies on another machine or inode than where it was created or last accepted. It
-  // stays true from open to open until the place is accepted: a second start must not make a copy pass for
-  // the original [B7].
+  // True if the directory has another inode than when it was created or last accepted. Also true if the node
+  // belongs to no cluster and is on another machine: an image of a disk keeps the inodes, and the machines
+  // made from it are many new nodes. It stays true from start to start until the place is accepted, since a
+  // second start must not make a copy pass for the original [B7].
   [[nodiscard]] bool was_copied() const { return was_copied_; }
-  // The present identity, with the place where the directory lies now: saved, it makes this the true one.
+  // True if the directory was copied, and lies on the machine where it was created or last accepted.
+  [[nodiscard]] bool was_copied_here() const { return was_copied_ && identity_.machine_id == machine_id_; }
+  // The present identity with the directory's present place. To save it is to accept that place.
   [[nodiscard]] Identity at_this_place() const;
-  // The directory is the true one, wherever it lies now. Durable on return.
+  // Accepts this directory as the original, wherever it lies now. Durable on return.
   Status accept_location() { return save(at_this_place()); }
-  // Durable on return. `boot_nonce` is not kept.
+  // Stores all but `boot_nonce`. Durable on return.
   Status save(const Identity& identity);
 
-  // These two may be called from any thread, beside each other and the rest.
+  // Any thread may call these two, in parallel with each other and with everything else.
   Status remember_peer(uint64_t instance, uint64_t boot_counter) override;
   [[nodiscard]] uint64_t peer_boot_counter(uint64_t instance) const override;
-  [[nodiscard]] bool knows_peers() const;  // any was ever seen, since the last `forget_peers`
-  // They belong to a cluster that this node has left. Durable on return.
+  [[nodiscard]] bool knows_peers() const;  // true if a peer was seen since the last `forget_peers`
+  // Forgets all peers, when this node has left their cluster. Durable on return.
   Status forget_peers();
 
-  // In a forked child: closes the lock's descriptor without giving up the parent's lock.
+  // In a forked child: closes the lock's descriptor. The parent keeps its lock.
   void close_after_fork();
 
  private:
@@ -106,15 +121,17 @@ class IdentityFile final : public BootMemory {
   std::string directory_;
   DirectoryLock lock_;
   Identity identity_;
-  uint64_t sequence_ = 0;     // of the identity's writings
-  size_t in_place_size_ = 0;  // of the file, if both its copies are valid
+  uint64_t sequence_ = 0;     // sequence number of the last write of `identity`
+  size_t in_place_size_ = 0;  // size of `identity` if both its copies are valid, else 0
   bool was_copied_ = false;
-  // Where the directory lies now.
+  // Where the directory is now.
   std::string machine_id_;
   uint64_t device_ = 0;
   uint64_t inode_ = 0;
 
-  std::mutex writing_;        // the turn to write `peers`; held over the disk calls of remember_peer alone
+  // Lock order: writing_, then mutex_. `writing_` serialises writes of `peers`, and is held over their disk
+  // calls.
+  std::mutex writing_;
   mutable std::mutex mutex_;  // guards peers_; never held over a disk call
   std::map<uint64_t, uint64_t> peers_;
   uint64_t peers_sequence_ = 0;  // guarded by writing_

@@ -1,4 +1,4 @@
-// Opening, reading, dropping; appending is in log_append.cc. See raft/log/log.h.
+// Log: opening, reading, dropping. Appending is in log_append.cc.
 #include "raft/log/log.h"
 
 #include <algorithm>
@@ -71,8 +71,8 @@ Result<std::unique_ptr<Log>> Log::open(Disk& disk, const std::string& directory,
   return std::unique_ptr<Log>(new Log(std::move(state)));
 }
 
-// The first segment is there before the state is: so a state without segments is damage, and segments without
-// a state are the beginning of a log that never took a record, or damage.
+// The first segment is created before the state file. So a state file without segments is damage, and
+// segments without a state file are the beginning of a log that never took a record, or damage.
 Status Log::State::begin_new_log() {
   Result<std::vector<std::string>> names = disk.list(directory);
   if (!names) return names.status();
@@ -96,8 +96,8 @@ Status Log::State::begin_new_log() {
   Result<std::unique_ptr<Segment>> segment = spares.take(segment_bytes);
   if (!segment) return segment.status();
   if (Status status = rename_live(**segment, 1, 1); !status) return status;
-  // Both slots from the beginning: no later save, nor the start of a node whose disk is full, needs new
-  // space.
+  // Both slots are written now, so that neither a later save nor the start of a node with a full disk needs
+  // new space.
   if (Status status = state_file.save(DurableState()); !status) return status;
   return state_file.save(DurableState());
 }
@@ -190,7 +190,7 @@ Result<std::vector<Entry>> Log::read(Index from, Index to, size_t max_bytes) {
 
 // --- dropping ---
 
-// Their space may be what a spare waits for.
+// A spare may be waiting for the space that this frees.
 Status Log::State::remove(const std::deque<std::shared_ptr<Segment>>& dropped) {
   Status removed = remove_segments(disk, dropped);
   if (!dropped.empty()) spares.space_came_back();
@@ -214,8 +214,8 @@ Status Log::compact(const LogStart& start) {
                                     ", which is not in the log (it ends at entry " +
                                     std::to_string(state.index.last_index()) + ")"};
       }
-      // With no entry left, the segment that takes the next batch; never one that an append under way has
-      // made live.
+      // If no entry is left, the log begins with the segment that takes the next batch, never with one that
+      // an append under way has made live.
       uint64_t first = static_cast<uint32_t>(state.active->sequence);
       if (state.index.contains(start.last.index + 1)) first = state.index.place(start.last.index + 1).segment;
       const Segment& segment =
@@ -223,7 +223,9 @@ Status Log::compact(const LogStart& start) {
       next.first_segment = segment.sequence;
       next.first_batch = segment.first_batch;
     }
-    if (Status status = state.state_file.save(next); !status) return state.poison(status);
+    if (Status status = state.state_file.save(next); !status) {
+      return status.code() == Code::kFull ? status : state.poison(status);
+    }
     std::lock_guard lock(state.mutex);
     const uint64_t before = state.index.size_bytes();
     state.index.drop_prefix(start.last);
@@ -244,11 +246,12 @@ Status Log::reset(const LogStart& start) {
     std::lock_guard writer_turn(state.writer);
     std::lock_guard turn(state.state);
     if (Status status = state.fault_status(); !status) return status;
+    if (state.unfinished) return {Code::kFull, "an append before it waits for space on the disk"};
     Result<std::unique_ptr<Segment>> taken = state.spares.take(state.segment_bytes);
     if (!taken) return taken.status().code() == Code::kFull ? taken.status() : state.poison(taken.status());
     std::shared_ptr<Segment> fresh = std::move(*taken);
-    // A crash before the state is saved leaves an empty segment behind the old log; after it, old segments
-    // that the state no longer counts. Neither brings an entry back or loses one.
+    // A crash before the state is saved leaves an empty segment after the old log; a crash after it leaves
+    // old segments that the state no longer counts. Neither brings an entry back or loses one.
     fresh->first_batch = state.next_batch;
     Status status = state.rename_live(*fresh, state.active->sequence + 1, start.last.index + 1);
     if (!status) return state.poison(status);
@@ -273,7 +276,7 @@ void Log::set_cluster_id(uint64_t high, uint64_t low) {
   state_->spares.set_cluster_id(high, low);
 }
 
-// --- looking ---
+// --- views ---
 
 LogStart Log::start() const {
   std::lock_guard lock(state_->mutex);
@@ -318,6 +321,10 @@ bool Log::is_short_of_space() const {
   return state_->spares.is_short_of_space();
 }
 
+void Log::wait_for_spare() {
+  state_->spares.wait_for_next();
+}
+
 Result<uint64_t> Log::free_bytes() const {
   return state_->disk.free_bytes(state_->directory);
 }
@@ -325,7 +332,7 @@ Result<uint64_t> Log::free_bytes() const {
 uint64_t Log::reserved_bytes() const {
   uint64_t spare = state_->spares.ready_bytes();
   std::lock_guard lock(state_->mutex);
-  if (state_->fault) return 0;
+  if (state_->fault || state_->is_stuck) return 0;
   uint64_t used = state_->end + kFooterBytes;
   return spare + (state_->active->header.size_bytes > used ? state_->active->header.size_bytes - used : 0);
 }

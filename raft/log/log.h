@@ -1,22 +1,26 @@
-// The durable log of one member: entries, and with them term and vote.
+// The durable log of one member: its entries, with its term and vote.
 //
-// What a reader finds on disk in `<node directory>/`:
+// Files in the node directory:
 //   state-0, state-1      hard state and log start in alternating slots (raft/log/state_file.h)
 //   log-<seq>-<first>     segments: a header, then records (raft/log/record.h), zero-filled to their size
 //   spare-<n>             segments being prepared, or ready, without a record
-// A record is never overwritten with other bytes: truncation is a record too. A batch is written only after
-// the previous batch's sync returned, so a bad record with a valid record of a HIGHER batch behind it is
-// damage, and any other is a torn tail [A8]. Recovery writes the last batch again and syncs it before `open`
-// returns, since what survived `kill -9` in the page cache is not durable yet [A12]; its rules are the table
-// in raft/log/recovery.h.
 //
-// Threads: `append` and `append_commit` from the log-writer thread; `read`, `term_at` and the sizes from any
-// thread; `compact` and `reset` from any one thread at a time, and beside an append: `compact` only waits for
-// a hard state that is being saved, `reset` waits for a whole append. A failed write or sync poisons the log:
-// every later call that would promise durability fails with the first failure's sentence, for the life of the
-// object. So does a call that would break the log (a gap, a truncation of committed entries, a vote taken
-// back). Only kFull has no effect at all and may be retried: space for every segment that a call needs is
-// taken before its first byte is written [B5].
+// A record is never overwritten with other bytes: a truncation is a record, too. A batch is written only
+// after the sync of the batch before it has returned. So a bad record with a valid record of a HIGHER batch
+// after it is damage, and any other bad record is a torn tail [A8]. Recovery writes the last batch again and
+// syncs it before `open` returns, since what survived `kill -9` in the page cache is not durable yet [A12].
+// Its rules are in raft/log/recovery.h.
+//
+// Threads: `append` and `append_commit` are called by the log-writer thread; `read`, `term_at` and the sizes
+// by any thread; `compact` and `reset` by any one thread at a time, also during an append. `compact` waits
+// only while a hard state is being saved, `reset` for the whole append.
+//
+// Failures: a failed write or sync poisons the log. Every later call that would promise durability then fails
+// with the text of the first failure, for the life of the object. A call that would break the log poisons it,
+// too: a gap, a truncation of committed entries, a vote taken back. Only after kFull may the same call be
+// made again, and it continues where it stopped. The space for all segments that an append needs is taken
+// before its first byte is written [B5], but a copy-on-write file system, or one without room for another
+// name, can still run out.
 #pragma once
 
 #include <cstdint>
@@ -25,96 +29,105 @@
 #include <string>
 #include <vector>
 
-#include "codec/status.h"
+#include "codec/base/status.h"
 #include "raft/core/core.h"
 #include "raft/log/disk.h"
 
 namespace dqlite::raft {
 
-// What to do with a log that is damaged.
+// What `open` does if the log is damaged.
 enum class OnDamage : uint8_t {
-  kRefuse,        // `open` is kCorrupt and names file, offset and the index range; nothing is changed
-  kKeepReadable,  // the log is what can be read in front of the damage; every call that would write fails
-  kPutAside,      // the same, and the rest is put aside, so that the log can go on (raft/log/salvage.h)
+  kRefuse,        // returns kCorrupt, and names file, offset and index range; changes nothing
+  kKeepReadable,  // keeps what can be read in front of the damage; every call that would write fails
+  kPutAside,      // keeps that part as the log, which goes on, and renames the rest (raft/log/salvage.h)
 };
 
 struct LogOptions {
   uint64_t segment_bytes = 8 << 20;
-  uint32_t spare_segments =
-      1;  // prepared ahead, off the commit path, by a thread of the log's own (0: by append)
-  std::function<uint64_t()> leaves_free{};  // bytes of the disk that no spare may take; by that thread
+  // The number of segments that a thread of the log's own prepares ahead; 0: `append` makes them when it
+  // needs them.
+  uint32_t spare_segments = 1;
+  std::function<uint64_t()> leaves_free{};  // bytes of the disk that no spare may take; called by that thread
   uint64_t cluster_id_high = 0;             // in every segment's header: a log of another cluster is refused
   uint64_t cluster_id_low = 0;
-  std::vector<ClusterId> former_clusters{};  // whose segments are this log's, too
+  std::vector<ClusterId> former_clusters{};  // their segments belong to this log, too
   OnDamage on_damage = OnDamage::kRefuse;
-  // kPutAside: this member's term from now on, durable before anything is changed (see `Recovered::mute_below`).
+  // kPutAside: this member's new term, which is durable before anything is changed (see
+  // `Recovered::mute_below`).
   Term raise_term_to = 0;
-  uint64_t salt_seed = 0;  // of the segments' salts; 0: from the operating system (simulations set it)
+  // Makes the segments' salts repeatable, for simulations; 0: they come from the operating system.
+  uint64_t salt_seed = 0;
 };
 
 class Log {
  public:
-  // Opens or creates the log in `directory`, recovers it and makes what it found durable. Without a readable
-  // term and vote it is kCorrupt whatever `on_damage` says.
+  // Opens or creates the log in `directory`, recovers it, and makes what it found durable. If term and vote
+  // cannot be read it returns kCorrupt, whatever `on_damage` says.
   static Result<std::unique_ptr<Log>> open(Disk& disk, const std::string& directory,
                                            const LogOptions& options);
   ~Log();
-  // Closes the segments without waiting for anything, where the object itself has to stay: an open file that somebody
-  // removes keeps its space. Nobody else uses the log any more, and nothing may be called afterwards.
+  // Closes the segments without waiting for anything, for an object that has to stay in memory: a file that
+  // is unlinked keeps its space while it is open. No other thread may use the log any more, and no method may
+  // be called afterwards.
   void close();
 
   // What recovery found, for the core and the state machine.
   [[nodiscard]] const Recovered& recovered() const;
-  // What recovery cut off as the unfinished batch of a crash, as a sentence for the host's log; empty:
-  // nothing.
+  // The unfinished batch of a crash that recovery cut off, as text for the host's log; empty: none.
   [[nodiscard]] const std::string& recovery_note() const;
-  // Where it was found damaged, how, and which entries are in doubt; empty: it was not.
+  // Where and how the log was damaged, and which entries are in doubt; empty: not damaged.
   [[nodiscard]] const std::string& damage() const;
-  // Of term and vote, and of every valid record that recovery saw, in front of the damage or behind it.
+  // The highest of the stored term and the terms of all valid records that recovery saw, in front of the
+  // damage or after it.
   [[nodiscard]] Term highest_term() const;
 
-  // Writes all of the persists as one batch, with one sync (hard state first, with a sync of its own, if it
-  // changed; a batch that crosses into a new segment takes one sync for each). Durable on return. After a
-  // crash before that, each segment's share is there wholly or not at all, in order. A commit index without
-  // news beside it needs no write: it goes along with the next batch. Recorded is at most what was durable
-  // here before the batch [A2, A8].
+  // Writes all Persists as one batch, with one sync; if they need several segments, one batch and one sync for
+  // each. If the hard state changed, it goes first, with a sync of its own. Durable on return. After a crash
+  // before that, each segment's part is there completely or not at all, in order. A new commit index alone
+  // needs no write: it is stored with the next batch. The stored one is never above what was durable here
+  // before that batch [A2, A8].
   Status append(const std::vector<Persist>& persists);
-  // For an orderly stop: makes the exact commit index durable, unless it is already [A2]. Nothing above the
+  // Makes the exact commit index durable for an orderly stop, unless it is already [A2]. Nothing above the
   // last durable entry is recorded.
   Status append_commit(Index commit);
 
-  // Entries from `from` on, up to `to` inclusive or until `max_bytes` is passed (always at least one).
-  // kNotFound below the start or above the end; kCorrupt if the disk gives bytes that are not the entry's.
+  // Returns the entries from `from` to `to` inclusive, or until `max_bytes` is passed, but at least one.
+  // kNotFound: `from` is not in the log. kCorrupt: the disk gives bytes that are not the entry's.
   Result<std::vector<Entry>> read(Index from, Index to, size_t max_bytes);
 
-  // Drops the prefix up to `start.last`, an entry of this log: the new start is durable first, then segments
-  // go from the oldest on [B12]. At or below the present start: nothing happens. kInvalid, without effect, if
-  // `start.last` is not in the log. A kIo that says "left over" is harmless: the file is ignored, and removed
-  // at the next start.
+  // Drops the entries up to `start.last`, an entry of this log. The new start is durable first; then segments
+  // are removed from the oldest on [B12]. Does nothing at or below the present start. Returns kInvalid,
+  // without effect, if `start.last` is not in the log. A kIo that says "left over" is harmless: the file is
+  // ignored, and removed at the next start.
   Status compact(const LogStart& start);
-  // After a snapshot: the log is empty and starts behind `start.last`; keeps the hard state. The caller sees
-  // to it that no persist made before comes after it.
+  // Empties the log after a snapshot: it starts after `start.last` then, and keeps the hard state. The
+  // caller ensures that no Persist from before is appended after this.
   Status reset(const LogStart& start);
-  // Segments made from now on bear the id; those of a node that was new bear none, and are accepted.
+  // Sets the id for segments that are made from now on. Segments of a node that was new have none, and are
+  // accepted.
   void set_cluster_id(uint64_t high, uint64_t low);
 
   [[nodiscard]] LogStart start() const;
   [[nodiscard]] HardState hard_state() const;
   [[nodiscard]] Index last_index() const;
   [[nodiscard]] Term term_at(Index index) const;  // 0: neither the start nor in the log
-  [[nodiscard]] uint64_t size_bytes() const;      // of the records between start and end
-  [[nodiscard]] uint64_t dropped_bytes() const;   // of the records that `compact` dropped since the opening
-  // The smallest index such that at most `bytes` of records lie above it: where a tail of that size begins.
+  [[nodiscard]] uint64_t size_bytes() const;      // size of the records between start and end
+  // Size of the records that `compact` has dropped since `open`.
+  [[nodiscard]] uint64_t dropped_bytes() const;
+  // The smallest index above which the records have at most `bytes`: where a tail of that size begins.
   [[nodiscard]] Index tail_begin(uint64_t bytes) const;
-  // There is no space for another segment.
+  // True if there is no space for another segment.
   [[nodiscard]] bool is_short_of_space() const;
-  [[nodiscard]] std::string shortage() const;  // why
-  // Of the disk, for anybody.
+  [[nodiscard]] std::string shortage() const;  // the reason
+  // Waits until another spare was prepared, or there was no space for it. Called after `compact`, whose space
+  // the spare may use. Returns at once if only `append` makes segments.
+  void wait_for_spare();
+  // Free space of the disk, for all its users.
   [[nodiscard]] Result<uint64_t> free_bytes() const;
-  // Bytes of records for which the disk's space is taken already: what admission of a write may count on
+  // Bytes of records for which disk space is taken already. A write may be admitted on the strength of them
   // [B5].
   [[nodiscard]] uint64_t reserved_bytes() const;
-  [[nodiscard]] uint64_t sync_count() const;  // of appends
+  [[nodiscard]] uint64_t sync_count() const;  // number of syncs by appends
 
  private:
   struct State;

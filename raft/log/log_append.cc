@@ -1,4 +1,4 @@
-// Appending: from persists to records, to batches, to synced bytes. See raft/log/log.h.
+// Log: appending, from Persists to records, to batches, to synced bytes.
 #include <algorithm>
 #include <iterator>
 
@@ -16,23 +16,26 @@ constexpr uint64_t kMaxConfigurationPayload = 16 << 20;  // recovery holds confi
 Status Log::append(const std::vector<Persist>& persists) {
   std::lock_guard turn(state_->writer);
   if (Status status = state_->fault_status(); !status) return status;
+  const State::Call call{persists.empty() ? 0 : persists.back().token, persists.size()};
+  if (state_->unfinished) return state_->go_on(call);
   Result<State::Work> work = state_->collect(persists);
   if (!work) return state_->poison(work.status());
-  return state_->write(*work);
+  return state_->write(std::move(*work), call);
 }
 
 Status Log::append_commit(Index commit) {
   std::lock_guard turn(state_->writer);
   if (Status status = state_->fault_status(); !status) return status;
+  if (state_->unfinished) return state_->go_on({});
   Index last = last_index();
   State::Work work;
   work.committed = std::max(state_->commit_known, commit);
   if (std::min(work.committed, last) <= state_->commit_recorded) return Status::ok();
   work.records.push_back({RecordType::kCommit, EntryKind::kNoop, 0, 0, nullptr, last + 1});
-  return state_->write(work);
+  return state_->write(std::move(work), {});
 }
 
-// Turns persists into records, and refuses what would break the log: the core must never ask for it.
+// Turns Persists into records, and refuses what would break the log. The core must never ask for that.
 Result<Log::State::Work> Log::State::collect(const std::vector<Persist>& persists) const {
   Work work;
   HardState newest;
@@ -89,34 +92,49 @@ Status Log::State::add_persist(const Persist& persist, Work& work) const {
   return Status::ok();
 }
 
-// Space first (with the first new segment's name the only step that may fail without consequence), then term and vote, then the records.
-Status Log::State::write(const Work& work) {
-  std::vector<BatchPart> parts;
-  if (!work.records.empty()) {
-    parts = plan_batches(work.records, {end, active->header.size_bytes}, segment_bytes);
+// Takes the space first, then saves term and vote, then writes the records.
+Status Log::State::write(Work work, const Call& call) {
+  Batch batch{call, std::move(work.records), {}, {}, {}, 0};
+  if (!batch.records.empty()) {
+    batch.parts = plan_batches(batch.records, {end, active->header.size_bytes}, segment_bytes);
   }
-  Result<std::vector<std::unique_ptr<Segment>>> fresh = reserve(parts);
+  Result<std::vector<std::unique_ptr<Segment>>> fresh = reserve(batch.parts);
   if (!fresh) return fresh.status().code() == Code::kFull ? fresh.status() : poison(fresh.status());
+  batch.fresh = std::move(*fresh);
   if (work.hard_state) {
-    if (Status status = save_hard_state(*work.hard_state); !status) return poison(status);
-  }
-  commit_known = std::max(commit_known, work.committed);
-  if (parts.empty()) return Status::ok();
-  std::shared_ptr<Segment> segment = active;
-  Segments live;
-  if (Status status = make_live(std::move(*fresh), parts, live); !status) {
-    return status.code() == Code::kFull && live.empty() ? status : poison(status);
-  }
-  for (size_t i = 0; i < parts.size(); i++) {
-    if (i > 0) segment = live[i - 1];
-    if (Status status = write_part(parts[i], segment, work.records); !status) {
-      return poison(status.in("writing the log"));
+    if (Status status = save_hard_state(*work.hard_state); !status) {
+      for (auto& unused : batch.fresh) spares.give_back(std::move(unused));
+      return status.code() == Code::kFull ? status : poison(status);
     }
   }
-  return Status::ok();
+  commit_known = std::max(commit_known, work.committed);
+  if (batch.parts.empty()) return Status::ok();
+  unfinished = std::move(batch);
+  return go_on(call);
 }
 
-// A segment for every part but the first; all of them or none.
+// Writes the batch, or what is left of it after the disk ran out of space. That is no fault of the log, and
+// may happen even where the space was taken before: copy-on-write file systems need new space to overwrite.
+// Nothing after the last sync counts, and the same bytes go to the same place.
+Status Log::State::go_on(const Call& call) {
+  Batch& batch = *unfinished;
+  if (call != batch.call) {
+    return poison({Code::kInvalid, "asked to append something else than what the disk had no space for"});
+  }
+  Status status = make_live(batch);
+  while (status && batch.next_part < batch.parts.size()) {
+    const std::shared_ptr<Segment> segment = batch.next_part == 0 ? active : batch.live[batch.next_part - 1];
+    status = write_part(batch.parts[batch.next_part], segment, batch.records);
+    if (status) batch.next_part++;
+  }
+  spares.taken_into_use(status);
+  is_stuck = status.code() == Code::kFull;
+  if (is_stuck) return status;
+  unfinished.reset();
+  return status ? status : poison(status.in("writing the log"));
+}
+
+// Takes a segment for every part but the first: all of them, or none.
 Result<std::vector<std::unique_ptr<Segment>>> Log::State::reserve(const std::vector<BatchPart>& parts) {
   std::vector<std::unique_ptr<Segment>> taken;
   for (size_t i = 1; i < parts.size(); i++) {
@@ -130,31 +148,32 @@ Result<std::vector<std::unique_ptr<Segment>>> Log::State::reserve(const std::vec
   return taken;
 }
 
-// A spare becomes the log's segment `sequence`; durable, name and all, on return [B12]. kFull: it is still a spare.
+// Makes a spare the log's segment `sequence`. It is durable, with its name, on return [B12]. After kFull it
+// is still a spare.
 Status Log::State::rename_live(Segment& segment, uint64_t sequence, Index first) {
-  std::string path = directory + "/" + segment_name({sequence, first});
+  const std::string path = directory + "/" + segment_name({sequence, first});
   if (Status status = disk.rename(segment.path, path); !status) return status;
+  Status synced = disk.sync_directory(directory);
+  if (synced.code() == Code::kFull && disk.rename(path, segment.path))
+    return synced;  // the rename was never synced
   segment.path = path;
   segment.sequence = sequence;
-  const Status synced = disk.sync_directory(directory);
   return synced ? synced : Status(Code::kIo, synced.sentence());
 }
 
-// Before the footer that leads to them is written: so a footer without a next segment is damage.
-Status Log::State::make_live(std::vector<std::unique_ptr<Segment>> fresh, const std::vector<BatchPart>& parts,
-                             Segments& live) {
-  for (size_t i = 0; i < fresh.size(); i++) {
-    fresh[i]->first_batch = next_batch + i + 1;
-    Status status = rename_live(*fresh[i], active->sequence + i + 1, parts[i + 1].next);
-    spares.taken_into_use(status);
-    if (!status) {
-      for (; i < fresh.size(); i++) spares.give_back(std::move(fresh[i]));
-      return status;
-    }
-    live.push_back(std::move(fresh[i]));
+// Segments get their names before the footer that leads to them is written, so a footer without a next
+// segment is damage.
+Status Log::State::make_live(Batch& batch) {
+  if (batch.fresh.empty()) return Status::ok();
+  for (size_t i = batch.live.size(); i < batch.fresh.size(); i++) {
+    batch.fresh[i]->first_batch = next_batch + i + 1;
+    Status status = rename_live(*batch.fresh[i], active->sequence + i + 1, batch.parts[i + 1].next);
+    if (!status) return status;
+    batch.live.push_back(std::move(batch.fresh[i]));
   }
+  batch.fresh.clear();
   std::lock_guard lock(mutex);
-  segments.insert(segments.end(), live.begin(), live.end());
+  segments.insert(segments.end(), batch.live.begin(), batch.live.end());
   return Status::ok();
 }
 
@@ -185,10 +204,10 @@ Status Log::State::write_part(const BatchPart& part, const std::shared_ptr<Segme
   return Status::ok();
 }
 
-// Of the commit index only what was durable here before this batch, and stays: so a bad record at or below a
-// recorded commit index is always damage, never the torn tail of the batch that names it [A8].
-// `to_come` reaches to the end of the append: a truncation in a later part means that the commit index is
-// about entries that are to replace the present ones.
+// The commit index to record with the next batch: never above what was durable here before that batch, and
+// stays. So a bad record at or below a recorded commit index is always damage, and never the torn tail of the
+// batch that names it [A8]. `to_come` reaches to the end of the append: if a later part truncates entries,
+// the commit index is about those that replace them.
 Index Log::State::durable_commit(std::span<const NewRecord> to_come) const {
   std::lock_guard lock(mutex);
   Index durable = index.last_index();

@@ -1,8 +1,7 @@
 // Reads entries back from segments, and checks that the bytes are theirs.
 //
-// Used by Log::read on any thread, beside an append: a record is never overwritten, and a segment stays
-// readable while somebody holds it. Also the few questions to a segment's file that are asked outside
-// recovery.
+// Used by Log::read on any thread, also during an append: a record is never overwritten, and a segment stays
+// readable while somebody holds it. The other accesses to a segment's file outside recovery are here, too.
 #pragma once
 
 #include <deque>
@@ -10,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/status.h"
+#include "codec/base/status.h"
 #include "raft/core/types.h"
 #include "raft/log/segment.h"
 
@@ -23,13 +22,14 @@ struct EntryLocation {
   uint64_t record_bytes = 0;
 };
 
-// kCorrupt if a record is not that of its entry; kIo if the disk refuses.
+// Returns kCorrupt if a record is not that of its entry, and kIo if the disk fails.
 Result<std::vector<Entry>> read_entries(const std::vector<EntryLocation>& locations);
 
-// Does the file hold anything but a header and zeros?
+// True if the file holds anything but a header and zeros.
 Result<bool> segment_was_used(Disk& disk, const std::string& path);
 
-// From the oldest on. A file that cannot be removed is left over, which harms nothing, and ends the removal.
+// Removes segments from the oldest on, and stops at one that cannot be removed. What is left over does no
+// harm.
 Status remove_segments(Disk& disk, const std::deque<std::shared_ptr<Segment>>& segments);
 
 }  // namespace dqlite::raft

@@ -1,9 +1,8 @@
-// The inside of raft::Log, shared by the files that implement it: log.cc (opening, reading, dropping) and
-// log_append.cc.
+// The internals of raft::Log, shared by log.cc (opening, reading, dropping) and log_append.cc.
 //
-// Lock order: writer > state > mutex. `writer` and `state` are turns at the disk and are held over disk
-// calls, by the log-writer thread and by whoever compacts or resets; no reader ever takes them. `mutex` is
-// never held over a disk call.
+// Lock order: writer, state, mutex. `writer` and `state` serialise access to the disk and are held over disk
+// calls, by the log-writer thread and by a thread that compacts or resets; readers never take them. `mutex`
+// is never held over a disk call.
 #pragma once
 
 #include <atomic>
@@ -38,16 +37,31 @@ struct Log::State {
   struct Work {
     std::optional<HardState> hard_state;
     std::vector<NewRecord> records;
-    Index last = 0;       // of the log with all of it
-    Index committed = 0;  // nothing at or below may be truncated
+    Index last = 0;       // last index of the log when all of this is written
+    Index committed = 0;  // no entry up to here may be truncated
   };
   Result<Work> collect(const std::vector<Persist>& persists) const;
   Status add_persist(const Persist& persist, Work& work) const;
-  Status write(const Work& work);
   using Segments = std::vector<std::shared_ptr<Segment>>;
+  // Identifies a call, so that one that is made again after kFull is recognised.
+  struct Call {
+    uint64_t token = 0;
+    size_t persists = 0;
+    bool operator==(const Call&) const = default;
+  };
+  // The records of one append. Each part is a batch of its own in the files (batch_plan.h).
+  struct Batch {
+    Call call;
+    std::vector<NewRecord> records;
+    std::vector<BatchPart> parts;
+    std::vector<std::unique_ptr<Segment>> fresh;  // new segments for all parts but the first
+    Segments live;                                // those that have their final names
+    size_t next_part = 0;
+  };
+  Status write(Work work, const Call& call);
+  Status go_on(const Call& call);
   Result<std::vector<std::unique_ptr<Segment>>> reserve(const std::vector<BatchPart>& parts);
-  Status make_live(std::vector<std::unique_ptr<Segment>> fresh, const std::vector<BatchPart>& parts,
-                   Segments& live);
+  Status make_live(Batch& batch);
   Status write_part(const BatchPart& part, const std::shared_ptr<Segment>& segment,
                     const std::vector<NewRecord>& records);
   [[nodiscard]] Index durable_commit(std::span<const NewRecord> to_come) const;
@@ -66,20 +80,21 @@ struct Log::State {
   std::string damage;     // immutable once open
   Term highest_term = 0;  // immutable once open
 
-  std::mutex writer;       // guards: the position behind the last batch, and the order of batches
-  Index commit_known = 0;  // told by persists, recorded with the next batch
+  std::mutex writer;       // guards: the position after the last batch, and the order of batches
+  Index commit_known = 0;  // the newest that Persists told; recorded with the next batch
   Index commit_recorded = 0;
   uint64_t next_batch = 1;
   uint32_t previous = 0;
+  std::optional<Batch> unfinished;  // an append for which the disk had no space
 
   std::mutex state;  // guards: the state file
   StateFile state_file;
 
   mutable std::mutex mutex;                       // guards: what readers see
   std::deque<std::shared_ptr<Segment>> segments;  // ascending by sequence, without a gap
-  // Takes the next batch. Segments behind it have been made live for an append that is under way.
+  // The segment that takes the next batch. Segments after it were made live for an append that is under way.
   std::shared_ptr<Segment> active;
-  uint64_t end = 0;  // of the records in `active`
+  uint64_t end = 0;  // where the records in `active` end
   uint64_t dropped_bytes = 0;
   EntryIndex index;
   LogStart start;
@@ -87,7 +102,8 @@ struct Log::State {
   std::optional<Status> fault;
 
   std::atomic<uint64_t> sync_count{0};
-  SpareSegments spares;  // last: its thread ends first
+  std::atomic<bool> is_stuck{false};  // `unfinished` is set
+  SpareSegments spares;               // the last member, so that its thread ends first
 };
 
 }  // namespace dqlite::raft

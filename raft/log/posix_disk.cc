@@ -1,17 +1,17 @@
-// The real disk: pread, pwrite, fdatasync, and a directory's fsync for names. See raft/log/disk.h.
-#include <dirent.h>
+// The real disk: pread, pwrite, fdatasync, and fsync of a directory for its names.
 #include <fcntl.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
-#include <algorithm>
-#include <array>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
 
-#include "raft/descriptors.h"
+#include "codec/base/descriptors.h"
+#include "codec/base/node_files.h"
+#include "codec/base/posix_io.h"
 #include "raft/log/direct_writer.h"
 #include "raft/log/disk.h"
 
@@ -20,65 +20,52 @@ namespace dqlite::raft {
 namespace {
 
 Status failed(const std::string& call, const std::string& path, int error) {
-  constexpr std::array kWhatPeopleMend = {ENOSPC, EDQUOT, EACCES, EPERM, EROFS, EMFILE, ENFILE};
-  Code code = Code::kIo;
-  if (std::find(kWhatPeopleMend.begin(), kWhatPeopleMend.end(), error) != kWhatPeopleMend.end()) {
-    code = Code::kFull;
-  }
-  if (error == ENOENT) code = Code::kNotFound;
-  if (error == EEXIST) code = Code::kRefused;
+  Code code = base::code_of(error);
+  // A missing permission can be restored while the node runs, as space on a full disk can, so the log waits
+  // for both in the same way.
+  if (error == EACCES || error == EPERM || error == EROFS) code = Code::kFull;
+  // kRefused means here that a file to be created exists, and nothing else.
+  if (code == Code::kRefused && error != EEXIST) code = Code::kIo;
   return {code, call + " of " + path + " failed: " + std::strerror(error)};
 }
 
-// Leaked on purpose: a file may be closed after the static destructors ran.
-Descriptors& open_files() {
-  static auto* files = new Descriptors;
+// Turns copy-on-write off, since it needs new space to overwrite. That is possible only while a file is
+// empty. A failure does not matter: most file systems have no copy-on-write.
+void keep_in_place(int descriptor) {
+  int flags = 0;
+  if (ioctl(descriptor, FS_IOC_GETFLAGS, &flags) != 0) return;
+  flags |= FS_NOCOW_FL;
+  (void)ioctl(descriptor, FS_IOC_SETFLAGS, &flags);
+}
+
+// The list is leaked on purpose: a file may be closed after the static destructors ran.
+base::Descriptors& open_files() {
+  static auto* files = new base::Descriptors;
   return *files;
 }
 
 class PosixFile : public File {
  public:
-  PosixFile(std::string path, int descriptor) : path_(std::move(path)), descriptor_(descriptor) {
-    open_files().add(descriptor_);
-  }
+  PosixFile(std::string path, int descriptor)
+      : path_(std::move(path)), descriptor_(descriptor), slot_(open_files().add(descriptor)) {}
   ~PosixFile() override {
-    open_files().remove(descriptor_);
-    close(descriptor_);
+    base::Descriptors::remove(slot_);
+    base::close_file(descriptor_);
   }
   PosixFile(const PosixFile&) = delete;
   PosixFile& operator=(const PosixFile&) = delete;
 
   Result<size_t> read(uint64_t offset, std::span<uint8_t> out) override {
-    size_t done = 0;
-    while (done < out.size()) {
-      ssize_t got =
-          pread(descriptor_, out.data() + done, out.size() - done, static_cast<off_t>(offset + done));
-      if (got < 0 && errno == EINTR) continue;
-      if (got < 0) return failed_at("reading", offset + done);
-      if (got == 0) break;
-      done += static_cast<size_t>(got);
-    }
+    const auto [done, error] = base::read_at(descriptor_, offset, out);
+    if (error != 0) return failed_at("reading", offset + done, error);
     return done;
   }
 
-  // The system may write less than asked for, for no fault at all: go on with the rest.
   Status write(uint64_t offset, ByteView bytes) override {
-    size_t done = 0;
-    while (done < bytes.size()) {
-      ssize_t put =
-          pwrite(descriptor_, bytes.data() + done, bytes.size() - done, static_cast<off_t>(offset + done));
-      if (put < 0 && errno == EINTR) continue;
-      if (put < 0) return failed_at("writing", offset + done);
-      if (put == 0)
-        return {Code::kIo,
-                "writing " + path_ + " at offset " + std::to_string(offset + done) + " made no progress"};
-      done += static_cast<size_t>(put);
-    }
-    return Status::ok();
+    const auto [done, error] = base::write_at(descriptor_, offset, bytes);
+    return error == 0 ? Status::ok() : failed_at("writing", offset + done, error);
   }
 
-  // Not even EINTR is retried: after a failed sync the kernel may have marked the pages clean, and a second
-  // one would report success for bytes that are not on the disk (Rebello et al., ATC'20).
   Status sync_data() override {
     if (fdatasync(descriptor_) != 0) return {Code::kIo, failed("sync", path_, errno).sentence()};
     return check_name();
@@ -106,34 +93,36 @@ class PosixFile : public File {
 
  private:
   [[nodiscard]] Status check_name() const {
-    // Nothing else is asked for: on Linux 6.13 and later whoever looks at a file's times makes its next write store new
-    // ones, which takes a commit of the file system's journal.
+    // Only the number of links is requested. On Linux 6.13 and later, reading a file's times makes its next
+    // write store new ones, which costs a commit of the file system's journal.
     struct statx found {};
     const int result = statx(descriptor_, "", AT_EMPTY_PATH, STATX_NLINK, &found);
     if (result != 0 || found.stx_nlink > 0) return Status::ok();
     return {Code::kIo, path_ + " was removed while the node was using it: what is written there is lost"};
   }
-  [[nodiscard]] Status failed_at(const std::string& doing, uint64_t offset) const {
-    return failed(doing + " at offset " + std::to_string(offset), path_, errno);
+  [[nodiscard]] Status failed_at(const std::string& doing, uint64_t offset, int error) const {
+    return failed(doing + " at offset " + std::to_string(offset), path_, error);
   }
 
   const std::string path_;
   const int descriptor_;
+  base::Descriptors::Slot& slot_;
   DirectWriter direct_{descriptor_, open_files()};
 };
 
 class PosixDisk : public Disk {
  public:
   Result<std::unique_ptr<File>> open(const std::string& path, bool create) override {
-    // Nobody but the owner needs the log; the database file beside it keeps the mode that the host gave it.
-    int flags = O_RDWR | O_CLOEXEC | (create ? O_CREAT | O_EXCL : 0);
-    int descriptor = ::open(path.c_str(), flags, 0600);
+    // Only the owner needs the log. The database file beside it keeps the mode that the host gave it.
+    const int descriptor = create ? base::create_file(path, O_RDWR, 0600) : base::open_file(path, O_RDWR);
     if (descriptor < 0) return failed(create ? "creation" : "opening", path, errno);
-    return std::unique_ptr<File>(std::make_unique<PosixFile>(path, descriptor));
+    if (create) keep_in_place(descriptor);
+    return base::close_unless_owned(
+        descriptor, [&] { return std::unique_ptr<File>(std::make_unique<PosixFile>(path, descriptor)); });
   }
 
   Status make_directory(const std::string& path) override {
-    if (mkdir(path.c_str(), 0700) == 0) return Status::ok();
+    if (base::make_directory(path, 0700) == 0) return Status::ok();
     int error = errno;
     struct stat found {};
     if (error == EEXIST && stat(path.c_str(), &found) == 0 && S_ISDIR(found.st_mode)) return Status::ok();
@@ -141,17 +130,8 @@ class PosixDisk : public Disk {
   }
 
   Result<std::vector<std::string>> list(const std::string& directory) override {
-    DIR* stream = opendir(directory.c_str());  // close-on-exec by itself
-    if (stream == nullptr) return failed("listing", directory, errno);
-    std::vector<std::string> names;
-    errno = 0;
-    while (const dirent* entry = readdir(stream)) {
-      std::string name = entry->d_name;
-      if (name != "." && name != "..") names.push_back(std::move(name));
-      errno = 0;
-    }
-    int error = errno;
-    closedir(stream);
+    int error = 0;
+    std::vector<std::string> names = base::names_in(directory, error);
     if (error != 0) return failed("listing", directory, error);
     return names;
   }
@@ -172,11 +152,10 @@ class PosixDisk : public Disk {
   }
 
   Status sync_directory(const std::string& path) override {
-    int descriptor = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (descriptor < 0) return failed("opening", path, errno);
-    Status status = fsync(descriptor) == 0 ? Status::ok() : failed("sync", path, errno);
-    close(descriptor);
-    return status;
+    const auto directory = base::open_directory(path);
+    if (!directory) return failed("opening", path, errno);
+    if (fsync(directory->descriptor()) == 0) return Status::ok();
+    return {Code::kIo, failed("sync", path, errno).sentence()};
   }
 
   Result<bool> exists(const std::string& path) override {
@@ -187,22 +166,23 @@ class PosixDisk : public Disk {
   }
 
   Result<uint64_t> free_bytes(const std::string& path) override {
-    struct statvfs found {};
-    if (statvfs(path.c_str(), &found) != 0) return failed("statvfs", path, errno);
-    return static_cast<uint64_t>(found.f_bavail) * found.f_frsize;
+    uint64_t bytes = 0;
+    if (base::free_bytes(path, bytes) != 0) return failed("statvfs", path, errno);
+    return bytes;
   }
 };
 
 }  // namespace
 
 Disk& posix_disk() {
-  // Leaked on purpose: nodes write until the handlers of the process's exit have stopped them.
+  // The disk is leaked on purpose: nodes write until the exit handlers of the process have stopped them.
   static auto* disk = new PosixDisk;
   return *disk;
 }
 
 void close_posix_files_after_fork() {
   open_files().close_all();
+  base::close_node_files_after_fork();
 }
 
 }  // namespace dqlite::raft

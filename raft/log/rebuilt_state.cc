@@ -12,7 +12,7 @@ namespace dqlite::raft {
 
 namespace {
 
-// The record that begins a segment; nothing if it cannot be read.
+// Returns the record that begins a segment, or nothing if it cannot be read.
 std::optional<RecordHeader> first_record(Disk& disk, const std::string& path) {
   Result<std::unique_ptr<File>> file = disk.open(path, false);
   if (!file) return std::nullopt;
@@ -41,14 +41,15 @@ Status rebuild_state(Disk& disk, const std::string& directory) {
     const std::optional<RecordHeader> begin = first_record(disk, directory + "/" + segment->second);
     if (!begin && segment != segments.rbegin()) break;
     state.first_segment = segment->first;
-    if (!begin) continue;  // made live, and took no batch yet
+    if (!begin) continue;  // live, but without a batch yet
     state.first_batch = begin->batch;
     const Index before = begin->index - 1;
-    // The term of what is gone cannot be known, and nobody will have an entry like it.
+    // The term of the dropped entry cannot be known. Any will do, since no member of the new cluster holds
+    // that entry.
     state.start.last = {before, before == 0 ? Term{0} : Term{1}};
   }
   StateFile file(disk, directory);
-  // Kept as they are until the new ones are there, whatever is wrong with them.
+  // The old slots stay as they are until the new ones exist, whatever is wrong with them.
   Result<bool> loaded = file.load();
   if (loaded.status().code() == Code::kUnsupported) return loaded.status();
   Status saved = file.save(state);

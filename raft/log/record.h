@@ -1,6 +1,7 @@
-// The unit of the log: a header of 64 bytes, a payload, zeros up to the next multiple of 8.
+// A record is the unit of the log: a header of 64 bytes, a payload, and zeros up to the next multiple of 8.
 //
-// Written by Log::append, read by recovery and Log::read; both sides share this file. Pure; any thread.
+// Written by Log::append, read by recovery and Log::read. Pure functions; any thread may call them. Integers
+// are little-endian.
 //
 //   offset  bytes  field
 //        0      4  magic "DQLR"
@@ -18,9 +19,9 @@
 //       58      1  1 in the last record of a batch, else 0
 //       59      5  zeros
 //
-// Example: an entry 7 of term 2, kind command, payload "hello", alone in batch 9, commit index 6, in a
-// segment with salt 0x1122334455667788, behind a record whose header checksum is 0xAABBCCDD (record_test.cc
-// proves it):
+// Example: entry 7 of term 2, kind command, payload "hello", alone in batch 9, commit index 6, in a segment
+// with salt 0x1122334455667788, after a record whose header checksum is 0xAABBCCDD (checked by
+// record_test.cc):
 //
 //   44 51 4C 52  0E 1A D8 48  55 47 4D E1 1A 81 88 2E   magic, header checksum, payload checksum
 //   05 00 00 00  DD CC BB AA  09 00 00 00 00 00 00 00   length, chain, batch
@@ -28,8 +29,8 @@
 //   06 00 00 00 00 00 00 00   02 03 01 00 00 00 00 00   commit, type, kind, end of batch
 //   68 65 6C 6C 6F 00 00 00                             payload, padding
 //
-// Header and payload have checksums of their own, so that a record with a rotten payload still has a name,
-// and a length is believed only after the header's checksum was right.
+// Header and payload have separate checksums, so that a record with a rotten payload can still be named, and
+// a length is trusted only after the header's checksum was right.
 #pragma once
 
 #include <cstdint>
@@ -42,11 +43,11 @@
 namespace dqlite::raft {
 
 enum class RecordType : uint8_t {
-  kBegin = 1,     // the first record of a segment; payload: the segment's sequence number (8 bytes)
+  kBegin = 1,     // first record of a segment; payload: the segment's sequence number (8 bytes)
   kEntry = 2,     // a log entry
-  kTruncate = 3,  // the entries from `index` on are gone
-  kCommit = 4,    // carries nothing but its commit index
-  kFooter = 5,    // the last record of a full segment: the log goes on in the next one, which exists
+  kTruncate = 3,  // removes the entries from `index` on
+  kCommit = 4,    // carries only its commit index
+  kFooter = 5,    // last record of a full segment; the log continues in the next one, which exists
 };
 
 struct RecordHeader {
@@ -65,19 +66,20 @@ struct RecordHeader {
 constexpr size_t kRecordHeaderBytes = 64;
 constexpr size_t kRecordAlignment = 8;
 constexpr uint32_t kMaxPayloadBytes = 1U << 30;
-// A payload's checksum is a chain over pieces of this size, so that a reader needs memory for one piece only.
+// The size of the pieces over which a payload's checksum is chained, so that a reader needs memory for one
+// piece only.
 constexpr size_t kPayloadPieceBytes = 256 << 10;
 constexpr size_t kBeginPayloadBytes = 8;
 
-// What a record with that payload takes in a segment.
+// The size in a segment of a record with this payload.
 constexpr uint64_t record_bytes(uint64_t payload_length) {
   return kRecordHeaderBytes + (payload_length + kRecordAlignment - 1) / kRecordAlignment * kRecordAlignment;
 }
 constexpr uint64_t kBeginBytes = record_bytes(kBeginPayloadBytes);
 constexpr uint64_t kFooterBytes = record_bytes(0);
 
-// One step of the chain: `running` is the salt for the first piece. Every piece but the last is
-// kPayloadPieceBytes long.
+// Returns the checksum of a payload up to and including `piece`. `running` is the result for the piece
+// before, or the salt for the first one. Every piece but the last has kPayloadPieceBytes.
 uint64_t payload_piece_checksum(ByteView piece, uint64_t running);
 uint64_t payload_checksum(ByteView payload, uint64_t salt);
 
@@ -89,11 +91,11 @@ struct DecodedHeader {
   uint32_t checksum = 0;
 };
 
-// Nothing, unless magic and checksum are right: zeros, torn bytes, and records of a segment with another
-// salt.
+// Returns nothing unless magic and checksum are right: so not for zeros, torn bytes, or records of a segment
+// with another salt.
 std::optional<DecodedHeader> decode_record_header(ByteView bytes, uint64_t salt);
 
-// The quick look of a search for records at every aligned offset.
+// A quick check, for a search that looks at every aligned offset.
 bool has_record_magic(ByteView bytes);
 
 }  // namespace dqlite::raft

@@ -11,13 +11,13 @@ namespace dqlite::raft {
 
 namespace {
 
-// What lies behind the place where the stream of batches stops.
+// What was found after the place where the stream of batches stops.
 struct Evidence {
-  uint64_t batch = 0;    // the highest batch number of any valid record header
-  std::string where;     // where that one is
-  Index commit = 0;      // the highest commit index of any
-  Index last_index = 0;  // the highest entry of any
-  Term term = 0;         // the highest term of any
+  uint64_t batch = 0;    // highest batch number in a valid record header
+  std::string where;     // where that record is
+  Index commit = 0;      // highest commit index in a valid record header
+  Index last_index = 0;  // highest index of an entry there
+  Term term = 0;         // highest term there
 };
 
 class Recovery {
@@ -47,9 +47,9 @@ class Recovery {
   const LogOptions& options_;
   Replay replay_;
   std::map<uint64_t, std::string> names_;  // by sequence number, from the first segment on
-  std::vector<std::string> left_overs_;    // spares, and segments of before the start; oldest first
+  std::vector<std::string> left_overs_;    // spares, and segments from before the start; oldest first
   std::deque<std::shared_ptr<Segment>> segments_;
-  std::map<uint64_t, uint64_t> dirty_ends_;  // by sequence number: behind the last byte that is not zero
+  std::map<uint64_t, uint64_t> dirty_ends_;  // by sequence number: the end of the last byte that is not zero
   Evidence evidence_;
   Index doubtful_to_ = 0;  // the last entry that damage is known to concern; 0: unknown
   std::string note_;
@@ -94,8 +94,8 @@ Status Recovery::open_segments() {
   return Status::ok();
 }
 
-// Returns which segment the stream of batches ends in: the one that takes the next batch, unless there is
-// damage.
+// Returns the position in `segments_` where the stream of batches ends. Unless there is damage, that segment
+// takes the next batch.
 Result<size_t> Recovery::replay_segments() {
   for (size_t i = 0; i < segments_.size(); i++) {
     Result<Replay::End> end = replay_.read(*segments_[i]);
@@ -119,7 +119,7 @@ std::string Recovery::describe(const Status& damage) const {
          " are in doubt";
 }
 
-// The decision table of recovery.h, rows a to d.
+// Decides rows a to d of the table in recovery.h.
 Status Recovery::judge(size_t stopped) {
   Evidence& evidence = evidence_;
   for (size_t i = stopped; i < segments_.size(); i++) {
@@ -127,7 +127,7 @@ Status Recovery::judge(size_t stopped) {
     uint64_t from = i == stopped ? replay_.stopped_at() : kSegmentHeaderBytes;
     Result<uint64_t> dirty_end = survey(segment, from, evidence);
     if (!dirty_end) return dirty_end.status();
-    // The valid first records of a batch that is not whole lie before `from`.
+    // An incomplete batch may have valid records in front of `from`.
     dirty_ends_[segment.sequence] = std::max(*dirty_end, from);
   }
   const Segment& segment = *segments_[stopped];
@@ -157,12 +157,12 @@ Status Recovery::judge(size_t stopped) {
   return Status::ok();
 }
 
-// Looks at every aligned offset for a valid record header, whatever lies between. A header alone is proof: it
-// cannot have been written before the batches below its own were synced. Returns where the bytes that are not
-// zero end.
+// Looks for a valid record header at every aligned offset, whatever lies between. A header alone is proof: it
+// cannot have been written before the batches below its own were synced. Returns the end of the last byte
+// that is not zero.
 Result<uint64_t> Recovery::survey(const Segment& segment, uint64_t from, Evidence& evidence) {
-  constexpr size_t kOverlap =
-      kRecordHeaderBytes - kRecordAlignment;  // a header may begin in one view and end in the next
+  // A header may begin in one view and end in the next.
+  constexpr size_t kOverlap = kRecordHeaderBytes - kRecordAlignment;
   SegmentReader reader(*segment.file, segment.header.size_bytes);
   uint64_t dirty_end = from;
   for (uint64_t block = from; block < segment.header.size_bytes;) {
@@ -192,8 +192,8 @@ Result<uint64_t> Recovery::survey(const Segment& segment, uint64_t from, Evidenc
   return dirty_end;
 }
 
-// Equal bytes over [from, keep_until), zeros over [keep_until, zero_until), then a sync. Why this is safe:
-// recovery.h.
+// Writes equal bytes over [from, keep_until) and zeros over [keep_until, zero_until), then syncs. recovery.h
+// says why this is safe.
 Status Recovery::write_again(const Segment& segment, uint64_t from, uint64_t keep_until,
                              uint64_t zero_until) {
   Bytes piece;
@@ -225,8 +225,8 @@ Status Recovery::make_durable(size_t active) {
       return status;
     }
   }
-  // Segments behind the active one were made for a batch that was never written to its end. From the newest
-  // on, each removal durable, so that no crash leaves a gap.
+  // Segments after the active one were made for a batch that was never completed. They are removed from the
+  // newest on, each removal durable, so that no crash leaves a gap.
   while (segments_.size() > active + 1) {
     if (Status status = disk_.remove(segments_.back()->path); !status) return status;
     if (Status status = disk_.sync_directory(directory_); !status) return status;
@@ -235,10 +235,10 @@ Status Recovery::make_durable(size_t active) {
   for (const std::string& name : left_overs_) {
     if (Status status = disk_.remove(directory_ + "/" + name); !status) return status;
   }
-  return disk_.sync_directory(directory_);  // names, too, may have been in memory only
+  return disk_.sync_directory(directory_);  // names may have been in memory only, too
 }
 
-// Also with files missing the ones in front of them are read: they may be kept.
+// Reads the segments in front of a missing one, too, since they may be kept.
 Result<size_t> Recovery::read_all() {
   const auto is_damage = [](const Status& status) { return status.code() == Code::kCorrupt; };
   Status complete = find_files();
@@ -254,11 +254,12 @@ Result<size_t> Recovery::read_all() {
   return judged ? active : judged;
 }
 
-// In front of the damage: whole batches, one behind the other, of which no later one proves anything wrong.
-// They are a log as good as any that ends there.
+// Keeps what is in front of the damage: complete batches, one after the other, that no later record
+// contradicts. They are a valid log that ends there.
 Status Recovery::keep_readable(bool put_aside, RecoveredLog& log) {
   const Replay::Extent& last = replay_.last_batch();
-  // Damage below the log's start, or in front of the truncation that a later part counts on, leaves nothing.
+  // Nothing is usable if the damage is below the log's start, or in front of a truncation on which a later
+  // part relies.
   const bool is_usable = last.sequence != 0 && replay_.next_index() == replay_.index().last_index() + 1;
   while (!segments_.empty() && (!is_usable || segments_.back()->sequence > last.sequence))
     segments_.pop_back();
@@ -269,7 +270,7 @@ Status Recovery::keep_readable(bool put_aside, RecoveredLog& log) {
       readable.end = last.end;
       if (!last.completes_segment) readable.segment = segments_.back().get();
     }
-    // A footer may be in the page cache only [A12].
+    // The footer may be in the page cache only [A12].
     if (is_usable && last.completes_segment) {
       Status written = write_again(*segments_.back(), last.begin, last.end, last.end);
       if (!written) return written;

@@ -31,7 +31,7 @@ Result<Replay::End> Replay::read(Segment& segment) {
   segment.first_batch = expected_batch_;
   accepted_end_ = kSegmentHeaderBytes;
   uint64_t offset = kSegmentHeaderBytes;
-  std::vector<Change> changes;  // of the batch being read
+  std::vector<Change> changes;  // from the batch that is being read
   Cursor at = accepted_;
   while (true) {
     Result<std::optional<Change>> change = read_record(segment, reader, offset, at);
@@ -50,8 +50,8 @@ Result<Replay::End> Replay::read(Segment& segment) {
   }
 }
 
-// One record, checked against the cursor, which moves on behind it. Nothing: there is no valid next record
-// here.
+// Reads one record and checks it against the cursor, which moves on. Returns nothing if there is no valid
+// next record here.
 Result<std::optional<Replay::Change>> Replay::read_record(const Segment& segment, SegmentReader& reader,
                                                           uint64_t offset, Cursor& at) {
   if (offset + kRecordHeaderBytes > segment.header.size_bytes) return std::optional<Change>();
@@ -82,8 +82,8 @@ Result<std::optional<Replay::Change>> Replay::read_record(const Segment& segment
   return std::optional<Change>(std::move(change));
 }
 
-// Is this record the next one of the log? A right checksum alone does not say so: a lost write leaves older
-// bytes, a misdirected one puts bytes where others belong.
+// True if this record is the next one of the log. A right checksum does not prove that: a lost write leaves
+// older bytes, and a misdirected one puts bytes where others belong.
 bool Replay::fits(const RecordHeader& record, const Segment& segment, uint64_t offset,
                   const Cursor& at) const {
   if (record.batch != expected_batch_) return false;
@@ -106,7 +106,7 @@ bool Replay::fits(const RecordHeader& record, const Segment& segment, uint64_t o
     case RecordType::kCommit:
       break;
   }
-  return true;  // an unknown type is judged by `interpret`, which can say so
+  return true;  // `interpret` refuses an unknown type, with a message
 }
 
 Result<bool> Replay::check_payload(const Segment& segment, SegmentReader& reader, const RecordHeader& record,
@@ -123,7 +123,7 @@ Result<bool> Replay::check_payload(const Segment& segment, SegmentReader& reader
   return running == record.payload_checksum;
 }
 
-// Everything about the bytes is right: what do they say? What this build cannot know must stop it [B16].
+// Evaluates a record whose bytes are right. A type that this build does not know must stop it [B16].
 Status Replay::interpret(const Segment& segment, Change& change, ByteView payload, Cursor& at) {
   const RecordHeader& record = change.record;
   if (!is_known(record.type) || (record.type == RecordType::kEntry && !is_known_kind(record.kind))) {
@@ -153,7 +153,7 @@ Status Replay::interpret(const Segment& segment, Change& change, ByteView payloa
   return Status::ok();
 }
 
-// A whole batch is there: it counts.
+// Adds a complete batch to the result.
 void Replay::accept(const Segment& segment, std::vector<Change>& changes, const Cursor& at, uint64_t begin,
                     uint64_t end) {
   for (Change& change : changes) {
@@ -164,9 +164,9 @@ void Replay::accept(const Segment& segment, std::vector<Change>& changes, const 
         configurations_.pop_back();
     }
     if (record.type != RecordType::kEntry) continue;
-    // Entries at or below the start were compacted; their segment is there for the sake of later ones. The
-    // oldest segment may also begin in the middle of a suffix that a later record of it truncates: such
-    // entries have lost those before them. If no truncation comes, recovery finds the gap at the end.
+    // Entries at or below the start were compacted; their segment is kept for the sake of later ones. The
+    // oldest segment may also begin in the middle of a suffix that a later record truncates: the entries in
+    // front of that are gone. If no truncation comes, recovery finds the gap at the end.
     if (record.index <= index_.start().index || record.index > index_.last_index() + 1) continue;
     index_.append(record.term, segment.sequence, change.offset, record_bytes(record.payload_length));
     if (change.configuration) configurations_.emplace_back(record.index, std::move(*change.configuration));

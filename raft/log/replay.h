@@ -1,8 +1,8 @@
-// The records of a log, read in order and checked against each other: the part of recovery that changes
+// Reads the records of a log in order and checks them against each other: the part of recovery that changes
 // nothing.
 //
-// Driven by recover_log, segment by segment. Holds what the batches accepted so far amount to; a batch in the
-// middle of which the stream stops leaves no trace. Memory: the entry index and one buffer, not the payloads.
+// recover_log calls it for one segment after the other. It holds the result of all batches accepted so far;
+// an incomplete batch leaves no trace. In memory are the entry index and one buffer, not the payloads.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "codec/status.h"
+#include "codec/base/status.h"
 #include "raft/core/configuration.h"
 #include "raft/log/entry_index.h"
 #include "raft/log/record.h"
@@ -26,16 +26,18 @@ class Replay {
   explicit Replay(const DurableState& state);
 
   enum class End : uint8_t {
-    kFooter,   // the segment is complete: go on with the next
+    kFooter,   // the segment is complete: continue with the next one
     kStopped,  // no valid next batch at `accepted_end()`; the bytes at `stopped_at()` are not a valid record
   };
-  // Accepts the batches of the next segment. A Status is damage or an unknown format; nothing else can fail.
+  // Accepts the batches of the next segment. A Status means damage or an unknown format; nothing else can
+  // fail.
   Result<End> read(Segment& segment);
 
-  // Where the last accepted batch of the segment read last begins and ends.
+  // In the segment that was read last: the end of the last accepted batch, and the offset after it at which
+  // no valid record was found.
   [[nodiscard]] uint64_t accepted_end() const { return accepted_end_; }
   [[nodiscard]] uint64_t stopped_at() const { return stopped_at_; }
-  // The last batch accepted at all; sequence 0: none was.
+  // The last batch that was accepted in any segment; sequence 0: none.
   struct Extent {
     uint64_t sequence = 0;
     uint64_t begin = 0;
@@ -46,20 +48,20 @@ class Replay {
 
   [[nodiscard]] uint64_t expected_batch() const { return expected_batch_; }
   [[nodiscard]] Index next_index() const { return accepted_.next; }
-  // The highest commit index of the records; the log's start, committed too, is not among them: an old
-  // truncation may lie below it.
+  // The highest commit index in the records. The log's start is committed, too, but does not count here: an
+  // old truncation may lie below it.
   [[nodiscard]] Index commit() const { return accepted_.commit; }
   [[nodiscard]] uint32_t previous() const { return accepted_.previous; }
   EntryIndex& index() { return index_; }
   std::vector<std::pair<Index, Configuration>>& configurations() { return configurations_; }
 
  private:
-  // What the next record is checked against.
+  // The state against which the next record is checked.
   struct Cursor {
     Index next = 0;
     Index commit = 0;
     uint32_t previous = 0;
-    bool has_previous = false;  // the record before the log's first segment is gone
+    bool has_previous = false;  // false at the beginning: the record before the log's first segment is gone
   };
   struct Change {
     RecordHeader record;
@@ -69,7 +71,8 @@ class Replay {
 
   [[nodiscard]] bool fits(const RecordHeader& record, const Segment& segment, uint64_t offset,
                           const Cursor& at) const;
-  // Reads the payload in pieces. False: its checksum is wrong. `kept` gets it if asked for.
+  // Reads the payload in pieces, and copies it to `kept` unless that is null. Returns false if its checksum
+  // is wrong.
   Result<bool> check_payload(const Segment& segment, SegmentReader& reader, const RecordHeader& record,
                              uint64_t offset, Bytes* kept);
   Result<std::optional<Change>> read_record(const Segment& segment, SegmentReader& reader, uint64_t offset,

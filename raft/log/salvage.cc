@@ -26,7 +26,8 @@ Status rename_aside(Disk& disk, const std::string& directory, const std::string&
   return aside ? disk.rename(directory + "/" + name, *aside) : aside.status();
 }
 
-// With the salt of the original, so that the records stay valid; zeros behind them.
+// Copies the readable part. The copy has the salt of the original, so that the records stay valid, and zeros
+// after them.
 Status copy_readable(Disk& disk, const ReadablePart& readable, const std::string& path) {
   Result<std::unique_ptr<Segment>> copy = create_segment(disk, path, readable.segment->header);
   if (!copy) return copy.status();
@@ -48,7 +49,8 @@ Status copy_readable(Disk& disk, const ReadablePart& readable, const std::string
 Status put_damage_aside(Disk& disk, const std::string& directory, const ReadablePart& readable) {
   Result<std::vector<std::string>> names = disk.list(directory);
   if (!names) return names.status();
-  // From the newest on, so that what stays is a log whose end is missing, never one with a gap.
+  // Files are renamed from the newest on, so that a crash leaves a log whose end is missing, never one with a
+  // gap.
   std::sort(names->begin(), names->end(), std::greater<>());
   const std::string prefix = directory + "/";
   for (const std::string& name : *names) {
@@ -68,7 +70,7 @@ Status put_damage_aside(Disk& disk, const std::string& directory, const Readable
     const std::string name = path.substr(path.rfind('/') + 1);
     Result<std::string> aside = free_name_aside(disk, directory, name);
     if (!aside) return aside.status();
-    // Its second name is durable before it loses the first, which is so never without one of the two.
+    // The damaged segment's second name is durable before it loses the first, so it is never without a name.
     if (Status status = disk.link(path, *aside); !status) return status;
     if (Status status = disk.sync_directory(directory); !status) return status;
     if (Status status = disk.rename(copy, path); !status) return status;

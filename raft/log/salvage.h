@@ -1,30 +1,31 @@
-// A damaged log cut where its readable part ends, with nothing deleted.
+// Keeps the readable part of a damaged log and puts the rest aside, without deleting anything.
 //
-// Called by recover_log alone, when it was told to put damage aside (LogOptions::on_damage). What lies behind
-// the readable part goes out of the log's way by a rename: `log-7-120` becomes `damaged-log-7-120`, or
-// `damaged-log-7-120-2` where that name is taken. The segment in which the readable part ends is copied up to
-// there into a new file, which takes its place: never cut in place, since the medium under it may be the one
-// that failed. The damaged one gets its new name before the copy takes the old one. So a crash at any point leaves a
-// log that ends, or is damaged, in the same place; the next recovery puts the rest aside.
+// Called by recover_log alone, if it was told to put damage aside (LogOptions::on_damage). The segments
+// after the readable part are renamed: `log-7-120` becomes `damaged-log-7-120`, or `damaged-log-7-120-2` if
+// that name is taken. The segment in which the readable part ends is copied up to there into a new file,
+// which takes its name. It is never truncated in place, since the medium under it may be what failed. The
+// damaged segment gets its new name before the copy takes the old one. So after a crash at any point the log
+// ends, or is damaged, in the same place, and the next recovery puts the rest aside.
 #pragma once
 
 #include <cstdint>
 #include <string>
 
-#include "codec/status.h"
+#include "codec/base/status.h"
 #include "raft/log/disk.h"
 #include "raft/log/segment.h"
 
 namespace dqlite::raft {
 
 struct ReadablePart {
-  uint64_t first_segment = 0;        // of the log; older files are left-overs
+  uint64_t first_segment = 0;        // the log's oldest; older files are left over
   uint64_t last_segment = 0;         // the one in which the readable part ends; 0: there is none
-  const Segment* segment = nullptr;  // that one, unless it is complete and stays as it is
-  uint64_t end = 0;                  // behind its last readable batch
+  const Segment* segment = nullptr;  // that segment, unless it is complete and stays as it is
+  uint64_t end = 0;                  // end of its last readable batch
 };
 
-// Durable on return. Spares and left-overs are removed, too. kFull, or kIo, with some files aside already.
+// Durable on return. Also removes spares and left-over files. After kFull or kIo some files may have been
+// renamed.
 Status put_damage_aside(Disk& disk, const std::string& directory, const ReadablePart& readable);
 
 }  // namespace dqlite::raft

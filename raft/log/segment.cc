@@ -62,7 +62,8 @@ Status fill(File& file, const SegmentHeader& header) {
   for (uint64_t at = kSegmentHeaderBytes; at < header.size_bytes; at += zeros.size()) {
     ByteView piece = ByteView(zeros).first(std::min<uint64_t>(zeros.size(), header.size_bytes - at));
     if (Status status = file.write(at, piece); !status) return status;
-    // Piece by piece: a disk that has all of it to write would hold up the syncs of commits meanwhile.
+    // Every piece is synced: if the disk had the whole file to write at once, the syncs of commits would wait
+    // for it.
     if (Status status = file.sync_data(); !status) return status;
   }
   return Status::ok();
@@ -85,8 +86,8 @@ Result<std::unique_ptr<Segment>> create_segment(Disk& disk, const std::string& p
   segment->file = std::move(*file);
   if (Status status = fill(*segment->file, header); !status) {
     segment->file.reset();
-    // Its space is needed elsewhere. If that fails too, the next start removes it; the first failure is the
-    // one to tell.
+    // The space is needed elsewhere. If the removal fails, too, the next start repeats it; the first failure
+    // is the one to report.
     (void)disk.remove(path).is_ok();
     return status.in("new log segment");
   }

@@ -1,9 +1,9 @@
-// One file of the log: a header of 4096 bytes, then records, zeros up to its fixed size.
+// A segment is one file of the log: a header of 4096 bytes, records, and zeros up to its fixed size.
 //
-// A segment is written whole (header and zeros) and synced under the name `spare-<n>` before it may take its
-// first record, then renamed to `log-<sequence>-<first index>` and the directory synced: so a bad header
-// under `spare-` means nothing, and one under a live name is damage [B12]. Zeros written ahead, not only
-// allocated: the sync of a record then changes no metadata (a third faster, measured). The header shares no
+// It is written completely (header and zeros) and synced under the name `spare-<n>` before it takes its first
+// record. Then it is renamed to `log-<sequence>-<first index>`, and the directory is synced. So a bad header
+// under a `spare-` name means nothing, and under a live name it is damage [B12]. The zeros are written ahead,
+// not only allocated: then the sync of a record changes no metadata, which is faster. The header shares no
 // block with a record and is never written again.
 //
 //   offset  bytes  field
@@ -15,9 +15,9 @@
 //       32     16  cluster id, high and low half; zeros: made before the node belonged to a cluster
 //       48      -  zeros
 //
-// Sequence number and first index are in the name, for people; the truth about them is in the segment's first
-// record. A Segment is immutable once it is live, but for the content of its file; shared between threads,
-// and alive (with its descriptor) while anybody reads from it, also after its name was removed.
+// The sequence number and the first index are in the name for people; recovery relies on the segment's first
+// record. A live Segment is immutable, except for the content of its file. It is shared between threads, and
+// keeps its descriptor while anybody reads from it, even after the file was unlinked.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +26,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/status.h"
+#include "codec/base/status.h"
 #include "raft/core/types.h"
 #include "raft/log/disk.h"
 #include "raft/log/record.h"
@@ -47,27 +47,27 @@ struct Segment {
   std::string path;
   SegmentHeader header;
   uint64_t sequence = 0;     // 0: a spare
-  uint64_t first_batch = 0;  // the number of the batch that begins it, or will
+  uint64_t first_batch = 0;  // number of the first batch in it
   std::unique_ptr<File> file;
 };
 
-// Room for one record of that payload in a segment of its own size.
+// The size of a segment that has room for one record with this payload.
 constexpr uint64_t segment_bytes_for(uint64_t payload_length) {
   uint64_t needed = kSegmentHeaderBytes + kBeginBytes + record_bytes(payload_length) + kFooterBytes;
   return (needed + kSegmentHeaderBytes - 1) / kSegmentHeaderBytes * kSegmentHeaderBytes;
 }
 
-// Writes header and zeros and syncs. After a failure (kFull: no space) the file is gone again.
+// Writes header and zeros, and syncs. After a failure (kFull: no space) the file is removed.
 Result<std::unique_ptr<Segment>> create_segment(Disk& disk, const std::string& path,
                                                 const SegmentHeader& header);
 
-// Reads and checks the header of a live segment. kCorrupt: header or size of the file is not what was
-// written. kRefused: of another cluster, and of none of the `former` ones.
+// Reads and checks the header of a live segment. kCorrupt: the header is not valid, or the file has another
+// size. kRefused: the segment belongs to another cluster, and to none of the `former` ones.
 Result<std::unique_ptr<Segment>> open_segment(Disk& disk, const std::string& path, uint64_t cluster_id_high,
                                               uint64_t cluster_id_low,
                                               const std::vector<ClusterId>& former = {});
 
-// The header alone, whatever cluster it is of.
+// Reads the header alone, whatever cluster it belongs to.
 Result<SegmentHeader> read_segment_header(File& file, const std::string& path);
 
 struct SegmentName {

@@ -11,7 +11,7 @@ Result<ByteView> SegmentReader::view(uint64_t offset, size_t length) {
     buffer_offset_ = offset;
     Result<size_t> got = file_.read(offset, buffer_);
     if (!got && length < buffer_.size()) {
-      // A sector that cannot be read, but perhaps behind what is asked for now.
+      // A sector cannot be read, but it may be after what is needed now.
       buffer_.resize(length);
       got = file_.read(offset, buffer_);
     }

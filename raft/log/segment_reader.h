@@ -1,12 +1,12 @@
 // Reads a segment from front to back through one buffer of 1 MiB, whatever the size of its records.
 //
-// Used by recovery alone, on the thread that opens the log.
+// Used only on the thread that opens the log.
 #pragma once
 
 #include <cstdint>
 
+#include "codec/base/status.h"
 #include "codec/bytes.h"
-#include "codec/status.h"
 #include "raft/log/disk.h"
 
 namespace dqlite::raft {
@@ -17,9 +17,9 @@ class SegmentReader {
 
   SegmentReader(File& file, uint64_t size_bytes) : file_(file), size_bytes_(size_bytes) {}
 
-  // A view of exactly `length` bytes at `offset`, valid until the next call; `length` is at most kBufferBytes
-  // and `offset + length` within the segment. A read error is kIo; fewer bytes than the segment has is
-  // kCorrupt.
+  // Returns a view of `length` bytes at `offset`, valid until the next call. `length` is at most
+  // kBufferBytes, and the range lies within the segment. kIo: a read error; kCorrupt: the file is shorter
+  // than the segment.
   Result<ByteView> view(uint64_t offset, size_t length);
 
  private:

@@ -8,20 +8,22 @@
 #include <new>
 #include <system_error>
 
+#include "codec/base/patient_memory.h"
+#include "codec/base/random.h"
+#include "codec/base/thread.h"
 #include "codec/checksum.h"
-#include "raft/log/random.h"
 
 namespace dqlite::raft {
 
 namespace {
 
-constexpr std::chrono::seconds kRetry{1};  // after a failure: the disk may have got space
+constexpr std::chrono::seconds kRetry{1};  // the pause after a failure: the disk may have space then
 
-// Spares beyond this are not kept when an append gives its own back.
+// The number of spares beyond which none is taken back from an append.
 constexpr size_t kMaxReady = 8;
 
 Result<uint64_t> new_salt(uint64_t seed, uint64_t number) {
-  if (seed == 0) return random_number();
+  if (seed == 0) return base::random_number();
   Bytes bytes;
   codec::Writer(bytes).u64(number);
   return codec::checksum(bytes, seed);
@@ -56,18 +58,15 @@ void SpareSegments::end() {
 }
 
 void SpareSegments::start() {
-  if (count_ == 0) return;
-  // The thread inherits the mask: no handler of the host ever runs on it, not even at its beginning.
-  sigset_t all;
-  sigset_t before;
-  sigfillset(&all);
-  pthread_sigmask(SIG_SETMASK, &all, &before);
+  std::lock_guard lock(mutex_);
+  if (count_ == 0 || stop_ || thread_.joinable()) return;
+  is_started_ = true;
   try {
-    thread_ = std::thread([this] { run(); });
+    thread_ = base::start_thread("dqlite-segments", [this] { run(); });
   } catch (const std::system_error&) {
-    // No thread to be had: segments are made on the commit path, slower and just as right.
+    // No thread can be created. Until `take` gets one, segments are made on the commit path, which is slower
+    // and just as right.
   }
-  pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
 
 std::string SpareSegments::shortage() const {
@@ -76,6 +75,7 @@ std::string SpareSegments::shortage() const {
 }
 
 void SpareSegments::run() {
+  base::wait_for_memory();
   std::unique_lock lock(mutex_);
   while (!stop_) {
     if (ready_.size() >= count_) {
@@ -88,6 +88,7 @@ void SpareSegments::run() {
     is_short_ = made.status().code() == Code::kFull;
     lock.lock();
     making_ = false;
+    attempts_++;
     shortage_ = made.status().sentence();
     if (made) ready_.push_back(std::move(*made));
     changed_.notify_all();
@@ -108,7 +109,7 @@ Result<std::unique_ptr<Segment>> SpareSegments::make_in_background() {
     }
     return make(segment_bytes_);
   } catch (const std::bad_alloc&) {
-    return Status(Code::kIo, "out of memory");  // short enough to need none; tried again later
+    return Status(Code::kIo, "out of memory");  // so short that it needs no memory; the thread tries again
   }
 }
 
@@ -129,6 +130,7 @@ Result<std::unique_ptr<Segment>> SpareSegments::make(uint64_t size_bytes) {
 }
 
 Result<std::unique_ptr<Segment>> SpareSegments::take(uint64_t size_bytes) {
+  if (is_started_) start();
   {
     std::unique_lock lock(mutex_);
     if (size_bytes <= segment_bytes_) {
@@ -160,6 +162,17 @@ void SpareSegments::space_came_back() {
   changed_.notify_all();
 }
 
+void SpareSegments::wait_for_next() {
+  constexpr std::chrono::seconds kPatience{5};
+  std::unique_lock lock(mutex_);
+  if (!thread_.joinable()) return;
+  try_again_ = true;
+  changed_.notify_all();
+  // An attempt that is under way may have begun before there was space.
+  const uint64_t enough = attempts_ + (making_ ? 2 : 1);
+  changed_.wait_for(lock, kPatience, [&] { return stop_ || ready_.size() >= count_ || attempts_ >= enough; });
+}
+
 void SpareSegments::give_back(std::unique_ptr<Segment> segment) {
   {
     std::lock_guard lock(mutex_);
@@ -168,7 +181,7 @@ void SpareSegments::give_back(std::unique_ptr<Segment> segment) {
       return;
     }
   }
-  (void)disk_.remove(segment->path).is_ok();  // else the next start removes it
+  (void)disk_.remove(segment->path).is_ok();  // if that fails, the next start removes it
 }
 
 void SpareSegments::set_cluster_id(uint64_t high, uint64_t low) {

@@ -1,10 +1,10 @@
-// Segments made ahead, so that the commit path never fills a file with zeros.
+// Segments that are prepared ahead, so that an append need not fill a file with zeros.
 //
-// A thread of the log's own (all signals blocked) keeps `count` spares of the standard size ready; `take`
-// hands one out, waits for one that is being made, or makes one itself if there is none (no thread, an odd
-// size, an earlier failure). No space is no fault here: the thread tries again every second, and `take` tells
-// it (kFull). Spares of an earlier life are removed by recovery. `take`, `give_back`: the log writer;
-// the rest any thread.
+// A thread of the log's own keeps `count` spares of the standard size ready. `take` hands one out, waits for
+// one that is being made, or makes one itself if there is none (no thread, an unusual size, an earlier
+// failure). Lack of space is no fault here: the thread tries again every second, and `take` returns kFull.
+// Recovery removes the spares of an earlier process. The log writer calls `take` and `give_back`; any thread
+// may call the rest.
 #pragma once
 
 #include <atomic>
@@ -17,7 +17,7 @@
 #include <thread>
 #include <vector>
 
-#include "codec/status.h"
+#include "codec/base/status.h"
 #include "raft/log/disk.h"
 #include "raft/log/segment.h"
 
@@ -37,22 +37,27 @@ class SpareSegments {
   SpareSegments(Disk& disk, std::string directory, const SpareOptions& options);
   ~SpareSegments();  // ends the thread
 
-  // Begins to prepare ahead; without it, and if no thread can be had, `take` makes every segment.
+  // Starts the thread. Without it, or if no thread can be created, `take` makes every segment.
   void start();
-  // The thread ends by itself, and the spares are closed. Nothing may be called afterwards but the destructor.
+  // Lets the thread end by itself, and closes the spares. Only the destructor may be called afterwards.
   void end();
-  // A segment of at least `size_bytes`, synced, under its spare name; the directory is not synced.
+  // Returns a synced segment of at least `size_bytes`, under its spare name. The directory is not synced.
   Result<std::unique_ptr<Segment>> take(uint64_t size_bytes);
   void give_back(std::unique_ptr<Segment> segment);
-  // For segments made from now on; ready ones keep theirs (a node has none when it gets its cluster id).
+  // Sets the id for segments that are made from now on. Ready ones keep theirs: those of a node that was new
+  // have none.
   void set_cluster_id(uint64_t high, uint64_t low);
-  // Could a spare take its place in the log? While none can, they are no reserve.
+  // Tells whether a spare could take its place in the log. While that fails, spares do not count as a
+  // reserve.
   void taken_into_use(const Status& outcome);
-  // Something of the log was removed: if there was no space, there may be now.
+  // Tells that a part of the log was removed: if there was no space, there may be now.
   void space_came_back();
-  // There was no space for a spare when the thread last tried.
+  // Waits until the thread has made a spare, or failed to, in an attempt that began after this call; for some
+  // seconds at most.
+  void wait_for_next();
+  // True if there was no space for a spare when the thread last tried, or none for its place in the log.
   [[nodiscard]] bool is_short_of_space() const { return is_short_ || is_refused_; }
-  // Why.
+  // The reason for the shortage.
   [[nodiscard]] std::string shortage() const;
   // Room for records in the spares that are ready.
   [[nodiscard]] uint64_t ready_bytes() const;
@@ -76,9 +81,11 @@ class SpareSegments {
   uint64_t next_number_ = 1;
   std::vector<std::unique_ptr<Segment>> ready_;
   std::string shortage_;
-  bool making_ = false;  // by the thread
+  bool making_ = false;    // the thread is making one
+  uint64_t attempts_ = 0;  // how often the thread has tried
   bool try_again_ = false;
   bool stop_ = false;
+  std::atomic<bool> is_started_{false};  // `start` was called
 
   std::atomic<bool> is_short_{false};
   std::atomic<bool> is_refused_{false};

@@ -85,10 +85,10 @@ Result<bool> StateFile::load() {
   if (!state) return state.status();
   current_ = std::move(*state);
   sequence_ = content.sequence;
-  // The newest slot may be in the page cache only. With a valid older slot behind it, that one is durable (it
-  // was synced before the newest was begun), so equal bytes can be written over the newest without harm.
-  // Without one, the newest is durable itself (the other one was being written when the power failed) and
-  // must not be touched.
+  // The newest slot may be in the page cache only. If the older slot is valid, it is durable, since it was
+  // synced before the newest was begun; so equal bytes can be written over the newest without harm. If it is
+  // not, the newest slot is durable itself (the power failed while the other one was being written) and must
+  // not be touched.
   if (contents[1 - newest_]) {
     Status status = write_slot(newest_, encode_checked(kStateMagic, sequence_, content.body));
     if (!status) return status;

@@ -1,17 +1,21 @@
-// Term and vote, and where the log begins: `state-0` and `state-1` in alternating slots.
+// Term and vote, and where the log begins, in two alternating slots: the files `state-0` and `state-1`.
 //
 // Every save goes into the slot that does not hold the newest state, with one write and one sync, so that a
-// torn write leaves the state before it. Each slot is a checked file (raft/log/checked_file.h) of whatever
-// length the configuration needs; slots are files of their own, so that no write of one touches the other. A
-// slot comes to be by rename: one that exists and is not valid was torn or rotted, and is never just "not
-// written yet". Used by Log, one thread at a time. A failure is final for the log.
+// torn write leaves the state before it. Each slot is a checked file (raft/log/checked_file.h), as long as
+// the configuration needs; the slots are separate files, so that no write to one touches the other. A slot is
+// created by a rename. So one that exists and is not valid was torn or has rotted, and is never just "not
+// written yet". Used by Log, one thread at a time. A failure other than kFull is final for the log.
+//
+// Body, little-endian: u64 term, u64 vote, u64 index and u64 term of the last entry before the log's start,
+// u64 configuration index, u64 first segment, u64 first batch, u32 length, configuration
+// (raft/core/configuration.h).
 #pragma once
 
 #include <cstdint>
 #include <memory>
 #include <string>
 
-#include "codec/status.h"
+#include "codec/base/status.h"
 #include "raft/core/configuration.h"
 #include "raft/core/types.h"
 #include "raft/log/disk.h"
@@ -21,8 +25,8 @@ namespace dqlite::raft {
 struct DurableState {
   HardState hard_state;
   LogStart start;
-  // The oldest segment that belongs to the log, and the number of the batch it begins with: older files are
-  // left-overs of a compaction or a reset and are ignored [B12].
+  // The oldest segment that belongs to the log, and the number of its first batch. Older files are left over
+  // from a compaction or a reset, and are ignored [B12].
   uint64_t first_segment = 1;
   uint64_t first_batch = 1;
 };
@@ -31,9 +35,9 @@ class StateFile {
  public:
   StateFile(Disk& disk, std::string directory) : disk_(disk), directory_(std::move(directory)) {}
 
-  // False: no slot exists, this is a new directory. Else the newest valid slot is in `current()` and made
-  // durable, since what survived `kill -9` in the page cache is not durable yet [A12]. kCorrupt if no slot is
-  // valid: a vote may be forgotten, so the node must not go on under its identity.
+  // Loads the newest valid slot into `current()`, and makes it durable, since what survived `kill -9` in the
+  // page cache is not durable yet [A12]. Returns false if there is no slot: this is a new directory. Returns
+  // kCorrupt if no slot is valid: a vote may be forgotten, so the node must not go on under its identity.
   Result<bool> load();
   // Durable on return.
   Status save(const DurableState& state);

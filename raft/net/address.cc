@@ -4,6 +4,7 @@
 #include <netinet/in.h>
 #include <uv.h>
 
+#include <array>
 #include <cstring>
 
 namespace dqlite::raft::net {
@@ -60,26 +61,86 @@ Result<Address> parse_address(std::string_view text) {
   return address;
 }
 
+namespace {
+
+std::string_view without_spaces_around(std::string_view text) {
+  constexpr std::string_view kSpaces = " \t\r\n";
+  const size_t begin = text.find_first_not_of(kSpaces);
+  if (begin == std::string_view::npos) return {};
+  return text.substr(begin, text.find_last_not_of(kSpaces) - begin + 1);
+}
+
+bool is_ipv6(std::string_view text) {
+  sockaddr_storage ignored;
+  return text.find(':') != std::string_view::npos && numeric_socket_address({std::string(text), 0}, ignored);
+}
+
+}  // namespace
+
+Result<std::string> complete_address(std::string_view typed) {
+  const std::string_view text = without_spaces_around(typed);
+  if (parse_address(text)) return std::string(text);
+  const std::string_view digits = text.substr(text.starts_with(':') ? 1 : 0);
+  if (!digits.empty() && digits.find_first_not_of("0123456789") == std::string_view::npos) {
+    return Status(Code::kInvalid,
+                  "'" + std::string(text) +
+                      "' is a port without a host: name the machine as the other nodes reach it, "
+                      "for example 10.0.0.1:" +
+                      std::string(digits));
+  }
+  const std::string default_port = ":" + std::to_string(kDefaultPort);
+  if (!is_ipv6(text)) {
+    std::string whole = std::string(text) + default_port;
+    return parse_address(whole) ? Result<std::string>(std::move(whole)) : malformed(text);
+  }
+  const size_t colon = text.rfind(':');
+  uint16_t port = 0;
+  if (is_ipv6(text.substr(0, colon)) && parse_port(text.substr(colon + 1), port)) {
+    const std::string host(text.substr(0, colon));
+    return Status(Code::kInvalid, "'" + std::string(text) + "' may be [" + host +
+                                      "]:" + std::to_string(port) + " or [" + std::string(text) + "]" +
+                                      default_port + ": write the one that is meant");
+  }
+  return "[" + std::string(text) + "]" + default_port;
+}
+
 bool numeric_socket_address(const Address& address, sockaddr_storage& out) {
   std::memset(&out, 0, sizeof(out));
   return uv_ip4_addr(address.host.c_str(), address.port, reinterpret_cast<sockaddr_in*>(&out)) == 0 ||
          uv_ip6_addr(address.host.c_str(), address.port, reinterpret_cast<sockaddr_in6*>(&out)) == 0;
 }
 
-Result<sockaddr_storage> resolve_blocking(const Address& address) {
-  sockaddr_storage result;
-  if (numeric_socket_address(address, result)) return result;
+Address numeric_address(const sockaddr& socket_address) {
+  const bool is_ipv4 = socket_address.sa_family == AF_INET;
+  const in_port_t port = is_ipv4 ? reinterpret_cast<const sockaddr_in&>(socket_address).sin_port
+                                 : reinterpret_cast<const sockaddr_in6&>(socket_address).sin6_port;
+  std::array<char, NI_MAXHOST> host{};
+  const int code = ::getnameinfo(&socket_address, is_ipv4 ? sizeof(sockaddr_in) : sizeof(sockaddr_in6),
+                                 host.data(), host.size(), nullptr, 0, NI_NUMERICHOST);
+  return code == 0 ? Address{host.data(), ntohs(port)} : Address{};
+}
+
+bool unlisted_localhost(const Address& address, sockaddr_storage& out) {
+  return address.host == "localhost" && numeric_socket_address({"127.0.0.1", address.port}, out);
+}
+
+Result<std::vector<sockaddr_storage>> resolve_blocking(const Address& address) {
+  std::vector<sockaddr_storage> result(1);
+  if (numeric_socket_address(address, result.front())) return result;
   addrinfo hints{};
   hints.ai_family = AF_UNSPEC;
   hints.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;
   const int code = getaddrinfo(address.host.c_str(), std::to_string(address.port).c_str(), &hints, &found);
   if (code != 0 || found == nullptr) {
+    if (unlisted_localhost(address, result.front())) return result;
     return Status(Code::kInvalid,
                   "the host name '" + address.host + "' cannot be resolved: " + gai_strerror(code));
   }
-  std::memset(&result, 0, sizeof(result));
-  std::memcpy(&result, found->ai_addr, found->ai_addrlen);
+  result.clear();
+  for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
+    std::memcpy(&result.emplace_back(), each->ai_addr, each->ai_addrlen);
+  }
   freeaddrinfo(found);
   return result;
 }

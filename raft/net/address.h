@@ -1,9 +1,8 @@
-// Where a node listens or is reached: host:port, as people write it.
+// The address at which a node listens or is reached: host:port.
 //
-// A host is a name, an IPv4 address or an IPv6 address in brackets. Names are resolved again at every
-// connect, since they may move; numeric addresses never touch a resolver (and so not the thread pool of the
-// host process). Pure but for `resolve_blocking`, which asks the resolver and must not be called from the
-// loop thread.
+// The host is a name, an IPv4 address, or an IPv6 address in brackets. Names are resolved again at every
+// connect, since they may move; numeric addresses never need the resolver. Pure functions, except
+// `resolve_blocking`, which asks the resolver and must not be called from the loop thread.
 #pragma once
 
 #include <sys/socket.h>
@@ -11,8 +10,9 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
-#include "codec/status.h"
+#include "codec/base/status.h"
 
 namespace dqlite::raft::net {
 
@@ -20,21 +20,35 @@ struct Address {
   std::string host;  // without brackets
   uint16_t port = 0;
 
-  // As written by people and parsed by `parse_address`.
+  // The text that `parse_address` reads.
   [[nodiscard]] std::string text() const;
   bool operator==(const Address&) const = default;
 };
 
-// kInvalid with a sentence that shows an example.
+// Returns kInvalid, with an example in the message, if `text` is no address.
 Result<Address> parse_address(std::string_view text);
 
-// True, and `out` is filled, if the host is an IPv4 or IPv6 address.
+constexpr uint16_t kDefaultPort = 9001;
+
+// Completes an address as a user typed it: removes the spaces around it, and adds the default port if there
+// is none. An IPv6 address without a port needs no brackets. A complete address stays as it is. Returns
+// kInvalid, with what is missing, if it cannot be completed.
+Result<std::string> complete_address(std::string_view typed);
+
+// Fills `out` and returns true if the host is an IPv4 or IPv6 address.
 bool numeric_socket_address(const Address& address, sockaddr_storage& out);
 
-// The first address the resolver gives for it. Blocks.
-Result<sockaddr_storage> resolve_blocking(const Address& address);
+// Returns the numeric address of a socket address; without a host if the family is another.
+Address numeric_address(const sockaddr& socket_address);
 
-// 0.0.0.0 and [::]: good for listening, but no other node can reach anything there.
+// Returns all addresses that the resolver gives, at least one, in the order in which to try them. Blocks.
+Result<std::vector<sockaddr_storage>> resolve_blocking(const Address& address);
+
+// Fills `out` and returns true for localhost. Used where the resolver does not know that name, as in a root
+// directory without /etc/hosts: it always names the machine itself (RFC 6761, 6.3).
+bool unlisted_localhost(const Address& address, sockaddr_storage& out);
+
+// True for 0.0.0.0 and [::]: a node can listen there, but no other node can reach anything there.
 bool is_wildcard(const sockaddr_storage& address);
 
 }  // namespace dqlite::raft::net

@@ -1,17 +1,20 @@
 #include "raft/net/connection.h"
 
 #include <fcntl.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstring>
 #include <utility>
+
+#include "raft/net/resolver.h"
 
 namespace dqlite::raft::net {
 
 namespace {
 
 constexpr unsigned kKeepAliveSeconds = 30;
-constexpr uint64_t kLastFramesMs = 3000;  // for the other side to take what is left when we close
+constexpr uint64_t kLastFramesMs = 3000;  // time for the other side to take what is left when this one closes
 
 Connection& of(uv_handle_t* handle) {
   return *static_cast<Connection*>(handle->data);
@@ -32,12 +35,6 @@ struct Connection::WriteRequest {
   uv_write_t request{};
   Connection* connection = nullptr;
   std::vector<Bytes> frames;
-};
-
-struct Connection::ResolveRequest {
-  uv_getaddrinfo_t request{};
-  Connection* connection = nullptr;
-  unsigned choice = 0;
 };
 
 void Context::flush_all() {
@@ -65,14 +62,15 @@ Connection* Connection::connect(Context& context, ConnectionOwner& owner, const 
   return connection;
 }
 
-Connection* Connection::accept(Context& context, ConnectionOwner& owner, uv_stream_t* listener) {
+Connection* Connection::accept(Context& context, ConnectionOwner& owner, int descriptor) {
   auto* connection = new Connection(context, owner);
-  if (uv_accept(listener, reinterpret_cast<uv_stream_t*>(&connection->handle_)) != 0) {
+  if (uv_tcp_open(&connection->handle_, descriptor) != 0) {
+    ::close(descriptor);
     connection->close();
     return nullptr;
   }
   connection->note_descriptor();
-  connection->owner_ = nullptr;  // it does not have the pointer yet
+  connection->owner_ = nullptr;  // the owner does not have the pointer yet
   connection->begin_reading();
   if (connection->closing_) return nullptr;
   connection->owner_ = &owner;
@@ -80,41 +78,34 @@ Connection* Connection::accept(Context& context, ConnectionOwner& owner, uv_stre
 }
 
 void Connection::resolve(const Address& address, unsigned choice) {
-  auto* resolve = new ResolveRequest;
-  resolve->connection = this;
-  resolve->choice = choice;
-  resolve->request.data = resolve;
-  addrinfo hints{};
-  hints.ai_family = AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
   references_++;
-  const auto resolved = [](uv_getaddrinfo_t* request, int code, addrinfo* found) {
-    std::unique_ptr<ResolveRequest> done(static_cast<ResolveRequest*>(request->data));
-    Connection& connection = *done->connection;
-    if (!connection.closing_) {
+  const auto resolved = [this, address, choice](const Status& failure, const addrinfo* found) {
+    is_resolving_ = false;
+    began_ms_ = uv_now(context_.loop);
+    sockaddr_storage localhost;
+    if (closing_) return release();
+    if (failure) {
       unsigned count = 0;
       for (const addrinfo* each = found; each != nullptr; each = each->ai_next) count++;
-      if (code != 0 || count == 0) {
-        connection.fail({Code::kIo, "the host name in '" + connection.peer_text_ + "' cannot be resolved: " +
-                                        (code != 0 ? uv_strerror(code) : "no address")});
-      } else {
-        const addrinfo* chosen = found;
-        for (unsigned skip = done->choice % count; skip > 0; skip--) chosen = chosen->ai_next;
-        connection.begin_connect(chosen->ai_addr);
-      }
+      const addrinfo* chosen = found;
+      for (unsigned skip = choice % count; skip > 0; skip--) chosen = chosen->ai_next;
+      begin_connect(chosen->ai_addr);
+    } else if (unlisted_localhost(address, localhost)) {
+      begin_connect(reinterpret_cast<const sockaddr*>(&localhost));
+    } else {
+      fail(failure);
     }
-    if (found != nullptr) uv_freeaddrinfo(found);
-    connection.release();
+    release();
   };
-  const int code = uv_getaddrinfo(context_.loop, &resolve->request, resolved, address.host.c_str(),
-                                  std::to_string(address.port).c_str(), &hints);
-  if (code == 0) return;
-  delete resolve;
+  Status asked = net::resolve(context_.loop, address, resolved);
+  is_resolving_ = asked.is_ok();
+  if (asked) return;
   references_--;
-  fail_later({Code::kIo, "cannot resolve '" + peer_text_ + "': " + uv_strerror(code)});
+  fail_later(asked);
 }
 
 void Connection::begin_connect(const sockaddr* address) {
+  place_ = numeric_address(*address);
   connect_request_.data = this;
   const auto connected = [](uv_connect_t* request, int code) {
     Connection& connection = *static_cast<Connection*>(request->data);
@@ -132,7 +123,7 @@ void Connection::begin_connect(const sockaddr* address) {
   fail_later({Code::kIo, "cannot connect to " + peer_text_ + ": " + uv_strerror(code)});
 }
 
-// From inside `connect` the owner does not have the pointer yet: it is told in the loop's next turn.
+// Reports a failure in the loop's next turn: inside `connect` the owner does not have the pointer yet.
 void Connection::fail_later(const Status& why) {
   struct Later {
     uv_timer_t timer{};
@@ -185,7 +176,7 @@ void Connection::begin_reading() {
 void Connection::received(ByteView bytes) {
   const bool is_first = received_bytes_ == 0;
   received_bytes_ += bytes.size();
-  references_++;  // the owner may close from inside a frame
+  references_++;  // the owner may close the connection while it handles a frame
   if (is_first && owner_ != nullptr && classify_first_word(bytes) == FirstWord::kUnknown) {
     owner_->on_foreign(*this, bytes);
   }
@@ -222,8 +213,8 @@ void Connection::flush() {
     buffers.push_back(
         uv_buf_init(reinterpret_cast<char*>(frame.data()), static_cast<unsigned>(frame.size())));
   }
-  // Mostly the socket takes it all at once: then there is no request to allocate, and no change of what is
-  // polled.
+  // The socket mostly takes everything at once. Then no request is allocated, and what is polled does not
+  // change.
   const auto count = static_cast<unsigned>(buffers.size());
   const int taken = uv_try_write(reinterpret_cast<uv_stream_t*>(&handle_), buffers.data(), count);
   if (taken < 0 && taken != UV_EAGAIN) {
@@ -288,7 +279,8 @@ void Connection::begin_patience() {
   uv_timer_start(&patience_, over, kLastFramesMs, 0);
 }
 
-// libuv closes its own descriptor and tells the other side nothing while another one is open.
+// The socket is duplicated: libuv closes its own descriptor, and the connection stays up while another one is
+// open.
 int Connection::take_socket() {
   const int taken = descriptor_ < 0 ? -1 : ::fcntl(descriptor_, F_DUPFD_CLOEXEC, 0);
   close();

@@ -1,9 +1,8 @@
 // One TCP connection that carries frames, on a libuv loop.
 //
-// Made by `connect` (outbound) or `accept` (inbound); owned by itself: it lives until libuv has closed its
-// handle. The owner holds a plain pointer, which ends with its own call of `close` or `close_when_sent`, or
-// with `on_closed`; after any of them the connection never calls the owner again. Loop thread only; no call
-// blocks.
+// Created by `connect` (outbound) or `accept` (inbound). It owns itself, and lives until libuv has closed its
+// handle. The owner holds a plain pointer, which is valid until the owner closes the connection or
+// `on_closed` is called; the connection never calls the owner after that. Loop thread only; no call blocks.
 #pragma once
 
 #include <uv.h>
@@ -12,8 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "codec/status.h"
-#include "raft/descriptors.h"
+#include "codec/base/descriptors.h"
+#include "codec/base/status.h"
 #include "raft/net/address.h"
 #include "raft/net/frame.h"
 
@@ -24,11 +23,11 @@ class Connection;
 // What all connections of one loop share.
 struct Context {
   uv_loop_t* loop = nullptr;
-  Descriptors descriptors;
-  std::vector<Connection*> unflushed;  // have frames that wait for `flush_all`
+  base::Descriptors descriptors;
+  std::vector<Connection*> unflushed;  // connections with frames that wait for `flush_all`
   std::vector<char> read_buffer = std::vector<char>(256 << 10);
 
-  // Sends what every connection has collected since the last call: one system call each.
+  // Sends what the connections have collected since the last call, with one system call for each.
   void flush_all();
 };
 
@@ -36,22 +35,23 @@ class ConnectionOwner {
  public:
   virtual ~ConnectionOwner() = default;
   virtual void on_connected(Connection&) {}
-  // The first bytes that arrived at all are no node's. The owner may `take_socket`; else the connection fails.
+  // The first bytes of the connection are not a node's. The owner may call `take_socket`; otherwise the
+  // connection fails.
   virtual void on_foreign(Connection&, ByteView /*first_bytes*/) {}
-  // May close the connection.
+  // The owner may close the connection from inside this call.
   virtual void on_frame(Connection& connection, const Frame& frame) = 0;
-  // Bytes arrived and the last frame, of `type`, is still not whole.
+  // Bytes have arrived, and the newest frame, of `type`, is not complete yet.
   virtual void on_partial(Connection&, FrameType /*type*/) {}
   virtual void on_closed(Connection& connection, const Status& why) = 0;
 };
 
 class Connection {
  public:
-  // A name may have several addresses: `choice` counts the attempts and picks them in turn.
+  // A name may have several addresses. `choice` counts the attempts, which take them in turn.
   static Connection* connect(Context& context, ConnectionOwner& owner, const Address& address,
                              unsigned choice);
-  // Takes the next connection that waits at `listener`; null if there is none after all.
-  static Connection* accept(Context& context, ConnectionOwner& owner, uv_stream_t* listener);
+  // Takes over a connected socket. Returns null if it is of no use any more.
+  static Connection* accept(Context& context, ConnectionOwner& owner, int descriptor);
 
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -59,25 +59,30 @@ class Connection {
   void send(Bytes frame);  // leaves with the next flush
   void flush();
   void close();  // at once; frames that were not sent are dropped
-  // Closes the connection and gives its socket away, still connected: a descriptor that does not block, closes on
-  // exec, and is the caller's to close; -1 if there is none to be had.
+  // Closes the connection and hands out its socket, still connected: a descriptor that does not block, closes
+  // on exec, and belongs to the caller. Returns -1 if there is none.
   int take_socket();
-  // After what was given to `send`, or a few seconds if the other side does not take it; nothing is read any
-  // more.
+  // Closes the connection when everything that was passed to `send` has left, or after a few seconds if the
+  // other side does not take it. Nothing more is read.
   void close_when_sent();
 
   void set_max_body(uint32_t max_body) { reader_.set_max_body(max_body); }
-  // Not yet taken by the operating system.
+  // Bytes that the operating system has not taken yet.
   [[nodiscard]] size_t queued_bytes() const;
-  // Counts every byte that arrived: tells progress from silence.
+  // Number of bytes that have arrived, which tells progress from silence.
   [[nodiscard]] uint64_t received_bytes() const { return received_bytes_; }
-  // uv_now of the creation.
+  // True while the host's name is being looked up. That may take longer than any answer should: with a name
+  // server that is down, many seconds each time.
+  [[nodiscard]] bool is_resolving() const { return is_resolving_; }
+  // The loop's time (uv_now) of the creation or, for a name, of the end of its lookup.
   [[nodiscard]] uint64_t began_ms() const { return began_ms_; }
   [[nodiscard]] std::string peer_text() const { return peer_text_; }
+  // The numeric address to which it connects; empty while a name is looked up, and for an accepted
+  // connection.
+  [[nodiscard]] const Address& place() const { return place_; }
 
  private:
   struct WriteRequest;
-  struct ResolveRequest;
 
   Connection(Context& context, ConnectionOwner& owner);
   ~Connection() = default;
@@ -97,9 +102,9 @@ class Connection {
   ConnectionOwner* owner_;
   uv_tcp_t handle_{};
   uv_connect_t connect_request_{};
-  uv_timer_t patience_{};  // of `close_when_sent`
+  uv_timer_t patience_{};  // timer of `close_when_sent`
   bool has_patience_ = false;
-  int references_ = 1;  // the handle, the timer, and a resolver that still runs
+  int references_ = 1;  // held by the handle, the timers and a lookup that still runs
   int descriptor_ = -1;
   bool closing_ = false;
   bool close_when_sent_ = false;
@@ -108,8 +113,10 @@ class Connection {
   size_t pending_bytes_ = 0;
   size_t writes_under_way_ = 0;
   uint64_t received_bytes_ = 0;
+  bool is_resolving_ = false;
   uint64_t began_ms_ = 0;
   std::string peer_text_;
+  Address place_;
 };
 
 }  // namespace dqlite::raft::net

@@ -1,13 +1,21 @@
 #include "raft/net/exchange.h"
 
+#include <algorithm>
+
 namespace dqlite::raft::net {
+
+namespace {
+
+constexpr uint64_t kConnectMs = 2000;  // enough for a lost first packet, which is sent again after one second
+
+}  // namespace
 
 Exchange::Exchange(Context& context, const Address& address, unsigned choice, const Hello& hello,
                    const JoinRequest& request, uint64_t timeout_ms, Done done)
     : hello_(hello),
       request_(request),
       target_(address.text()),
-      deadline_ms_(uv_now(context.loop) + timeout_ms),
+      timeout_ms_(timeout_ms),
       done_(std::move(done)),
       connection_(Connection::connect(context, *this, address, choice)) {}
 
@@ -16,12 +24,15 @@ Exchange::~Exchange() {
 }
 
 void Exchange::tick(uint64_t now_ms) {
-  if (connection_ != nullptr && now_ms >= deadline_ms_) {
+  if (connection_ == nullptr || connection_->is_resolving()) return;
+  const uint64_t patience_ms = is_connected_ ? timeout_ms_ : std::min(timeout_ms_, kConnectMs);
+  if (now_ms >= connection_->began_ms() + patience_ms) {
     finish(Status(Code::kTimeout, target_ + " does not answer"));
   }
 }
 
 void Exchange::on_connected(Connection& connection) {
+  is_connected_ = true;
   connection.send(encode(hello_));
 }
 
@@ -46,7 +57,7 @@ void Exchange::on_closed(Connection&, const Status& why) {
   finish(why);
 }
 
-// The callback may destroy this object: it is the last thing done.
+// The callback may destroy this object, so it comes last.
 void Exchange::finish(Result<JoinReply> result) {
   if (connection_ != nullptr) connection_->close();
   connection_ = nullptr;

@@ -1,5 +1,7 @@
-// One request to an address and its one answer, on a connection of its own: how a node that is member of
-// nothing asks to join. Loop thread only; `done` is called exactly once, never from inside the constructor,
+// One request to an address and its answer, on a connection of its own: how a new node asks to join.
+//
+// A host that does not even accept the connection is given up sooner than `timeout_ms`, since its name may
+// have another address. Loop thread only. `done` is called exactly once, never from inside the constructor,
 // unless the exchange is destroyed before.
 #pragma once
 
@@ -29,7 +31,8 @@ class Exchange final : private ConnectionOwner {
   const Hello hello_;
   const JoinRequest request_;
   const std::string target_;
-  const uint64_t deadline_ms_;
+  const uint64_t timeout_ms_;
+  bool is_connected_ = false;
   Done done_;
   Connection* connection_;
 };

@@ -10,13 +10,22 @@ namespace dqlite::raft::net {
 namespace {
 
 constexpr uint8_t kFrameMagic[4] = {'d', 'q', 'r', 'p'};
-constexpr size_t kKeptBuffer = 1 << 20;  // a buffer that grew beyond is given back after its frame
+constexpr size_t kKeptBuffer = 1 << 20;  // a buffer that grew beyond this is freed after its frame
+
+bool is_between(uint16_t type, FrameType first, FrameType last) {
+  return type >= static_cast<uint16_t>(first) && type <= static_cast<uint16_t>(last);
+}
 
 bool is_known(uint16_t type) {
-  return (type >= static_cast<uint16_t>(FrameType::kHello) &&
-          type <= static_cast<uint16_t>(FrameType::kBootReport)) ||
-         (type >= static_cast<uint16_t>(FrameType::kRaft) &&
-          type <= static_cast<uint16_t>(FrameType::kInquiryReply));
+  return is_between(type, FrameType::kHello, FrameType::kBootReport) ||
+         is_between(type, FrameType::kRaft, FrameType::kInquiryReply) ||
+         is_between(type, FrameType::kFoundingRequest, FrameType::kFoundingReply);
+}
+
+// The version that introduced a type. An older node refuses a frame of a version that it does not know, even
+// if it knows the type.
+uint16_t version_of(FrameType type) {
+  return type >= FrameType::kFoundingRequest ? 2 : 1;
 }
 
 Status not_a_node() {
@@ -45,7 +54,7 @@ Bytes seal_frame(FrameType type, Bytes frame) {
   header.reserve(kFrameHeaderSize);
   codec::Writer writer(header);
   writer.raw(kFrameMagic);
-  writer.u16(kMaxProtocolVersion);
+  writer.u16(version_of(type));
   writer.u16(static_cast<uint16_t>(type));
   writer.u32(static_cast<uint32_t>(body.size()));
   writer.u32(codec::checksum32(header));
@@ -95,7 +104,8 @@ Status FrameReader::check_header() {
 
 Result<std::optional<Frame>> FrameReader::next() {
   if (!type_) {
-    // Known from the first bytes: a client of another kind may be waiting for an answer.
+    // The magic is checked before the header is complete: a client of another kind may be waiting for an
+    // answer.
     if (classify_first_word(ByteView(buffer_).subspan(consumed_)) == FirstWord::kUnknown) return not_a_node();
     if (buffer_.size() - consumed_ < kFrameHeaderSize) return std::optional<Frame>();
     Status checked = check_header();

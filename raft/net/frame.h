@@ -1,17 +1,22 @@
-// The envelope of everything that travels between two nodes.
+// A frame is the envelope of everything that travels between two nodes. Integers are little-endian.
 //
 //   offset  size  field
 //        0     4  magic, the bytes "dqrp"
-//        4     2  protocol version of this frame's body
+//        4     2  protocol version that introduced the type
 //        6     2  type (FrameType)
 //        8     4  length of the body
 //       12     4  checksum of bytes 0 to 11, so that a flipped length is found before anybody waits for it
 //       16     8  checksum of the body, with the type as its seed
 //       24        body
 //
-// A ping (type 8) of version 1 begins 64 71 72 70  01 00  08 00  00 00 00 00. The header's layout is the same
-// in every version; the bodies are in raft/net/wire.h. The first four bytes of a connection tell a node from
-// other kinds of clients (`classify_first_word`). Pure; one thread at a time per reader.
+// Example: a ping, type 8 of version 1, without a body:
+//
+//   64 71 72 70  01 00  08 00  00 00 00 00   magic, version, type, length
+//   f5 9b a2 56  f7 28 ee 84 c6 2b a8 f7     checksums of header and body
+//
+// The header has the same layout in every version; the bodies are in raft/net/wire.h. The first four bytes of
+// a connection tell a node from other kinds of clients (`classify_first_word`). A FrameReader is used by one
+// thread at a time.
 //
 // Hostile input: a length beyond the limit is refused before anything is allocated for it, and the buffer
 // grows with the bytes that arrive, never with the length that was claimed.
@@ -20,16 +25,16 @@
 #include <cstdint>
 #include <optional>
 
+#include "codec/base/status.h"
 #include "codec/bytes.h"
-#include "codec/status.h"
 
 namespace dqlite::raft::net {
 
 constexpr uint16_t kMinProtocolVersion = 1;
-constexpr uint16_t kMaxProtocolVersion = 1;
+constexpr uint16_t kMaxProtocolVersion = 2;  // 2: founding by a list of machines
 constexpr size_t kFrameHeaderSize = 24;
-constexpr uint32_t kMaxFrameBody = 320u << 20;    // of a member: one entry of a bulk load, with room
-constexpr uint32_t kMaxStrangerBody = 64u << 10;  // before a connection has said who it is
+constexpr uint32_t kMaxFrameBody = 320u << 20;  // from a member: one entry of a bulk load, with some reserve
+constexpr uint32_t kMaxStrangerBody = 64u << 10;  // from a connection that has not said yet who it is
 
 enum class FrameType : uint16_t {
   kHello = 1,
@@ -39,25 +44,29 @@ enum class FrameType : uint16_t {
   kJoinReply = 5,
   kForwardRequest = 6,
   kForwardReply = 7,
-  kPing = 8,  // asks for a pong, to find connections that died without a word
+  kPing = 8,  // asks for a pong, to find dead connections
   kPong = 9,
-  kReceiving = 10,  // a part of a long message of yours arrived: counts as contact [B13]
+  // Tells the sender of a long message that a part of it has arrived: counts as contact [B13].
+  kReceiving = 10,
   kMemberRequest = 11,
   kMemberReply = 12,
   kBootReport = 13,
   kRaft = 16,  // a raft::Message
   kInquiry = 17,
   kInquiryReply = 18,
+  // Types of version 2, sent only to nodes whose greeting says that they know it.
+  kFoundingRequest = 32,
+  kFoundingReply = 33,
 };
 
 enum class FirstWord : uint8_t { kIncomplete, kNode, kUnknown };
 
-// What kind of client begins a connection with these bytes.
+// Tells which kind of client begins a connection with these bytes.
 FirstWord classify_first_word(ByteView bytes);
 
-// Room for a header, to write a body of about that size behind.
+// Returns a frame with room for its header. The caller appends a body of about the expected size.
 Bytes begin_frame(size_t expected_body);
-// Completes a frame that begins with kFrameHeaderSize bytes of room, with its body behind them.
+// Fills in the header of a frame from `begin_frame`, after which the body was appended.
 Bytes seal_frame(FrameType type, Bytes frame);
 
 struct Frame {
@@ -65,16 +74,16 @@ struct Frame {
   ByteView body;  // valid until the reader's next `append`
 };
 
-// Cuts a stream of bytes into frames.
+// Splits a stream of bytes into frames.
 class FrameReader {
  public:
   explicit FrameReader(uint32_t max_body) : max_body_(max_body) {}
 
   void set_max_body(uint32_t max_body) { max_body_ = max_body; }
   void append(ByteView bytes);
-  // The next whole frame, or nothing yet. A failure is final: the stream's place is lost.
+  // Returns the next complete frame, or nothing yet. A failure is final: the position in the stream is lost.
   Result<std::optional<Frame>> next();
-  // A frame of this type has arrived in part (known once its header is whole).
+  // The type of a frame that has arrived in part; known once its header is complete.
   [[nodiscard]] std::optional<FrameType> unfinished() const;
   [[nodiscard]] size_t buffered_bytes() const { return buffer_.capacity(); }
 
@@ -84,7 +93,7 @@ class FrameReader {
   uint32_t max_body_;
   Bytes buffer_;
   size_t consumed_ = 0;
-  // Of the frame at `consumed_`, once its header was checked.
+  // The frame at `consumed_`, once its header was checked.
   std::optional<FrameType> type_;
   uint32_t length_ = 0;
   uint64_t body_checksum_ = 0;

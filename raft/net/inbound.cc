@@ -4,13 +4,14 @@ namespace dqlite::raft::net {
 
 namespace {
 
-constexpr uint64_t kStrangerTimeoutMs = 10000;  // to say who one is
-constexpr uint64_t kStrangerSilenceMs = 60000;  // of one that said it; a join is answered sooner
-// Answers that the other side does not read.
+constexpr uint64_t kStrangerTimeoutMs = 10000;  // time to send a greeting
+// Silence of a node without a cluster after its greeting; a join is answered sooner.
+constexpr uint64_t kStrangerSilenceMs = 60000;
+// Limits for answers that the other side does not read.
 constexpr size_t kMaxUnreadByStranger = 1 << 20;
 constexpr size_t kMaxUnreadByMember = 64 << 20;
 
-// The newest version both sides know, or a sentence.
+// Returns ok if there is a version that both sides know.
 Status check_versions(const Hello& hello) {
   if (hello.min_version <= kMaxProtocolVersion && hello.max_version >= kMinProtocolVersion)
     return Status::ok();
@@ -47,7 +48,8 @@ void Transport::Inbound::tick(uint64_t now_ms) {
   }
 }
 
-// A member's connection ends with the next one that it makes; strangers could keep any number.
+// Drops nodes without a cluster that fall silent: they could keep any number of connections. A member's
+// connection ends when the member makes its next one.
 void Transport::Inbound::check_silence(uint64_t now_ms) {
   const uint64_t received = connection_->received_bytes();
   if (received != heard_bytes_) heard_ms_ = now_ms;
@@ -68,7 +70,8 @@ void Transport::Inbound::on_frame(Connection&, const Frame& frame) {
   if (frame.type == FrameType::kHello) return handle_hello(frame);
   if (!greeted_) return refuse({Code::kInvalid, "a connection begins with a greeting"});
   if (frame.type == FrameType::kPing) return send(encode_empty(FrameType::kPong));
-  if (frame.type == FrameType::kJoinRequest) return handle_join(frame);
+  if (frame.type == FrameType::kJoinRequest) return handle_request(frame);
+  if (frame.type == FrameType::kFoundingRequest) return handle_founding(frame);
   if (hello_.node_id == 0)
     return refuse({Code::kRefused, "a node that is member of nothing may only ask to join"});
   handle_member_frame(frame);
@@ -87,10 +90,16 @@ void Transport::Inbound::handle_hello(const Frame& frame) {
   transport_.greeted(*this);
 }
 
-void Transport::Inbound::handle_join(const Frame& frame) {
-  Result<JoinRequest> request = decode_join_request(frame.body);
+void Transport::Inbound::handle_request(const Frame& frame) {
+  Result<Request> request = decode_request(frame);
   if (!request) return refuse(request.status());
-  transport_.delegate_.handle_join(id_, *request);
+  transport_.delegate_.handle_request(id_, std::move(*request));
+}
+
+void Transport::Inbound::handle_founding(const Frame& frame) {
+  Result<FoundingRequest> request = decode_founding_request(frame.body);
+  if (!request) return refuse(request.status());
+  transport_.delegate_.handle_founding(id_, *request);
 }
 
 void Transport::Inbound::handle_member_frame(const Frame& frame) {
@@ -98,34 +107,19 @@ void Transport::Inbound::handle_member_frame(const Frame& frame) {
     case FrameType::kRaft: {
       Result<Message> message = decode_message(frame.body);
       if (!message) return refuse(message.status());
-      // Who speaks was settled by the greeting: a message in another's name is nobody's.
+      // The greeting has settled who speaks, so a message in another member's name is dropped.
       if (message->from == hello_.node_id) transport_.delegate_.handle_message(std::move(*message));
       return;
-    }
-    case FrameType::kForwardRequest: {
-      Result<ForwardRequest> request = decode_forward_request(frame.body);
-      if (!request) return refuse(request.status());
-      return transport_.delegate_.handle_forward(id_, std::move(*request));
-    }
-    case FrameType::kMemberRequest: {
-      Result<MemberRequest> request = decode_member_request(frame.body);
-      if (!request) return refuse(request.status());
-      return transport_.delegate_.handle_member_request(id_, *request);
     }
     case FrameType::kBootReport: {
       Result<BootReport> report = decode_boot_report(frame.body);
       if (!report) return refuse(report.status());
       return transport_.delegate_.handle_boot_report(hello_.node_id, *report);
     }
-    case FrameType::kInquiry: {
-      Result<Inquiry> inquiry = decode_inquiry(frame.body);
-      if (!inquiry) return refuse(inquiry.status());
-      return transport_.delegate_.handle_inquiry(id_, std::move(*inquiry));
-    }
     case FrameType::kReceiving:
       return transport_.delegate_.handle_heard(hello_.node_id);
     default:
-      return refuse({Code::kUnsupported, "an unexpected message arrived"});
+      return handle_request(frame);
   }
 }
 

@@ -1,5 +1,4 @@
-// A connection that somebody made to this node, from its first bytes on. Part of the transport; loop thread
-// only.
+// A connection that somebody made to this node, from its first bytes on. Part of Transport; loop thread only.
 #pragma once
 
 #include "raft/net/transport.h"
@@ -12,18 +11,19 @@ class Transport::Inbound final : public ConnectionOwner {
   ~Inbound() override;
 
   void attach(Connection* connection) { connection_ = connection; }
-  // May drop the connection.
+  // May drop the connection, if the other side does not read.
   void send(Bytes frame);
   void close();
-  // Ends the connection after telling why.
+  // Sends the reason, and closes the connection.
   void refuse(const Status& reason);
   void tick(uint64_t now_ms);
   [[nodiscard]] ConnectionId id() const { return id_; }
-  // 0: not greeted yet, or member of nothing.
+  // 0: no greeting yet, or a node without a cluster.
   [[nodiscard]] NodeId node_id() const { return hello_.node_id; }
   [[nodiscard]] const Hello& hello() const { return hello_; }
   [[nodiscard]] bool is_open() const { return connection_ != nullptr; }
-  [[nodiscard]] uint64_t arrived_ms() const { return arrived_ms_; }  // the newest frame, or part of one
+  // Time of the newest frame, or part of one.
+  [[nodiscard]] uint64_t arrived_ms() const { return arrived_ms_; }
 
  private:
   void on_foreign(Connection& connection, ByteView first_bytes) override;
@@ -33,7 +33,8 @@ class Transport::Inbound final : public ConnectionOwner {
 
   void handle_hello(const Frame& frame);
   void handle_member_frame(const Frame& frame);
-  void handle_join(const Frame& frame);
+  void handle_request(const Frame& frame);
+  void handle_founding(const Frame& frame);
   void check_silence(uint64_t now_ms);
 
   Transport& transport_;
@@ -42,7 +43,7 @@ class Transport::Inbound final : public ConnectionOwner {
   bool greeted_ = false;
   Hello hello_;
   uint64_t arrived_ms_ = 0;
-  // Of a stranger: when it was last seen to have said something.
+  // When a node without a cluster last sent something, and how many bytes had arrived then.
   uint64_t heard_ms_ = 0;
   uint64_t heard_bytes_ = 0;
 };

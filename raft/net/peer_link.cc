@@ -10,7 +10,7 @@ constexpr uint64_t kFirstBackoffMs = 20;
 constexpr uint64_t kMaxBackoffMs = 1000;
 constexpr uint64_t kGreetingTimeoutMs = 3000;
 constexpr uint64_t kPingIntervalMs = 1000;
-constexpr uint64_t kSilenceMs = 5000;  // without a pong or a byte taken: the connection is dead
+constexpr uint64_t kSilenceMs = 5000;  // a connection without a pong or a byte taken for so long is dead
 constexpr size_t kMaxQueuedBytes = 64 << 20;
 
 }  // namespace
@@ -32,7 +32,7 @@ bool PeerLink::send(Bytes frame) {
   if (state_ == State::kIdle) begin();
   if (!accepts()) return false;
   const size_t queued = state_ == State::kReady ? connection_->queued_bytes() : queue_bytes_;
-  // A single message larger than the limit must be able to leave, alone.
+  // A single message that is larger than the limit must be able to leave, alone.
   if (queued > 0 && queued + frame.size() > kMaxQueuedBytes) return false;
   if (state_ == State::kReady) {
     connection_->send(std::move(frame));
@@ -54,21 +54,37 @@ void PeerLink::set_address(const Address& address) {
   address_ = address;
   attempts_ = 0;
   backoff_ms_ = 0;
-  last_failure_ = Status::ok();  // was another address's
+  last_failure_ = Status::ok();  // it concerned another address
   if (connection_ != nullptr)
     lose({Code::kIo, "member " + std::to_string(peer_) + " moved to " + address.text()});
   if (state_ == State::kWaiting) state_ = State::kIdle;
+  found_at_ = tried_at_ = {};
 }
 
 void PeerLink::begin() {
   state_ = State::kGreeting;
-  began_ms_ = uv_now(context_.loop);
   connection_ = Connection::connect(context_, *this, address_, attempts_++);
+}
+
+void PeerLink::note_place(const Connection& connection) {
+  if (!connection.place().host.empty()) tried_at_ = connection.place();
+}
+
+std::vector<Address> PeerLink::lost_at() const {
+  const Code code = last_failure_.code();
+  if (code != Code::kIo && code != Code::kTimeout && code != Code::kNoQuorum) return {};
+  std::vector<Address> places;
+  if (!found_at_.host.empty()) places.push_back(found_at_);
+  if (!tried_at_.host.empty() && tried_at_ != found_at_) places.push_back(tried_at_);
+  return places;
 }
 
 void PeerLink::lose(const Status& why) {
   const bool was_ready = state_ == State::kReady;
-  if (connection_ != nullptr) connection_->close();
+  if (connection_ != nullptr) {
+    note_place(*connection_);
+    connection_->close();
+  }
   connection_ = nullptr;
   queue_.clear();
   queue_bytes_ = 0;
@@ -109,8 +125,10 @@ void PeerLink::handle_greeting_answer(const Frame& frame) {
 
 void PeerLink::become_ready() {
   state_ = State::kReady;
+  attempts_--;  // the next attempt takes the same one of a name's addresses
   backoff_ms_ = 0;
   last_failure_ = Status::ok();
+  found_at_ = connection_->place();
   connection_->set_max_body(kMaxFrameBody);
   progress_ms_ = uv_now(context_.loop);
   next_ping_ms_ = progress_ms_ + kPingIntervalMs;
@@ -119,7 +137,8 @@ void PeerLink::become_ready() {
   queue_bytes_ = 0;
 }
 
-void PeerLink::on_closed(Connection&, const Status& why) {
+void PeerLink::on_closed(Connection& connection, const Status& why) {
+  note_place(connection);
   connection_ = nullptr;
   lose(why);
 }
@@ -130,7 +149,7 @@ void PeerLink::tick(uint64_t now_ms) {
     case State::kClosed:
       break;
     case State::kGreeting:
-      if (now_ms >= began_ms_ + kGreetingTimeoutMs)
+      if (!connection_->is_resolving() && now_ms >= connection_->began_ms() + kGreetingTimeoutMs)
         lose({Code::kTimeout, address_.text() + " does not answer"});
       break;
     case State::kReady:

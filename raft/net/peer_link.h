@@ -1,13 +1,15 @@
-// The outbound connection to one member: all that this node says to it on its own account.
+// The outbound connection to one member. All requests and messages of this node to it go this way; the
+// member's own go over its connection to this node.
 //
 //   idle ──send──► greeting ──ack──► ready ──lost──► waiting ──back-off over──► greeting …
 //
-// A message for a member that cannot be reached now is dropped (Raft repeats what matters), and so is one
-// that would make the queue too long; `send` says so. The back-off doubles up to a second and ends at once
-// when the member connects to us. Loop thread only.
+// A message for a member that cannot be reached now is dropped, and so is one that would make the queue too
+// long: Raft repeats what matters. `send` returns false then. The back-off doubles up to a second, and ends
+// at once when the member connects to this node. Loop thread only.
 #pragma once
 
 #include <deque>
+#include <vector>
 
 #include "raft/net/connection.h"
 #include "raft/net/wire.h"
@@ -18,10 +20,10 @@ class PeerLinkDelegate {
  public:
   virtual ~PeerLinkDelegate() = default;
   virtual Hello greeting_for(NodeId peer) = 0;
-  // Is the node that answered the member we wanted? A failure closes the connection.
+  // Checks that the node that answered is the wanted member. A failure closes the connection.
   virtual Status check_ack(NodeId peer, const Hello& answer) = 0;
   virtual void link_frame(NodeId peer, const Frame& frame) = 0;
-  // What was sent and not answered may or may not have arrived.
+  // The link is gone. What was sent and not answered may or may not have arrived.
   virtual void link_lost(NodeId peer) = 0;
 };
 
@@ -30,13 +32,13 @@ class PeerLink final : private ConnectionOwner {
   PeerLink(Context& context, PeerLinkDelegate& delegate, NodeId peer, Address address);
   ~PeerLink() override;
 
-  // Would a message be dropped at once? Spares its encoding.
+  // False if a message would be dropped at once, so that it need not be encoded.
   [[nodiscard]] bool accepts() const { return state_ != State::kWaiting && state_ != State::kClosed; }
-  // False: dropped.
+  // Returns false if the message was dropped.
   bool send(Bytes frame);
-  // Connects if there is no connection and no attempt under way, whatever the back-off says.
+  // Connects at once, in spite of the back-off, unless there is a connection or an attempt.
   void wake();
-  // A new address closes a connection to the old one.
+  // Closes the connection if the address is a new one.
   void set_address(const Address& address);
   void close();  // for good
   void tick(uint64_t now_ms);
@@ -45,7 +47,10 @@ class PeerLink final : private ConnectionOwner {
   // Why the last attempt failed, or ok.
   [[nodiscard]] const Status& last_failure() const { return last_failure_; }
   [[nodiscard]] bool is_ready() const { return state_ == State::kReady; }
-  // When the peer was last seen to take or send something.
+  // Where to look for a member that cannot be reached, or in whose place a node without a cluster answers:
+  // the numeric addresses at which it was last found and last looked for. For a name these may differ.
+  [[nodiscard]] std::vector<Address> lost_at() const;
+  // When the peer last took or sent something.
   [[nodiscard]] uint64_t progress_ms() const { return progress_ms_; }
 
  private:
@@ -53,6 +58,7 @@ class PeerLink final : private ConnectionOwner {
 
   void begin();
   void lose(const Status& why);
+  void note_place(const Connection& connection);
   void on_connected(Connection& connection) override;
   void on_frame(Connection& connection, const Frame& frame) override;
   void on_closed(Connection& connection, const Status& why) override;
@@ -64,15 +70,18 @@ class PeerLink final : private ConnectionOwner {
   PeerLinkDelegate& delegate_;
   const NodeId peer_;
   Address address_;
+  // Numeric addresses: that of the newest greeting that was answered, and that of the newest attempt that is
+  // over.
+  Address found_at_;
+  Address tried_at_;
   State state_ = State::kIdle;
   Connection* connection_ = nullptr;
-  std::deque<Bytes> queue_;  // while greeting
+  std::deque<Bytes> queue_;  // messages that wait for the answer to the greeting
   size_t queue_bytes_ = 0;
   unsigned attempts_ = 0;
   uint64_t backoff_ms_ = 0;
   uint64_t retry_at_ms_ = 0;
-  uint64_t began_ms_ = 0;
-  // What the connection had done when it was last seen to make progress.
+  // The state of the connection when it last made progress.
   uint64_t progress_ms_ = 0;
   uint64_t progress_received_ = 0;
   size_t progress_queued_ = 0;

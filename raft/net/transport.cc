@@ -1,7 +1,6 @@
 #include "raft/net/transport.h"
 
 #include <algorithm>
-#include <cerrno>
 
 #include "raft/net/inbound.h"
 
@@ -9,27 +8,9 @@ namespace dqlite::raft::net {
 
 namespace {
 
-constexpr int kBacklog = 128;
 constexpr size_t kMaxInbound = 1024;
 constexpr uint64_t kReceivingIntervalMs = 50;
 constexpr uint64_t kHeardMs = 2500;  // more than twice the interval at which members ping each other
-
-Status cannot_listen(const Address& address, int code) {
-  if (code == UV_EADDRINUSE) {
-    return {Code::kBusy,
-            "cannot listen on " + address.text() +
-                ": address already in use; choose another listen= or stop the process that has it"};
-  }
-  return {Code::kInvalid, "cannot listen on " + address.text() + ": " + uv_strerror(code)};
-}
-
-uint16_t bound_port(const uv_tcp_t& handle) {
-  sockaddr_storage name{};
-  int size = sizeof(name);
-  if (uv_tcp_getsockname(&handle, reinterpret_cast<sockaddr*>(&name), &size) != 0) return 0;
-  return ntohs(name.ss_family == AF_INET6 ? reinterpret_cast<sockaddr_in6&>(name).sin6_port
-                                          : reinterpret_cast<sockaddr_in&>(name).sin_port);
-}
 
 }  // namespace
 
@@ -41,43 +22,21 @@ Transport::~Transport() {
 }
 
 Status Transport::listen(const Address& address, const sockaddr_storage& socket_address, Address& bound) {
-  listener_ = new uv_tcp_t;
-  uv_tcp_init(context_.loop, listener_);
-  listener_->data = this;
-  int code = uv_tcp_bind(listener_, reinterpret_cast<const sockaddr*>(&socket_address), 0);
-  const auto arrived = [](uv_stream_t* stream, int status) {
-    if (status == 0) static_cast<Transport*>(stream->data)->accept_one();
-  };
-  if (code == 0) code = uv_listen(reinterpret_cast<uv_stream_t*>(listener_), kBacklog, arrived);
-  if (code != 0) return cannot_listen(address, code);
-  uv_os_fd_t descriptor = -1;
-  if (uv_fileno(reinterpret_cast<uv_handle_t*>(listener_), &descriptor) == 0) {
-    listener_descriptor_ = descriptor;
-    context_.descriptors.add(descriptor);
-  }
-  bound = address;
-  bound.port = bound_port(*listener_);
-  return Status::ok();
+  return listener_.open(address, socket_address, bound);
 }
 
 void Transport::close() {
   if (closed_) return;
   closed_ = true;
-  if (listener_ != nullptr) {
-    if (listener_descriptor_ >= 0) context_.descriptors.remove(listener_descriptor_);
-    uv_close(reinterpret_cast<uv_handle_t*>(listener_),
-             [](uv_handle_t* handle) { delete reinterpret_cast<uv_tcp_t*>(handle); });
-    listener_ = nullptr;
-  }
+  listener_.close();
   for (auto& [id, inbound] : inbound_) inbound->close();
   for (auto& [peer, link] : links_) link->close();
 }
 
-void Transport::accept_one() {
-  if (closed_) return;
+void Transport::accept_one(int descriptor) {
   const ConnectionId id = next_id_++;
   auto inbound = std::make_unique<Inbound>(*this, id);
-  Connection* connection = Connection::accept(context_, *inbound, reinterpret_cast<uv_stream_t*>(listener_));
+  Connection* connection = Connection::accept(context_, *inbound, descriptor);
   if (connection == nullptr) return;
   if (inbound_.size() >= kMaxInbound) return connection->close();
   inbound->attach(connection);
@@ -97,8 +56,8 @@ Transport::Inbound* Transport::find(ConnectionId id) {
   return found == inbound_.end() ? nullptr : found->second.get();
 }
 
-// A member has one connection to us: a new one means that it gave the old one up. And it is there, so that
-// our own link to it need not wait.
+// A member has one connection to this node, so a new one replaces the older ones. It also shows that the
+// member is there, so this node's link to it need not wait.
 void Transport::greeted(Inbound& inbound) {
   const NodeId node = inbound.node_id();
   if (node == 0) return;
@@ -110,8 +69,8 @@ void Transport::greeted(Inbound& inbound) {
   wake(node);
 }
 
-// A member that receives a long message of ours cannot answer it yet, and so tells us that it is busy with
-// it.
+// A part of a long message has arrived from a member. This node cannot answer it yet, so it tells the sender
+// that it is receiving.
 void Transport::note_partial(NodeId from) {
   delegate_.handle_heard(from);
   const uint64_t now = uv_now(context_.loop);
@@ -159,7 +118,7 @@ bool Transport::send_forward(NodeId peer, const ForwardRequest& request) {
   return !closed_ && link != links_.end() && link->second->send(encode(request));
 }
 
-// Where there is no connection, one is begun.
+// Sends if there is a connection, and begins one if not.
 template <typename T>
 bool Transport::send_or_wake(NodeId peer, const T& request) {
   const auto link = links_.find(peer);
@@ -216,6 +175,10 @@ void Transport::reply(ConnectionId to, const JoinReply& reply) {
   if (Inbound* inbound = find(to)) inbound->send(encode(reply));
 }
 
+void Transport::reply(ConnectionId to, const FoundingReply& reply) {
+  if (Inbound* inbound = find(to)) inbound->send(encode(reply));
+}
+
 void Transport::reply(ConnectionId to, const ForwardReply& reply) {
   if (Inbound* inbound = find(to)) inbound->send(encode(reply));
 }
@@ -231,11 +194,20 @@ void Transport::reply(ConnectionId to, const InquiryReply& reply) {
 void Transport::tick() {
   if (closed_) return;
   forgotten_.clear();
+  listener_.tick();
   const uint64_t now = uv_now(context_.loop);
   std::vector<Inbound*> inbound;
   for (const auto& [id, each] : inbound_) inbound.push_back(each.get());
   for (Inbound* each : inbound) each->tick(now);
   for (const auto& [peer, link] : links_) link->tick(now);
+}
+
+std::vector<std::pair<NodeId, Address>> Transport::lost_peers() const {
+  std::vector<std::pair<NodeId, Address>> lost;
+  for (const auto& [peer, link] : links_) {
+    for (const Address& place : link->lost_at()) lost.emplace_back(peer, place);
+  }
+  return lost;
 }
 
 Status Transport::link_failure(NodeId peer) const {
@@ -259,17 +231,9 @@ Status Transport::check_ack(NodeId peer, const Hello& answer) {
   return delegate_.judge_answer(peer, answer);
 }
 
+// A reply that cannot be read is one that was lost: whoever waits for it asks again, or gives up in time.
 void Transport::link_frame(NodeId peer, const Frame& frame) {
-  if (frame.type == FrameType::kForwardReply) {
-    Result<ForwardReply> reply = decode_forward_reply(frame.body);
-    if (reply) delegate_.handle_forward_reply(peer, *reply);
-  } else if (frame.type == FrameType::kMemberReply) {
-    Result<MemberReply> reply = decode_member_reply(frame.body);
-    if (reply) delegate_.handle_member_reply(peer, *reply);
-  } else if (frame.type == FrameType::kInquiryReply) {
-    Result<InquiryReply> reply = decode_inquiry_reply(frame.body);
-    if (reply) delegate_.handle_inquiry_reply(peer, std::move(*reply));
-  }
+  if (Result<Reply> reply = decode_reply(frame)) delegate_.handle_reply(peer, std::move(*reply));
 }
 
 void Transport::link_lost(NodeId peer) {

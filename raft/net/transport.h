@@ -1,8 +1,9 @@
-// The network of one node: its listener, the connections others made to it, and its links to other members.
+// The network of one node: its listener, the connections that others made to it, and its links to other
+// members.
 //
-// Used by the node on its loop thread alone; nothing blocks. Messages may be lost (a member that cannot be
-// reached, a queue that is full) and Raft repeats what matters. Every connection begins with a greeting that
-// the delegate judges: another cluster, an unknown version, a copied directory are refused with a sentence. A
+// Used by the node on its loop thread only; no call blocks. Messages may be lost (a member that cannot be
+// reached, a full queue), and Raft repeats what matters. Every connection begins with a greeting that the
+// delegate judges: another cluster, an unknown version or a copied directory is refused with a message. A
 // hostile or broken sender costs its own connection and nothing else.
 #pragma once
 
@@ -10,33 +11,35 @@
 #include <map>
 #include <memory>
 
+#include "raft/net/founding_message.h"
+#include "raft/net/listener.h"
 #include "raft/net/network.h"
 #include "raft/net/peer_link.h"
+#include "raft/net/requests.h"
 
 namespace dqlite::raft::net {
 
 class TransportDelegate {
  public:
   virtual ~TransportDelegate() = default;
-  // Who this node is now, said to the member `peer` (0: to anybody).
+  // Returns this node's greeting for the member `peer`; 0: for any node.
   virtual Hello greeting(NodeId peer) = 0;
-  // May this node talk to us? A failure is sent back as a refusal.
+  // Decides whether that node may talk to this one. A failure is sent back as a refusal.
   virtual Status judge_greeting(const Hello& hello) = 0;
-  // Is the node that answered the member `peer`?
+  // Decides whether the node that answered is the member `peer`.
   virtual Status judge_answer(NodeId peer, const Hello& answer) = 0;
   virtual void handle_message(Message message) = 0;
-  // A part of a message of `peer`, not whole yet, arrived [B13].
+  // A part of a long message from `peer` has arrived [B13].
   virtual void handle_heard(NodeId peer) = 0;
-  virtual void handle_join(ConnectionId from, const JoinRequest& request) = 0;
-  virtual void handle_forward(ConnectionId from, ForwardRequest request) = 0;
-  virtual void handle_forward_reply(NodeId from, const ForwardReply& reply) = 0;
-  virtual void handle_member_request(ConnectionId from, const MemberRequest& request) = 0;
-  virtual void handle_member_reply(NodeId from, const MemberReply& reply) = 0;
-  virtual void handle_inquiry(ConnectionId from, Inquiry inquiry) = 0;
-  virtual void handle_inquiry_reply(NodeId from, InquiryReply reply) = 0;
+  virtual void handle_request(ConnectionId from, Request request) = 0;
+  virtual void handle_reply(NodeId from, Reply reply) = 0;
   virtual void handle_boot_report(NodeId from, const BootReport& report) = 0;
-  // Connections that do not begin as a node's may be somebody else's: their sockets go there, with what was read from
-  // them. `handle_client` has the descriptor from then on (Connection::take_socket).
+  // A question about founding a cluster, from a node that has none. Members do not answer: their greeting has
+  // said enough.
+  virtual void handle_founding(ConnectionId /*from*/, const FoundingRequest& /*request*/) {}
+  // Connections that do not begin like a node's may be those of clients. If this returns true,
+  // `handle_client` gets their sockets, with the bytes that were read from them. It owns the descriptor then
+  // (Connection::take_socket).
   virtual bool takes_clients() { return false; }
   virtual void handle_client(int /*descriptor*/, ByteView /*first_bytes*/) {}
   // The link is gone: requests on it have an unknown outcome.
@@ -48,11 +51,13 @@ class Transport final : public Network, private PeerLinkDelegate {
   Transport(Context& context, TransportDelegate& delegate);
   ~Transport() override;
 
-  // Binds and listens. kBusy with a sentence if the address is in use. `bound` gets the port that was chosen
-  // for 0.
+  // Binds and listens. Returns kBusy, with a message, if the address is in use. `bound` gets the port that
+  // was chosen for port 0.
   Status listen(const Address& address, const sockaddr_storage& socket_address, Address& bound);
-  // Stops listening and closes every connection. The transport sends and receives nothing more.
+  // Stops listening and closes every connection. Nothing is sent or received afterwards.
   void close();
+
+  void reply(ConnectionId to, const FoundingReply& reply);
 
   // --- Network ---
   void set_peer(NodeId peer, const Address& address) override;
@@ -75,6 +80,9 @@ class Transport final : public Network, private PeerLinkDelegate {
   [[nodiscard]] Status link_failure(NodeId peer) const override;
   [[nodiscard]] Status link_refusal(NodeId peer) const override;
 
+  // Members whose links are down, and where to look for them; see PeerLink::lost_at.
+  [[nodiscard]] std::vector<std::pair<NodeId, Address>> lost_peers() const;
+
   void tick();
   [[nodiscard]] bool has_peers() const { return !links_.empty(); }
   [[nodiscard]] uint64_t messages_sent() const { return messages_sent_; }
@@ -89,7 +97,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   void link_frame(NodeId peer, const Frame& frame) override;
   void link_lost(NodeId peer) override;
 
-  void accept_one();
+  void accept_one(int descriptor);
   void forget(ConnectionId id);
   Inbound* find(ConnectionId id);
   void greeted(Inbound& inbound);
@@ -97,12 +105,11 @@ class Transport final : public Network, private PeerLinkDelegate {
 
   Context& context_;
   TransportDelegate& delegate_;
-  uv_tcp_t* listener_ = nullptr;
-  int listener_descriptor_ = -1;
+  Listener listener_{context_, [this](int descriptor) { accept_one(descriptor); }};
   bool closed_ = false;
   ConnectionId next_id_ = 1;
   std::map<ConnectionId, std::unique_ptr<Inbound>> inbound_;
-  std::vector<std::unique_ptr<Inbound>> forgotten_;  // may still be on the stack: freed by `tick`
+  std::vector<std::unique_ptr<Inbound>> forgotten_;  // may still be on the stack, so `tick` frees them
   std::map<NodeId, std::unique_ptr<PeerLink>> links_;
   std::map<NodeId, uint64_t> partial_noted_ms_;
   uint64_t messages_sent_ = 0;

@@ -8,12 +8,14 @@ using codec::Reader;
 using codec::Writer;
 
 constexpr size_t kSmallBody = 128;
+constexpr size_t kPeerRecordBytes = 8 * sizeof(uint64_t);
+constexpr size_t kStartBytes = 2 * sizeof(uint64_t);
 
 Status malformed(const char* what) {
   return {Code::kCorrupt, std::string("a malformed ") + what + " arrived"};
 }
 
-// A code of another build's making must not become an enumerator that this one does not have.
+// A code that only another build knows must not become an enumerator that this one does not have.
 Code code_of(uint8_t value) {
   return value <= static_cast<uint8_t>(Code::kPoisoned) ? static_cast<Code>(value) : Code::kUnsupported;
 }
@@ -30,6 +32,30 @@ ClusterId read_cluster(Reader& reader) {
   return id;
 }
 
+void write_peer_record(Writer& writer, const PeerRecord& peer_record) {
+  writer.u64(peer_record.term);
+  for (const EntryId& entry : {peer_record.last, peer_record.committed.entry}) {
+    writer.u64(entry.index);
+    writer.u64(entry.term);
+  }
+  writer.u64(peer_record.committed.in);
+  writer.u64(peer_record.promised.term);
+  writer.u64(peer_record.promised.index);
+}
+
+PeerRecord read_peer_record(Reader& reader) {
+  PeerRecord peer_record;
+  peer_record.term = reader.u64();
+  for (EntryId* entry : {&peer_record.last, &peer_record.committed.entry}) {
+    entry->index = reader.u64();
+    entry->term = reader.u64();
+  }
+  peer_record.committed.in = reader.u64();
+  peer_record.promised.term = reader.u64();
+  peer_record.promised.index = reader.u64();
+  return peer_record;
+}
+
 Bytes hello_frame(FrameType type, const Hello& hello) {
   Bytes frame = begin_frame(kSmallBody);
   Writer writer(frame);
@@ -44,10 +70,16 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
   writer.text(hello.address);
   writer.text(hello.failure_domain);
   writer.u64(hello.weight);
+  if (hello.peer_record) {
+    write_peer_record(writer, *hello.peer_record);
+    const MemberStart ended = hello.ended_start.value_or(MemberStart());
+    writer.u64(ended.counter);
+    writer.u64(ended.nonce);
+  }
   return seal_frame(type, std::move(frame));
 }
 
-// Nothing is demanded of what follows the known fields: a later version may say more in its greeting.
+// Bytes after the known fields are ignored: a later version may say more in its greeting.
 Result<Hello> read_hello(ByteView body, const char* what) {
   Reader reader(body);
   Hello hello;
@@ -62,6 +94,12 @@ Result<Hello> read_hello(ByteView body, const char* what) {
   hello.address = reader.text();
   hello.failure_domain = reader.text();
   hello.weight = reader.u64();
+  if (reader.remaining() >= kPeerRecordBytes) hello.peer_record = read_peer_record(reader);
+  if (reader.remaining() >= kStartBytes) {
+    const uint64_t counter = reader.u64();
+    const MemberStart ended{counter, reader.u64()};
+    if (ended.counter != 0) hello.ended_start = ended;
+  }
   if (reader.failed()) return malformed(what);
   return hello;
 }

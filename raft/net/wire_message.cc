@@ -1,4 +1,4 @@
-// The bytes of raft::Message: one writer and one reader per kind, side by side.
+// The bytes of raft::Message. The writer and the reader of each kind stand side by side.
 #include "raft/net/wire.h"
 
 namespace dqlite::raft::net {
@@ -18,6 +18,8 @@ enum class Kind : uint8_t {
   kSnapshotAck,
   kReadRequest,
   kReadResponse,
+  kVoteConsent,
+  kPromiseReport,
 };
 
 constexpr size_t kEntryOverhead = 8 + 8 + 1 + 4;
@@ -86,8 +88,8 @@ void write(Writer& writer, const AppendRequest& request) {
   }
 }
 
-// An unknown kind is not skipped and not stored: a node that cannot apply an entry must not acknowledge it
-// [B16].
+// An entry of an unknown kind is neither skipped nor stored: a node that cannot apply an entry must not
+// acknowledge it [B16].
 Status read_entry(Reader& reader, Entry& entry) {
   const EntryId id = read_id(reader);
   entry.index = id.index;
@@ -215,6 +217,35 @@ void write(Writer& writer, const ReadResponse& response) {
   writer.u64(response.index);
 }
 
+// --- VoteConsent, PromiseReport ---
+
+void write(Writer& writer, const VoteConsent& consent) {
+  write_flag(writer, consent.pre_vote);
+}
+
+void write(Writer& writer, const PromiseReport& report) {
+  write_id(writer, report.committed.entry);
+  writer.u64(report.committed.in);
+  writer.u32(static_cast<uint32_t>(report.promises.size()));
+  for (const auto& [id, promise] : report.promises) {
+    writer.u64(id);
+    writer.u64(promise.term);
+    writer.u64(promise.index);
+  }
+}
+
+PromiseReport read_promise_report(Reader& reader) {
+  PromiseReport report;
+  report.committed.entry = read_id(reader);
+  report.committed.in = reader.u64();
+  for (uint32_t left = reader.u32(); left > 0 && !reader.failed(); left--) {
+    const NodeId id = reader.u64();
+    const Term term = reader.u64();
+    report.promises.push_back({id, {term, reader.u64()}});
+  }
+  return report;
+}
+
 Status read_body(uint8_t kind, Reader& reader, Body& body, bool& malformed) {
   switch (static_cast<Kind>(kind)) {
     case Kind::kVoteRequest:
@@ -250,6 +281,12 @@ Status read_body(uint8_t kind, Reader& reader, Body& body, bool& malformed) {
       body = response;
       return Status::ok();
     }
+    case Kind::kVoteConsent:
+      body = VoteConsent{read_flag(reader, malformed)};
+      return Status::ok();
+    case Kind::kPromiseReport:
+      body = read_promise_report(reader);
+      return Status::ok();
   }
   return {Code::kUnsupported, "a Raft message has the unknown kind " + std::to_string(kind)};
 }

@@ -4,7 +4,7 @@ namespace dqlite::raft {
 
 namespace {
 
-constexpr size_t kReadBytes = 1 << 20;  // of the log at a time
+constexpr size_t kReadBytes = 1 << 20;  // read from the log at a time
 
 size_t size_of(const std::vector<Entry>& entries) {
   size_t size = 0;
@@ -19,7 +19,7 @@ Status Applier::start() {
     machine_.poisoned({Code::kPoisoned, reason.sentence()});
     events_.failed(reason);
   };
-  return lane_->start("dqlite-apply", {[this] { work(); }}, ended_by_exception);
+  return executor_->start("dqlite-apply", {[this] { work(); }}, ended_by_exception);
 }
 
 void Applier::apply(std::vector<Entry> entries) {
@@ -34,13 +34,13 @@ void Applier::work() {
   for (Item& item : items) {
     std::visit([this](auto& each) { handle(each); }, item);
   }
-  if (applied_ != before && applied_ >= published_.report_at.load()) events_.progressed();
+  if (applied_ != before && applied_ >= shared_.report_at.load()) events_.progressed();
 }
 
 void Applier::note_applied(Index index) {
   applied_ = index;
-  published_.applied.store(index);
-  published_.changed();
+  shared_.applied.store(index);
+  shared_.changed();
 }
 
 void Applier::handle(Begin& begin) {
@@ -51,7 +51,7 @@ void Applier::handle(Begin& begin) {
 void Applier::handle(Entries& entries) {
   backlog_bytes_.fetch_sub(size_of(entries.entries));
   for (const Entry& entry : entries.entries) {
-    if (failed_ || mute_.load()) return;
+    if (failed_ || poisoned_.load()) return;
     Status applied = apply_one(entry);
     if (!applied) return fail(applied);
   }
@@ -59,7 +59,7 @@ void Applier::handle(Entries& entries) {
 
 void Applier::handle(Range& range) {
   Index next = range.from;
-  while (next <= range.to && !failed_ && !mute_.load()) {
+  while (next <= range.to && !failed_ && !poisoned_.load()) {
     Result<std::vector<Entry>> entries = log_->read(next, range.to, kReadBytes);
     if (!entries) return fail(entries.status().in("reading committed entries from the log"));
     for (const Entry& entry : *entries) {
@@ -92,12 +92,14 @@ Status Applier::apply_one(const Entry& entry) {
   return Status::ok();
 }
 
-// Whose it is, if it is this node's own. The fate of those whose place it took is known now; so is that of everything
-// that was overwritten and is of an older term, since terms only rise along a log that holds this entry.
+// Returns the origin of a committed entry if it is this node's own proposal. The entry also decides the fate
+// of own proposals that can no longer be committed: those at its index or before it, and those of an older
+// term, since terms only rise along a log that holds this entry.
 std::optional<Origin> Applier::decide(const Entry& entry) {
   std::optional<Origin> own;
   std::vector<Origin> without_effect;
   if (!pending_.empty() && pending_.front().first.index == entry.index) {
+    // This proposal was not overwritten. It joins the list so that one loop decides all fates.
     overwritten_.insert(overwritten_.begin(), pending_.front());
     pending_.pop_front();
   }
@@ -116,7 +118,7 @@ std::optional<Origin> Applier::decide(const Entry& entry) {
 }
 
 void Applier::handle(LeadershipEvent& event) {
-  if (failed_ || mute_.load()) return;
+  if (failed_ || poisoned_.load()) return;
   if (event.gained) {
     gaining_ = event;
     return;
@@ -151,7 +153,7 @@ void Applier::drop_all(const Status& reason) {
 }
 
 void Applier::drop(Origin origin, const Status& reason) {
-  if (failed_ || mute_.load()) return;
+  if (failed_ || poisoned_.load()) return;
   if (origin.ticket != 0) {
     events_.ticket_decided(origin.ticket, reason);
   } else {
@@ -160,11 +162,11 @@ void Applier::drop(Origin origin, const Status& reason) {
 }
 
 void Applier::handle(Install& install) {
-  if (failed_ || mute_.load()) return;
+  if (failed_ || poisoned_.load()) return;
   Status installed = install.sink->install();
   install.sink.reset();
   if (installed) {
-    // Whether they are among what the snapshot holds is not known here.
+    // The snapshot may hold the entries of the open proposals, or may not: that is not known here.
     drop_all({Code::kUnknown, "a snapshot replaced the state before the entry's fate was known here"});
     note_applied(install.last.index);
   }

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 
+#include "codec/base/clock.h"
+
 namespace dqlite::raft {
 
-BusyPoll::Clock::duration BusyPoll::patience(Clock::time_point now) const {
+Clock::duration BusyPoll::patience(Clock::time_point now) const {
   const bool is_worth_it = short_waits_ == kShortWaitsInARow && now >= sleeps_until_;
   return is_worth_it ? Clock::duration(kShortWait) : Clock::duration::zero();
 }

@@ -1,38 +1,40 @@
-// Whether a thread that waits for its next event should look out for it for a moment before it sleeps.
+// Decides whether a thread polls for its next event for a moment before it sleeps.
 //
-// A processor without work sleeps, and takes 20 to 50 us to wake, in a virtual machine above all; a COMMIT on three nodes
-// needs several such wake-ups, one after the other. So a loop that has peers, and was woken soon again and again, looks out
-// first, for as long as such a wait takes at most, and offers its processor to others between two looks. Who has little to
-// do never does: one long wait, and the next ones are slept through.
+// An idle processor takes 20 to 50 us to wake, above all in a virtual machine, and a COMMIT on three nodes
+// needs several such wake-ups, one after the other. So a loop that has peers polls first if its last waits
+// were all short. It polls for kShortWait at most, and yields its processor between two polls. After one long
+// wait it sleeps at once again, so a node with little to do never polls.
 //
-// It needs a processor that nobody else wants. Where another thread is at work on it, an offer may cost a whole time slice,
-// and no event takes that thread's place, as it would for one that sleeps. And where processor time is counted, a container
-// that has used up its share is stopped for the rest of a tenth of a second. So who was kept from looking for long sleeps
-// for a hundred times as long: at most a hundredth of the time is lost. One thread at a time.
+// Polling needs a processor that no other thread wants. On a busy one a yield may cost a whole time slice,
+// since the kernel preempts the other thread for one that wakes up, but not for one that polls. And in a
+// container with a CPU quota, polling may use up the quota, and the kernel then stops the container for the
+// rest of a period of 100 ms. So a thread whose poll was delayed does not poll again for a hundred times the
+// delay: at most a hundredth of the time is lost. Not thread-safe.
 #pragma once
 
 #include <chrono>
+
+#include "codec/base/clock.h"
 
 namespace dqlite::raft {
 
 class BusyPoll {
  public:
-  using Clock = std::chrono::steady_clock;
-
-  // A wait up to this is short; and for so long it looks out.
+  // Longest wait that counts as short, and the longest time to poll.
   static constexpr std::chrono::microseconds kShortWait{300};
-  // They promise another one.
+  // Number of short waits in a row after which the next one is expected to be short.
   static constexpr int kShortWaitsInARow = 8;
-  // Between two looks: longer than a thread takes that does a little and sleeps again, as those of a COMMIT do.
+  // Time between two polls from which on the processor counts as busy. The threads of a COMMIT, which do a
+  // little work and sleep again, take less.
   static constexpr std::chrono::microseconds kKeptAway{200};
   static constexpr int kSleepFactor = 100;
   static constexpr std::chrono::seconds kLongestSleep{10};
 
-  // For how long to look out in a wait that begins now; zero: not at all.
+  // Time to poll in a wait that begins now; zero: sleep at once.
   [[nodiscard]] Clock::duration patience(Clock::time_point now) const;
-  // A wait took so long, awake or asleep, with what was done about what came.
+  // Reports the duration of a wait, polling and asleep, including the time to handle what arrived.
   void ended(Clock::duration wait);
-  // The thread has looked, and looked before at `last`.
+  // Reports a poll at `now`; the one before was at `last`.
   void looked(Clock::time_point last, Clock::time_point now);
 
  private:

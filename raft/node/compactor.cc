@@ -1,22 +1,29 @@
 #include "raft/node/compactor.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace dqlite::raft {
 
-Compactor::Compactor(Core& core, Executor& loop, Worker& reader, StateMachine& machine,
+Compactor::Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& machine,
                      std::shared_ptr<Log> log, uint64_t tail_bytes,
-                     std::function<std::optional<Index>()> pinned)
+                     std::function<std::optional<Index>()> pinned, std::function<bool()> has_followers)
     : core_(core),
       loop_(loop),
       reader_(reader),
       machine_(machine),
       log_(std::move(log)),
       tail_bytes_(tail_bytes),
-      pinned_(std::move(pinned)) {}
+      pinned_(std::move(pinned)),
+      has_followers_(std::move(has_followers)) {}
 
 void Compactor::ask(BytesCompletion completion) {
   waiting_.push_back(std::move(completion));
+  ask();
+}
+
+void Compactor::ask(std::function<void()> done) {
+  waiting_for_room_.push_back(std::move(done));
   ask();
 }
 
@@ -25,10 +32,13 @@ void Compactor::maybe_begin() {
   asked_ = false;
   busy_ = true;
   served_.swap(waiting_);
-  reader_.post([this] {
+  served_with_room_.swap(waiting_for_room_);
+  reader_.post([this, is_wanted = has_followers_()] {
     const Index durable = machine_.durable_point().index;
     const Result<uint64_t> free = log_->free_bytes();
-    const Index tail = log_->tail_begin(free ? std::min(tail_bytes_, *free / 2) : tail_bytes_);
+    const bool has_room = is_wanted && !log_->is_short_of_space();
+    const uint64_t tail_bytes = !has_room ? 0 : free ? std::min(tail_bytes_, *free / 2) : tail_bytes_;
+    const Index tail = log_->tail_begin(tail_bytes);
     loop_.post([this, target = std::min(durable, tail)] { found_target(target); });
   });
 }
@@ -44,10 +54,11 @@ void Compactor::found_target(Index target) {
   target = std::min({target, core_.applied_index(), core_.durable_index()});
   Result<LogStart> start = core_.log_start_at(target);
   if (!start || target <= log_->start().last.index) return finish();
-  reader_.post([this, start = std::move(*start)] {
-    // A failure that matters poisons the log, and the next append says so; any other leaves files behind that
-    // the next start removes.
+  reader_.post([this, start = std::move(*start), is_room_wanted = !served_with_room_.empty()] {
+    // A failure that matters poisons the log, and the next append reports it. Any other one leaves files
+    // behind that the next start removes.
     (void)log_->compact(start);
+    if (is_room_wanted) log_->wait_for_spare();
     loop_.post([this, start] { compacted(start); });
   });
 }
@@ -62,12 +73,16 @@ void Compactor::fail_all(const Status& reason) {
     for (const BytesCompletion& completion : *completions) completion->complete(reason);
     completions->clear();
   }
+  waiting_for_room_.clear();
+  served_with_room_.clear();
 }
 
 void Compactor::finish() {
   busy_ = false;
   for (const BytesCompletion& completion : served_) completion->complete(log_->dropped_bytes());
   served_.clear();
+  const std::vector<std::function<void()>> served = std::exchange(served_with_room_, {});
+  for (const std::function<void()>& done : served) done();
 }
 
 }  // namespace dqlite::raft

@@ -1,14 +1,16 @@
-// The answer to a question that an application thread put to the loop.
+// Answer to a question that an application thread put to the loop.
 //
-// Shared by both sides: the asker may give up at its deadline, and the loop may answer later into nothing.
+// Both sides share the object: the asker may give up at its deadline, and an answer after that has no effect.
 // The first answer counts. Any thread.
 #pragma once
 
 #include <memory>
 #include <optional>
 
-#include "raft/node.h"
-#include "raft/node/mutex.h"
+#include "codec/base/clock.h"
+#include "codec/base/mutex.h"
+#include "codec/base/status.h"
+#include "raft/core/types.h"
 
 namespace dqlite::raft {
 
@@ -22,7 +24,7 @@ class Completion {
     done_.notify_all();
   }
 
-  // Nothing: the deadline is over.
+  // Returns nothing if the deadline comes first.
   std::optional<T> wait(Deadline deadline) {
     MutexLock lock(mutex_);
     while (!value_) {

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "raft/node/repair_note.h"
-
 namespace dqlite::raft {
 
 namespace {
@@ -16,17 +14,18 @@ Result<std::unique_ptr<Log>> open_log(Disk& disk, const NodeOptions& options, co
   return Log::open(disk, options.directory, with);
 }
 
-// Its votes are forgotten, and with them whatever they decided.
+// Result for a member that has forgotten its votes: it must not take part any more.
 OpenedLog without_votes(const std::string& reason) {
   OpenedLog opened;
   opened.failed = {Code::kPoisoned, reason +
                                         ". Until then it takes part in nothing, and plain reads see what its "
                                         "databases hold. If no other member is left to join, " +
-                                        kForceAlone};
+                                        kForceNewCluster};
   return opened;
 }
 
-// Shows what can be read; nothing is changed, so whatever brings the file back brings the node back.
+// Result for a log that is not repaired. Nothing on the disk is changed, so restoring the file brings the
+// node back.
 OpenedLog as_far_as_readable(std::unique_ptr<Log> log, const std::string& why,
                              const std::string& what_to_do) {
   OpenedLog opened;
@@ -47,37 +46,30 @@ bool is_alone(const Log& log, NodeId self) {
   return newest.is_voter(self) && newest.voter_count() == 1;
 }
 
-std::string being_repaired(const std::string& damage) {
-  return damage +
-         ". The damaged files are kept beside the log under names that begin with damaged-. This member "
-         "neither votes nor campaigns until a leader, elected by the others, has sent it what is missing, "
-         "which goes by itself; if the others can elect none, because most of them are down or damaged too, "
-         "bring those back, or make the member that has the most a new cluster with dqlite_recover('force')";
-}
-
-// Steps 1 to 3.
-Result<OpenedLog> put_aside(Disk& disk, const NodeOptions& options, const Identity& identity,
-                            std::unique_ptr<Log> readable, const std::optional<RepairNote>& before) {
-  RepairNote note{readable->highest_term() + 1, readable->damage()};
-  // The log that was being repaired is damaged again: all that was acknowledged is still below both terms.
+// Does steps 1 to 3.
+Result<OpenedLog> result_of_write(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                  std::unique_ptr<Log> readable, const std::optional<RepairMarker>& before) {
+  RepairMarker note{readable->highest_term() + 1, readable->damage()};
+  // `before` is set if the log is damaged again during a repair: all that was acknowledged lies below both
+  // terms.
   if (before) note.mute_below = std::max(note.mute_below, before->mute_below);
   readable.reset();
-  Status noted = write_repair_note(disk, options.directory, note);
+  Status noted = write_repair_marker(disk, options.directory, note);
   if (!noted) return noted;
   Result<std::unique_ptr<Log>> log = open_log(disk, options, identity, OnDamage::kPutAside, note.mute_below);
   if (!log) return log.status();
   OpenedLog opened;
   opened.log = std::move(*log);
   opened.mute_below = note.mute_below;
-  opened.damage = being_repaired(note.damage);
+  opened.damage = being_repaired(note);
   opened.lost = note.damage;
   return opened;
 }
 
-// `recover_log` found damage.
+// Called when `recover_log` has found damage.
 Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Identity& identity,
                                bool knows_peers, const std::string& reason,
-                               const std::optional<RepairNote>& note) {
+                               const std::optional<RepairMarker>& note) {
   Result<std::unique_ptr<Log>> readable = open_log(disk, options, identity, OnDamage::kKeepReadable);
   if (!readable) {
     return readable.status().code() == Code::kCorrupt ? Result<OpenedLog>(without_votes(reason))
@@ -86,12 +78,12 @@ Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Ide
   if (is_alone(**readable, identity.node_id) && !knows_peers) {
     OpenedLog opened = as_far_as_readable(
         std::move(*readable), "No other member could repair it",
-        std::string("Restore the file from a copy of this very log and start again; else ") + kForceAlone +
-            ". What is readable can be saved before (.backup, or VACUUM INTO)");
+        std::string("Restore the file from a copy of this very log and start again; else ") +
+            kForceNewCluster + ". What is readable can be saved before (.backup, or VACUUM INTO)");
     opened.is_alone = true;
     return opened;
   }
-  Result<OpenedLog> opened = put_aside(disk, options, identity, std::move(*readable), note);
+  Result<OpenedLog> opened = result_of_write(disk, options, identity, std::move(*readable), note);
   if (opened || opened.status().code() != Code::kFull) return opened;
   const std::string full = opened.status().sentence();
   readable = open_log(disk, options, identity, OnDamage::kKeepReadable);
@@ -101,6 +93,16 @@ Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Ide
 }
 
 }  // namespace
+
+std::string being_repaired(const RepairMarker& note) {
+  const std::string kept =
+      note.is_set_back ? ""
+                       : ". The damaged files are kept beside the log under names that begin with damaged-";
+  return note.damage + kept +
+         ". This member neither votes nor campaigns until a leader, elected by the others, has sent it what is missing, "
+         "which goes by itself; if the others can elect none, because most of them are down or damaged too, "
+         "bring those back, or make the member that has the most a new cluster with dqlite_recover('force')";
+}
 
 LogOptions log_options(const NodeOptions& options, const Identity& identity) {
   LogOptions result;
@@ -126,25 +128,41 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
     return without_votes(options.directory + " belongs to member " + std::to_string(identity.node_id) +
                          " of a cluster, but its log is gone, and with it the votes it gave: " + kJoinAnew);
   }
-  Result<std::optional<RepairNote>> note = read_repair_note(disk, options.directory);
+  Result<std::optional<RepairMarker>> note = read_repair_marker(disk, options.directory);
   if (!note) return note.status();
   Result<std::unique_ptr<Log>> log = open_log(disk, options, identity, OnDamage::kRefuse);
   if (log.status().code() == Code::kCorrupt) {
     return open_damaged(disk, options, identity, knows_peers, log.status().sentence(), *note);
   }
   if (!log) return log.status();
+  if (*note && (*note)->is_set_back && (*log)->hard_state().term < (*note)->mute_below) {
+    // The process ended between steps 1 and 2. Opening the log shows no damage that would begin the repair
+    // again, so step 2 is done here.
+    log->reset();
+    log = open_log(disk, options, identity, OnDamage::kPutAside, (*note)->mute_below);
+    if (!log) return log.status();
+  }
   OpenedLog opened;
   if (*note && (*log)->hard_state().term >= (*note)->mute_below) {
     opened.mute_below = (*note)->mute_below;
-    opened.damage = being_repaired((*note)->damage);
+    opened.damage = being_repaired(**note);
+    opened.was_set_back = (*note)->is_set_back;
     opened.lost = (*note)->damage;
   } else if (*note) {
-    // Cut off between steps 1 and 2, and now all of it is readable: nothing was lost.
-    Status removed = remove_repair_note(disk, options.directory);
+    // The process ended between steps 1 and 2, and all of the log is readable again: nothing was lost.
+    Status removed = remove_repair_marker(disk, options.directory);
     if (!removed) return removed;
   }
   opened.log = std::move(*log);
   return opened;
+}
+
+Result<OpenedLog> open_log_as_set_back(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                       Term seen, const std::string& reason) {
+  const RepairMarker note{seen + kUnheardTerms, reason, true};
+  Status noted = write_repair_marker(disk, options.directory, note);
+  if (!noted) return noted;
+  return open_log_of_member(disk, options, identity, true);
 }
 
 }  // namespace dqlite::raft

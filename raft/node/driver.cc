@@ -1,23 +1,29 @@
 #include "raft/node/driver.h"
 
+#include "codec/base/clock.h"
+#include "raft/node.h"
+
 namespace dqlite::raft {
 
 Driver::Driver(const Parts& parts)
     : parts_(parts),
       loop_(*this),
       transport_(loop_.context(), *this),
-      greeter_(parts.file, parts.reader),
-      identity_(parts.file.identity()) {
+      handshake_(parts.file, parts.reader),
+      identity_(parts.file.identity()),
+      probes_(loop_.context()),
+      lost_probes_(loop_.context(), kPatienceWithLostMs) {
   set_address("");
-  greeter_.set_place({parts.options.failure_domain, parts.options.weight});
-  greeter_.set_hears([this](uint64_t instance, uint64_t nonce) { return transport_.hears(instance, nonce); });
-  greeter_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
-  parts_.published.caught_up.store(true);  // holds nothing yet; `become_member` knows better
+  handshake_.set_place({parts.options.failure_domain, parts.options.weight});
+  handshake_.set_hears(
+      [this](uint64_t instance, uint64_t nonce) { return transport_.hears(instance, nonce); });
+  handshake_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
+  parts_.shared.caught_up.store(true);  // there is no data yet; `become_member` knows better
 }
 
 void Driver::set_address(const std::string& address) {
   address_ = address;
-  greeter_.set_identity(identity_, address_);
+  handshake_.set_identity(identity_, address_);
 }
 
 // --- events ---
@@ -28,7 +34,12 @@ void Driver::on_tick() {
   finished_join_client_.reset();
   transport_.tick();
   if (join_client_) join_client_->tick();
-  if (probe_) probe_->tick(uv_now(loop_.context().loop));
+  if (founding_client_) founding_client_->tick();
+  probes_.tick();
+  life_ms_ += static_cast<uint64_t>(parts_.options.tick_ms);
+  answer_unclaimed();
+  look_for_members();
+  greet_lost_members();
   if (member_) member_->tick();
 }
 
@@ -38,13 +49,13 @@ void Driver::on_soon() {
 
 void Driver::on_turn_end() {
   if (phase_ == Phase::kEnded) return;
-  const NodeId leader_before = parts_.published.leader.load();
-  const Standing before = parts_.published.standing.load();
+  const NodeId leader_before = parts_.shared.leader.load();
+  const Standing before = parts_.shared.standing.load();
   if (member_) member_->turn();
   if (phase_ == Phase::kEnded) return;
-  maybe_end_being_alone();
+  maybe_end_new_cluster();
   const bool changed =
-      parts_.published.leader.load() != leader_before || parts_.published.standing.load() != before;
+      parts_.shared.leader.load() != leader_before || parts_.shared.standing.load() != before;
   if (changed || details_are_stale_) refresh_details();
 }
 
@@ -58,21 +69,25 @@ void Driver::refresh_details() {
   status.identity = identity_;
   status.listening_on = address_;
   if (member_) member_->fill(status);
-  parts_.published.messages_sent.store(transport_.messages_sent());
-  parts_.published.set_details(status);
+  const std::string claimed = warning_of_claims();
+  if (!claimed.empty()) status.warning += (status.warning.empty() ? "" : "; ") + claimed;
+  parts_.shared.messages_sent.store(transport_.messages_sent());
+  parts_.shared.set_details(status);
 }
 
-// A member that moved is answered at its new address at once: the change of the configuration may need its
-// vote [C3].
+// Sets the new address of a member that moved at once: the change of the configuration may need its vote
+// [C3].
 Status Driver::judge_greeting(const net::Hello& hello) {
-  Status judged = greeter_.judge_greeting(hello);
+  if (handshake_.is_of_another_cluster(hello)) claims_.heard(hello, life_ms_);
+  Status judged = handshake_.judge_greeting(hello);
   if (!judged || hello.node_id == 0) return judged;
   Result<net::Address> address = net::parse_address(hello.address);
   if (address) transport_.set_peer(hello.node_id, *address);
   return judged;
 }
 
-// Until this node knows who it is, durably, it takes no part: `greeter_` refuses all greetings of members.
+// Drops messages while this node's membership is not durable; `handshake_` refuses the greetings of members
+// until then.
 void Driver::handle_message(Message message) {
   if (member_ && phase_ == Phase::kMember) member_->step(message);
 }
@@ -81,36 +96,16 @@ void Driver::handle_heard(NodeId peer) {
   if (member_ && phase_ == Phase::kMember) member_->heard_from(peer);
 }
 
-void Driver::handle_join(net::ConnectionId from, const net::JoinRequest& request) {
+void Driver::handle_request(net::ConnectionId from, net::Request request) {
   if (phase_ == Phase::kMember) {
-    member_->handle_join(from, request);
-  } else {
-    transport_.reply(from, answer_without_cluster(request));
+    member_->handle_request(from, std::move(request));
+  } else if (const auto* join = std::get_if<net::JoinRequest>(&request)) {
+    transport_.reply(from, answer_without_cluster(*join));
   }
 }
 
-void Driver::handle_forward(net::ConnectionId from, net::ForwardRequest request) {
-  if (phase_ == Phase::kMember) member_->handle_forward(from, std::move(request));
-}
-
-void Driver::handle_forward_reply(NodeId from, const net::ForwardReply& reply) {
-  if (phase_ == Phase::kMember) member_->handle_forward_reply(from, reply);
-}
-
-void Driver::handle_member_request(net::ConnectionId from, const net::MemberRequest& request) {
-  if (phase_ == Phase::kMember) member_->handle_member_request(from, request);
-}
-
-void Driver::handle_member_reply(NodeId from, const net::MemberReply& reply) {
-  if (phase_ == Phase::kMember) member_->handle_member_reply(from, reply);
-}
-
-void Driver::handle_inquiry(net::ConnectionId from, net::Inquiry inquiry) {
-  if (phase_ == Phase::kMember) member_->handle_inquiry(from, std::move(inquiry));
-}
-
-void Driver::handle_inquiry_reply(NodeId from, net::InquiryReply reply) {
-  if (phase_ == Phase::kMember) member_->handle_inquiry_reply(from, std::move(reply));
+void Driver::handle_reply(NodeId from, net::Reply reply) {
+  if (phase_ == Phase::kMember) member_->handle_reply(from, std::move(reply));
 }
 
 void Driver::handle_boot_report(NodeId from, const net::BootReport& report) {
@@ -178,7 +173,8 @@ void Driver::transfer_leadership(StatusCompletion completion) {
 }
 
 void Driver::set_doubt(const std::string& reason) {
-  // Also while it leaves its cluster: nobody says it again when it is a member of its own.
+  // The doubt is kept in every phase: nobody repeats it after this node has left its cluster for one of its
+  // own.
   if (member_) member_->set_doubt(reason);
 }
 
@@ -199,8 +195,8 @@ void Driver::poison(const Status& reason) {
 }
 
 void Driver::disk_full(const Status& status) {
-  parts_.published.set_warning(status.sentence());
-  if (!status) durable_point_moved();  // the log's own tail may be what takes the space
+  parts_.shared.set_warning(status.sentence());
+  if (!status) durable_point_moved();  // the log's own tail may take the space
 }
 
 void Driver::shut_down() {
@@ -222,11 +218,15 @@ void Driver::end(Standing standing, const Status& reason) {
   transport_.close();
   join_client_.reset();
   finished_join_client_.reset();
-  probe_.reset();
-  parts_.published.end(standing, reason);
+  founding_client_.reset();
+  probes_.cancel();
+  lost_probes_.cancel();
+  parts_.shared.end(standing, reason);
   if (member_) member_->fail_all(reason);
   for (const IndexCompletion& waiter : join_waiters_) waiter->complete(reason);
   for (const StatusCompletion& waiter : founding_waiters_) waiter->complete(reason);
+  for (const auto& [has_data, waiter] : claim_waiters_) waiter->complete(reason);
+  claim_waiters_.clear();
   join_waiters_.clear();
   founding_waiters_.clear();
 }

@@ -1,32 +1,41 @@
-// What happens on a node's loop thread: the node's standing from new to member to stopped, and the way of
-// every event to the part that knows what to do.
+// Driver of a node: takes it from new to member to stopped, and hands every event to the part that handles
+// it.
 //
 //   new ──bootstrap──► founding ──► member
 //   new ──join──► joining ⇄ (asks again) ──taken in──► entering ──► member
+//                 joining ──all machines of its list promised──► founding ──► member
 //   member ──recover, by force──► leaving ──► member, alone
 //
-// Disk work of these steps (raft/node/member_files.h) is done by the reader. Loop thread only, but for the
-// constructor and `begin_as`, which come before the loop runs. A fault of any part ends in `poison`: from
-// then on nothing is sent, stored or acknowledged, the state machine and all waiters are told, and the node's
-// files are left as they are.
+// The reader does the disk work of these steps (raft/node/member_files.h). Loop thread only, except for the
+// constructor and the section "before the loop runs". A fault of any part ends in `poison`: from then on
+// nothing is sent, stored or acknowledged, the state machine and all waiters are told, and the node's files
+// are left as they are.
 #pragma once
 
 #include <memory>
 
+#include "codec/base/clock.h"
+#include "raft/net/probe.h"
 #include "raft/net/transport.h"
+#include "raft/node.h"
+#include "raft/node/address_claims.h"
+#include "raft/node/force_new_cluster.h"
+#include "raft/node/founding_client.h"
 #include "raft/node/join_client.h"
-#include "raft/node/live_member.h"
-#include "raft/node/lone_cluster.h"
-#include "raft/node/loop.h"
+#include "raft/node/member_runtime.h"
+#include "raft/node/uv_loop.h"
+#include "raft/state_machine.h"
 
 namespace dqlite::raft {
 
-// What `Driver::recover` led to.
-struct LoneAnswer {
+// Result of `Driver::recover`.
+struct NewClusterAnswer {
   bool leads = false;  // soon, as a cluster of one
   std::string text;
 };
-using LoneCompletion = std::shared_ptr<Completion<Result<LoneAnswer>>>;
+using NewClusterCompletion = std::shared_ptr<Completion<Result<NewClusterAnswer>>>;
+
+using Addresses = std::vector<net::Address>;
 
 class Driver final : public LoopDelegate, public net::TransportDelegate {
  public:
@@ -36,7 +45,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
     Disk& disk;
     IdentityFile& file;
     StateMachine& machine;
-    Published& published;
+    SharedNodeState& shared;
     Worker& reader;
     LogWriter& writer;
     Applier& applier;
@@ -44,23 +53,33 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
 
   explicit Driver(const Parts& parts);
 
-  [[nodiscard]] Loop& loop() { return loop_; }
+  [[nodiscard]] UvLoop& loop() { return loop_; }
   [[nodiscard]] net::Transport& transport() { return transport_; }
 
   // --- before the loop runs ---
-  // Where others reach this node; empty without network.
+  // Address at which others reach this node; empty without network.
   void set_address(const std::string& address);
   void begin_as_member(const MemberFiles& files) { become_member(files); }
-  void resume_join(const net::Address& target);
-  // A member that will be told at once to fail: nobody takes it for a new node meanwhile.
+  void resume_join(const Addresses& targets, const FoundingPromise& promise);
+  // Marks a member that is about to fail, so that nobody takes it for a new node meanwhile.
   void begin_as_failed() { phase_ = Phase::kEntering; }
-  // What the node is, for `status` from the first moment on.
+  // Publishes what `status` shows. Called before the loop runs, too, so that there is a status from the first
+  // moment on.
   void refresh_details();
 
   // --- asked by application threads, by way of the loop ---
   void bootstrap(bool adopted, StatusCompletion completion);
-  // Completed with the index that must be applied here before the node counts as joined.
-  void join(const net::Address& target, IndexCompletion completion);
+  // See Node::check_unclaimed.
+  void check_unclaimed(bool has_data, StatusCompletion completion);
+  // Joins the cluster of the only target, or that of any of several targets. If none of several has one, they
+  // found a cluster together. Completed with the index that must be applied here before the node counts as
+  // joined.
+  void join(const Addresses& targets, IndexCompletion completion);
+  // Addresses where a member looks for the others while it hears of no leader.
+  void look_for_members_at(const Addresses& places) { places_ = places; }
+  // Founds the cluster without those machines of the list that do not answer. Completed when this node
+  // belongs to a cluster.
+  void found_without_missing(StatusCompletion completion);
   void propose(Proposal proposal);
   void propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion);
   void change_members(const MemberChange& change, Deadline deadline, const MemberCompletion& completion);
@@ -69,13 +88,13 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void confirm_leadership(Term term, const StatusCompletion& completion);
   void read_index(const IndexCompletion& completion);
   void transfer_leadership(StatusCompletion completion);
-  void recover(bool force, const LoneCompletion& completion);
+  void recover(bool force, const NewClusterCompletion& completion);
   void set_doubt(const std::string& reason);
-  void set_weight(uint64_t weight) { greeter_.set_place({parts_.options.failure_domain, weight}); }
+  void set_weight(uint64_t weight) { handshake_.set_place({parts_.options.failure_domain, weight}); }
   void durable_point_moved();
   void drop_log_prefix(const BytesCompletion& completion);
   void shut_down();
-  // Every thread of the node has ended.
+  // Called when every thread of the node has ended.
   void close_log() {
     if (member_) member_->close_log();
   }
@@ -86,7 +105,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void ticket_decided(uint64_t ticket, const Result<Index>& outcome);
 
  private:
-  // kLeaving: a member that is made a cluster of one, until its identity says so.
+  // kLeaving: the member is being made a cluster of one, until its identity says so.
   enum class Phase : uint8_t { kNew, kFounding, kJoining, kEntering, kMember, kLeaving, kEnded };
 
   // --- LoopDelegate ---
@@ -95,22 +114,19 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void on_turn_end() override;
   void on_turn_sent() override;
   [[nodiscard]] bool has_peers() const override { return transport_.has_peers(); }
+  [[nodiscard]] bool is_gathering() const override { return member_ && member_->is_gathering(); }
 
   // --- net::TransportDelegate ---
-  net::Hello greeting(NodeId) override { return greeter_.greeting(); }
+  net::Hello greeting(NodeId peer) override { return handshake_.greeting(peer); }
   Status judge_greeting(const net::Hello& hello) override;
   Status judge_answer(NodeId peer, const net::Hello& answer) override {
-    return greeter_.judge_answer(peer, answer);
+    return handshake_.judge_answer(peer, answer);
   }
   void handle_message(Message message) override;
   void handle_heard(NodeId peer) override;
-  void handle_join(net::ConnectionId from, const net::JoinRequest& request) override;
-  void handle_forward(net::ConnectionId from, net::ForwardRequest request) override;
-  void handle_forward_reply(NodeId from, const net::ForwardReply& reply) override;
-  void handle_member_request(net::ConnectionId from, const net::MemberRequest& request) override;
-  void handle_member_reply(NodeId from, const net::MemberReply& reply) override;
-  void handle_inquiry(net::ConnectionId from, net::Inquiry inquiry) override;
-  void handle_inquiry_reply(NodeId from, net::InquiryReply reply) override;
+  void handle_request(net::ConnectionId from, net::Request request) override;
+  void handle_reply(NodeId from, net::Reply reply) override;
+  void handle_founding(net::ConnectionId from, const net::FoundingRequest& request) override;
   void handle_boot_report(NodeId from, const net::BootReport& report) override;
   void handle_link_lost(NodeId peer) override;
   bool takes_clients() override { return parts_.options.client_arrived != nullptr; }
@@ -120,47 +136,82 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
 
   // --- becoming a member ---
   void founded(const Result<MemberFiles>& files);
-  void store_target(const net::Address& target);
+  void store_targets(const Addresses& targets);
   void target_not_stored(const Status& reason);
-  void begin_asking(const net::Address& target);
+  void begin_asking(const Addresses& targets);
   void retire_join_client();
   void taken_in(const net::JoinReply& reply);
   void entered(const net::JoinReply& reply, const net::Address& leader, const Result<MemberFiles>& files);
   void become_member(const MemberFiles& files);
   void join_held_up();
   void store_removal();
+  void renumber(uint64_t start);
   void set_identity(const Identity& identity);
   void publish_standing(Standing standing);
   void abandon_join(const Status& reason);
-  void join_as_member(const net::Address& target, const IndexCompletion& completion);
-  [[nodiscard]] net::JoinReply answer_without_cluster(const net::JoinRequest& request) const;
+  void join_as_member(const Addresses& targets, const IndexCompletion& completion);
+  [[nodiscard]] net::JoinReply answer_without_cluster(const net::JoinRequest& request);
+
+  // --- one list for all machines (driver_founding.cc) ---
+  void begin_asking_all(const Addresses& list);
+  void look_up_target();
+  void ask_member(const net::Address& member);
+  void member_held_up();
+  void found_with_list();
+  void look_for_members();
+  Status met(const Result<net::ProbeAnswer>& answer);
+  [[nodiscard]] net::Hello greeting_of_member() const;
+
+  // --- the address of a lost member (driver_claims.cc) ---
+  void answer_unclaimed();
+  [[nodiscard]] std::string warning_of_claims() const;
+  void greet_lost_members();
 
   // --- becoming a cluster of one (driver_recovery.cc) ---
-  void roll_called(bool force, const Status& refusal, const LoneCompletion& completion);
-  void decided(const LonePlan& plan, const Result<Identity>& identity, const LoneCompletion& completion);
-  void maybe_end_being_alone();
+  void quorum_probed(bool force, const Status& refusal, const NewClusterCompletion& completion);
+  void decided(const NewClusterPlan& plan, const Result<Identity>& identity,
+               const NewClusterCompletion& completion);
+  void maybe_end_new_cluster();
 
   // --- the end ---
   [[nodiscard]] Status refusal_without_cluster() const;
   void end(Standing standing, const Status& reason);
 
   const Parts parts_;
-  Loop loop_;
+  UvLoop loop_;
   net::Transport transport_;
-  Greeter greeter_;
+  HandshakePolicy handshake_;
   std::string address_;
   Identity identity_;
   Phase phase_ = Phase::kNew;
   Status end_reason_;
   bool details_are_stale_ = true;
-  // Some cluster may count this node as a member because of an earlier request.
+  // True if some cluster may count this node as a member because of an earlier request.
   bool join_may_have_effect_ = false;
-  Index alone_at_ = 0;  // the entry that makes this node a cluster of one, until that is committed
-  std::unique_ptr<LiveMember> member_;
+  // Index of the entry that makes this node a cluster of one, until that is committed; else 0.
+  Index alone_at_ = 0;
+  std::unique_ptr<MemberRuntime> member_;
   std::unique_ptr<JoinClient> join_client_;
   std::unique_ptr<JoinClient> finished_join_client_;  // its callback may still be on the stack
-  // A member that asks whether a node is of its own cluster.
-  std::unique_ptr<net::Exchange> probe_;
+  std::unique_ptr<FoundingClient> founding_client_;   // while joining, if several machines were named
+  FoundingPromise promise_;
+  bool reached_itself_ = false;  // the join under way has led to this node
+  std::unique_ptr<net::Lookup> target_lookup_;
+  bool target_is_one_machine_ = false;  // as that lookup has shown
+  // Search of a member for the others of its cluster.
+  net::Probes probes_;
+  Addresses places_;
+  unsigned looks_ = 0;
+  int ticks_to_look_ = 0;
+  bool has_looking_warning_ = false;
+  static constexpr uint64_t kPatienceWithLostMs = 10000;
+  net::Probes lost_probes_;
+  int ticks_to_greet_ = 0;
+  AddressClaims claims_;
+  // Age of the driver, counted in ticks: after a pause of the whole process, the greetings that wait are read
+  // before time passes.
+  uint64_t life_ms_ = 0;
+  std::vector<std::pair<bool, StatusCompletion>> claim_waiters_;
   std::vector<IndexCompletion> join_waiters_;
   std::vector<StatusCompletion> founding_waiters_;
 };

@@ -1,7 +1,19 @@
-// How a node becomes a member: the part of the driver that founds a cluster or enters one.
+// Part of the driver that makes a node a member: it founds a cluster or joins one.
+#include "raft/net/address_list.h"
 #include "raft/node/driver.h"
 
 namespace dqlite::raft {
+
+namespace {
+
+// True if the name may stand for all machines: the others reach this node at another address.
+bool is_service(const net::Address& name, const std::string& own_address) {
+  sockaddr_storage ignored;
+  return name.text() != own_address && name.host != "localhost" &&
+         !net::numeric_socket_address(name, ignored);
+}
+
+}  // namespace
 
 // --- founding ---
 
@@ -39,35 +51,56 @@ void Driver::founded(const Result<MemberFiles>& files) {
   std::vector<StatusCompletion> waiters;
   waiters.swap(founding_waiters_);
   if (!files) {
-    // Still new, unless the last step may have been taken.
-    phase_ = Phase::kNew;
-    for (const StatusCompletion& waiter : waiters) waiter->complete(files.status().in("founding a cluster"));
-    if (parts_.file.identity().node_id != 0) poison(files.status().in("founding a cluster"));
+    const Status reason = files.status().in("founding a cluster");
+    // The node is still new, unless the last step may have been taken. If it may, the node fails, and the
+    // others stay bound by their promises to follow it.
+    if (reason.code() == Code::kPoisoned || parts_.file.identity().node_id != 0) {
+      poison(reason);
+    } else {
+      phase_ = founding_client_ ? Phase::kJoining : Phase::kNew;
+      if (founding_client_) founding_client_->go_on();
+    }
+    for (const StatusCompletion& waiter : waiters) waiter->complete(reason);
     return;
   }
   become_member(*files);
   for (StatusCompletion& waiter : waiters) member_->when_leading(std::move(waiter));
+  // Index of the leader's first entry, which follows the first configuration.
+  constexpr Index kLeads = 2;
+  for (const IndexCompletion& waiter : join_waiters_) waiter->complete(kLeads);
+  join_waiters_.clear();
 }
 
 void Driver::become_member(const MemberFiles& files) {
   set_identity(files.identity);
   const MemberServices services{parts_.options,
                                 parts_.machine,
-                                parts_.published,
+                                parts_.shared,
                                 loop_,
                                 parts_.reader,
                                 parts_.writer,
                                 parts_.applier,
                                 transport_,
                                 parts_.disk,
-                                greeter_,
+                                handshake_,
                                 [this](const Status& reason) { poison(reason); },
-                                [this] { store_removal(); }};
-  member_ = std::make_unique<LiveMember>(services, identity_, address_, files);
+                                [this] { store_removal(); },
+                                [this](uint64_t start) { renumber(start); },
+                                [this](const net::Address& address, net::Probes::Done done) {
+                                  net::Hello stranger = greeting_of_member();
+                                  stranger.cluster_id = {};
+                                  probes_.ask(address, 0, stranger, std::nullopt, std::move(done));
+                                }};
+  member_ = std::make_unique<MemberRuntime>(services, identity_, address_, files);
   phase_ = Phase::kMember;
+  if (founding_client_) places_ = founding_client_->list();
+  founding_client_.reset();
+  parts_.shared.set_warning("");
+  claims_ = {};
 }
 
-// Known from the first moment of the next life. A failure loses nothing else: any member tells it again.
+// Stores the removal, so that the next process knows it from its first moment on. A failure loses nothing
+// else: any member tells it again.
 void Driver::store_removal() {
   if (identity_.removed) return;
   identity_.removed = true;
@@ -78,88 +111,119 @@ void Driver::store_removal() {
   });
 }
 
+// Raises this start's number, so that the others take this process for newer than the last one that they know
+// (raft/node/peer_records.h). After a failure they report that one again.
+void Driver::renumber(uint64_t start) {
+  parts_.reader.post([this, start] {
+    Identity identity = parts_.file.identity();
+    if (identity.boot_counter >= start) return;
+    identity.boot_counter = start;
+    if (!parts_.file.save(identity)) return;
+    loop_.post([this, start] {
+      identity_.boot_counter = start;
+      set_identity(identity_);
+    });
+  });
+}
+
 // --- joining ---
 
-void Driver::join(const net::Address& target, IndexCompletion completion) {
+void Driver::join(const Addresses& targets, IndexCompletion completion) {
   switch (phase_) {
     case Phase::kEnded:
       return completion->complete(end_reason_);
     case Phase::kFounding:
+      if (founding_client_) break;
       return completion->complete(
           Status(Code::kRefused, "this node is founding a cluster of its own just now"));
     case Phase::kMember:
-      return join_as_member(target, completion);
+      return join_as_member(targets, completion);
     case Phase::kLeaving:
       return completion->complete(refusal_without_cluster());
     case Phase::kEntering:
-      join_waiters_.push_back(std::move(completion));
-      return;
     case Phase::kNew:
     case Phase::kJoining:
       break;
   }
   join_waiters_.push_back(std::move(completion));
-  if (phase_ == Phase::kJoining && join_client_ && join_client_->target() == target) return;
+  if (phase_ == Phase::kEntering || phase_ == Phase::kFounding) return;
+  const bool is_asked = founding_client_ ? founding_client_->list() == targets
+                                         : join_client_ && targets == Addresses{join_client_->target()};
+  if (phase_ == Phase::kJoining && is_asked) return;
   phase_ = Phase::kJoining;
   retire_join_client();
-  store_target(target);
+  founding_client_.reset();
+  store_targets(targets);
 }
 
-// Its target is given up, but not forgotten if it may count this node as a member. Not from inside a call of
-// the client.
+// Gives up the target. If its cluster may count this node as a member, that is remembered. Must not be called
+// from inside a call of the client.
 void Driver::retire_join_client() {
   if (!join_client_) return;
   if (!join_client_->is_without_effect()) join_may_have_effect_ = true;
   join_client_.reset();
 }
 
-// Begun in an earlier life: who knows what was answered then.
-void Driver::resume_join(const net::Address& target) {
+// Goes on with a join that an earlier process began. It may have had an effect, since what was answered then
+// is not known.
+void Driver::resume_join(const Addresses& targets, const FoundingPromise& promise) {
   join_may_have_effect_ = true;
-  begin_asking(target);
+  promise_ = promise;
+  begin_asking(targets);
 }
 
-// Durable before the first request leaves [B7].
-void Driver::store_target(const net::Address& target) {
-  parts_.reader.post([this, target] {
+// Stores the targets before the first request leaves [B7].
+void Driver::store_targets(const Addresses& targets) {
+  parts_.reader.post([this, targets] {
     Identity identity = parts_.file.identity();
-    identity.join_target = target.text();
+    identity.join_target = net::text(targets);
     Status saved = parts_.file.save(identity);
-    loop_.post([this, target, identity, saved] {
+    loop_.post([this, targets, identity, saved] {
       if (phase_ != Phase::kJoining) return;
       if (!saved) return target_not_stored(saved.in("storing the target of the join"));
       set_identity(identity);
-      begin_asking(target);
+      begin_asking(targets);
     });
   });
 }
 
-// This node is what it was before: new, or on its way into the cluster it asked first.
+// Makes this node what it was before: new, or on its way into the cluster that it asked first.
 void Driver::target_not_stored(const Status& reason) {
   retire_join_client();
-  Result<net::Address> earlier = net::parse_address(identity_.join_target);
+  Result<Addresses> earlier = net::parse_address_list(identity_.join_target);
   if (!join_may_have_effect_ || !earlier) return abandon_join(reason);
   for (const IndexCompletion& waiter : join_waiters_) waiter->complete(reason);
   join_waiters_.clear();
   begin_asking(*earlier);
 }
 
-void Driver::begin_asking(const net::Address& target) {
+void Driver::begin_asking(const Addresses& targets) {
   retire_join_client();
+  founding_client_.reset();
+  reached_itself_ = false;
+  target_lookup_.reset();
+  target_is_one_machine_ = false;
   phase_ = Phase::kJoining;
   publish_standing(Standing::kJoining);
+  if (targets.size() > 1) return begin_asking_all(targets);
   join_client_ = std::make_unique<JoinClient>(
-      loop_.context(), target, greeter_.greeting(),
+      loop_.context(), targets.front(), handshake_.greeting(),
       JoinClient::Events{[this](const net::JoinReply& reply) { taken_in(reply); },
                          [this] { join_held_up(); }});
 }
 
-// Tells who waits what is in the way; it goes on asking all the same.
+// Reports what is in the way. The client goes on asking all the same.
 void Driver::join_held_up() {
+  if (founding_client_) return member_held_up();
+  if (reached_itself_ && is_service(join_client_->target(), address_)) {
+    finished_join_client_ = std::move(join_client_);
+    return begin_asking_all({finished_join_client_->target()});
+  }
   const Status& problem = join_client_->problem();
-  parts_.published.set_warning("joining the cluster at " + join_client_->target().text() + ": " +
-                               problem.sentence());
+  parts_.shared.set_warning("joining the cluster at " + join_client_->target().text() + ": " +
+                            problem.sentence());
   if (failure_class(problem.code()) != FailureClass::kCaller) return;
+  if (!target_is_one_machine_ && is_service(join_client_->target(), address_)) return look_up_target();
   if (!join_may_have_effect_ && join_client_->is_without_effect()) return abandon_join(problem);
   for (const IndexCompletion& waiter : join_waiters_) waiter->complete(problem);
   join_waiters_.clear();
@@ -167,20 +231,20 @@ void Driver::join_held_up() {
 
 void Driver::set_identity(const Identity& identity) {
   identity_ = identity;
-  greeter_.set_identity(identity_, address_);
+  handshake_.set_identity(identity_, address_);
   details_are_stale_ = true;
 }
 
 void Driver::publish_standing(Standing standing) {
-  parts_.published.standing.store(standing);
-  parts_.published.changed();
+  parts_.shared.standing.store(standing);
+  parts_.shared.changed();
   details_are_stale_ = true;
 }
 
-// No cluster can know of this node: it is new again, and may found a cluster or join another.
+// Makes this node new again. No cluster can know of it, so it may found one or join another.
 void Driver::abandon_join(const Status& reason) {
-  phase_ = Phase::kEntering;  // until the disk has forgotten the target, too
-  parts_.published.set_warning("");
+  phase_ = Phase::kEntering;  // until the target is removed from the disk, too
+  parts_.shared.set_warning("");
   finished_join_client_ = std::move(join_client_);
   parts_.reader.post([this, reason] {
     Identity identity = parts_.file.identity();
@@ -211,50 +275,44 @@ void Driver::taken_in(const net::JoinReply& reply) {
 void Driver::entered(const net::JoinReply& reply, const net::Address& leader,
                      const Result<MemberFiles>& files) {
   if (phase_ != Phase::kEntering) return;
-  // The cluster counts this node as a member already: a node that cannot store that must not go on as if it
-  // were new.
+  // The cluster counts this node as a member already. If the node cannot store that, it must not go on as if
+  // it were new.
   if (!files) return poison(files.status().in("entering the cluster"));
-  parts_.published.set_warning("");
   become_member(*files);
   transport_.set_peer(reply.leader, leader);
-  transport_.wake(reply.leader);  // a greeting from a member: its own link need not wait for its back-off
+  transport_.wake(reply.leader);  // greets the leader, whose own link then needs no back-off
   for (const IndexCompletion& waiter : join_waiters_) waiter->complete(reply.commit);
+  for (const StatusCompletion& waiter : founding_waiters_) waiter->complete(Status::ok());
   join_waiters_.clear();
+  founding_waiters_.clear();
 }
 
-// Joining again is fine if it is the same cluster.
-void Driver::join_as_member(const net::Address& target, const IndexCompletion& completion) {
+// Accepts a repeated join if the target is of the same cluster.
+void Driver::join_as_member(const Addresses& targets, const IndexCompletion& completion) {
   if (member_->is_removed()) return completion->complete(refusal_of_removed());
-  if (target.text() == address_) return completion->complete(member_->commit_index());
+  places_ = targets;
+  const net::Address& target = targets.front();
+  if (targets.size() > 1 || target.text() == address_) return completion->complete(member_->commit_index());
   if (const std::optional<Status> link = member_->link_to(target.text())) {
     if (!*link) return completion->complete(Status(Code::kRefused, link->sentence()));
     return completion->complete(member_->commit_index());
   }
-  if (probe_)
-    return completion->complete(Status(Code::kBusy, "another join is being checked just now: try again"));
-  net::Hello hello = greeter_.greeting();
-  hello.node_id = 0;
-  const net::JoinRequest request{hello.instance, address_, target.text()};
-  constexpr uint64_t kTimeoutMs = 3000;
-  probe_ = std::make_unique<net::Exchange>(
-      loop_.context(), target, 0, hello, request, kTimeoutMs,
-      [this, target, completion](Result<net::JoinReply> reply) {
-        loop_.post([this] { probe_.reset(); });
-        const bool is_same =
-            reply && (reply->code == net::JoinCode::kMember || reply->code == net::JoinCode::kRedirect ||
-                      reply->code == net::JoinCode::kLater);
-        if (is_same) return completion->complete(member_->commit_index());
-        completion->complete(
-            Status(Code::kRefused, "this node is a member of cluster " + identity_.cluster_id.text() +
-                                       " already and cannot join the one at " + target.text() + ": " +
-                                       (reply ? reply->sentence : reply.status().sentence())));
-      });
+  probes_.ask(target, 0, greeting_of_member(), std::nullopt,
+              [this, target, completion](const Result<net::ProbeAnswer>& answer) {
+                const Status same = met(answer);
+                if (same) return completion->complete(member_->commit_index());
+                completion->complete(Status(Code::kRefused, "this node is a member of cluster " +
+                                                                identity_.cluster_id.text() +
+                                                                " already and cannot join the one at " +
+                                                                target.text() + ": " + same.sentence()));
+              });
 }
 
-net::JoinReply Driver::answer_without_cluster(const net::JoinRequest& request) const {
+net::JoinReply Driver::answer_without_cluster(const net::JoinRequest& request) {
   net::JoinReply reply;
   reply.code = net::JoinCode::kRefused;
   if (request.instance == identity_.instance) {
+    reached_itself_ = true;
     reply.sentence = request.target + " is this node itself: name a member of the cluster to join";
   } else if (phase_ == Phase::kJoining && identity_.join_target == request.address) {
     reply.sentence =

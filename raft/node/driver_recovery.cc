@@ -1,10 +1,10 @@
-// How a member that lost its majority becomes a cluster of one: the part of the driver that carries out
-// raft/node/lone_cluster.h while the node runs.
+// Part of the driver that makes a running member a cluster of one after its majority was lost
+// (raft/node/force_new_cluster.h).
 #include "raft/node/driver.h"
 
 namespace dqlite::raft {
 
-void Driver::recover(bool force, const LoneCompletion& completion) {
+void Driver::recover(bool force, const NewClusterCompletion& completion) {
   switch (phase_) {
     case Phase::kEnded:
       return completion->complete(end_reason_);
@@ -25,7 +25,8 @@ void Driver::recover(bool force, const LoneCompletion& completion) {
     case Phase::kMember:
       break;
   }
-  // What it holds is older than what the cluster agreed on without it, and its own users were told to go.
+  // A removed member is older than what the cluster agreed on without it, and its users are told to let it
+  // join again.
   if (member_->is_removed()) {
     return completion->complete(Status(
         Code::kRefused,
@@ -33,13 +34,13 @@ void Driver::recover(bool force, const LoneCompletion& completion) {
             ". It is not recovered by force, since the cluster went on without it: recover a member. If that whole "
             "cluster is lost, move dqlite-node away: the database file is then the first state of a new one"));
   }
-  member_->call_roll(
-      [this, force, completion](const Status& refusal) { roll_called(force, refusal, completion); });
+  member_->probe_quorum(
+      [this, force, completion](const Status& refusal) { quorum_probed(force, refusal, completion); });
 }
 
-void Driver::roll_called(bool force, const Status& refusal, const LoneCompletion& completion) {
+void Driver::quorum_probed(bool force, const Status& refusal, const NewClusterCompletion& completion) {
   if (phase_ != Phase::kMember) return completion->complete(refusal ? refusal_without_cluster() : refusal);
-  const LonePlan plan = member_->lone_plan();
+  const NewClusterPlan plan = member_->new_cluster_plan();
   Status allowed = refusal;
   if (allowed && plan.kept < plan.self.id) {
     allowed = {Code::kRefused,
@@ -50,50 +51,50 @@ void Driver::roll_called(bool force, const Status& refusal, const LoneCompletion
     const std::string text =
         allowed ? text_of_proposal(plan)
                 : "Nothing was changed, and dqlite_recover('force') would be refused: " + allowed.sentence();
-    return completion->complete(LoneAnswer{false, text});
+    return completion->complete(NewClusterAnswer{false, text});
   }
   if (!allowed) return completion->complete(allowed);
-  phase_ = Phase::kLeaving;  // no message comes in any more
+  phase_ = Phase::kLeaving;  // messages are no longer taken in
   parts_.reader.post([this, plan, completion] {
-    Result<Identity> identity = decide_to_be_alone(parts_.file);
+    Result<Identity> identity = decide_new_cluster(parts_.file);
     loop_.post([this, plan, identity, completion] { decided(plan, identity, completion); });
   });
 }
 
-void Driver::decided(const LonePlan& plan, const Result<Identity>& identity,
-                     const LoneCompletion& completion) {
+void Driver::decided(const NewClusterPlan& plan, const Result<Identity>& identity,
+                     const NewClusterCompletion& completion) {
   if (phase_ != Phase::kLeaving) return completion->complete(end_reason_);
   if (!identity) {
     const Status reason = identity.status().in("making this node a cluster of one");
     completion->complete(reason);
     phase_ = Phase::kMember;
-    // It may be on the disk all the same: then this is no member of the old cluster any more.
+    // The decision may be on the disk all the same: then this is no member of the old cluster any more.
     if (failure_class(reason.code()) == FailureClass::kFatal) poison(reason);
     return;
   }
   set_identity(*identity);
   const std::string report = text_of_report(plan, identity->cluster_id);
-  if (!member_->can_become_alone()) {
-    completion->complete(LoneAnswer{false, report + " " + kAtNextStart});
+  if (!member_->can_force_new_cluster()) {
+    completion->complete(NewClusterAnswer{false, report + " " + kAtNextStart});
     return poison({Code::kPoisoned, "this node was made a cluster of one by dqlite_recover('force'). " +
                                         std::string(kAtNextStart)});
   }
   phase_ = Phase::kMember;
-  Result<Index> at = member_->become_alone(*identity);
+  Result<Index> at = member_->force_new_cluster(*identity);
   if (!at) {
     completion->complete(at.status());
     return poison(at.status());
   }
   alone_at_ = *at;
-  completion->complete(LoneAnswer{true, report});
+  completion->complete(NewClusterAnswer{true, report});
 }
 
-// A failure costs nothing: the next start does it once more.
-void Driver::maybe_end_being_alone() {
+// Does the last step when the entry is committed. A failure costs nothing: the next start repeats it.
+void Driver::maybe_end_new_cluster() {
   if (alone_at_ == 0 || member_->commit_index() < alone_at_) return;
   alone_at_ = 0;
-  identity_.becomes_alone = false;
-  parts_.reader.post([this] { (void)end_being_alone(parts_.file); });
+  identity_.forces_new_cluster = false;
+  parts_.reader.post([this] { (void)end_new_cluster(parts_.file); });
 }
 
 }  // namespace dqlite::raft

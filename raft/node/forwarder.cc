@@ -1,10 +1,12 @@
 #include "raft/node/forwarder.h"
 
+#include "codec/base/clock.h"
+
 namespace dqlite::raft {
 
 namespace {
 
-// It certainly had no effect, and another moment or node may do better.
+// True if the command certainly had no effect, and another moment or node may do better.
 bool may_be_tried_again(Code code) {
   return code == Code::kNotLeader || code == Code::kNotCommitted || code == Code::kBusy ||
          code == Code::kNoQuorum;
@@ -80,7 +82,7 @@ void Forwarder::handle_reply(NodeId from, const net::ForwardReply& reply) {
   refused(reply.request_id, reply.status ? Result<Index>(reply.index) : Result<Index>(reply.status));
 }
 
-// The end of one attempt: done, or to be tried again at the next tick.
+// Ends one attempt: the command is done, or is tried again at the next tick.
 void Forwarder::refused(uint64_t id, const Result<Index>& outcome) {
   const auto found = commands_.find(id);
   if (found == commands_.end()) return;

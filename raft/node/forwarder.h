@@ -1,25 +1,29 @@
-// Commands that depend on nothing and may be proposed by whoever leads (Node::propose_anywhere), on both
-// sides: sent to the leader by this node, and taken from other members while this node leads.
+// Forwards commands that depend on no earlier entry, so that any leader may propose them
+// (Node::propose_anywhere). Both sides are here: this node's commands go to the leader, and those of other
+// members are taken while this node leads.
 //
-// A command is tried again as long as it certainly had no effect; an outcome that nobody knows (the link to
-// the leader broke after the command was sent) is told as such, and not repeated. Loop thread.
+// A command is tried again as long as it certainly had no effect. If its outcome is not known, because the
+// link to the leader broke after the command was sent, the caller is told so, and the command is not
+// repeated. Loop thread.
 #pragma once
 
 #include <map>
 #include <unordered_map>
 
+#include "codec/base/clock.h"
+#include "raft/core/core.h"
 #include "raft/net/network.h"
 #include "raft/node/completion.h"
-#include "raft/node/executor.h"
+#include "raft/node/event_loop.h"
 
 namespace dqlite::raft {
 
 class Forwarder {
  public:
-  // `propose` hands a payload to the core, to be answered through `decided` under the ticket.
+  // `propose` hands a payload to the core; `decided` gets the outcome, with the same ticket.
   using Propose = std::function<void(uint64_t ticket, SharedBytes payload)>;
 
-  Forwarder(Core& core, net::Network& network, const Executor& loop, Propose propose)
+  Forwarder(Core& core, net::Network& network, const EventLoop& loop, Propose propose)
       : core_(core), network_(network), loop_(loop), propose_(std::move(propose)) {}
 
   void begin(SharedBytes payload, Deadline deadline, IndexCompletion completion);
@@ -27,7 +31,7 @@ class Forwarder {
   void handle_reply(NodeId from, const net::ForwardReply& reply);
   void handle_link_lost(NodeId peer);
   void decided(uint64_t ticket, const Result<Index>& outcome);
-  // Tries what waits, and ends what is late. Once per tick, and when a leader becomes known.
+  // Tries waiting commands again, and ends those that are past their deadline. Called once per tick.
   void try_waiting();
   void fail_all(const Status& reason);
 
@@ -36,8 +40,8 @@ class Forwarder {
     SharedBytes payload;
     Deadline deadline;
     IndexCompletion completion;
-    NodeId sent_to = 0;     // 0: not on its way
-    bool proposed = false;  // here
+    NodeId sent_to = 0;     // leader that has it; 0: none
+    bool proposed = false;  // to this node's own core
     Status last_refusal;
   };
   struct Guest {
@@ -51,11 +55,11 @@ class Forwarder {
 
   Core& core_;
   net::Network& network_;
-  const Executor& loop_;
+  const EventLoop& loop_;
   const Propose propose_;
   uint64_t next_id_ = 1;
   std::map<uint64_t, Command> commands_;        // by ticket, which is also the request id
-  std::unordered_map<uint64_t, Guest> guests_;  // by ticket
+  std::unordered_map<uint64_t, Guest> guests_;  // commands of other members, by ticket
 };
 
 }  // namespace dqlite::raft

@@ -12,21 +12,26 @@ constexpr uint64_t kLaterMs = 300;
 }  // namespace
 
 JoinClient::JoinClient(net::Context& context, const net::Address& target, const net::Hello& hello,
-                       Events events)
-    : context_(context), target_(target), hello_(hello), events_(std::move(events)), ask_at_(target) {}
+                       Events events, std::string list)
+    : context_(context),
+      target_(target),
+      hello_(hello),
+      named_(list.empty() ? target.text() : std::move(list)),
+      events_(std::move(events)),
+      ask_at_(target) {}
 
 void JoinClient::tick() {
   finished_.reset();
   const uint64_t now = uv_now(context_.loop);
   if (exchange_) {
     exchange_->tick(now);
-  } else if (!done_ && now >= next_at_ms_) {
+  } else if (!done_ && !is_paused_ && now >= next_at_ms_) {
     ask();
   }
 }
 
 void JoinClient::ask() {
-  const net::JoinRequest request{hello_.instance, hello_.address, target_.text()};
+  const net::JoinRequest request{hello_.instance, hello_.address, named_};
   exchange_ =
       std::make_unique<net::Exchange>(context_, ask_at_, attempts_++, hello_, request, kAnswerTimeoutMs,
                                       [this](Result<net::JoinReply> reply) { answered(std::move(reply)); });
@@ -41,7 +46,7 @@ void JoinClient::answered(Result<net::JoinReply> reply) {
     is_without_effect_ = false;
     return hold_up(reply.status(), kLaterMs);
   }
-  // "Later" may come from a leader that had appended the change before it lost its office.
+  // kLater may come from a leader that had appended the change before it lost leadership.
   if (reply->code == net::JoinCode::kLater) is_without_effect_ = false;
   switch (reply->code) {
     case net::JoinCode::kMember:

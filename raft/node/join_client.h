@@ -1,8 +1,6 @@
-// A node that is member of nothing, on its way into a cluster: asks the target, follows redirects, asks
-// again.
-//
-// It goes on until the cluster took it in, for as long as the process lives: a join once begun is resumed
-// after a restart, too [B7]. `problem` says why it is not in yet. Loop thread.
+// Asks a cluster to take this node in: asks the target, follows redirects to the leader, and repeats the
+// request until the node is a member. A join that was begun goes on after a restart, too [B7]. `problem` says
+// why the node is not a member yet. Loop thread.
 #pragma once
 
 #include <memory>
@@ -14,23 +12,27 @@ namespace dqlite::raft {
 class JoinClient {
  public:
   struct Events {
-    // Exactly once.
+    // Called exactly once.
     std::function<void(const net::JoinReply&)> taken_in;
-    // `problem` changed.
+    // `problem` has changed.
     std::function<void()> held_up;
   };
 
-  JoinClient(net::Context& context, const net::Address& target, const net::Hello& hello, Events events);
+  // `list`: the machines that the user named, if the target is one of several.
+  JoinClient(net::Context& context, const net::Address& target, const net::Hello& hello, Events events,
+             std::string list = "");
 
   void tick();
-  // Why the target did not take this node in at the last attempt; ok before the first answer. kRefused (or
-  // another of the caller's mistakes): asking again does not help until something is changed.
+  // Sends no further request while paused.
+  void set_paused(bool is_paused) { is_paused_ = is_paused; }
+  // Reason why the target did not take this node in at the last attempt; ok before the first answer. After
+  // kRefused, or another of the caller's mistakes, asking again does not help until something is changed.
   [[nodiscard]] const Status& problem() const { return problem_; }
   [[nodiscard]] const net::Address& target() const { return target_; }
-  // Whom the last answer came from.
+  // Address that the last answer came from.
   [[nodiscard]] const net::Address& asked() const { return asked_; }
-  // True if no cluster can count this node as a member because of what was asked here: a request without an
-  // answer yet may have arrived.
+  // True if no cluster can count this node as a member because of the requests that were sent here. A request
+  // without an answer yet may have arrived.
   [[nodiscard]] bool is_without_effect() const { return is_without_effect_ && !exchange_; }
 
  private:
@@ -41,6 +43,7 @@ class JoinClient {
   net::Context& context_;
   const net::Address target_;
   const net::Hello hello_;
+  const std::string named_;  // what the user named: the target, or the list
   const Events events_;
   net::Address ask_at_;  // the target, or the leader it named
   net::Address asked_;
@@ -48,6 +51,7 @@ class JoinClient {
   unsigned attempts_ = 0;
   uint64_t next_at_ms_ = 0;
   bool done_ = false;
+  bool is_paused_ = false;
   bool is_without_effect_ = true;
   std::unique_ptr<net::Exchange> exchange_;
   std::unique_ptr<net::Exchange> finished_;  // its callback may still be on the stack

@@ -18,7 +18,7 @@ size_t size_of(const Persist& persist) {
 }  // namespace
 
 Status LogWriter::start() {
-  return lane_->start("dqlite-log", {[this] { work(); }, [this] { end(); }}, events_.failed);
+  return executor_->start("dqlite-log", {[this] { work(); }, [this] { end(); }}, events_.failed);
 }
 
 void LogWriter::close(Index commit) {
@@ -38,11 +38,11 @@ void LogWriter::work() {
     if (written) continue;
     if (written.code() == Code::kFull && !closing_.load()) {
       if (!std::exchange(is_full_, true)) events_.full(written);
-      return lane_->rest(kFullRetryInterval);
+      return executor_->rest(kFullRetryInterval);
     }
     has_failed_ = true;
     events_.failed(written);
-    return lane_->close();
+    return executor_->close();
   }
 }
 
@@ -51,7 +51,7 @@ void LogWriter::put(Persist persist) {
   mailbox_.put_quietly(std::move(persist));
 }
 
-// One that found no space is tried again as it is.
+// Fills the next batch. A batch that found no space stays, and is tried again as it is.
 void LogWriter::fill_batch() {
   if (!batch_.empty()) return;
   while (!taken_.empty()) {
@@ -77,7 +77,7 @@ Status LogWriter::write_batch() {
 }
 
 void LogWriter::end() {
-  // A failure costs nothing that was promised: the next start only knows less to be committed.
+  // A failure breaks no promise: the next start only knows of fewer entries that they are committed.
   if (log_ && !has_failed_) (void)log_->append_commit(final_commit_.load());
 }
 

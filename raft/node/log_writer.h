@@ -1,10 +1,10 @@
-// Makes the core's persists durable, on a lane of its own: many of them with one write and one sync.
+// Writes the core's persists to the log, on an executor of its own: many of them with one write and one sync.
 //
-// `begin`, `put`, `wake` and `close` from the loop thread; `durable_token` from any. A batch is at most a megabyte (a
-// single larger entry goes alone), since a vote may be queued behind it [C7]. A full disk is waited out, if
-// the log says that nothing was written: to the core that is a disk that hangs, and a leader with such a disk
-// gives up its leadership. Every other failure ends the lane and is told once [D11]: nothing is durable after
-// it.
+// The loop thread calls `begin`, `put`, `wake` and `close`; any thread calls `durable_token`. A batch has at
+// most a megabyte (a single larger persist goes alone), since a vote may be queued behind it [C7]. If the disk
+// is full, and the log says that nothing was written, the writer tries again until there is space. To the
+// core this looks like a disk that hangs, and a leader with such a disk gives up its leadership. Any other
+// failure ends the executor and is reported once [D11]: nothing is durable after it.
 #pragma once
 
 #include <atomic>
@@ -12,6 +12,7 @@
 #include <functional>
 #include <memory>
 
+#include "codec/base/clock.h"
 #include "raft/log/log.h"
 #include "raft/node/mailbox.h"
 
@@ -20,25 +21,26 @@ namespace dqlite::raft {
 class LogWriter {
  public:
   struct Events {
-    std::function<void()> progressed;           // `durable_token` rose
-    std::function<void(const Status&)> failed;  // for good
-    std::function<void(const Status&)> full;    // no space: waiting; ok: there is space again
+    std::function<void()> progressed;           // `durable_token` has risen
+    std::function<void(const Status&)> failed;  // the writer has ended
+    std::function<void(const Status&)> full;    // kFull: waits for space; ok: there is space again
   };
 
-  LogWriter(std::unique_ptr<Lane> lane, Events events)
-      : events_(std::move(events)), mailbox_(*lane), lane_(std::move(lane)) {}
+  LogWriter(std::unique_ptr<SerialExecutor> executor, Events events)
+      : events_(std::move(events)), mailbox_(*executor), executor_(std::move(executor)) {}
 
   Status start();
-  // Before the first `put`.
+  // Called before the first `put`.
   void begin(std::shared_ptr<Log> log) { log_ = std::move(log); }
-  // Begins with it at the next `wake` or earlier.
+  // Queues a persist. The executor begins with it at the next `wake`, or earlier.
   void put(Persist persist);
   void wake() { mailbox_.wake(); }
-  void wake_by(Executor& loop) { mailbox_.wake_by(loop); }
-  // What was put before is still written, then the exact commit index [A2]. Only the first call counts.
+  void wake_by(EventLoop& loop) { mailbox_.wake_by(loop); }
+  // Ends the writer. It still writes what was put before, and then the exact commit index [A2]. Only the
+  // first call counts.
   void close(Index commit);
-  bool wait_ended(Deadline deadline) { return lane_->wait_ended(deadline); }
-  // Put and not yet written, as they are in memory.
+  bool wait_ended(Deadline deadline) { return executor_->wait_ended(deadline); }
+  // Size in memory of what was put and is not written yet.
   [[nodiscard]] size_t waiting_bytes() const { return waiting_bytes_.load(); }
   [[nodiscard]] uint64_t durable_token() const { return durable_token_.load(std::memory_order_acquire); }
 
@@ -49,20 +51,20 @@ class LogWriter {
   Status write_batch();
 
   const Events events_;
-  std::shared_ptr<Log> log_;  // handed over by the mailbox's lock
+  std::shared_ptr<Log> log_;  // guarded by the mailbox's lock when it is handed over
   Mailbox<Persist> mailbox_;
   std::atomic<bool> closing_{false};
   std::atomic<Index> final_commit_{0};
   std::atomic<uint64_t> durable_token_{0};
   std::atomic<size_t> waiting_bytes_{0};
 
-  // The lane's own.
+  // Members below are used by the executor alone.
   std::deque<Persist> taken_;
   std::vector<Persist> batch_;  // to be written, or to be tried again
   size_t batch_bytes_ = 0;
   bool is_full_ = false;
   bool has_failed_ = false;
-  const std::unique_ptr<Lane> lane_;  // ends before the rest does
+  const std::unique_ptr<SerialExecutor> executor_;  // declared last: its thread ends first
 };
 
 }  // namespace dqlite::raft

@@ -1,29 +1,29 @@
-// A queue into one lane: anybody puts in, the lane takes out everything that is there at once.
+// Queue of one executor. Any thread puts items in, and the executor takes out all that are there at once.
 //
-// How much may lie in it is bounded by whoever fills it (the core's windows, the applier's backlog limit).
-// Any thread puts; one lane takes.
+// The length is bounded by the callers of `put` (the core's windows, the applier's backlog limit).
 #pragma once
 
 #include <utility>
 #include <vector>
 
-#include "raft/node/executor.h"
+#include "codec/base/mutex.h"
+#include "raft/node/event_loop.h"
 
 namespace dqlite::raft {
 
 template <typename T>
 class Mailbox {
  public:
-  explicit Mailbox(Lane& lane) : lane_(lane) {}
+  explicit Mailbox(SerialExecutor& executor) : executor_(executor) {}
 
-  // False: closed, and the item is dropped.
+  // Queues an item and wakes the executor. False: the mailbox is closed, and the item is dropped.
   bool put(T item) {
     if (!put_quietly(std::move(item))) return false;
-    lane_.wake();
+    executor_.wake();
     return true;
   }
 
-  // The same for what is of no use before a later item or `wake`: the lane is left to sleep.
+  // Queues an item that is of no use before a later item or `wake`: the executor is not woken for it.
   bool put_quietly(T item) {
     MutexLock lock(mutex_);
     if (closed_) return false;
@@ -31,29 +31,29 @@ class Mailbox {
     return true;
   }
 
-  // If something is there.
+  // Wakes the executor if an item is there.
   void wake() {
-    if (has_items()) lane_.wake();
+    if (has_items()) executor_.wake();
   }
-  // The same, by the loop's own thread if that is quicker. Loop thread.
-  void wake_by(Executor& loop) {
-    if (has_items()) loop.attend(lane_);
+  // Like `wake`, but the loop's own thread may do the work (`EventLoop::attend`). Loop thread.
+  void wake_by(EventLoop& loop) {
+    if (has_items()) loop.attend(executor_);
   }
 
-  // What is there, which may be nothing, goes into `out`.
+  // Moves all items to `out`, which is empty afterwards if there are none.
   void take_all(std::vector<T>& out) {
     out.clear();
     MutexLock lock(mutex_);
     out.swap(items_);
   }
 
-  // What is there can still be taken, by the lane's last call.
+  // Drops later items. The executor's last call still takes those that are there.
   void close() {
     {
       MutexLock lock(mutex_);
       closed_ = true;
     }
-    lane_.close();
+    executor_.close();
   }
 
  private:
@@ -62,7 +62,7 @@ class Mailbox {
     return !items_.empty();
   }
 
-  Lane& lane_;
+  SerialExecutor& executor_;
   Mutex mutex_;
   std::vector<T> items_ DQLITE_GUARDED_BY(mutex_);
   bool closed_ DQLITE_GUARDED_BY(mutex_) = false;

@@ -1,10 +1,13 @@
 #include "raft/node/member_client.h"
 
+#include "codec/base/clock.h"
+#include "raft/node.h"
+
 namespace dqlite::raft {
 
 namespace {
 
-// Another moment, or another node, may do better.
+// True if another moment, or another node, may do better.
 bool may_be_asked_again(Code code) {
   return code == Code::kNotLeader || code == Code::kBusy || code == Code::kNoQuorum ||
          code == Code::kNotCommitted || code == Code::kUnknown;
@@ -13,7 +16,7 @@ bool may_be_asked_again(Code code) {
 }  // namespace
 
 void MemberClient::begin(MemberChange change, Deadline deadline, MemberCompletion completion) {
-  // By its id it is still known when the answer to a first request was lost.
+  // The id still names the member if the first request removes it and the answer is lost.
   for (const Member& member : core_.configuration().members) {
     if (change.id == 0 && !change.address.empty() && member.address == change.address) change.id = member.id;
   }
@@ -43,6 +46,7 @@ void MemberClient::ask(uint64_t id, Ask& ask) {
 
 NodeId MemberClient::next_to_ask(const Ask& ask) {
   if (core_.leader() != 0) return core_.leader();
+  if (ask.leader_before != 0 && may_have_been_handed_over(ask)) return 0;
   if (ask.hint != 0) return ask.hint;
   const std::vector<Member>& members = core_.configuration().members;
   for (size_t i = 0; i < members.size(); i++) {
@@ -65,18 +69,30 @@ void MemberClient::handle_reply(NodeId from, const net::MemberReply& reply) {
   }
   if (!may_be_asked_again(reply.status.code())) return finish(reply.request_id, reply.status);
   if (reply.status.code() == Code::kUnknown) ask.may_have_effect = true;
+  if (reply.status.code() == Code::kBusy) {
+    ask.was_refused = true;
+    if (ask.leader_before != 0) ask.leader_before = from;
+  }
   if (reply.status.code() != Code::kNotLeader) {
     ask.last_refusal = reply.status;
     return;
   }
   ask.hint = reply.leader;
-  // This node's configuration may be too old to know it.
+  // The leader may be missing in this node's configuration, which may be old.
   const Result<net::Address> address = net::parse_address(reply.leader_address);
   if (reply.leader != core_.self() && !network_.has_peer(reply.leader) && address)
     network_.set_peer(reply.leader, *address);
 }
 
-// An earlier request, whose answer was lost, may have done it.
+// True for a transfer to any member that the leader may have begun: the member that it asked may have taken over
+// late, or another one was elected. The next leader must not be asked, since it would hand leadership on, perhaps
+// back to the old one.
+bool MemberClient::may_have_been_handed_over(const Ask& ask) {
+  return ask.change.action == MemberAction::kTransfer && ask.change.id == 0 &&
+         (ask.may_have_effect || (ask.was_refused && ask.leader_before != 0));
+}
+
+// True if the change is made. An earlier request, whose answer was lost, may have made it.
 bool MemberClient::is_reached(const Ask& ask, const net::MemberReply& reply) const {
   if (reply.status) return true;
   return ask.may_have_effect && ask.change.action == MemberAction::kRemove && ask.change.id != 0 &&
@@ -102,8 +118,8 @@ void MemberClient::tick() {
     if (found == asks_.end()) continue;
     Ask& each = found->second;
     const NodeId leader = core_.leader();
-    const bool was_handed_over = each.change.action == MemberAction::kTransfer && each.change.id == 0 &&
-                                 each.may_have_effect && leader != 0 && leader != each.leader_before;
+    const bool was_handed_over =
+        may_have_been_handed_over(each) && leader != 0 && leader != each.leader_before;
     if (was_handed_over) {
       const Member* member = core_.configuration().find(leader);
       finish(id, MemberAnswer{0, leader, member == nullptr ? "" : member->address, 0});

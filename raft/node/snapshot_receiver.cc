@@ -1,9 +1,10 @@
 #include "raft/node/snapshot_receiver.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "codec/checksum.h"
-#include "raft/node/install_note.h"
+#include "raft/node/install_marker.h"
 #include "raft/node/snapshot_sender.h"
 
 namespace dqlite::raft {
@@ -12,19 +13,21 @@ namespace {
 
 constexpr int kMaxIdleTicks = 1200;  // a minute at the usual tick: the leader has forgotten this stream
 constexpr int kAliveTicks = 20;
-// Of pieces, 8 bytes each in one message; what is behind 256 GiB comes over the network, whether it is held or not.
+// Most pieces that are reported as held, each with 8 bytes in one message. What lies after 256 GiB is always
+// sent.
 constexpr size_t kMostHeld = 4 << 20;
-// The leader sends much more than that ahead: it need not hear of every piece.
+// Bytes after which the leader is told what is stored. It sends much more than that ahead, so it need not
+// hear of every piece.
 constexpr uint64_t kToldBytes = 4 * kSnapshotPieceBytes;
 
-// A temporary failure (no space, say) left the state as it was.
+// True for a temporary failure, such as a full disk: it left the state as it was.
 bool is_untouched(const Status& status) {
   return failure_class(status.code()) == FailureClass::kTemporary;
 }
 
 }  // namespace
 
-SnapshotReceiver::SnapshotReceiver(Core& core, net::Network& network, Executor& loop, Worker& reader,
+SnapshotReceiver::SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, Worker& reader,
                                    Applier& applier, StateMachine& machine, Disk& disk,
                                    std::shared_ptr<Log> log, std::string directory, Events events)
     : core_(core),
@@ -52,7 +55,7 @@ void SnapshotReceiver::handle_chunk(const Message& message) {
 bool SnapshotReceiver::accept(const Message& message, const SnapshotChunk& chunk) {
   if (!stream_ || stream_->id != chunk.stream) {
     if (chunk.offset != 0) {
-      acknowledge(message.from, {.stream = chunk.stream});  // from the beginning, please
+      acknowledge(message.from, {.stream = chunk.stream});  // asks for the beginning
       return false;
     }
     if (!begin(message, chunk)) {
@@ -63,14 +66,15 @@ bool SnapshotReceiver::accept(const Message& message, const SnapshotChunk& chunk
   stream_->idle_ticks = 0;
   const bool is_next = chunk.offset == stream_->taken && !stream_->whole;
   if (is_next && is_sound(chunk)) return take(chunk);
-  // Asked for the beginning without them, the leader takes it that nothing is held.
+  // Held pieces are reported with every request for the beginning: without them the leader assumes that there
+  // are none.
   std::vector<uint64_t> held;
   if (stream_->stored == 0 && stream_->held) held = *stream_->held;
   acknowledge(message.from, {.stream = stream_->id, .next_offset = stream_->stored, .held = std::move(held)});
   return false;
 }
 
-// A piece with its bytes, or the name of one that was here when the stream began.
+// True for a piece with the right data, and for one without data that was here when the stream began.
 bool SnapshotReceiver::is_sound(const SnapshotChunk& chunk) const {
   if (!chunk.held) {
     return chunk.data && codec::checksum(*chunk.data) == chunk.data_checksum &&
@@ -101,7 +105,7 @@ bool SnapshotReceiver::begin(const Message& message, const SnapshotChunk& chunk)
         if (!sink) return;
         incoming->sink = std::move(*sink);
         Result<std::vector<uint64_t>> held = incoming->sink->held(kSnapshotPieceBytes);
-        // Without it everything comes over the network.
+        // A failure only means that everything comes over the network.
         if (held) loop_.post([this, id, pieces = std::move(*held)] { held_known(id, pieces); });
       });
   return true;
@@ -154,7 +158,7 @@ void SnapshotReceiver::give_up_stream() {
   forget_stream(Kept::kNothing);
 }
 
-// The sink goes where it worked: removing what it stored may block.
+// Drops the stream. The reader thread destroys the sink, since removing what it stored may block.
 void SnapshotReceiver::forget_stream(Kept kept) {
   if (!stream_) return;
   reader_.post([incoming = std::move(stream_->incoming), kept] {
@@ -170,7 +174,7 @@ void SnapshotReceiver::acknowledge(NodeId to, const SnapshotAck& ack) {
 
 void SnapshotReceiver::begin_install() {
   reader_.post([this, incoming = stream_->incoming, start = stream_->start] {
-    Status noted = write_install_note(disk_, directory_, start);
+    Status noted = write_install_marker(disk_, directory_, start);
     if (!noted) {
       loop_.post([this, start, noted] { finished(start, noted); });
       return;
@@ -180,20 +184,29 @@ void SnapshotReceiver::begin_install() {
   });
 }
 
-// By the applier. The note stays until state and log agree again, in this life or the next.
+// Called by the applier. The marker stays until state and log agree again, even if that takes a restart.
 void SnapshotReceiver::state_installed(const LogStart& start, const Status& status) {
   reader_.post([this, start, status] {
+    if (status) return finish(start);
     Status done = status;
-    if (status) {
-      done = finish_install(disk_, directory_, *log_, start);
-      // Not temporary any more, whatever it was: the state has changed.
-      if (!done) done = Status(Code::kPoisoned, done.sentence());
-    } else if (is_untouched(status)) {
-      Status removed = remove_install_note(disk_, directory_);
+    if (is_untouched(status)) {
+      Status removed = remove_install_marker(disk_, directory_);
       if (!removed) done = removed;
     }
     loop_.post([this, start, done] { finished(start, done); });
   });
+}
+
+// Starts the log after the installed state, on the reader thread. There is no way back, since the state has
+// changed: while the log finds no space for its new beginning, this is tried again and again.
+void SnapshotReceiver::finish(const LogStart& start) {
+  const Status done = finish_install(disk_, directory_, *log_, start);
+  if (done.code() == Code::kFull) {
+    loop_.post([this, start] { unfinished_ = start; });
+    return;
+  }
+  const Status outcome = done ? done : Status(Code::kPoisoned, done.sentence());
+  loop_.post([this, start, outcome] { finished(start, outcome); });
 }
 
 void SnapshotReceiver::finished(const LogStart& start, const Status& status) {
@@ -220,8 +233,12 @@ void SnapshotReceiver::tick() {
     if (stream_->idle_ticks > kMaxIdleTicks) forget_stream(Kept::kNothing);
     return;
   }
-  // The core does not hand out what comes while it waits: tell the leader that we are at it.
+  // The core hands out no chunks while it waits for the outcome, so the leader is told from time to time that
+  // this node is at work.
   if (stream_->idle_ticks % kAliveTicks != 0) return;
+  if (const std::optional<LogStart> start = std::exchange(unfinished_, std::nullopt)) {
+    reader_.post([this, start = *start] { finish(start); });
+  }
   acknowledge(stream_->from, {.stream = stream_->id, .next_offset = stream_->stored});
 }
 

@@ -1,20 +1,20 @@
-// A snapshot that the leader sends to this node: from its first piece to the point where the log starts
-// behind it.
+// Receives a snapshot from the leader, installs it, and starts the log after it.
 //
-// Pieces are taken in order and stored by the reader thread; the leader is told the offset stored when nothing more
-// waits, and every 256 KiB, so it sends again from there what was lost. What is left of a stream that was cut off,
-// by a restart or by a change of leader, is told to the leader at the beginning of the next, and not sent again;
-// nobody goes on with it for a minute: it is removed. When all is there and the checksums are right:
-//   1. the core, which hands out the last piece only when no entry is on its way to the disk, takes no
-//   appends and does
-//      not campaign until it is told of the outcome;
-//   2. the reader writes the install note: the log start that belongs to the snapshot
-//   (raft/node/install_note.h);
-//   3. the applier installs it in the state machine, durably;
-//   4. the reader resets the log behind it and removes the note;
-//   5. the core learns of it, and the leader.
-// A crash between 3 and 4 leaves a state ahead of its log; the next open finds the note and does step 4. Loop
-// thread but for the jobs it posts.
+// The reader thread stores the pieces in their order. The leader is told the stored offset every 256 KiB, and
+// when no piece waits; after a loss it sends again from there. A restart or a change of leader may cut a
+// stream off. Its pieces are kept, and reported to the leader at the beginning of the next stream, so that
+// they are not sent again. Without a next stream they are removed after a minute.
+//
+// When all pieces are there and the checksums are right:
+//   1. The core takes no appends and does not campaign until it is told of the outcome. The core hands out the
+//      last piece only when no entry is on its way to the disk.
+//   2. The reader writes the install marker, with the log start that belongs to the snapshot
+//      (raft/node/install_marker.h).
+//   3. The applier installs the snapshot in the state machine, durably.
+//   4. The reader resets the log after it and removes the marker.
+//   5. The core is told, and then the leader.
+// A crash between 3 and 4 leaves a state that is ahead of its log; the next start finds the marker and does
+// step 4. Loop thread, except for the jobs that it posts.
 #pragma once
 
 #include <memory>
@@ -23,7 +23,7 @@
 
 #include "raft/net/network.h"
 #include "raft/node/applier.h"
-#include "raft/node/executor.h"
+#include "raft/node/event_loop.h"
 #include "raft/node/worker.h"
 #include "raft/state_machine.h"
 
@@ -32,17 +32,17 @@ namespace dqlite::raft {
 class SnapshotReceiver {
  public:
   struct Events {
-    // After step 4.
+    // Called after step 4.
     std::function<void(const LogStart&)> installed;
-    // The node cannot go on.
+    // Called if the node cannot go on.
     std::function<void(const Status&)> failed;
   };
 
-  SnapshotReceiver(Core& core, net::Network& network, Executor& loop, Worker& reader, Applier& applier,
+  SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, Worker& reader, Applier& applier,
                    StateMachine& machine, Disk& disk, std::shared_ptr<Log> log, std::string directory,
                    Events events);
 
-  // Every thread of the node has ended: what came of a stream stays for the next life.
+  // Called when every thread of the node has ended. The pieces that came are kept for the next start.
   ~SnapshotReceiver();
   SnapshotReceiver(const SnapshotReceiver&) = delete;
   SnapshotReceiver& operator=(const SnapshotReceiver&) = delete;
@@ -50,13 +50,13 @@ class SnapshotReceiver {
   void handle_chunk(const Message& message);
   void tick();
 
-  // Of the snapshot that is arriving: what is stored, and its size; zeros if none is.
+  // Stored bytes and size of the snapshot that is arriving; zeros if none is.
   [[nodiscard]] std::pair<uint64_t, uint64_t> progress() const {
     return stream_ ? std::pair(stream_->stored, stream_->total) : std::pair<uint64_t, uint64_t>();
   }
 
  private:
-  // Made and used by jobs on the reader thread, then handed to the applier.
+  // Created and used by jobs on the reader thread, then handed to the applier.
   struct Incoming {
     std::shared_ptr<SnapshotSink> sink;
     Status failure;
@@ -68,15 +68,16 @@ class SnapshotReceiver {
     uint64_t total = 0;
     uint64_t taken = 0;  // handed to the reader
     uint64_t stored = 0;
-    uint64_t told = 0;  // of what is stored, how much the leader was told
+    uint64_t told = 0;  // how much of `stored` the leader knows
     uint64_t chain = 0;
-    std::optional<std::vector<uint64_t>> held;  // checksums of the pieces that were here; once they are known
-    bool whole = false;  // the last piece was taken: from here on the core waits for the outcome
+    // Checksums of the pieces that were here before the stream; unset until they are known.
+    std::optional<std::vector<uint64_t>> held;
+    bool whole = false;  // the last piece was taken: the core waits for the outcome
     int idle_ticks = 0;
     std::shared_ptr<Incoming> incoming;
   };
 
-  // Is it the next piece of the stream, and was it taken?
+  // True if the chunk is the next piece of the stream, and was taken.
   bool accept(const Message& message, const SnapshotChunk& chunk);
   [[nodiscard]] bool is_sound(const SnapshotChunk& chunk) const;
   bool begin(const Message& message, const SnapshotChunk& chunk);
@@ -89,11 +90,12 @@ class SnapshotReceiver {
   void acknowledge(NodeId to, const SnapshotAck& ack);
   void begin_install();
   void state_installed(const LogStart& start, const Status& status);
+  void finish(const LogStart& start);
   void finished(const LogStart& start, const Status& status);
 
   Core& core_;
   net::Network& network_;
-  Executor& loop_;
+  EventLoop& loop_;
   Worker& reader_;
   Applier& applier_;
   StateMachine& machine_;
@@ -102,7 +104,9 @@ class SnapshotReceiver {
   const std::string directory_;
   const Events events_;
   std::optional<Stream> stream_;
-  // Of an earlier life or stream, perhaps; removed after some time without a stream.
+  std::optional<LogStart> unfinished_;  // of an installed state, while the log has no space
+  // True if pieces of an earlier stream or start may be left. They are removed after some time without a
+  // stream.
   bool may_have_leftover_ = true;
   int leftover_ticks_ = 0;
 };

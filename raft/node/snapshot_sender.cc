@@ -26,7 +26,7 @@ uint64_t extend_chain(uint64_t chain, uint64_t piece_checksum) {
   return codec::checksum(bytes, chain);
 }
 
-SnapshotSender::SnapshotSender(Core& core, net::Network& network, Executor& loop, Worker& reader,
+SnapshotSender::SnapshotSender(Core& core, net::Network& network, EventLoop& loop, Worker& reader,
                                StateMachine& machine, int election_ticks, uint64_t first_stream)
     : core_(core),
       network_(network),
@@ -50,8 +50,9 @@ void SnapshotSender::begin(NodeId peer) {
   });
 }
 
-// The core may have been told of a newer term in this very turn, whose end brings `cancel_all`: until then a
-// chunk would claim that this node leads the newer term, and its receiver would know of two leaders.
+// False if this node no longer leads the stream's term. The core may have been told of a newer term in this
+// very turn, whose end brings `cancel_all`. Until then a chunk would claim that this node leads the newer
+// term, and its receiver would know of two leaders.
 bool SnapshotSender::may_go_on(const Stream& stream) const {
   return core_.role() == Role::kLeader && core_.term() == stream.term;
 }
@@ -71,7 +72,8 @@ void SnapshotSender::opened(uint64_t id, std::shared_ptr<SnapshotSource> source,
   pump(id, stream);
 }
 
-// One read at a time; each that comes back asks for the next, which is under way while this one is sent.
+// Reads the next piece if the window has space for it. One read is under way at a time; when a piece arrives,
+// the next one is read while this one is sent.
 void SnapshotSender::pump(uint64_t id, Stream& stream) {
   if (!stream.source || stream.reading) return;
   const bool all_sent = stream.next >= stream.total && !(stream.total == 0 && stream.next == 0);
@@ -95,8 +97,8 @@ void SnapshotSender::piece_read(uint64_t id, uint64_t offset, Result<Bytes> piec
   stream.reading = false;
   if (!may_go_on(stream)) return;
   if (!piece) return finish(found, false);
-  if (offset != stream.next) return pump(id, stream);  // the receiver asked for another
-  // An empty stream has one piece, and is past it afterwards.
+  if (offset != stream.next) return pump(id, stream);  // the receiver asked for another one
+  // An empty stream has one piece, after which `next` is 1.
   stream.next = stream.total == 0 ? 1 : offset + piece->size();
   pump(id, stream);
   send_piece(id, stream, offset, std::move(*piece), checksum);
@@ -123,8 +125,8 @@ void SnapshotSender::send_piece(uint64_t id, Stream& stream, uint64_t offset, By
   network_.send(Message{core_.self(), stream.peer, core_.term(), std::move(chunk)});
 }
 
-// A receiver stores whole pieces that were sent. Behind any other offset it would get pieces that are not the
-// chain's, or leave out some that the chain needs.
+// False for an offset at which a receiver cannot stand: it stores whole pieces that were sent. Behind any
+// other offset it would get pieces that are not the chain's, or miss some that the chain needs.
 bool SnapshotSender::may_have_stored(const Stream& stream, uint64_t offset) {
   if (offset > stream.total || offset > stream.chain.size() * kSnapshotPieceBytes) return false;
   return offset == stream.total || offset % kSnapshotPieceBytes == 0;
@@ -136,11 +138,13 @@ void SnapshotSender::handle_ack(const Message& message) {
   if (found == streams_.end() || found->second.peer != message.from) return;
   Stream& stream = found->second;
   stream.ticks_without_word = 0;
-  // A request for the beginning may be older than what the receiver says it holds.
+  // A request for the beginning that reports no held pieces is no answer yet: it may be older than that
+  // report.
   if (ack.next_offset > 0 || !ack.held.empty()) stream.answered = true;
   if (ack.installed || ack.failed) return finish(found, ack.installed);
-  // Asking for the beginning it says what it holds, or begins anew and will say it: what is believed beyond
-  // that would be named for ever, and refused.
+  // A request for the beginning reports what the receiver holds, or comes from a receiver that has begun anew
+  // and will report it. Any other piece that was believed to be held would be sent without data for ever, and
+  // refused.
   if (ack.next_offset == 0) stream.held = ack.held;
   if (!may_have_stored(stream, ack.next_offset)) return pump(ack.stream, stream);
   if (ack.next_offset > stream.acknowledged) {
@@ -148,10 +152,10 @@ void SnapshotSender::handle_ack(const Message& message) {
     stream.next = std::max(stream.next, stream.acknowledged);
     stream.ticks_without_progress = 0;
   } else if (ack.next_offset < stream.acknowledged) {
-    // The receiver was restarted and has less than it said before.
+    // The receiver was restarted, and has less than it reported before.
     stream.acknowledged = ack.next_offset;
     stream.next = ack.next_offset;
-    // From the beginning: it will say anew what it holds.
+    // A receiver that begins anew will report again what it holds.
     if (ack.next_offset == 0) stream.answered = false;
   }
   pump(ack.stream, stream);
@@ -168,7 +172,8 @@ void SnapshotSender::tick() {
     }
     if (++stream.ticks_without_progress < election_ticks_) continue;
     stream.ticks_without_progress = 0;
-    // Everything stored and no answer: the last piece asks again whether it is installed.
+    // The last piece is sent again if everything is stored and the receiver is silent: it asks whether the
+    // snapshot is installed.
     stream.next =
         stream.acknowledged < stream.total ? stream.acknowledged : begin_of_last_piece(stream.total);
     pump(current->first, stream);

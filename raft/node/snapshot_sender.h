@@ -1,13 +1,18 @@
-// Snapshots on their way from this leader to members that lag behind its log.
+// Sends snapshots to members that lag behind this leader's log.
 //
-// A stream is cut into pieces of 64 KiB, at most 2 MiB of which are under way: small ones, since a COMMIT waits
-// while the loop sends one. The receiver says how far it has stored, and from there it goes on after a loss.
-// At its beginning the receiver says which pieces it holds
-// already, from a stream that a restart of either side or a change of leader cut off, or from the state that
-// it has: these are only named. Each piece carries its own checksum, the last one also the chain over all:
-// chain(0) = 0, chain(n) = checksum(checksum of piece n, seed chain(n-1)). While a stream makes progress the log from its position on is pinned, and for a while after,
-// so that the receiver can go on from there; a receiver that says nothing for ten election time-outs is given
-// up, and with it the pin. Loop thread; reads on the reader thread.
+// A stream is cut into pieces of 64 KiB: small ones, since a COMMIT waits while the loop sends one. At most 2
+// MiB are under way. The receiver reports how far it has stored, and after a loss the stream goes on from
+// there.
+//
+// At the beginning the receiver reports the checksums of the pieces that it holds already, from a stream that
+// was cut off or from its own state. Of these only the checksums are sent. Each piece carries its checksum,
+// and the last piece also the chain over all of them:
+//   chain(0) = 0
+//   chain(n) = checksum(checksum of piece n, seed chain(n-1))
+//
+// While a stream makes progress, and for a while after it, the log after the snapshot is pinned, so that the
+// receiver can go on from there. A receiver that is silent for ten election time-outs is given up, and with
+// it the pin. Loop thread; the reader thread reads.
 #pragma once
 
 #include <map>
@@ -15,7 +20,7 @@
 #include <optional>
 
 #include "raft/net/network.h"
-#include "raft/node/executor.h"
+#include "raft/node/event_loop.h"
 #include "raft/node/worker.h"
 #include "raft/state_machine.h"
 
@@ -23,35 +28,36 @@ namespace dqlite::raft {
 
 constexpr size_t kSnapshotPieceBytes = 64 << 10;
 
-// The chain over the checksums of all pieces up to this one.
+// Chain over the checksums of all pieces up to this one.
 uint64_t extend_chain(uint64_t chain, uint64_t piece_checksum);
 
 class SnapshotSender {
  public:
-  SnapshotSender(Core& core, net::Network& network, Executor& loop, Worker& reader, StateMachine& machine,
+  SnapshotSender(Core& core, net::Network& network, EventLoop& loop, Worker& reader, StateMachine& machine,
                  int election_ticks, uint64_t first_stream);
 
   void begin(NodeId peer);
   void handle_ack(const Message& message);
   void tick();
-  // Leadership is lost.
+  // Called when leadership is lost.
   void cancel_all();
-  // The log from here on is still needed.
+  // Entry after which the log is still needed; nothing: no member needs it.
   [[nodiscard]] std::optional<Index> pinned() const;
 
  private:
   struct Stream {
     NodeId peer = 0;
-    Term term = 0;                           // which this node leads while it sends
-    std::shared_ptr<SnapshotSource> source;  // null: being opened
+    Term term = 0;                           // in which this node leads while it sends
+    std::shared_ptr<SnapshotSource> source;  // null while it is being opened
     LogStart start;
     Bytes configuration;
     uint64_t total = 0;
     uint64_t acknowledged = 0;
-    uint64_t next = 0;                 // the next piece to send begins here
-    std::vector<uint64_t> chain = {};  // after each piece that was read
+    uint64_t next = 0;                 // offset of the next piece to send
+    std::vector<uint64_t> chain = {};  // one value for each piece that was read
     std::vector<uint64_t> held = {};   // checksums of the pieces that the receiver has
-    bool answered = false;  // by the receiver: until it was, one piece goes out, for it may hold the others
+    // True once the receiver has answered. Until then only one piece goes out, since it may hold the others.
+    bool answered = false;
     bool reading = false;
     int ticks_without_progress = 0;
     int ticks_without_word = 0;
@@ -72,7 +78,7 @@ class SnapshotSender {
 
   Core& core_;
   net::Network& network_;
-  Executor& loop_;
+  EventLoop& loop_;
   Worker& reader_;
   StateMachine& machine_;
   const int election_ticks_;

@@ -1,9 +1,10 @@
 #include "raft/node/thread.h"
 
-#include <pthread.h>
-
-#include <csignal>
 #include <system_error>
+
+#include "codec/base/clock.h"
+#include "codec/base/patient_memory.h"
+#include "codec/base/thread.h"
 
 namespace dqlite::raft {
 
@@ -12,29 +13,23 @@ Thread::~Thread() {
 }
 
 Status Thread::start(const char* name, std::function<void()> body, Failed failed) {
-  // A thread inherits the mask of its creator: so not one signal can slip in between.
-  sigset_t all;
-  sigset_t before;
-  sigfillset(&all);
-  pthread_sigmask(SIG_SETMASK, &all, &before);
-  Status started;
   try {
-    thread_ = std::thread([name, ended = ended_, run = std::move(body), failed = std::move(failed)] {
-      pthread_setname_np(pthread_self(), name);
+    thread_ = base::start_thread(name, [name, ended = ended_, run = std::move(body),
+                                        failed = std::move(failed)] {
+      base::wait_for_memory();
       try {
         run();
       } catch (const std::exception& error) {
         failed({Code::kIo, std::string("the thread '") + name + "' ended by an exception: " + error.what()});
       }
-      MutexLock lock(ended->mutex);  // the last thing it does: `wait_ended` joins with this lock held
+      MutexLock lock(ended->mutex);  // last of all: `wait_ended` joins with this lock held
       ended->is_set = true;
       ended->changed.notify_all();
     });
   } catch (const std::system_error& error) {
-    started = Status(Code::kIo, std::string("the thread '") + name + "' cannot be started: " + error.what());
+    return {Code::kIo, std::string("the thread '") + name + "' cannot be started: " + error.what()};
   }
-  pthread_sigmask(SIG_SETMASK, &before, nullptr);
-  return started;
+  return Status::ok();
 }
 
 bool Thread::wait_ended(Deadline deadline) {

@@ -1,5 +1,6 @@
-// A thread of the node in somebody else's process: it blocks every signal, so that no handler of the host
-// runs on it and SIGPIPE kills nobody, and it can be waited for with a deadline, by any number of threads.
+// Thread of the node inside a host process. It blocks every signal, so that no handler of the host runs on it
+// and SIGPIPE kills nobody. When memory is short it waits (codec/base/patient_memory.h). Any number of
+// threads can wait for its end, with a deadline.
 #pragma once
 
 #include <functional>
@@ -7,9 +8,9 @@
 #include <string>
 #include <thread>
 
-#include "codec/status.h"
-#include "raft/node.h"
-#include "raft/node/mutex.h"
+#include "codec/base/clock.h"
+#include "codec/base/mutex.h"
+#include "codec/base/status.h"
 
 namespace dqlite::raft {
 
@@ -17,10 +18,10 @@ class Thread {
  public:
   ~Thread();  // waits without a limit: only tests destroy a node
   using Failed = std::function<void(const Status&)>;
-  // `name`: at most 15 characters. `failed` is called, on the thread, if `body` ended by an exception (memory
-  // is gone).
+  // `name`: at most 15 characters. `failed` is called, on the thread, if an exception ended `body` (out of
+  // memory).
   Status start(const char* name, std::function<void()> body, Failed failed);
-  // True: it ended, or was never started.
+  // True: the thread has ended, or was never started.
   bool wait_ended(Deadline deadline);
 
  private:

@@ -80,11 +80,11 @@ TEST(Bytes, the_first_failure_is_for_good_and_moves_no_further) {
   const Bytes bytes{1, 2, 3};
   Reader reader(bytes);
   CHECK(reader.u8() == 1);
-  CHECK(reader.u32() == 0);  // two bytes are left
+  CHECK(reader.u32() == 0);  // only two bytes are left
   CHECK(reader.failed());
   LONGS_EQUAL(1, reader.position());
   LONGS_EQUAL(0, reader.remaining());
-  CHECK(reader.u8() == 0);  // though a byte would be there
+  CHECK(reader.u8() == 0);  // fails after an error, although there is a byte
   CHECK(reader.raw(1).empty());
   CHECK(reader.raw(0).empty());
   CHECK(reader.text().empty());
@@ -108,7 +108,7 @@ TEST(Bytes, a_length_beyond_the_view_fails_without_reading) {
   const Bytes one{1};
   Reader reader(one);
   CHECK(reader.u8() == 1);
-  CHECK(reader.raw(SIZE_MAX).empty());  // no sum that wraps around
+  CHECK(reader.raw(SIZE_MAX).empty());  // the check does not overflow
   CHECK(reader.failed());
 }
 

@@ -20,9 +20,10 @@ ByteView view(std::string_view text) {
 
 TEST_GROUP(Checksum){};
 
-// The values are on disks and in logs already: they must not change with a compiler, a machine or a library.
+// These values are on disks and in logs already, so they must be the same with any compiler, machine and
+// library.
 TEST(Checksum, the_hash_is_xxh3_with_64_bits) {
-  CHECK(checksum({}) == 0x2d06800538d394c2);  // published vectors
+  CHECK(checksum({}) == 0x2d06800538d394c2);  // published test vectors
   CHECK(checksum(view("abc")) == 0x78af5f94892f3950);
 }
 

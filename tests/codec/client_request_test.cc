@@ -15,7 +15,7 @@ Result<ClientRequest> decoded(const Bytes& message) {
   return decode_request(header, ByteView(message).subspan(kMessageHeaderSize));
 }
 
-// One request of each type, with everything that its body has.
+// Returns one request of each type, with all its fields.
 std::vector<ClientRequest> requests() {
   const std::vector<Value> values{integer_value(1), text_value("a")};
   std::vector<ClientRequest> all;

@@ -74,11 +74,12 @@ TEST(ClientResponse, rows_come_back_with_their_names_and_their_marker) {
   }
 }
 
-TEST(ClientResponse, the_head_of_a_file_counts_what_follows) {
-  const Bytes head = encode_file_head("app.db", 1ULL << 34);
+TEST(ClientResponse, the_head_of_a_dump_counts_what_follows) {
+  const Bytes head = encode_dump_head("app.db", 1ULL << 34);
   const MessageHeader header = read_message_header(head);
   CHECK(header.type == static_cast<uint8_t>(ResponseType::kFiles));
-  CHECK(header.body_size == head.size() - kMessageHeaderSize + (1ULL << 34));
+  const uint64_t tail_size = encode_dump_tail("app.db").size();
+  CHECK(header.body_size == head.size() - kMessageHeaderSize + (1ULL << 34) + tail_size);
 }
 
 TEST(ClientResponse, whatever_the_bytes_are_the_answer_is_rows_or_a_sentence) {

@@ -39,7 +39,7 @@ DatabaseChange example_change() {
           .pages = {{2, PageForm::kDifference, 0x3333333333333333, kTwoBytes}}};
 }
 
-// All forms, two databases, one of them without pages.
+// Returns a transaction with pages in all forms, and a second database without pages.
 Transaction rich_transaction() {
   Transaction transaction;
   transaction.changes.push_back(example_change());
@@ -55,11 +55,11 @@ Transaction rich_transaction() {
   return transaction;
 }
 
-TransactionPart example_part() {
+TransactionFragment example_part() {
   return {.set = 9, .number = 2, .change = example_change()};
 }
 
-// What takes effect with the parts of set 9.
+// Returns the entry that closes set 9, so that its fragments take effect.
 Transaction example_close() {
   Transaction transaction{{example_change()}, 9, 2};
   transaction.changes[0].pages.clear();
@@ -70,14 +70,15 @@ bool is_equal(ByteView a, ByteView b) {
   return Bytes(a.begin(), a.end()) == Bytes(b.begin(), b.end());
 }
 
-// A hostile payload: a failure with a sentence, or a command whose one encoding is the payload itself.
+// True if a hostile payload was refused with a sentence, or decoded into a command that is encoded exactly
+// so.
 bool is_survived(const Bytes& payload, const Result<Command>& result) {
   if (result) return encode(*result) == payload;
   const Code code = result.status().code();
   return (code == Code::kCorrupt || code == Code::kUnsupported) && !result.status().sentence().empty();
 }
 
-// Makes the example's transaction wrong in one way and expects that sentence.
+// Changes the example's transaction with `spoil`, and expects that decoding fails with `sentence`.
 template <typename Spoil>
 void check_refused(const char* sentence, Spoil spoil) {
   Transaction transaction{{example_change()}};
@@ -154,7 +155,7 @@ TEST(Command, a_part_is_its_name_and_a_database_of_a_transaction) {
   expected.insert(expected.end(), kExample.begin() + 4, kExample.end());
   CHECK(encode(example_part()) == expected);
   const Result<Command> decoded = decode(expected);
-  const auto& part = std::get<TransactionPart>(*decoded);
+  const auto& part = std::get<TransactionFragment>(*decoded);
   LONGS_EQUAL(9, part.set);
   LONGS_EQUAL(2, part.number);
   LONGS_EQUAL(5, part.change.database);
@@ -168,7 +169,7 @@ TEST(Command, a_transaction_in_parts_takes_effect_with_a_command_without_pages) 
   const Result<Command> decoded = decode(expected);
   const auto& transaction = std::get<Transaction>(*decoded);
   LONGS_EQUAL(9, transaction.set);
-  LONGS_EQUAL(2, transaction.part_count);
+  LONGS_EQUAL(2, transaction.fragment_count);
   CHECK(transaction.changes[0].checksum_after == example_change().checksum_after);
   CHECK(transaction.changes[0].pages.empty());
 }
@@ -183,11 +184,11 @@ TEST(Command, a_part_without_a_name_or_pages_is_refused) {
   struct {
     Command command;
     const char* sentence;
-  } cases[] = {{TransactionPart{0, 2, example_change()}, "part 2 of set 0"},
-               {TransactionPart{9, 0, example_change()}, "part 0 of set 9"},
+  } cases[] = {{TransactionFragment{0, 2, example_change()}, "part 2 of set 0"},
+               {TransactionFragment{9, 0, example_change()}, "part 0 of set 9"},
                {Transaction{{example_change()}, 9, 0}, "part 0 of set 9"},
-               {TransactionPart{9, 1, {}}, "database 0, expected one above 0"},
-               {TransactionPart{9, 1, example_close().changes[0]}, "a part without pages"},
+               {TransactionFragment{9, 1, {}}, "database 0, expected one above 0"},
+               {TransactionFragment{9, 1, example_close().changes[0]}, "a part without pages"},
                {TransactionAbort{0}, "set 0"}};
   for (const auto& wrong : cases) {
     const Bytes payload = encode(wrong.command);
@@ -301,7 +302,8 @@ TEST(Command, two_databases_may_have_two_page_sizes) {
   CHECK(decode(encode(transaction)).is_ok());
 }
 
-// The largest counts, with nothing behind them: an allocation by the count would be 160 GB.
+// The counts are the largest possible ones, and nothing follows them. Memory allocated for them would be 160
+// GB.
 TEST(Command, a_count_is_checked_against_the_remaining_bytes_before_memory_is_taken) {
   Bytes pages(kExample.begin(), kExample.begin() + 52);
   for (size_t offset : {12, 13, 14, 15, 32, 33, 34, 35}) pages[offset] = 0xff;  // page count, number of pages

@@ -1,6 +1,6 @@
-// A leaf page of a table b-tree as SQLite lays it out (file format, section 1.6): a header of 8 bytes,
-// pointers of 2 bytes in key order from the front, cells from the end towards the front in the order they
-// came.
+// A leaf page of a table b-tree as SQLite lays it out (file format, section 1.6): a header of 8 bytes, then
+// pointers of 2 bytes in key order. Cells are added from the end of the page towards the front, in the
+// order of insertion.
 #pragma once
 
 #include <algorithm>
@@ -21,8 +21,8 @@ class LeafPage {
   size_t cell_count() const { return get(3); }
   size_t free_size() const { return content_start() - (kHeaderSize + 2 * cell_count()); }
 
-  // Inserts a row as the `position`-th: the cell's content goes before all others, the pointers behind move
-  // up.
+  // Inserts a row at `position` in key order. Its cell goes in front of all others; the pointers
+  // behind it move up.
   void insert(size_t position, uint16_t row, ByteView payload) {
     Bytes cell;
     put_varint(cell, payload.size());
@@ -37,7 +37,7 @@ class LeafPage {
     set_content_start(start);
   }
 
-  // Removes the `position`-th row: its content becomes the first free block, the pointers behind move down.
+  // Removes the row at `position`. Its cell becomes the first free block; the pointers behind it move down.
   void remove(size_t position, size_t cell_size) {
     const size_t start = get(kHeaderSize + 2 * position);
     const size_t count = cell_count();
@@ -51,7 +51,7 @@ class LeafPage {
  private:
   static constexpr size_t kHeaderSize = 8;
 
-  static void put_varint(Bytes& out, size_t value) {  // below 2^14
+  static void put_varint(Bytes& out, size_t value) {  // `value` must be below 2^14
     if (value >= 128) out.push_back(static_cast<uint8_t>(0x80 | (value >> 7)));
     out.push_back(static_cast<uint8_t>(value & 0x7f));
   }

@@ -24,14 +24,15 @@ Encoded encode_one(const Bytes& page, const Bytes& previous) {
   Bytes out;
   const PageForm form = encode_page(page, previous, out);
   return {form,
-          Bytes(out.begin(), out.end())};  // no spare capacity: the address sanitizer sees each byte too far
+          // A copy without spare capacity, so that AddressSanitizer sees a read past its end.
+          Bytes(out.begin(), out.end())};
 }
 
 Result<Bytes> decode_one(const Encoded& encoded, const Bytes& previous, size_t page_size) {
   return decode_page(encoded.form, encoded.bytes, previous, static_cast<uint32_t>(page_size));
 }
 
-// A hostile or damaged page: it must end in a page of the right size or in a failure with a sentence.
+// True if a hostile or damaged page was decoded to the right size, or refused with a sentence.
 bool is_survived(const Result<Bytes>& result, size_t page_size) {
   if (result) return result->size() == page_size;
   return result.status().code() == Code::kCorrupt && !result.status().sentence().empty();
@@ -42,7 +43,7 @@ bool is_survived(const Result<Bytes>& result, size_t page_size) {
 TEST_GROUP(PageDiff) {
   test::Random random{42};
 
-  // Encodes, decodes, compares; gives the encoding for a closer look.
+  // Checks that the page is the same after encoding and decoding. Returns the encoded one.
   Encoded check_round_trip(const Bytes& page, const Bytes& previous) {
     Encoded encoded = encode_one(page, previous);
     const Result<Bytes> decoded = decode_one(encoded, previous, page.size());
@@ -51,8 +52,8 @@ TEST_GROUP(PageDiff) {
     return encoded;
   }
 
-  // A leaf of random rows of `payload_size` bytes (LZ4 alone gains nothing on them), about `fill_percent`
-  // full.
+  // Returns a leaf page that is about `fill_percent` full of random rows with `payload_size` bytes, which LZ4
+  // alone cannot compress.
   test::LeafPage make_leaf(size_t page_size, size_t payload_size, size_t fill_percent) {
     test::LeafPage leaf(page_size);
     uint16_t row = 1000;
@@ -69,7 +70,7 @@ TEST(PageDiff, an_insert_of_100_bytes_travels_as_little_more_than_100_bytes) {
   leaf.insert(leaf.cell_count() / 2, 500, random.bytes(100));
   const Encoded encoded = check_round_trip(leaf.bytes(), before);
   CHECK(needs_previous(encoded.form));
-  CHECK(encoded.bytes.size() >= 100);  // the row is random: it must be in there
+  CHECK(encoded.bytes.size() >= 100);  // the random bytes of the row cannot be compressed
   CHECK(encoded.bytes.size() < 180);
 }
 
@@ -98,7 +99,7 @@ TEST(PageDiff, every_page_size_profits_from_its_previous_version) {
     leaf.insert(leaf.cell_count() / 2, 500, random.bytes(40));
     const Encoded encoded = check_round_trip(leaf.bytes(), before);
     CHECK(needs_previous(encoded.form));
-    // LZ4 writes a match of n bytes in n / 255; pointers and the row come to less than 200.
+    // LZ4 needs n / 255 bytes for a match of n bytes. Pointers and the row need less than 200.
     CHECK(encoded.bytes.size() < 200 + size / 200);
   }
 }
@@ -112,7 +113,8 @@ TEST(PageDiff, an_equal_page_costs_nothing) {
   }
 }
 
-// A dictionary of 65536 bytes would hold each byte's own old version one byte out of LZ4's reach.
+// LZ4 reaches back 65535 bytes. With a dictionary of 65536 bytes, each byte's old version would be one byte
+// too far away.
 TEST(PageDiff, in_the_largest_page_every_byte_reaches_its_old_version) {
   const Bytes before = random.bytes(65536);
   for (size_t offset : {0, 1, 32767, 32768, 32769, 65535}) {
@@ -145,7 +147,7 @@ TEST(PageDiff, a_page_that_became_zeros_does_without_its_previous_version) {
   CHECK(check_round_trip(Bytes(4096), random.bytes(4096)).form == PageForm::kCompressed);
 }
 
-// Pages of three parts in all proportions: as before, new noise, and one byte repeated.
+// The pages consist of unchanged bytes, random ones and one repeated byte, in all proportions.
 TEST(PageDiff, a_difference_is_chosen_only_if_smaller_than_both_other_forms) {
   int differences = 0;
   int others = 0;
@@ -190,7 +192,8 @@ TEST(PageDiff, pages_are_appended_one_behind_the_other) {
   CHECK(std::equal(a.begin(), a.end(), out.begin() + 3));
 }
 
-// The example at the head of page_diff.cc, made by hand: such bytes are in logs already.
+// The example at the head of page_diff.cc, written by hand. Logs have such bytes already, so it must stay
+// readable.
 TEST(PageDiff, the_example_of_the_format_is_read_as_written) {
   const Bytes before = random.bytes(512);
   Bytes expected = before;
@@ -205,7 +208,7 @@ TEST(PageDiff, the_example_of_the_format_is_read_as_written) {
 TEST(PageDiff, the_two_blocks_of_the_largest_page_stand_on_their_own_stretches) {
   const Bytes before = random.bytes(65536);
   Bytes expected = before;
-  // 32763 bytes from 32768 back (19 and 128 times 255 and 104 more), then five literals.
+  // A match of 32763 bytes, 32768 bytes back (19 + 128 * 255 + 104), and then five literals.
   Bytes block{0x0f, 0x00, 0x80};
   block.insert(block.end(), 128, 0xff);
   block.push_back(104);
@@ -254,7 +257,7 @@ TEST(PageDiff, A4_a_difference_without_a_previous_version_of_its_size_is_refused
   page[0]++;
   const Encoded encoded = encode_one(page, before);
   for (size_t size : {0, 512, 4095, 8192}) {
-    for (const Bytes& bytes : {encoded.bytes, Bytes()}) {  // also of "equal"
+    for (const Bytes& bytes : {encoded.bytes, Bytes()}) {  // an empty difference stands for an equal page
       const Result<Bytes> result = decode_page(PageForm::kDifference, bytes, random.bytes(size), 4096);
       CHECK(result.status().code() == Code::kCorrupt);
       STRCMP_CONTAINS("previous version", result.status().sentence().c_str());
@@ -311,7 +314,7 @@ TEST(PageDiff, a_page_cut_at_any_byte_is_refused_or_survived) {
         const Encoded cut{whole.form,
                           {whole.bytes.begin(), whole.bytes.begin() + static_cast<std::ptrdiff_t>(end)}};
         const Result<Bytes> result = decode_one(cut, previous, size);
-        // Fewer ranges are ranges, too: the page's hash tells.
+        // Fewer ranges are also valid. The page's hash finds that error.
         CHECK(whole.form == PageForm::kRanges ? is_survived(result, size) : !result.is_ok());
       }
     }

@@ -57,6 +57,6 @@ TEST(PageRanges, hostile_bytes_never_reach_beyond_the_page) {
   }
   for (int i = 0; i < 20000; i++) {
     Bytes page = previous;
-    (void)apply_ranges(random.bytes(random.below(12)), page);  // the address sanitizer watches
+    (void)apply_ranges(random.bytes(random.below(12)), page);  // for AddressSanitizer
   }
 }

@@ -14,7 +14,7 @@ using namespace dqlite::codec;
 TEST_GROUP(Page) {
   test::Random random{7};
 
-  // The offsets that belong to the file and not to the data.
+  // True for the bytes of page 1 that belong to the file and are not replicated.
   static bool is_of_the_file(size_t offset) {
     return offset == 18 || offset == 19 || (offset >= 24 && offset < 28) || (offset >= 92 && offset < 96);
   }
@@ -107,5 +107,17 @@ TEST(Page, V_C8_a_file_that_a_stock_writer_changed_has_the_stamp_of_no_near_chec
       const uint32_t distance = found * 0x0e8b2f51U - static_cast<uint32_t>(index);
       CHECK(distance > 1000 && distance < 0xffffffffU - 1000);
     }
+  }
+}
+
+TEST(Page, an_empty_page_1_is_canonical_and_tells_its_size_and_cookie) {
+  for (uint32_t size = kMinPageSize; size <= kMaxPageSize; size *= 2) {
+    Bytes page(size);
+    make_empty_page1(page, 0x01020304);
+    CHECK_EQUAL(size == 65536 ? 1 : size, static_cast<uint32_t>(page[16] << 8 | page[17]));
+    CHECK(std::equal(page.begin() + 40, page.begin() + 44, Bytes{1, 2, 3, 4}.begin()));
+    Bytes canonical = page;
+    make_canonical_page1(canonical);
+    CHECK(canonical == page);
   }
 }

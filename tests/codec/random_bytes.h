@@ -1,4 +1,4 @@
-// Random and mutated byte strings for the tests of this folder: the same on every machine for the same seed.
+// Random and mutated byte strings for the tests of this folder. A seed gives the same bytes on every machine.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@ class Random {
   explicit Random(uint64_t seed) : engine_(seed) {}
 
   uint64_t next() { return engine_(); }
-  // From 0 to bound - 1 (not by a distribution of the library: those differ between implementations).
+  // Returns a number from 0 to bound - 1. The library's distributions differ between implementations.
   size_t below(size_t bound) { return static_cast<size_t>(engine_() % bound); }
 
   Bytes bytes(size_t size) {
@@ -22,12 +22,13 @@ class Random {
     return out;
   }
 
-  // One to four changes of the kinds that break parsers: bits, lengths, pieces that are gone, extra or
-  // swapped.
+  // Makes one to four changes of kinds that break parsers: flipped bits, wrong lengths, and pieces that are
+  // missing, added or copied.
   Bytes mutate(const Bytes& original) {
     Bytes out = original;
     for (size_t i = below(4) + 1; i > 0; i--) mutate_once(out);
-    return Bytes(out.begin(), out.end());  // no spare capacity: the address sanitizer sees each byte too far
+    // No spare capacity, so that the address sanitizer notices every byte read beyond the end.
+    return Bytes(out.begin(), out.end());
   }
 
  private:

@@ -2,6 +2,7 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include <bit>
 #include <cmath>
 #include <limits>
 #include <string>
@@ -18,7 +19,8 @@ const std::vector<ValueType> kAllTypes{ValueType::kInteger, ValueType::kFloat,  
                                        ValueType::kIso8601, ValueType::kBoolean};
 
 bool same(const Value& a, const Value& b) {
-  return a.type == b.type && a.integer == b.integer && std::memcmp(&a.real, &b.real, sizeof(double)) == 0 &&
+  return a.type == b.type && a.integer == b.integer &&
+         std::bit_cast<uint64_t>(a.real) == std::bit_cast<uint64_t>(b.real) &&
          std::equal(a.bytes.begin(), a.bytes.end(), b.bytes.begin(), b.bytes.end());
 }
 
@@ -46,7 +48,7 @@ void check_round_trip(const std::vector<Value>& values) {
   }
 }
 
-// A value of each type, from a number.
+// Returns a value of the given type, made of `number` or `content`.
 Value value_of(ValueType type, int64_t number, const std::string& content) {
   Value value = text_value(content);
   value.type = type;
@@ -119,7 +121,7 @@ TEST(Tuple, a_wide_table_and_more_parameters_than_the_narrow_layout_has) {
 
 TEST(Tuple, a_blob_may_hold_anything_and_its_padding_is_zero) {
   const Bytes content{0, 0xff, 0};
-  Bytes out(3, 0xaa);  // what is there before does not matter
+  Bytes out(3, 0xaa);  // old content must not show up in the padding
   out.clear();
   write_blob(out, content);
   CHECK(out == (Bytes{3, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0, 0, 0, 0, 0, 0}));

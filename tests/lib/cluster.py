@@ -1,7 +1,7 @@
-"""Nodes of a cluster on this machine, each a `sqlite3` shell with the extension loaded.
+"""Nodes of a cluster on this machine, each of them a `sqlite3` shell with the extension loaded.
 
-Used by sql-tests, by the tests of real processes and by the example. A node's directory and database are
-`<root>/<name>/app.db`; its address is a free port of the loopback, kept over restarts.
+Used by sql-tests, the tests of real processes and the example. The database of a node is `<root>/<name>/app.db`. Its
+address is a free port on the loopback, which it keeps over restarts.
 """
 
 import pathlib
@@ -18,8 +18,8 @@ _given_ports = set()
 
 
 def free_port():
-    """A port nobody listens on, below the range from which the system picks ports for outgoing connections, so
-    that it is still free when a node comes back to it."""
+    """Returns a port on which nobody listens. It is below the range from which the system takes ports for outgoing
+    connections, so it is still free when a node is restarted."""
     while True:
         port = random.randrange(10000, 30000)
         with socket.socket() as probe:
@@ -34,7 +34,7 @@ def free_port():
 
 
 def wait_until(condition, what, timeout=30.0):
-    """Asks again until `condition()` is true and returns its value; TimeoutError says what was waited for."""
+    """Waits until `condition()` is true, and returns its value. A TimeoutError says what was waited for."""
     deadline = time.monotonic() + timeout
     while True:
         value = condition()
@@ -46,13 +46,15 @@ def wait_until(condition, what, timeout=30.0):
 
 
 class Cluster:
-    def __init__(self, root, extension=EXTENSION, timeout=30.0):
+    def __init__(self, root, extension=EXTENSION, timeout=30.0, environment=None):
         self.root = pathlib.Path(root)
+        self.environment = environment  # variables that only the shells have
         self.extension = pathlib.Path(extension).resolve()
+        self.extensions = {}  # by name, for nodes with an extension of their own
         self.timeout = timeout
-        self.shells = {}      # name -> Shell, of the shells that are up
-        self.addresses = {}   # name -> host:port
-        self._openings = {}   # name -> the parameters of its last opening
+        self.shells = {}      # by name: the shells that run
+        self.addresses = {}   # by name: host:port
+        self._openings = {}   # by name: the parameters of the last open()
 
     def address(self, name):
         if name not in self.addresses:
@@ -60,22 +62,24 @@ class Cluster:
         return self.addresses[name]
 
     def start_shell(self, name, with_extension=True):
-        """A shell in the root directory without a database. Returns what loading the extension said: nothing."""
+        """Starts a shell in the root directory, without a database. Returns its output, which is
+        empty if all is well."""
         if name in self.shells:
             raise ShellError(f"{name} is still up")
-        shell = Shell(name, self.root, timeout=self.timeout)
+        shell = Shell(name, self.root, timeout=self.timeout, environment=self.environment)
         self.shells[name] = shell
-        return shell.run(f".load '{self.extension.with_suffix('')}'") if with_extension else []
+        extension = self.extensions.get(name, self.extension)
+        return shell.run(f".load '{extension.with_suffix('')}'") if with_extension else []
 
     def open(self, name, parameters=""):
-        """Makes the directory if need be, starts a shell and opens the node. Returns what the shell said."""
+        """Creates the directory if necessary, starts a shell and opens the node. Returns the shell's output."""
         self._openings[name] = parameters
         (self.root / name).mkdir(exist_ok=True)
         said = self.start_shell(name)
         return said + self.shells[name].run(f".open 'file:{name}/app.db?vfs=dqlite{parameters and '&' + parameters}'")
 
     def reopen(self, name):
-        """Starts a node again that has been started before, with the same parameters."""
+        """Starts a node again, with the same parameters as before."""
         return self.open(name, self._openings[name])
 
     def run(self, name, text, timeout=None):
@@ -91,12 +95,12 @@ class Cluster:
         return self.run(name, "SELECT count(*) FROM dqlite_cluster WHERE is_self AND is_leader;") == ["1"]
 
     def wait_leader(self, names, timeout=20.0):
-        """The one of `names` that leads, as itself knows."""
+        """Waits until one of `names` is the leader by its own account, and returns it."""
         return wait_until(lambda: next((name for name in names if self.leads(name)), None),
                           f"a leader among {', '.join(names)}", timeout)
 
     def wait_answer(self, name, text, expected, timeout=30.0):
-        """Asks again until the answer is `expected` (a list of lines)."""
+        """Waits until the answer is `expected`, a list of lines."""
         last = []
 
         def asked():
@@ -109,7 +113,7 @@ class Cluster:
                                f"the last answer was {last}") from None
 
     def end(self):
-        """Ends every shell at once, without a word."""
+        """Kills every shell."""
         while self.shells:
             self.kill(next(iter(self.shells)))
 

@@ -1,7 +1,9 @@
-"""A client of dqlite's protocol, one message at a time: for tests that must say what no real client would.
+"""A client for the protocol of Canonical's dqlite, one message at a time. Tests use it to send what no
+real client would.
 
-`Client(address)` has said hello; `ask` sends a request and returns (type, body) of the next answer. The helpers below it
-speak SQL. Layouts are in codec/client_request.h, codec/client_response.h and codec/tuple.h.
+`Client(address)` has sent the protocol's version; `ask` sends a request and returns (type, body) of the next
+answer. The methods behind it speak SQL. codec/client_request.h, codec/client_response.h and codec/tuple.h
+describe the formats.
 """
 
 import socket
@@ -34,7 +36,7 @@ def text(value):
 
 
 def parameters(values):
-    """As Go's driver sends them: a count of one byte."""
+    """Encodes parameters as Go's driver does, with a count of one byte."""
     if not values:
         return b""
     types, content = b"", b""
@@ -84,7 +86,7 @@ class Client:
         return data
 
     def receive(self):
-        """(type, body) of the next answer; a FAILURE is raised."""
+        """Returns (type, body) of the next answer. A FAILURE is raised."""
         words, kind, _schema, _extra = struct.unpack("<IBBH", self._read(8))
         body = self._read(words * 8)
         if kind == FAILURE:
@@ -102,13 +104,13 @@ class Client:
         return self
 
     def execute(self, sql, *values):
-        """(last row id, changes)."""
+        """Returns (last row id, changes)."""
         kind, body = self.ask(EXEC_SQL, number(0) + text(sql) + parameters(values))
         assert kind == RESULT
         return struct.unpack("<qQ", body)
 
     def query(self, sql, *values):
-        """All rows, as lists."""
+        """Returns all rows as lists."""
         self.request(QUERY_SQL, number(0) + text(sql) + parameters(values))
         rows = []
         while True:
@@ -118,7 +120,7 @@ class Client:
                 return rows
 
     def receive_rows(self):
-        """(names, rows, whether they are the last) of one message."""
+        """Returns (names, rows, whether these are the last rows) of one message."""
         kind, body = self.receive()
         assert kind == ROWS, kind
         return decode_rows(body)

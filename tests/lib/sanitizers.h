@@ -1,4 +1,4 @@
-// Which sanitizer this build has: gcc and clang say it in different ways.
+// Tells which sanitizer this build has: gcc and clang define different macros.
 #pragma once
 
 #if defined(__SANITIZE_THREAD__)

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""Checks tests/SCENARIOS.md: every scenario has its row, and every test that a row names exists.
+"""Checks tests/SCENARIOS.md: every scenario has a row, and every test that a row names exists.
 
-A row names a test of CppUTest as `Group.name`, a transcript as `E1_name.txt`, a Python test as `folder/file.py::function` and any
-other file by its path, from here or from the root. A row without any of them must say why: "open: ..." or "does not apply: ...".
+A row names a test of CppUTest as `Group.name`, a transcript as `E1_name.txt`, a Python test as
+`folder/file.py::function`, and any other file by its path, from tests/ or from the root. A row without a test must
+give the reason: "open: ..." or "does not apply: ...".
 """
 
 import pathlib
@@ -11,7 +12,7 @@ import sys
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 TABLE = TESTS / "SCENARIOS.md"
-COUNTS = {"E": 15, "R": 15, "M": 14, "S": 11, "T": 6, "Q": 6, "D": 20, "N": 8, "C": 5, "X": 6, "V": 3}  # 109
+COUNTS = {"E": 15, "R": 15, "M": 14, "S": 11, "T": 6, "Q": 6, "D": 20, "N": 8, "W": 5, "X": 6, "L": 3}  # 109
 
 TEST = re.compile(r"^(?:IGNORE_)?TEST\((\w+), (\w+)\)", re.MULTILINE)
 ROW = re.compile(r"^\| ([A-Z]\d+)(?:\\\*)? \| (.+?) \| (.+) \|$")
@@ -22,7 +23,7 @@ def cpputest_names():
 
 
 def why_missing(reference, tests):
-    """A sentence, or nothing if it exists."""
+    """Returns a sentence, or None if the reference exists."""
     if reference.endswith(".txt") and "/" not in reference:
         return None if (TESTS / "raft" / "transcripts" / reference).is_file() else "there is no such transcript"
     path, _, function = reference.partition("::")
@@ -33,7 +34,7 @@ def why_missing(reference, tests):
         return None if not function or f"def {function}(" in found.read_text() else "the file has no such test"
     if re.fullmatch(r"\w+\.\w+", reference):
         return None if reference in tests else "there is no such test"
-    return None  # a word of the program
+    return None  # not the name of a test
 
 
 def main():

@@ -1,19 +1,19 @@
-# Sourced by tests/run.sh and examples/cluster.sh: makes a machine able to build, and builds.
+# Sourced by tests/run.sh, examples/cluster.sh and others: installs packages, and builds.
 #
 #   source ".../tests/lib/setup.sh"
 #   install_missing "${BUILD_PACKAGES[@]}"     Debian packages; says nothing when all are there
 #   build build                                configures and builds into $ROOT/build
 #
-# Works from any directory, without a terminal, as root or with sudo. A failure prints why and ends the script.
+# Works in any directory and without a terminal, as root or with sudo. A failure prints the reason and ends the script.
 
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-PYTHON=/usr/bin/python3  # Debian's: its sqlite3 module can load extensions
+PYTHON=/usr/bin/python3  # of Debian: its sqlite3 module can load extensions
 
-# What the extension and its unit tests are built with, and the programs of the example.
+# Packages that build the extension and its unit tests, and run the example.
 BUILD_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libxxhash-dev libsqlite3-dev
   libcpputest-dev sqlite3 python3 unicode-data)
-# What only the checks need.
-CHECK_PACKAGES=(clang clang-format clang-tidy libclang-rt-dev)
+# Packages for the other checks of tests/run.sh.
+CHECK_PACKAGES=(clang clang-format clang-tidy libclang-rt-dev flake8 mypy shellcheck)
 
 fail() {
   echo "$*" >&2
@@ -29,7 +29,7 @@ as_root() {
 }
 
 apt_install() {
-  # Waits for another package manager at work, as on a machine that has just started.
+  # Another package manager may be running, as on a machine that has just started.
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends \
     -o DPkg::Lock::Timeout=120 "$@" </dev/null
 }
@@ -49,7 +49,7 @@ install_missing() {
     fail "Neither root nor sudo here. Please run as root: apt-get install ${missing[*]}"
   echo "Installing Debian packages: ${missing[*]}"
   log=$(mktemp)
-  # The package lists are fetched only if the ones at hand do not do: absent, or older than the archive.
+  # The package lists are fetched only if the present ones are missing, or older than the archive.
   if ! apt_install "${missing[@]}" >"$log" 2>&1; then
     echo "Fetching the package lists (apt-get update)"
     if ! { as_root apt-get update -q </dev/null && apt_install "${missing[@]}"; } >"$log" 2>&1; then
@@ -61,16 +61,16 @@ install_missing() {
   rm -f "$log"
 }
 
-# configure DIRECTORY [cmake argument...]: below $ROOT; quiet unless it fails. Eight files are compiled as one, in a
-# third of the time; that each stands alone is a step of run.sh.
+# configure DIRECTORY [cmake argument...]: configures a build below $ROOT; quiet unless it fails. Eight files are
+# compiled as one, which takes a third of the time. Another step of run.sh compiles each file by itself.
 configure() {
   local directory=$ROOT/$1 output options=(-DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=8)
   shift
-  command -v ccache >/dev/null && options+=(-DCMAKE_CXX_COMPILER_LAUNCHER=ccache)
+  command -v ccache >/dev/null && options+=(-DCMAKE_C_COMPILER_LAUNCHER=ccache -DCMAKE_CXX_COMPILER_LAUNCHER=ccache)
   output=$(cmake -S "$ROOT" -B "$directory" -G Ninja "${options[@]}" "$@" 2>&1) || fail "$output"
 }
 
-# build DIRECTORY [target...]: below $ROOT; quiet unless it fails.
+# build DIRECTORY [target...]: builds below $ROOT; quiet unless it fails.
 build() {
   local directory=$ROOT/$1 output
   shift

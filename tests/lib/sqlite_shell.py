@@ -1,10 +1,11 @@
 """The real `sqlite3` shell as a child process, one input and one answer at a time.
 
-Used by sql-tests, by the tests of real processes and by the example. A shell's standard output and standard error
-share one raw pseudo-terminal: so their lines come in the order they were written, each as soon as it is complete.
-After each input the shell is told to print a marker; what came before the marker is the answer. Every wait has a
-deadline; a shell that ends or is silent for too long raises ShellError with what it said so far. One thread at a
-time per shell. `end_all` ends every shell that is still there; it also runs at exit.
+Used by sql-tests, the tests of real processes and the example. Standard output and standard error of a shell share a
+raw pseudo-terminal, so their lines arrive in the order in which they were written, each as soon as it is complete.
+
+After each input the shell prints a marker, and everything before the marker is the answer. Every wait has a
+deadline. A shell that ends, or is silent for too long, raises ShellError with its output so far. Only one thread at
+a time may use a shell. `end_all` ends all shells; it also runs at exit.
 """
 
 import atexit
@@ -17,14 +18,15 @@ import subprocess
 import time
 import tty
 
-# The shell counts the lines of its input; a test that gains a line must not change every answer after it.
+# The shell counts the lines of its input. The number is removed, or a new line in a test would change all later
+# answers.
 LINE_NUMBER = re.compile(r"^((?:Parse|Runtime) error) near line \d+:", re.M)
 
 _living = set()
 
 
 class ShellError(Exception):
-    """A shell ended, or did not answer in time."""
+    """A shell has ended, or did not answer in time."""
 
 
 class Shell:
@@ -35,7 +37,7 @@ class Shell:
         self._unread = b""
         master, slave = pty.openpty()
         tty.setraw(slave)
-        variables = dict(os.environ, HOME=str(directory), **(environment or {}))  # no ~/.sqliterc of the user's
+        variables = dict(os.environ, HOME=str(directory), **(environment or {}))  # without the user's ~/.sqliterc
         self._process = subprocess.Popen([program, "-batch"], cwd=directory, stdin=subprocess.PIPE, stdout=slave,
                                          stderr=slave, env=variables)
         os.close(slave)
@@ -51,12 +53,12 @@ class Shell:
         return self._process.poll() is None
 
     def run(self, text, timeout=None):
-        """Gives `text` (SQL or dot commands) to the shell and returns its answer as a list of lines."""
+        """Gives `text` (SQL or dot commands) to the shell, and returns its answer as a list of lines."""
         self.send(text)
         return self.answer(timeout)
 
     def send(self, text):
-        """Gives `text` to the shell without waiting; one `answer` must follow."""
+        """Gives `text` to the shell without waiting. A call of `answer` must follow."""
         self._markers += 1
         try:
             self._process.stdin.write(f"{text}\n.print {self._marker()}\n".encode())
@@ -79,9 +81,11 @@ class Shell:
                 raise ShellError(f"{self.name}: the shell ended without an answer ({self._ending()}); it said: {said}")
 
     def quit(self, timeout=10.0):
-        """An orderly end. Returns what the shell still said; raises unless it ended by itself and in time.
+        """Ends the shell in an orderly way, and returns the rest of its output. Raises ShellError if it does not end
+        by itself in time.
 
-        The shell's exit code is 1 if any input was refused in its life."""
+        The exit code is 1 if the shell has ever refused an input.
+        """
         try:
             self._process.stdin.write(b".quit\n")
             self._process.stdin.close()
@@ -102,23 +106,32 @@ class Shell:
         return said
 
     def kill(self, number=signal.SIGKILL):
-        """Ends the process at once and waits until it is gone."""
+        """Kills the process and waits until it is gone."""
         if self.is_alive:
             self._process.send_signal(number)
         self._process.wait()
         self._forget()
 
+    def hold(self):
+        """Stops the shell, and returns when all its threads stand still. After the signal they run, and may commit,
+        for some milliseconds."""
+        self._process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.pid, os.WSTOPPED)
+
+    def go_on(self):
+        self._process.send_signal(signal.SIGCONT)
+
     def _marker(self):
         return f"--end-of-answer-{self._markers}--"
 
     def _read(self, seconds):
-        """Takes what the shell has said. False if there is nothing within `seconds`, or it ended."""
+        """Reads output of the shell. Returns False if there is none within `seconds`, or the shell has ended."""
         ready, _, _ = select.select([self._output], [], [], max(0.0, seconds))
         if not ready:
             return False
         try:
             part = os.read(self._output, 65536)
-        except OSError:  # the other side of the pseudo-terminal is closed
+        except OSError:  # the shell has closed the pseudo-terminal
             return False
         self._unread += part
         return bool(part)
@@ -146,7 +159,7 @@ def end_all():
 
 
 def exit_on_signals():
-    """Lets SIGTERM and SIGHUP end the program through its `finally` blocks, so that no child stays behind."""
+    """Makes SIGTERM and SIGHUP end the program through its `finally` blocks, so that no child process is left."""
     def leave(number, _frame):
         raise SystemExit(128 + number)
     for number in (signal.SIGTERM, signal.SIGHUP):

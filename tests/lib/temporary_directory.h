@@ -1,4 +1,4 @@
-// A new empty directory, removed with all its content at the end of the test.
+// A new empty directory, which is removed with all its content at the end of the test.
 #pragma once
 
 #include <cstdlib>
@@ -11,7 +11,7 @@ class TemporaryDirectory {
  public:
   enum class Place {
     kDisk,    // a real file system, with real syncs
-    kMemory,  // in memory where there is such a place: for tests whose syncs would take most of the time
+    kMemory,  // in memory if possible, for tests that would mostly wait for syncs
   };
 
   explicit TemporaryDirectory(Place place = Place::kDisk) {

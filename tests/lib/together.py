@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Checks that all sources of a library or program compile as one: so they do in any grouping that the next new file leads to.
+"""Checks that all sources of a library or program compile as one file. CMake then may group them in any way.
 
-    tests/lib/together.py DIRECTORY     configured for it, see run.sh; nothing is written there
+    tests/lib/together.py DIRECTORY     a configured build (see run.sh); nothing is written there
 """
 
 import concurrent.futures

@@ -16,23 +16,37 @@ def mutation(name, file, *texts):
     ALL.append(Mutation(name, file, list(zip(texts[::2], texts[1::2]))))
 
 
+# --- directories that were set back ---
+TESTIMONY = "raft/core/peer_record.cc"
+mutation("nobody is told what it had promised", TESTIMONY, ".promised = known == promises.end() ? Promise() : known->second}", ".promised = {}}")
+mutation("a member that was set back goes on voting", TESTIMONY, "  is_set_back = true;\n  out.set_back", "  out.set_back")
+mutation("a vote is given before the others were heard", TESTIMONY, "  return unheard().empty();", "  return true;")
+mutation("what was heard to be committed is not asked of a candidate", TESTIMONY,
+         "!is_set_back && !is_mute() && !lacks_committed", "!is_set_back && !is_mute()")
+mutation("a consent counts as a vote", "raft/core/election.cc", "  consents.insert(message.from);\n", "  votes[message.from] = true;\n")
+mutation("who may know of a newer log is not asked", TESTIMONY,
+         "[&](const auto& told) { return is_newer(told.second, candidate); }", "[&](const auto&) { return false; }")
+mutation("a restarted follower counts with what it once had", "raft/core/progress.cc",
+         "  match = commit_told = match_at_heartbeat = 0;", "  commit_told = match_at_heartbeat = 0;")
+mutation("what was heard to be committed is forgotten with the process", "raft/node/peer_records.cc",
+         "  if (is_noting_heard_ || !is_missing_here || heard == noted_) return;", "  if (heard.in != UINT64_MAX) return;")
+
 # --- elections ---
 ELECTION = "raft/core/election.cc"
 mutation("a vote is granted without a look at the candidate's log", ELECTION,
-         "message.term == term && up_to_date && (vote ==", "message.term == term && (vote ==")
+         "message.term == term && (up_to_date || consents_only) &&", "message.term == term &&")
 mutation("a pre-vote is granted without a look at the candidate's log", ELECTION,
-         "!withheld && up_to_date && (message", "!withheld && (message")
+         "const bool granted = up_to_date && may_vote;", "const bool granted = may_vote;")
 mutation("a second candidate of the term gets a vote, too", ELECTION,
-         "up_to_date && (vote == message.from || (vote == 0 && leader == 0));\n  if (granted && vote == 0)",
-         "up_to_date;\n  if (granted && vote == 0)")
-mutation("a member whose disk forgot entries votes", ELECTION,
-         "      !is_mute() && (request.last.term", "      (request.last.term")
-mutation("a member whose disk forgot entries campaigns", ELECTION,
-         "may_campaign && !is_mute() &&", "may_campaign &&")
+         " &&\n                       (vote == message.from || (vote == 0 && leader == 0));\n  if (granted && vote == 0)",
+         ";\n  if (granted && vote == 0)")
+mutation("a member whose disk forgot entries votes", TESTIMONY,
+         "!is_set_back && !is_mute() && !lacks_committed", "!is_set_back && !lacks_committed")
+mutation("a member with a damaged log consents", TESTIMONY, " || (is_mute() && !may_consent)", "")
 mutation("a damaged member counts as repaired by an entry that it had before", ELECTION,
          "value_or(0) < mute_below) return;", "value_or(0) + 1 < mute_below) return;")
 mutation("a damaged member stays in the term it took part in", "raft/node/damaged_log.cc",
-         "RepairNote note{readable->highest_term() + 1,", "RepairNote note{readable->highest_term(),")
+         "RepairMarker note{readable->highest_term() + 1,", "RepairMarker note{readable->highest_term(),")
 mutation("the vote is not stored", ELECTION,
          "    vote = message.from;\n    storage.set_hard_state({term, vote});", "    vote = message.from;")
 mutation("the own vote counts before it is durable", ELECTION,
@@ -47,17 +61,17 @@ mutation("answers to an older pre-vote count", ELECTION,
 mutation("answers to an older campaign count", ELECTION,
          "role != Role::kCandidate || message.term != term", "role != Role::kCandidate")
 mutation("a voter with a live leader votes", ELECTION,
-         "const bool withheld = !request.transfer && hears_leader();", "const bool withheld = false;")
+         "const bool withheld = !request.transfer && hears_leader() &&", "const bool withheld = false &&")
 mutation("a voter withholds its vote from the target of a transfer", ELECTION,
-         "const bool withheld = !request.transfer && hears_leader();", "const bool withheld = hears_leader();")
+         "const bool withheld = !request.transfer && hears_leader() &&", "const bool withheld = hears_leader() &&")
 mutation("the old leader votes again in a transfer", ELECTION,
-         "message.term == term && up_to_date && (vote == message.from ||",
-         "message.term == term && up_to_date && (request.transfer || vote == message.from ||")
+         " &&\n                       (vote == message.from ||",
+         " &&\n                       (request.transfer || vote == message.from ||")
 mutation("a member campaigns while its disk is behind", ELECTION, " && !installing && storage.is_idle()", " && !installing")
 mutation("a member campaigns while it installs a snapshot", ELECTION,
          " && !installing && storage.is_idle()", " && storage.is_idle()")
 mutation("one that may not campaign does", ELECTION, "is_member && may_campaign &&", "is_member &&")
-mutation("a removed member's request for a vote is answered", ELECTION, "  if (was_removed(message.from)) return;\n", "")
+mutation("a removed member's request for a vote is answered", ELECTION, "was_removed(message.from) || is_set_back", "is_set_back")
 mutation("a campaign without pre-vote", ELECTION,
          "  if (may_campaign_now()) return campaign_pre_vote();", "  if (may_campaign_now()) return campaign(false);")
 
@@ -84,7 +98,7 @@ FOLLOWER = "raft/core/follower.cc"
 mutation("a follower commits what the leader has not shown", FOLLOWER,
          "commit_to(std::min(request.commit, end));", "commit_to(std::min(request.commit, log.last_index()));")
 mutation("a committed suffix is truncated", FOLLOWER,
-         "    return id.index <= commit && log.term_at", "    return false && id.index <= commit && log.term_at",
+         "  return id.index <= commit && log.term_at", "  return false && id.index <= commit && log.term_at",
          "if (id.index > commit && !log.holds(id)) break;", "if (!log.holds(id)) break;")
 mutation("entries with a gap are accepted", FOLLOWER, "entry.index != previous.index + 1 || ", "")
 mutation("entries are accepted behind another entry than the leader's", FOLLOWER,
@@ -134,7 +148,7 @@ mutation("the membership changes during a transfer", MEMBERSHIP, "  if (transfer
 PROPOSALS = "raft/core/proposals.cc"
 mutation("proposals are taken during a transfer", PROPOSALS, "  if (transfer) {", "  if (transfer && now == 0) {")
 mutation("a proposal is appended whatever it stands on", PROPOSALS,
-         "return fence.check(proposal.bases, log);", "return Status::ok();")
+         "return append_precondition.check(proposal.bases, log);", "return Status::ok();")
 mutation("a proposal of another term is appended", PROPOSALS, "proposal.term != 0 && proposal.term != term", "proposal.term > term")
 mutation("proposals without a limit", PROPOSALS,
          "uncommitted_bytes > 0 && uncommitted_bytes + size > options", "uncommitted_bytes > SIZE_MAX / 2 && size > options")
@@ -142,8 +156,9 @@ TRANSFER = "raft/core/transfer.cc"
 mutation("leadership goes to one that lacks entries", TRANSFER,
          "peer != peers.end() && peer->second.match == log.last_index()", "peer != peers.end()")
 mutation("a leader that commits nothing goes on for ever", "raft/core/leader.cc", "if (!alive || is_stalled())", "if (!alive)")
-mutation("the second member votes alone", "raft/core/membership.cc", "if (promote && would_be_second()) {", "if (false) {")
-mutation("the keeper gives the second member its vote alone", "raft/core/role_keeper.cc",
+mutation("the second member votes alone", "raft/core/membership.cc", "(!would_be_second() || promise_another_vote(next, 0))",
+         "true")
+mutation("the keeper gives the second member its vote alone", "raft/core/role_policy.cc",
          "voters == 1 && targets_.voters > 2 ? 2 : 1", "1")
 mutation("a standby believes in a leader that is gone", "raft/core/election.cc",
          "if (leader != 0) become_follower(term, 0);", "")
@@ -159,7 +174,7 @@ mutation("a read begins no round of its own", "raft/core/read_rounds.cc", "  rou
 mutation("any answer confirms a read", "raft/core/replication.cc",
          "std::max(peer.acknowledged_round, response.read_round);", "reads.round();")
 mutation("a standby confirms a read", "raft/core/read_index.cc", "    if (member.role != MemberRole::kVoter) continue;\n", "")
-ASKED = "raft/core/asked_reads"
+ASKED = "raft/core/forwarded_reads"
 mutation("the answer to an old question serves a new read", ASKED + ".cc", "open_.find(number);", "open_.begin();")
 mutation("questions are numbered from 1 in every life", ASKED + ".h", "next_number_(first_number)", "next_number_(first_number ? 1 : 1)")
 mutation("a member that does not lead confirms reads", "raft/core/read_index.cc",
@@ -179,8 +194,7 @@ mutation("a late refusal moves the probe", "raft/core/progress.cc", "  if (refus
 mutation("a snapshot goes to one that is down", REPLICATION, "if (is_in_contact(peer) && !peer.leaving)", "if (!peer.leaving)")
 mutation("an unreadable log is asked at once again", REPLICATION, "peer.reading || now < peer.read_again_at", "peer.reading")
 mutation("an acknowledgement beyond the log's end is believed", REPLICATION,
-         "response.read_round > reads.round() || (!response.rejected && response.match > log.last_index())",
-         "response.read_round > reads.round()")
+         "!response.rejected && response.match > log.last_index()", "false")
 
 # --- the log on disk ---
 RECOVERY = "raft/log/recovery.cc"
@@ -209,14 +223,15 @@ mutation("a batch tells the commit of its own entries", APPEND,
 mutation("a batch tells the commit of what a later part replaces", APPEND,
          "    if (record.type == RecordType::kTruncate) durable = std::min(durable, record.index - 1);\n", "")
 mutation("a failed write does not poison the log", APPEND,
-         'return poison(status.in("writing the log"));', 'return status.in("writing the log");')
+         'return status ? status : poison(status.in("writing the log"));', "return status;")
+mutation("an append that found no space begins anew", APPEND, "  if (state_->unfinished) return state_->go_on(call);\n", "")
 mutation("term and vote are not saved", APPEND,
-         "if (Status status = save_hard_state(*work.hard_state); !status) return poison(status);", "")
+         "if (Status status = save_hard_state(*work.hard_state); !status) {", "if (Status status; !status) {")
 mutation("the log takes a vote back", APPEND,
          "wanted.term < newest.term || (wanted.term == newest.term && newest.vote != 0)", "wanted.term < newest.term")
 mutation("the log truncates what is committed", APPEND, "    if (persist.truncate_from <= work.committed) {", "    if (false) {")
 mutation("a segment's name is not synced before its first record", APPEND,
-         "const Status synced = disk.sync_directory(directory);", "const Status synced;")
+         "Status synced = disk.sync_directory(directory);", "Status synced;")
 WRITER = "raft/log/batch_writer.cc"
 mutation("a failed sync is tried again", WRITER,
          "    if (flushed_ == position_.offset) return segment_.file->append_synced(flushed_, buffer_);",
@@ -231,27 +246,28 @@ mutation("with one bad copy of term and vote the older one counts silently", "ra
          "  if (!contents[0] && !contents[1]) {", "  if (!contents[0] && !contents[1]) return false;\n  if (false) {")
 
 # --- the node ---
-mutation("a promise leaves before its write is durable", "raft/node/live_member.cc",
+mutation("a promise leaves before its write is durable", "raft/node/member_runtime.cc",
          "  outstanding_.push_back({persist.token, std::move(persist.after)});",
          "  for (const Message& message : persist.after) services_.network.send(message);\n"
          "  outstanding_.push_back({persist.token, {}});")
-mutation("a member that doubts its copy campaigns", "raft/node/live_member.cc",
+mutation("a member that doubts its copy campaigns", "raft/node/member_runtime.cc",
          "core_.set_may_campaign(!removed_ && (!gives_way || nobody_leads));", "core_.set_may_campaign(!removed_);")
-mutation("a leader that doubts its copy goes on", "raft/node/live_member.cc",
-         "\n  member_desk_.hand_over();", "")
-mutation("where all doubt their copies nobody ever leads", "raft/node/live_member.cc",
+mutation("a leader that doubts its copy goes on", "raft/node/member_runtime.cc",
+         "\n  membership_handler_.hand_over();", "")
+mutation("where all doubt their copies nobody ever leads", "raft/node/member_runtime.cc",
          "(!gives_way || nobody_leads)", "!gives_way")
-mutation("a question to a member is asked only once", "raft/node/inquirer.cc",
+mutation("a question to a member is asked only once", "raft/node/state_queries.cc",
          "    } else if (!is_given_up && ++ask.ticks % kRepeatTicks == 0) {", "    } else if (ask.ticks < 0) {")
 mutation("the log writer tells that it is done before it is", "raft/node/log_writer.cc",
          "  Status written = log_->append(batch_);",
          "  durable_token_.store(batch_.back().token, std::memory_order_release);\n  events_.progressed();\n"
          "  Status written = log_->append(batch_);")
 mutation("the log writer goes on after a failure", "raft/node/log_writer.cc",
-         "    has_failed_ = true;\n    events_.failed(written);\n    return lane_->close();",
+         "    has_failed_ = true;\n    events_.failed(written);\n    return executor_->close();",
          "    events_.failed(written);\n    batch_.clear();\n    continue;")
 mutation("a full disk is taken for a failure", "raft/node/log_writer.cc", "written.code() == Code::kFull && !closing_.load()", "false")
-mutation("another leader's entry is taken for the own proposal", "raft/node/applier.cc", "    const bool is_it = id == entry.id();", "    const bool is_it = id.index == entry.index;")
+mutation("another leader's entry is taken for the own proposal", "raft/node/applier.cc",
+         "    const bool is_it = id == entry.id();", "    const bool is_it = id.index == entry.index;")
 mutation("what was overwritten certainly has no effect", "raft/node/applier.cc",
          "  overwritten_.insert(overwritten_.end(), first, pending_.end());",
          "  for (auto each = first; each != pending_.end(); ++each) drop(each->second, {Code::kNotCommitted, \"gone\"});")
@@ -260,7 +276,7 @@ mutation("what was overwritten waits for its own place in the log", "raft/node/a
 mutation("an entry behind a gap is applied", "raft/node/applier.cc", "  if (entry.index != applied_ + 1) {", "  if (false) {")
 mutation("leadership is gained before the term's no-op is applied", "raft/node/applier.cc",
          "gaining_ && entry.index == gaining_->noop", "gaining_")
-ROLL_CALL = "raft/node/roll_call.cc"
+ROLL_CALL = "raft/node/quorum_probe.cc"
 mutation("a member goes on alone while a majority answers", ROLL_CALL,
          "if (!others || answering.members.size() < configuration.quorum()) return", "return")
 mutation("a member goes on alone beside a leader that it hears", ROLL_CALL, "    if (!is_heard) continue;", "    if (!is_heard || true) continue;")
@@ -273,20 +289,20 @@ mutation("a member that goes on alone gives up its tail", "raft/core/membership.
          "  become_follower(term + 1, 0);\n",
          "  if (log.last_index() > commit) {\n    log.truncate_from(commit + 1);\n    storage.truncate_from(commit + 1);\n  }\n"
          "  become_follower(term + 1, 0);\n")
-LONE = "raft/node/lone_cluster.cc"
+LONE = "raft/node/force_new_cluster.cc"
 mutation("a log that becomes one member's alone stays in its term", LONE, "held.term}) + 1;", "held.term});")
 mutation("a damaged log that goes on alone is in a term that it was in before", LONE, "(*log)->highest_term() + 1;", "0;",
          "std::max({log.hard_state().term, log.highest_term(), held.term}) + 1;", "log.hard_state().term + 1;")
 mutation("new entries lie below what the databases hold", LONE, "  if (is_beyond(log, held)) {", "  if (false && is_beyond(log, held)) {")
 mutation("the end of a decision comes before the log says so", LONE,
          "    Status appended = append_configuration(**log, file.identity(), options, machine.newest_held());",
-         "    Status appended = end_being_alone(file);\n"
+         "    Status appended = end_new_cluster(file);\n"
          "    if (appended) appended = append_configuration(**log, file.identity(), options, machine.newest_held());")
 mutation("the old cluster's id is forgotten with its segments in the log", LONE,
          "  identity.former_clusters.push_back(identity.cluster_id);\n", "")
-mutation("a moved directory that is alone leads", "raft/node/member_files.cc", "files->failed && file.was_copied())", "files->failed && false)")
-mutation("links to the old cluster stay", "raft/node/live_member.cc", "  services_.network.keep_peers({});\n", "")
-GREETER = "raft/node/greeter.cc"
+mutation("a moved directory that is alone leads", "raft/node/member_files.cc", "!file.was_copied()) return files;", "true) return files;")
+mutation("links to the old cluster stay", "raft/node/member_runtime.cc", "  services_.network.keep_peers({});\n", "")
+GREETER = "raft/node/handshake_policy.cc"
 mutation("a member of another cluster is welcome", GREETER,
          "if (hello.cluster_id == identity_.cluster_id) return Status::ok();", "return Status::ok();")
 mutation("another directory may take a member's id", GREETER, "member != nullptr && member->instance != hello.instance", "member == nullptr && false")
@@ -316,12 +332,12 @@ mutation("a lost piece of a snapshot is not sent again", SENDER,
          "    stream.next =\n        stream.acknowledged < stream.total ? stream.acknowledged : begin_of_last_piece(stream.total);\n", "")
 
 # --- large transactions ---
-STAGE = "vfs/part_stage.cc"
-SET = "vfs/database_set.cc"
-PARTS = "vfs/committer_parts.cc"
+STAGE = "vfs/commit/transaction_stage.cc"
+SET = "vfs/replica/database_set.cc"
+PARTS = "vfs/commit/committer_proposals.cc"
 mutation("the log may lose parts of a set that is open", SET,
          "return floor && floor->index < applied.index ? *floor : applied;", "return applied;")
-mutation("a snapshot passes the first part of a set that is open", "vfs/snapshot.cc",
+mutation("a snapshot passes the first part of a set that is open", "vfs/replica/snapshot.cc",
          "last = databases.settled_point();", "last = databases.applied_point();")
 mutation("parts outlive the term of their leader", STAGE, "return set.term < term;", "return set.term + 100 < term;")
 mutation("parts outlive a snapshot", SET,
@@ -329,12 +345,13 @@ mutation("parts outlive a snapshot", SET,
 mutation("an abort is passed over", SET, "    stage_.end(abort->set);\n", "")
 mutation("parts outlive another change of their database", SET,
          "stage_.end_sets_of(change.database);\n}", ";\n}")
-mutation("a closing entry takes what parts there are", STAGE, "if (count != transaction.part_count) {", "if (count == 0) {")
+mutation("a closing entry takes what parts there are", STAGE, "if (count != transaction.fragment_count) {", "if (count == 0) {")
 mutation("a part that is missing is not noticed by the next", STAGE, "if (part.number != set.count + 1) {", "if (false) {")
 mutation("pages of a set may go back", STAGE, "if (first_page <= change.last_page) {", "if (false) {")
 mutation("a part is not checked before the close", STAGE,
          "return status ? check_checksum_after(database, part.change, index, change.checksum) : status;", "return status;")
-mutation("parts of what is in the file are staged", SET, " && index > database->committed().mark.index && database->service()", " && database->service()")
+mutation("parts of what is in the file are staged", SET,
+         " && index > database->committed().mark.index && database->availability()", " && database->availability()")
 mutation("a node whose disk is full stops at once", STAGE, "while (status.code() == Code::kFull && goes_on_())", "if (false)")
 mutation("a node that ends goes on waiting for space", STAGE, " && goes_on_()", "")
 mutation("an old set that is given up takes newer ones with it", PARTS, "set.second.term < write_term", "set.second.term != write_term")
@@ -342,35 +359,35 @@ mutation("no space is left for the checkpoint of parts", SET, "stage_.size_bytes
 mutation("the closing entry is proposed before the parts are applied", PARTS,
          "    if (Status status = sender.finish(); !status) return status;\n", "")
 mutation("a set that fails is not aborted", PARTS, "    if (set_ != 0) committer_.give_up(set_);\n", "")
-mutation("a set whose closing entry is refused is not aborted", "vfs/committer.cc",
+mutation("a set whose closing entry is refused is not aborted", "vfs/commit/committer.cc",
          "  if (pending->closed_set != 0) give_up(pending->closed_set);\n", "")
 mutation("an abort that is refused is not tried again", SET,
          "  if (!stage_.empty()) committer_->retry_aborts(write_term());\n", "")
-mutation("a part of unknown fate makes COMMIT one of unknown fate", "vfs/committer.cc",
+mutation("a part of unknown fate makes COMMIT one of unknown fate", "vfs/commit/committer.cc",
          "if (unknown && !pending.is_of_set) {", "if (unknown) {")
-mutation("a spilled page is not checked when it is read", "vfs/spill_file.cc",
+mutation("a spilled page is not checked when it is read", "vfs/pages/spill_file.cc",
          "if (*got == out.size() && codec::page_hash(page_number, out) == hashes_[slot]) return", "if (*got == out.size()) return")
-mutation("a spill file keeps its name", "vfs/spill_file.cc",
+mutation("a spill file keeps its name", "vfs/pages/spill_file.cc",
          "    if (Status status = files.remove(path); !status) return status;\n    return std::shared_ptr", "    return std::shared_ptr")
-mutation("what a crash left of spill files stays", "vfs/spill_file.cc",
+mutation("what a crash left of spill files stays", "vfs/pages/spill_file.cc",
          "    if (Status status = files.remove(path.append(\"/\").append(name)); !status) return status;\n", "")
-mutation("a copy that differs is served", "vfs/database.cc", "  is_withheld_ = true;\n", "")
-mutation("a lent state changes with the file", "vfs/lent_state.cc",
+mutation("a copy that differs is served", "vfs/database/database.cc", "  is_quarantined_ = true;\n", "")
+mutation("a lent state changes with the file", "vfs/replica/state_export.cc",
          "  (void)database_.begin_file_read(reader_, index, term);\n", "  (void)index, (void)term;\n")
-mutation("a transaction has no limit", "vfs/connection_write.cc",
+mutation("a transaction has no limit", "vfs/sqlite/connection_write.cc",
          "if ((uint64_t{slot} + 1) * page > options_.max_transaction_mb << 20) {", "if (false) {")
-mutation("a checkpoint does not wait for a reader that would need too many old pages", "vfs/database.cc",
-         "std::max(versions_.kept_bytes(), replaced_bytes(record, target, pages))", "versions_.kept_bytes()")
-mutation("a checkpoint that waits for readers goes further each time", "vfs/database.cc",
+mutation("a checkpoint does not wait for a reader that would need too many old pages",
+         "vfs/database/database_checkpoint.cc", "if (plan.older_connection && replaced_bytes(", "if (false && replaced_bytes(")
+mutation("a checkpoint that waits for readers goes further each time", "vfs/database/database_checkpoint.cc",
          "refused_index_ = target.index;", "")
-mutation("old pages for a snapshot take any memory", "vfs/file_versions.cc",
+mutation("old pages for a snapshot take any memory", "vfs/file/file_versions.cc",
          "file_->page_list(kMemoryLimit - std::min(kMemoryLimit, kept_bytes()))", "file_->page_list(SIZE_MAX)")
 
 # --- commits under way ---
-TIP = "vfs/database_tip.cc"
-MEMORY_WAL = "vfs/memory_wal.cc"
-COMMITTER = "vfs/committer.cc"
-COMMIT = "vfs/connection_commit.cc"
+TIP = "vfs/database/database_tip.cc"
+MEMORY_WAL = "vfs/pages/memory_wal.cc"
+COMMITTER = "vfs/commit/committer.cc"
+COMMIT = "vfs/sqlite/connection_commit.cc"
 mutation("a transaction of an old term gets on the tip", TIP,
          "write_term.load() != mark.term || !is_same_commit", "!is_same_commit")
 mutation("a transaction gets on a tip that it does not stand on", TIP,
@@ -384,7 +401,9 @@ mutation("what was read counts as committed when it is withdrawn", TIP,
 mutation("the newest proposal is committed in place of the oldest", MEMORY_WAL,
          "CommitMark& oldest = marks_[marks_.size() - proposed_];", "CommitMark& oldest = marks_.back();")
 mutation("below a withdrawn page is the file's, whatever was committed since", MEMORY_WAL,
-         "if (newest_frames_.of(number) < first_ + i) newest_frames_.change(number, first_ + i);", "(void)number;")
+         "      newest_frames_.change(frame.image.number, frame.sequence);\n", "")
+mutation("what a long reader sees is dropped", MEMORY_WAL,
+         "return sight.from < frame.sequence && frame.sequence <= sight.to && sight.to < frame.replaced;", "return false;")
 mutation("a withdrawn commit still cuts the database off", MEMORY_WAL,
          "  std::erase_if(shrinks_, [last](const CommitMark& shrink) { return shrink.sequence > last; });\n", "")
 mutation("frames are published over another entry than they stand on", COMMITTER,
@@ -397,14 +416,16 @@ mutation("the next writer waits for the commit of the one before", COMMITTER,
 mutation("of two databases one keeps what the other did not take", PARTS,
          "      withdraw(*pending, id);\n      return base_is_lost();", "      return base_is_lost();")
 mutation("a database that was locked in an old term counts as locked", COMMIT,
-         "    same_term = same_term && member->write_term_ == write_term_;\n", "")
+         "    same_term = same_term && sibling->write_.term == write_.term;\n", "")
+mutation("a snapshot moves beside an older one of another database", "vfs/sqlite/connection_read_first.cc",
+         " || reads_older_state_elsewhere()", "")
 mutation("what was only read of another database may vanish", COMMIT,
          "same_term ? wait_for_what_was_read(group) : base_is_lost()", "same_term ? Status::ok() : base_is_lost()")
 mutation("a commit without changes does not wait for what it read", COMMIT,
-         "if (status && shown_.mark.is_proposed() &&", "if (false &&")
+         "if (status && shown_.view.mark.is_proposed() &&", "if (false &&")
 mutation("a connection keeps the index of what was not committed", COMMIT,
-         "      member->taken_ = 0;\n      member->rebuild_ = true;\n", "      member->taken_ = 0;\n")
-mutation("whoever has the turn sees what is not committed, also in a SELECT", "vfs/connection_read.cc",
-         "return writing_statement() == refused_statement_;", "return true;")
-mutation("a ROLLBACK tells of rows that may never be", "vfs/connection_write.cc",
-         "  database_.turn().release(this);\n  wait_for_base();\n", "  database_.turn().release(this);\n")
+         "      sibling->write_.proposed_frames = 0;\n      sibling->shown_.must_rebuild = true;\n", "      sibling->write_.proposed_frames = 0;\n")
+mutation("whoever has the turn sees what is not committed, also in a SELECT", "vfs/sqlite/connection_read.cc",
+         "return writing_statement() == turn_.refused_statement;", "return true;")
+mutation("a ROLLBACK tells of rows that may never be", "vfs/sqlite/connection_write.cc",
+         "    database_.turn().release(this);\n  }\n  wait_for_base();\n", "    database_.turn().release(this);\n  }\n")

@@ -48,6 +48,9 @@ const char* Counters::name(Count count) {
       "frames corrupted",
       "greetings refused",
       "durability proofs",
+      "disks set back",
+      "found to be set back",
+      "lost writes told",
   };
   return kNames.at(static_cast<size_t>(count));
 }

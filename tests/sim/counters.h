@@ -1,4 +1,4 @@
-// How often something happened: a simulation in which nothing does proves nothing.
+// Counts how often each kind of event happened: a simulation in which nothing happens proves nothing.
 #pragma once
 
 #include <array>
@@ -52,6 +52,9 @@ enum class Count : uint8_t {
   kFramesCorrupted,
   kGreetingsRefused,
   kDurabilityProofs,
+  kSetBacks,
+  kSetBacksFoundOut,
+  kLossesTold,
   kEnd,
 };
 
@@ -63,7 +66,7 @@ class Counters {
     for (size_t i = 0; i < values_.size(); i++) values_.at(i) += other.values_.at(i);
   }
   static const char* name(Count count);
-  // One line for each.
+  // Returns one line for each count.
   [[nodiscard]] std::string text() const;
 
  private:

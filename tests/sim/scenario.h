@@ -1,4 +1,4 @@
-// What every scenario on the simulated cluster has in common: no invariant is ever broken.
+// Base of all scenarios on the simulated cluster: none of them may break an invariant.
 #pragma once
 
 // clang-format off
@@ -13,9 +13,9 @@ using namespace dqlite::raft::sim;  // NOLINT: for tests alone
 class SimScenario : public Utest {
  public:
   void teardown() override { STRCMP_EQUAL("", cluster.violation().c_str()); }
-  // On the leader, which has applied all of its log.
+  // Checks the writes on the leader, which has applied all of its log.
   void check_acked_writes() {
-    cluster.world.book.check_acked_are_there(cluster.leader()->process()->machine().state().last.index);
+    cluster.world.checker.check_acked_are_there(cluster.leader()->process()->machine().state().last.index);
   }
 
   SimCluster cluster{1};

@@ -1,4 +1,4 @@
-// Disks that fail or are full under whole nodes: what the others see, and what the node itself does.
+// Scenarios with disks that fail or are full: what the other nodes see, and what the node itself does.
 #include "tests/sim/scenario.h"
 
 TEST_GROUP_BASE(SimDisks, SimScenario){};
@@ -27,7 +27,7 @@ TEST(SimDisks, D11_a_follower_whose_sync_fails_acknowledges_nothing_more) {
   broken.fail_disk_at(1);
   CHECK(cluster.write(10));
   CHECK(broken.process()->is_poisoned());
-  // Two are left: without one of them nothing is acknowledged.
+  // Two members are left: if one of them pauses, nothing is acknowledged.
   SimHost* other = nullptr;
   for (auto& [number, host] : cluster.hosts()) {
     if (host.get() != &broken && host.get() != cluster.leader()) other = host.get();
@@ -47,12 +47,12 @@ TEST(SimDisks, B5_D12_a_leader_with_a_full_disk_acknowledges_what_the_others_sto
   SimHost& full = *cluster.leader();
   full.fill_disk();
   cluster.begin_load(5 * kMillisecond, 2000);
-  // Its entries are on the disks of the two others; it falls silent, and one of them leads.
+  // The leader's entries are on the disks of the two others. It falls silent, and one of them leads.
   CHECK(cluster.run_until([&] { return cluster.leader() != nullptr && cluster.leader() != &full; }));
   const uint64_t acked = cluster.acked();
   CHECK(cluster.run_until([&] { return cluster.acked() > acked + 50; }));
   CHECK_FALSE(full.process()->is_poisoned());
-  // With room again it goes on by itself.
+  // The node goes on by itself when there is space again.
   full.empty_disk();
   cluster.stop_load();
   CHECK(cluster.settle());
@@ -68,7 +68,7 @@ TEST(SimDisks, B5_D12_with_the_disks_of_a_majority_full_nothing_is_acknowledged_
   }
   for (SimHost* host : full) host->fill_disk();
   cluster.begin_load(5 * kMillisecond, 20000);
-  cluster.run_for(20 * kSecond);  // what is left of their segments is used up
+  cluster.run_for(20 * kSecond);  // uses up the space that is left in their segments
   const uint64_t acked = cluster.acked();
   cluster.run_for(20 * kSecond);
   LONGS_EQUAL(acked, cluster.acked());

@@ -1,4 +1,5 @@
-// Scenarios of section 4 of the Raft reference that need a real log, real recovery and time.
+// Scenarios that need a real log, real recovery and time: restarts, network faults, and members that change
+// or move.
 #include "tests/sim/scenario.h"
 
 TEST_GROUP_BASE(SimRestart, SimScenario){};
@@ -34,7 +35,7 @@ TEST(SimRestart, X2_rolling_restart_under_load) {
 }
 
 TEST(SimRestart, X3_restart_with_unapplied_commits) {
-  cluster.shape.apply = 2 * kSecond;  // far behind the log
+  cluster.plan.apply = 2 * kSecond;  // far behind the log
   cluster.form(3);
   SimHost& late = cluster.follower();
   cluster.begin_load(5 * kMillisecond);
@@ -48,7 +49,7 @@ TEST(SimRestart, X3_restart_with_unapplied_commits) {
 }
 
 TEST(SimRestart, X5_restart_between_hardstate_and_entries) {
-  // Every call to the disk of a batch that brings a new term and entries, one run for each.
+  // A batch that brings a new term and entries is cut off at each of its calls to the disk, in one run each.
   for (uint64_t call = 1; call <= 8; call++) {
     SimCluster each(call);
     each.form(3);
@@ -81,7 +82,7 @@ TEST(SimRestart, D18_what_was_not_synced_is_gone_after_a_kill) {
 }
 
 TEST(SimRestart, D19_slow_disk_1s_mean_keeps_liveness) {
-  cluster.shape.disk = kSecond;
+  cluster.plan.disk = kSecond;
   cluster.form(3);
   CHECK(cluster.write(20, 100, 300 * kSecond));
 }
@@ -90,16 +91,16 @@ TEST_GROUP_BASE(SimNetworkFaults, SimScenario){};
 
 TEST(SimNetworkFaults, N1_loss30_replay50_reorder) {
   cluster.form(5);
-  cluster.world.network.set_shape(
+  cluster.world.network.set_plan(
       {.delay = 500, .jitter = 20 * kMillisecond, .loss = 300, .repeat = 500, .reorder = 500});
   CHECK(cluster.write(50));
-  cluster.world.network.set_shape({});
+  cluster.world.network.set_plan({});
   CHECK(cluster.settle());
 }
 
 TEST(SimNetworkFaults, N2_asymmetric_send_only) {
   cluster.form(3);
-  SimHost& mute = *cluster.leader();  // hears nobody, and goes on talking
+  SimHost& mute = *cluster.leader();  // hears no other host, and goes on sending
   for (auto& [number, host] : cluster.hosts()) cluster.world.network.cut_one_way(number, mute.number());
   CHECK(cluster.run_until([&] { return cluster.leader() != nullptr && cluster.leader() != &mute; }));
   CHECK(cluster.write(20));
@@ -107,7 +108,7 @@ TEST(SimNetworkFaults, N2_asymmetric_send_only) {
 
 TEST(SimNetworkFaults, N2_asymmetric_receive_only) {
   cluster.form(3);
-  SimHost& deaf = *cluster.leader();  // hears all, and nobody hears it
+  SimHost& deaf = *cluster.leader();  // hears all others, and none of them hears it
   for (auto& [number, host] : cluster.hosts()) cluster.world.network.cut_one_way(deaf.number(), number);
   CHECK(cluster.run_until([&] { return cluster.leader() != nullptr && cluster.leader() != &deaf; }));
   CHECK(cluster.write(20));
@@ -127,7 +128,7 @@ TEST(SimNetworkFaults, N3_clog_5s_then_burst) {
 }
 
 TEST(SimNetworkFaults, N4_bridge_partition) {
-  // Two pairs that meet only at the fifth.
+  // Two pairs of hosts are connected only by way of the fifth.
   cluster.form(5);
   for (int left : {1, 2}) {
     for (int right : {3, 4}) cluster.world.network.cut(left, right);
@@ -137,16 +138,16 @@ TEST(SimNetworkFaults, N4_bridge_partition) {
   const Term term = cluster.leader()->process()->core().term();
   cluster.run_for(30 * kSecond);
   CHECK(cluster.write(10));
-  CHECK(cluster.leader()->process()->core().term() <= term + 2);  // it comes to rest
+  CHECK(cluster.leader()->process()->core().term() <= term + 2);  // leadership has become stable
 }
 
 TEST_GROUP_BASE(SimMembers, SimScenario){};
 
-// The first change that it hears of does not name the leader, the second does.
+// The follower first gets a change that does not name the leader, and then one that does.
 TEST(SimMembers, a_follower_behind_several_changes_answers_a_leader_that_it_does_not_know_yet) {
   cluster.form(4);
   SimHost& late = cluster.host(3);
-  late.shape.disk = 200 * kMillisecond;  // so that ticks come between what it hears
+  late.plan.disk = 200 * kMillisecond;  // so that ticks come between two messages
   late.end(SimHost::End::kKill, false);
   const NodeId demoted = cluster.leader() == &cluster.host(4) ? cluster.host(2).identity.node_id
                                                               : cluster.host(4).identity.node_id;
@@ -177,7 +178,8 @@ TEST(SimMembers, M6_a_follower_answers_a_leader_whom_it_removed_in_vain) {
   CHECK(cluster.write(5));
   cluster.isolate(deposed);
   CHECK(deposed.process()->change([id](Core& core) { return core.remove_member(id); }).is_ok());
-  // Elections after its own, so that the leader has to ask where their logs part.
+  // Elections come after the entry of the deposed leader, so that the next one has to ask where their logs
+  // part.
   const auto others_lead = [&] { return cluster.leader() != nullptr && cluster.leader() != &deposed; };
   CHECK(cluster.run_until(others_lead));
   CHECK(cluster.write(5));
@@ -193,7 +195,7 @@ TEST(SimMembers, M6_a_follower_answers_a_leader_whom_it_removed_in_vain) {
   };
   hand_over();
   if (cluster.leader() != &removed) hand_over();
-  cluster.run_for(5 * kSecond);  // the deposed one gives up, too
+  cluster.run_for(5 * kSecond);  // the deposed leader steps down, too
   cluster.world.network.heal();
   CHECK(cluster.settle());
 }
@@ -214,7 +216,7 @@ TEST(SimMoves, C3_a_standby_that_moved_is_found_again) {
   CHECK(cluster.settle());
 }
 
-// Its greetings do not reach the leader, whose messages would reach it.
+// The mover's greetings do not reach the leader, but the leader's messages would reach the mover.
 TEST(SimMoves, C3_a_member_that_moved_is_found_by_way_of_another) {
   for (int i = 0; i < 3; i++) cluster.add_host();
   cluster.await_voters(3);
@@ -232,7 +234,7 @@ TEST(SimMoves, C3_a_member_that_moved_is_found_by_way_of_another) {
   CHECK(cluster.settle());
 }
 
-// Only the leader of then heard where it is, and could not tell it.
+// The leader of that time heard the new address, and could not tell the others.
 TEST(SimMoves, C3_a_standby_that_moved_is_found_by_the_next_leader) {
   cluster.options.roles.voters = 3;
   for (int i = 0; i < 4; i++) cluster.add_host();
@@ -246,7 +248,7 @@ TEST(SimMoves, C3_a_standby_that_moved_is_found_by_the_next_leader) {
     if (!members.is_voter(host->identity.node_id)) mover = host.get();
   }
   mover->end(SimHost::End::kKill, false);
-  cluster.run_for(5 * kSecond);  // nobody believes any more that its last process is heard
+  cluster.run_for(5 * kSecond);  // its last process no longer counts as heard
   for (auto& [number, host] : cluster.hosts()) {
     if (host.get() != &before && host.get() != mover) cluster.world.network.cut(number, before.number());
     if (host.get() != &before && host.get() != mover) cluster.world.network.cut(number, mover->number());
@@ -254,7 +256,7 @@ TEST(SimMoves, C3_a_standby_that_moved_is_found_by_the_next_leader) {
   mover->move_to("elsewhere:1");
   mover->start();
   cluster.run_for(10 * kMillisecond);
-  mover->process()->jump_clock(cluster.options.election_ticks);  // it greets at once
+  mover->process()->jump_clock(cluster.options.election_ticks);  // makes it greet at once
   CHECK(cluster.run_until([&] { return mover->process()->core().leader() == before.identity.node_id; },
                           kSecond));
   before.end(SimHost::End::kKill, false);

@@ -1,9 +1,9 @@
-// Scenarios of section 4 of the Raft reference: clocks, liveness with a part of the cluster gone, snapshots.
+// Scenarios about clocks, progress with a part of the cluster gone, and snapshots.
 #include "tests/sim/scenario.h"
 
 TEST_GROUP_BASE(SimClocks, SimScenario){};
 
-TEST(SimClocks, C1_pause_leader_60s) {
+TEST(SimClocks, W1_pause_leader_60s) {
   cluster.form(3);
   cluster.begin_load(20 * kMillisecond);
   SimHost& sleeper = *cluster.leader();
@@ -11,7 +11,7 @@ TEST(SimClocks, C1_pause_leader_60s) {
   sleeper.pause();
   cluster.run_for(60 * kSecond);
   CHECK(cluster.leader() != nullptr);
-  // Its clients ask in the moment it wakes: nothing stale may come out.
+  // Clients ask at the moment at which the old leader wakes: no stale read may succeed.
   sleeper.process()->confirm_leadership();
   sleeper.resume();
   for (int i = 0; i < 100; i++) {
@@ -23,8 +23,8 @@ TEST(SimClocks, C1_pause_leader_60s) {
   check_acked_writes();
 }
 
-// What the defaults promise: with heartbeats each 100 ms, nobody looks for another leader before 500 ms.
-TEST(SimClocks, C1_a_pause_of_a_third_of_a_second_changes_no_leader) {
+// The defaults promise that no member campaigns before 500 ms, with heartbeats every 100 ms.
+TEST(SimClocks, W1_a_pause_of_a_third_of_a_second_changes_no_leader) {
   cluster.form(3);
   const Term term = cluster.leader()->process()->core().term();
   for (int round = 0; round < 10; round++) {
@@ -57,21 +57,21 @@ TEST(SimClocks, B3_a_follower_that_pauses_finds_its_entries_in_the_log_behind_a_
   CHECK(counters[Count::kCheckpoints] > 0);
 }
 
-TEST(SimClocks, C2_pause_majority) {
+TEST(SimClocks, W2_pause_majority) {
   cluster.form(5);
   CHECK(cluster.write(10));
   for (int number = 1; number <= 3; number++) cluster.host(number).pause();
   const uint64_t acked = cluster.acked();
   cluster.begin_load(20 * kMillisecond);
   cluster.run_for(30 * kSecond);
-  CHECK(cluster.acked() <= acked + 1);  // at most what was on its way
+  CHECK(cluster.acked() <= acked + 1);  // at most the one that was under way
   for (int number = 1; number <= 3; number++) cluster.host(number).resume();
   CHECK(cluster.run_until([&] { return cluster.acked() > acked + 100; }));
   cluster.stop_load();
   CHECK(cluster.settle());
 }
 
-TEST(SimClocks, C3_clock_jumps_forward_1h) {
+TEST(SimClocks, W3_clock_jumps_forward_1h) {
   cluster.form(3);
   const int hour = 3600 * 1000 / cluster.options.tick_ms;
   for (auto& [number, host] : cluster.hosts()) {
@@ -83,40 +83,40 @@ TEST(SimClocks, C3_clock_jumps_forward_1h) {
   CHECK(cluster.settle());
 }
 
-TEST(SimClocks, C4_tick_starvation_10x) {
+TEST(SimClocks, W4_tick_starvation_10x) {
   cluster.form(3);
-  // The leader's ticks come ten times too seldom: the others may take over, and nothing is lost.
-  cluster.leader()->shape.clock_per_thousand = 100;
+  // The leader ticks ten times too slowly: the others may take over, and nothing is lost.
+  cluster.leader()->plan.clock_per_thousand = 100;
   CHECK(cluster.write(50));
-  for (auto& [number, host] : cluster.hosts()) host->shape.clock_per_thousand = 100;
+  for (auto& [number, host] : cluster.hosts()) host->plan.clock_per_thousand = 100;
   CHECK(cluster.write(50));
   CHECK(cluster.settle());
 }
 
-TEST(SimClocks, C5_two_nodes_10_percent_drift) {
-  cluster.shape.clock_per_thousand = 1100;
+TEST(SimClocks, W5_two_nodes_10_percent_drift) {
+  cluster.plan.clock_per_thousand = 1100;
   cluster.add_host();
-  cluster.shape.clock_per_thousand = 900;
+  cluster.plan.clock_per_thousand = 900;
   cluster.add_host();
-  cluster.shape.clock_per_thousand = 1000;
+  cluster.plan.clock_per_thousand = 1000;
   cluster.form(3);
   CHECK(cluster.write(10));
   const Term term = cluster.leader()->process()->core().term();
   cluster.begin_load(20 * kMillisecond);
   cluster.run_for(120 * kSecond);
   cluster.stop_load();
-  LONGS_EQUAL(term, cluster.leader()->process()->core().term());  // nobody ever believed it gone
+  LONGS_EQUAL(term, cluster.leader()->process()->core().term());  // no member took the leader for gone
   CHECK(cluster.settle());
 }
 
 TEST_GROUP_BASE(SimLiveness, SimScenario){};
 
-TEST(SimLiveness, V1_random_core_heals_rest_frozen_converges) {
+TEST(SimLiveness, L1_random_core_heals_rest_frozen_converges) {
   for (uint64_t seed = 1; seed <= 10; seed++) {
     SimCluster each(seed);
     each.form(5);
     each.begin_load(10 * kMillisecond);
-    each.world.network.set_shape({.loss = 200, .reorder = 200});
+    each.world.network.set_plan({.loss = 200, .reorder = 200});
     each.run_for(2 * kSecond);
     for (int frozen = 0; frozen < 2;) {
       SimHost& host = each.host(1 + static_cast<int>(each.random.below(5)));
@@ -124,14 +124,14 @@ TEST(SimLiveness, V1_random_core_heals_rest_frozen_converges) {
       host.pause();
     }
     each.stop_load();
-    each.world.network.set_shape({});
+    each.world.network.set_plan({});
     CHECK(each.write(10, 100, 30 * kSecond));
     CHECK(each.settle());
     STRCMP_EQUAL("", each.violation().c_str());
   }
 }
 
-TEST(SimLiveness, V2_permanent_asymmetric_partition_of_one) {
+TEST(SimLiveness, L2_permanent_asymmetric_partition_of_one) {
   for (const bool hears : {true, false}) {
     SimCluster each(hears ? 1 : 2);
     each.form(3);
@@ -145,12 +145,12 @@ TEST(SimLiveness, V2_permanent_asymmetric_partition_of_one) {
     const Term term = each.leader()->process()->core().term();
     each.run_for(60 * kSecond);
     CHECK(each.write(10));
-    LONGS_EQUAL(term, each.leader()->process()->core().term());  // it disturbs nobody
+    LONGS_EQUAL(term, each.leader()->process()->core().term());  // the odd one disturbs nobody
     STRCMP_EQUAL("", each.violation().c_str());
   }
 }
 
-TEST(SimLiveness, V3_permanently_dead_minority) {
+TEST(SimLiveness, L3_permanently_dead_minority) {
   cluster.form(5);
   cluster.host(2).end(SimHost::End::kPowerLoss, false);
   cluster.leader()->end(SimHost::End::kPowerLoss, true);
@@ -159,12 +159,12 @@ TEST(SimLiveness, V3_permanently_dead_minority) {
   CHECK(cluster.write(50));
 }
 
-// A host that is behind the log of the others, which begins behind a checkpoint.
+// Scenario with a host that needs a snapshot: the logs of the others begin behind a checkpoint.
 class SimSnapshot : public SimScenario {
  public:
   void setup() override {
     cluster.options.log_tail_bytes = 0;
-    cluster.shape.snapshot_bytes = 900 << 10;  // four pieces
+    cluster.plan.snapshot_bytes = 900 << 10;  // 15 pieces
     cluster.form(3);
     late = &cluster.follower();
     late->end(SimHost::End::kPowerLoss, false);
@@ -201,7 +201,7 @@ TEST(SimSnapshots, S3_follower_restart_mid_install_resumes) {
 
 TEST(SimSnapshots, S4_leader_change_mid_install) {
   const uint64_t before = installed();
-  cluster.shape.read = 100 * kMillisecond;
+  cluster.plan.read = 100 * kMillisecond;
   late->start();
   cluster.run_for(20 * kMillisecond);
   cluster.restart(*cluster.leader());
@@ -236,11 +236,11 @@ TEST(SimSnapshots, S9_compaction_while_install_running) {
 
 TEST(SimSnapshots, S10_corrupt_chunk_detected_and_refetched) {
   const uint64_t before = installed();
-  cluster.world.network.set_shape({.corrupt = 200});
+  cluster.world.network.set_plan({.corrupt = 200});
   late->start();
   CHECK(cluster.run_until([&] { return installed() > before; }));
   CHECK(cluster.world.counters[Count::kFramesCorrupted] > 0);
-  cluster.world.network.set_shape({});
+  cluster.world.network.set_plan({});
   CHECK(cluster.settle());
 }
 

@@ -31,7 +31,7 @@ SimHost& SimCluster::add_host() {
   const int number = static_cast<int>(hosts_.size()) + 1;
   auto made = std::make_unique<SimHost>(world, number,
                                         Random(seed_ * 1000 + static_cast<uint64_t>(number)).next(), options);
-  made->shape = shape;
+  made->plan = plan;
   SimHost& added = *made;
   hosts_[number] = std::move(made);
   if (number == 1) {
@@ -54,7 +54,7 @@ void SimCluster::await_voters(size_t count) {
     SimHost* leads = leader();
     return leads != nullptr && leads->process()->core().configuration().voter_count() == count;
   });
-  if (!came) world.book.fail("the cluster could not be formed: " + describe());
+  if (!came) world.checker.fail("the cluster could not be formed: " + describe());
 }
 
 SimHost* SimCluster::leader() {

@@ -1,4 +1,4 @@
-// A cluster of simulated hosts, with verbs for scenarios. Time passes only in `run_for` and `run_until`.
+// Cluster of simulated hosts, with verbs for scenarios. Time passes only in `run_for` and `run_until`.
 #pragma once
 
 #include "tests/sim/sim_host.h"
@@ -16,45 +16,45 @@ class SimCluster {
   bool run_until(const std::function<bool()>& condition, Micros limit = 60 * kSecond);
 
   // --- hosts ---
-  // Number 1 founds the cluster when it is added, the others ask host 1 to take them in.
+  // Adds a host. Host 1 founds the cluster; the others ask host 1 to take them in.
   SimHost& add_host();
-  // So many voters, and a leader that may write.
+  // Adds hosts until there are that many voters, and waits for a leader that may write.
   void form(int voters);
   void await_voters(size_t count);
   SimHost& host(int number) { return *hosts_.at(number); }
   [[nodiscard]] std::map<int, std::unique_ptr<SimHost>>& hosts() { return hosts_; }
-  // The running one of the newest term that may write, or null.
+  // Running leader of the newest term, if it may write, or null.
   [[nodiscard]] SimHost* leader();
   SimHost* await_leader(Micros limit = 60 * kSecond);
-  SimHost& follower();  // any that runs and does not lead
+  SimHost& follower();  // any host that runs and does not lead
   void isolate(SimHost& host);
   void restart(SimHost& host);
 
   // --- writes ---
-  // So many through whoever leads, each acknowledged before the next. False: not within the time.
+  // Makes that many writes through the leader, each acknowledged before the next. False: not within the time.
   bool write(int count, size_t padding = 100, Micros limit = 120 * kSecond);
-  // Clients that write all the time, until `stop_load`.
+  // Begins clients that write until `stop_load`.
   void begin_load(Micros interval, size_t padding = 100);
   void stop_load() { load_++; }
-  // Everybody who is to have the log has applied all that is committed, and stands on the same state.
+  // True if all members that get the log have applied all that is committed, and have the same state.
   [[nodiscard]] bool is_settled();
   bool settle(Micros limit = 60 * kSecond) {
     return run_until([this] { return is_settled(); }, limit);
   }
 
   [[nodiscard]] uint64_t acked() const { return world.counters[Count::kWritesAcked]; }
-  [[nodiscard]] const std::string& violation() const { return world.book.violation(); }
-  // The newest configurations that running members know, and the last ones that they know to be committed.
+  [[nodiscard]] const std::string& violation() const { return world.checker.violation(); }
+  // Newest and newest committed configurations that the running members know.
   [[nodiscard]] std::vector<Configuration> configurations();
   [[nodiscard]] SimHost* find(NodeId member);
-  // Would each of these configurations still have a majority without the hosts that `is_out` names?
+  // True if each of these configurations has a majority without the hosts for which `is_out` is true.
   bool has_majority_without(const std::function<bool(SimHost&)>& is_out);
   [[nodiscard]] std::string describe();
 
   World world;
   Random random;
-  NodeOptions options;  // of hosts to come
-  HostShape shape;      // the same
+  NodeOptions options;  // of hosts that are added later
+  HostPlan plan;        // of hosts that are added later
 
  private:
   void load(uint64_t generation, Micros interval, size_t padding);

@@ -36,7 +36,8 @@ SimHost::~SimHost() = default;
 
 // --- becoming a member ---
 
-// What raft/node/member_files.cc does for a founder; its own tests cut it off at every call.
+// Does what raft/node/member_files.cc does for a founder, but without faults: the tests of that file cut it
+// off at every call.
 void SimHost::found(const ClusterId& cluster, bool adopted) {
   identity.cluster_id = cluster;
   Result<std::unique_ptr<Log>> log = Log::open(disk, kDirectory, log_options(options, cluster));
@@ -89,7 +90,8 @@ Status SimHost::open_process() {
     process_->begin_joining();
     return Status::ok();
   }
-  // The end of the repair may not have reached the disk: then it is found again, and ends at once.
+  // The end of a repair may not have reached the disk. Then the marker is found again, and the repair ends at
+  // once.
   const Result<bool> was_repairing = disk.exists(options.directory + "/repairing");
   if (was_repairing && *was_repairing) is_damaged_ = true;
   Result<MemberFiles> files =
@@ -98,8 +100,8 @@ Status SimHost::open_process() {
   if (Status judged = judge_damage(*files); !judged) return judged;
   if (!files->log->recovery_note().empty()) world.counters[Count::kTailsCut]++;
   const HardState stored = files->log->hard_state();
-  if (stored.term < world.book.promised_term(identity.node_id))
-    world.book.fail("h" + std::to_string(number_) + " forgot the term it promised");
+  if (!is_set_back_ && stored.term < world.checker.promised_term(identity.node_id))
+    world.checker.fail("h" + std::to_string(number_) + " forgot the term it promised");
   process_->become_member(*files);
   return Status::ok();
 }
@@ -107,17 +109,24 @@ Status SimHost::open_process() {
 Status SimHost::judge_damage(const MemberFiles& files) {
   if (files.damage.empty() && files.failed) return Status::ok();
   const std::string& sentence = files.damage.empty() ? files.failed.sentence() : files.damage;
-  if (!is_damaged_)
-    world.book.fail("h" + std::to_string(number_) + " takes a sound log for damaged: " + sentence);
+  if (!is_damaged())
+    world.checker.fail("h" + std::to_string(number_) + " takes a sound log for damaged: " + sentence);
   world.trace.note(number_, "damage");
   process_->machine().expect_replay();
   if (!std::exchange(is_found_, true)) world.counters[Count::kDamageFound]++;
   if (files.failed) return Status::ok();
-  is_lost_ = !is_full_;  // it makes room to repair itself
+  is_lost_ = !is_full_;  // with a full disk, it repairs itself when there is space
   return files.failed;
 }
 
-void SimHost::note_sound() {
+void SimHost::note_mute() {
+  if (!is_damaged_ && confirmed_to_ == 0)
+    world.checker.fail("h" + std::to_string(number_) + " was never set back, and is mute");
+  if (is_set_back_ && !std::exchange(is_told_, true)) world.counters[Count::kSetBacksFoundOut]++;
+}
+
+void SimHost::note_sound(Index committed) {
+  if (committed >= confirmed_to_) is_set_back_ = false;
   if (!std::exchange(is_found_, false)) return;
   is_damaged_ = false;
   world.counters[Count::kRepairs]++;
@@ -133,12 +142,12 @@ Status SimHost::judge_start(const Status& status) {
   disk.crash_at(0);
   if (status) return status;
   world.trace.line(number_, status.sentence());
-  // The same, in the next life: it waits for space.
+  // The next process tries again: it waits for space.
   if (is_full_ && status.code() == Code::kFull) return status;
   if (is_damaged_) {
     is_lost_ = is_lost_ || !is_full_;
   } else {
-    world.book.fail("h" + std::to_string(number_) + " does not start: " + status.sentence());
+    world.checker.fail("h" + std::to_string(number_) + " does not start: " + status.sentence());
   }
   return status;
 }
@@ -191,7 +200,8 @@ void SimHost::run(uint64_t life, const std::function<void()>& event) {
   if (is_up() && disk.is_off()) end(End::kPowerLoss, false);
 }
 
-// A log that finds no segment to begin anew behind a snapshot has no way back: the state is replaced already.
+// True if this host gave the node a reason to fail. On a full disk a log may find no segment to begin behind
+// a snapshot, and the state is replaced by then, so there is no way back.
 bool SimHost::may_be_poisoned(const Status& reason) const {
   const bool has_no_way_back =
       is_full_ && reason.sentence().find("installing a snapshot") != std::string::npos;
@@ -207,7 +217,7 @@ Micros SimHost::latency(Micros usual) {
 
 Micros SimHost::disk_latency() {
   const Micros now = world.timeline.now();
-  return latency(shape.disk) + (disk_hangs_until_ > now ? disk_hangs_until_ - now : 0);
+  return latency(plan.disk) + (disk_hangs_until_ > now ? disk_hangs_until_ - now : 0);
 }
 
 void SimHost::hang_disk(Micros duration) {
@@ -216,8 +226,8 @@ void SimHost::hang_disk(Micros duration) {
 
 // --- faults ---
 
-// Behind it lie two younger segments: so batches that can only have been written after it was synced, and
-// recovery must not take it for a torn tail.
+// Flips a bit in a segment with two younger ones behind it. Their batches can only have been written after it
+// was synced, so recovery must not take the damage for a torn tail.
 bool SimHost::flip_bit() {
   std::vector<std::pair<uint64_t, std::string>> segments;
   for (const std::string& path : disk.files()) {
@@ -234,6 +244,30 @@ bool SimHost::flip_bit() {
   disk.flip_bit(path, offset, static_cast<int>(random.below(8)));
   is_damaged_ = true;
   return true;
+}
+
+void SimHost::take_snapshot() {
+  snapshot_ = Snapshot{disk.clone(), identity, address, peer_boots, storage};
+}
+
+bool SimHost::may_be_set_back() const {
+  return snapshot_ && snapshot_->identity.node_id != 0 && snapshot_->address == address && is_running() &&
+         !is_stopping_;
+}
+
+// Any part of what was not synced when the copy was made may be missing in it.
+void SimHost::set_back() {
+  confirmed_to_ = process_->core().durable_index();
+  end(End::kKill, false);
+  world.trace.note(number_, "set back");
+  world.counters[Count::kSetBacks]++;
+  disk.go_back_to(*snapshot_->disk);
+  disk.power_loss(static_cast<test::FaultDisk::Survival>(random.below(3)), random.next());
+  identity = snapshot_->identity;
+  peer_boots = snapshot_->peer_boots;
+  storage = snapshot_->storage;
+  is_set_back_ = true;
+  is_told_ = false;
 }
 
 void SimHost::fail_disk_at(uint64_t call) {
@@ -259,11 +293,11 @@ void SimHost::prove_durable(const Log& log) {
       Log::open(*copy, kDirectory, log_options(options, identity.cluster_id));
   const std::string who = "h" + std::to_string(number_);
   world.counters[Count::kDurabilityProofs]++;
-  if (!opened) return world.book.fail(who + " would not start now: " + opened.status().sentence());
+  if (!opened) return world.checker.fail(who + " would not start now: " + opened.status().sentence());
   if ((*opened)->last_index() != log.last_index() || (*opened)->hard_state() != log.hard_state() ||
       (*opened)->term_at(log.last_index()) != log.term_at(log.last_index())) {
-    world.book.fail(who + " believes more durable than is: entry " + std::to_string(log.last_index()) +
-                    ", on disk " + std::to_string((*opened)->last_index()));
+    world.checker.fail(who + " believes more durable than is: entry " + std::to_string(log.last_index()) +
+                       ", on disk " + std::to_string((*opened)->last_index()));
   }
 }
 

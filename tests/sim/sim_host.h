@@ -1,12 +1,14 @@
-// One machine of the simulation: a disk that outlives every process on it, and at most one process.
+// Machine of the simulation: a disk that outlives every process on it, and at most one process.
 //
-// Process and machine end and begin as in life: killed, without power (with any part of what was not synced),
-// in the middle of a write, in the middle of the recovery, in good order. What the process says of itself at
-// its end and at its next start is judged: recovery may fail only on a disk that was damaged, and a node may
-// be poisoned only if its disk failed.
+// A process ends as real ones do: killed, by a power failure (which leaves any part of what was not synced),
+// in the middle of a write or of a recovery, or in good order. The host judges what the process reports at
+// its end and at its next start: recovery may fail only on a damaged disk, and a node may be poisoned only if
+// its disk failed.
 #pragma once
 
+#include <algorithm>
 #include <memory>
+#include <optional>
 
 #include "raft/node/member_files.h"
 #include "tests/raft/log/fault_disk.h"
@@ -19,31 +21,32 @@ class SimProcess;
 
 struct World {
   explicit World(uint64_t seed)
-      : random(seed), trace(timeline), book(trace), network(timeline, trace, counters, seed ^ 0x6e6574) {}
+      : random(seed), trace(timeline), checker(trace), network(timeline, trace, counters, seed ^ 0x6e6574) {}
 
   Timeline timeline;
   Random random;
   Counters counters;
   Trace trace;
-  Book book;
+  InvariantChecker checker;
   SimNetwork network;
   uint64_t next_life = 1;
 };
 
-// How fast a host's parts are; each takes up to twice as long, now and then ten times.
-struct HostShape {
+// Speed of a host's parts. An action takes up to twice the time given here, and one in a hundred ten times as
+// long.
+struct HostPlan {
   Micros loop = 20;
   Micros disk = 500;                   // of the log writer
   Micros apply = 100;                  // of the applier
   Micros read = 500;                   // of the reader
-  uint64_t clock_per_thousand = 1000;  // of true time
-  uint64_t full_installs = 0;          // of a thousand
+  uint64_t clock_per_thousand = 1000;  // rate of its clock; 1000: true time
+  uint64_t full_installs = 0;          // share of installs that find no space, per thousand
   size_t snapshot_bytes = 100;
 };
 
 class SimHost {
  public:
-  // `seed`: its own, so that what happens to one host does not change the choices of another.
+  // `seed`: the host's own, so that what happens to one host does not change the choices of another.
   SimHost(World& world, int number, uint64_t seed, const NodeOptions& options);
   ~SimHost();
 
@@ -51,13 +54,13 @@ class SimHost {
 
   // --- becoming a member ---
   void found(const ClusterId& cluster, bool adopted);
-  // Asks `target` until it is taken in, over as many lives as it takes.
+  // Asks `target` until the host is a member, over as many processes as that takes.
   void join(const std::string& target);
 
   // --- processes ---
-  // False: it does not come up now (see `is_lost`).
+  // False: the process does not come up now (see `is_lost`).
   bool start();
-  // `in_the_middle`: what its parts were about to do is begun and cut off.
+  // `in_the_middle`: the work that is due is begun and cut off.
   void end(End how, bool in_the_middle);
   void stop_in_order();
   void pause() { is_paused_ = true; }
@@ -69,35 +72,44 @@ class SimHost {
   [[nodiscard]] bool is_up() const { return process_ != nullptr; }
   [[nodiscard]] bool is_paused() const { return is_paused_; }
   [[nodiscard]] bool is_running() const { return is_up() && !is_paused_; }
-  // It found damage that it cannot repair: it takes no part any more.
+  // True if the node found damage that it cannot repair, and takes no part any more.
   [[nodiscard]] bool is_lost() const { return is_lost_; }
   [[nodiscard]] bool is_stopping() const { return is_stopping_; }
-  // From the damage to the end of its repair.
-  [[nodiscard]] bool is_damaged() const { return is_damaged_; }
-  // By its process: nothing is wrong with its log.
-  void note_sound();
+  // True from the damage to the end of its repair.
+  [[nodiscard]] bool is_damaged() const { return is_damaged_ || is_set_back_; }
+  // Called by a process that is not mute: its log is sound, or no other member has told it yet that it is
+  // not.
+  void note_sound(Index committed);
+  void note_mute();
   [[nodiscard]] bool is_member() const { return identity.node_id != 0; }
 
   // --- faults ---
-  // One bit of a segment that is not among the newest; false: there is none.
+  // Flips one bit of a segment that is not among the newest. False: there is none.
   bool flip_bit();
   void fail_disk_at(uint64_t call);
   void fill_disk();
   void empty_disk();
   void hang_disk(Micros duration);
-  // The next start is cut off at a call to the disk.
+  // Copies everything that outlives a process, while the process runs.
+  void take_snapshot();
+  [[nodiscard]] bool may_be_set_back() const;
+  // Ends the process and puts the copy back.
+  void set_back();
+  // Called when no other host has what this one confirmed behind this entry.
+  void give_up_behind(Index last) { confirmed_to_ = std::min(confirmed_to_, std::max<Index>(last, 1)); }
+  // Cuts the next start off at that call to the disk.
   void crash_next_start(uint64_t call) { crash_start_at_ = call; }
 
-  // Runs it on this host after `delay`: not before it is resumed, and not if that process has ended.
+  // Runs the event on this host after `delay`: not while it is paused, and not if that process has ended.
   void schedule(Micros delay, uint64_t life, std::function<void()> event);
   [[nodiscard]] Micros latency(Micros usual);
   [[nodiscard]] Micros disk_latency();
-  // A copy of the disk as a power failure would leave it holds all that `log` says is durable.
+  // Checks that a copy of the disk, as a power failure would leave it, holds all that `log` says is durable.
   void prove_durable(const Log& log);
 
   World& world;
   Random random;
-  HostShape shape;
+  HostPlan plan;
   NodeOptions options;
 
   // --- what outlives a process ---
@@ -110,6 +122,13 @@ class SimHost {
 
  private:
   friend class SimProcess;
+  struct Snapshot {
+    std::unique_ptr<test::FaultDisk> disk;
+    Identity identity;
+    std::string address;
+    std::map<uint64_t, uint64_t> peer_boots;
+    Storage storage;
+  };
   void run(uint64_t life, const std::function<void()>& event);
   Status open_process();
   Status judge_start(const Status& status);
@@ -124,10 +143,14 @@ class SimHost {
   bool is_paused_ = false;
   bool is_lost_ = false;
   bool is_damaged_ = false;
-  bool is_found_ = false;  // the damage, and it is being repaired
+  std::optional<Snapshot> snapshot_;
+  bool is_set_back_ = false;
+  bool is_told_ = false;    // other members have told it
+  Index confirmed_to_ = 0;  // last entry that it confirmed before it was set back
+  bool is_found_ = false;   // the damage was found, and is being repaired
   bool is_stopping_ = false;
   bool is_full_ = false;
-  bool disk_failed_ = false;  // in this life
+  bool disk_failed_ = false;  // since the process started
   uint64_t crash_start_at_ = 0;
   Micros disk_hangs_until_ = 0;
 };

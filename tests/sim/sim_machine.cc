@@ -75,7 +75,7 @@ class SimMachine::Sink final : public SnapshotSink {
 
   Status write(uint64_t offset, ByteView bytes) override {
     Bytes& incoming = machine_.storage_.incoming;
-    if (offset > incoming.size()) machine_.book_.fail("a piece of a snapshot was left out");
+    if (offset > incoming.size()) machine_.checker_.fail("a piece of a snapshot was left out");
     incoming.resize(std::max<size_t>(incoming.size(), offset + bytes.size()));
     std::copy(bytes.begin(), bytes.end(), incoming.begin() + static_cast<ptrdiff_t>(offset));
     return Status::ok();
@@ -85,15 +85,15 @@ class SimMachine::Sink final : public SnapshotSink {
     if (machine_.random_.below(1000) < machine_.full_installs_)
       return {Code::kFull, "no space for a snapshot: injected fault"};
     Bytes bytes = std::exchange(machine_.storage_.incoming, {});
-    if (bytes.size() > size_) bytes.resize(size_);  // of a longer one, before
+    if (bytes.size() > size_) bytes.resize(size_);  // the rest of a longer one before
     const MachineState state = decode_state(bytes);
     if (bytes.size() != size_ || state.last != last_)
-      machine_.book_.fail("a snapshot was installed that is not whole");
-    if (state.hash != machine_.book_.state_hash(last_.index))
-      machine_.book_.fail("state-machine equality: a snapshot at " + text(last_) + " holds another state");
+      machine_.checker_.fail("a snapshot was installed that is not whole");
+    if (state.hash != machine_.checker_.state_hash(last_.index))
+      machine_.checker_.fail("state-machine equality: a snapshot at " + text(last_) + " holds another state");
     if (state.last.index < machine_.state_.last.index) {
       if (machine_.is_replayed_) return Status::ok();
-      machine_.book_.fail("a snapshot took the state machine back to " + text(state.last));
+      machine_.checker_.fail("a snapshot took the state machine back to " + text(state.last));
     }
     machine_.storage_.checkpoint = state;
     machine_.state_ = state;
@@ -111,19 +111,19 @@ class SimMachine::Sink final : public SnapshotSink {
 Status SimMachine::apply(const Entry& entry, std::optional<ProposalId> own) {
   // A damaged log is replayed from its start, whatever the state machine holds already [A5].
   if (entry.index <= state_.last.index && is_replayed_) return Status::ok();
-  if (entry.index != state_.last.index + 1) book_.fail("an entry was left out or applied twice");
+  if (entry.index != state_.last.index + 1) checker_.fail("an entry was left out or applied twice");
   state_.last = entry.id();
   state_.hash = mix(mix(state_.hash, entry.term), hash_of(entry));
   const Write write = entry.kind == EntryKind::kCommand ? decode_write(entry.payload) : Write{};
   if (write.stream != 0) {
     if (state_.streams[write.stream] != write.base)
-      book_.fail("compare and append [A1]: entry " + text(entry.id()) + " stands on " + text(write.base) +
-                 ", the newest of its stream is " + text(state_.streams[write.stream]));
+      checker_.fail("compare and append [A1]: entry " + text(entry.id()) + " stands on " + text(write.base) +
+                    ", the newest of its stream is " + text(state_.streams[write.stream]));
     state_.streams[write.stream] = entry.id();
   }
   events_.applied(entry);
   if (own) {
-    if (*own != write.id) book_.fail("a proposal was told another's fate");
+    if (*own != write.id) checker_.fail("a proposal was told another's fate");
     events_.own(*own, entry.index);
   }
   return Status::ok();

@@ -1,5 +1,5 @@
-// A state machine whose state is a hash of everything applied, and the newest entry of each stream. Its
-// checkpoint stands for the database file: replaced at once or not at all, and it outlives the process.
+// State machine whose state is a hash of everything applied, and the newest entry of each stream. Its
+// checkpoint stands for the database file: it outlives the process, and is replaced at once or not at all.
 #pragma once
 
 #include <functional>
@@ -7,7 +7,7 @@
 
 #include "raft/core/random.h"
 #include "raft/state_machine.h"
-#include "tests/sim/book.h"
+#include "tests/sim/invariant_checker.h"
 
 namespace dqlite::raft::sim {
 
@@ -17,10 +17,10 @@ struct MachineState {
   std::map<uint64_t, EntryId> streams;
 };
 
-// What outlives a process.
+// State that outlives a process.
 struct Storage {
   MachineState checkpoint;
-  Bytes incoming;  // of a snapshot that was cut off: the next one may go on from there
+  Bytes incoming;  // snapshot that was cut off: the next one may go on from there
 };
 
 class SimMachine final : public StateMachine {
@@ -32,10 +32,11 @@ class SimMachine final : public StateMachine {
     std::function<void()> installed;
   };
 
-  // `snapshot_bytes`: how long a snapshot is, whatever it holds.
-  SimMachine(Storage& storage, Book& book, Random& random, size_t snapshot_bytes, Events events)
+  // `snapshot_bytes`: the size of every snapshot, whatever it holds.
+  SimMachine(Storage& storage, InvariantChecker& checker, Random& random, size_t snapshot_bytes,
+             Events events)
       : storage_(storage),
-        book_(book),
+        checker_(checker),
         random_(random),
         snapshot_bytes_(snapshot_bytes),
         events_(std::move(events)),
@@ -55,16 +56,16 @@ class SimMachine final : public StateMachine {
   void discard_kept_install() override { storage_.incoming.clear(); }
   void inquire(Bytes, std::function<void(Result<Bytes>)>) override {}
 
-  // Its log was damaged, and may begin again below the state.
+  // Called if the log was damaged, and may begin again below the state.
   void expect_replay() { is_replayed_ = true; }
-  // Its process ended: what it does from now on has no effect.
+  // Called when the process ends: from then on nothing has an effect.
   void die() { is_dead_ = true; }
-  // False: nothing new.
+  // False: there is nothing new.
   bool checkpoint();
   [[nodiscard]] const MachineState& state() const { return state_; }
-  // The term in which it may write, or 0.
+  // Term in which it may write, or 0.
   [[nodiscard]] Term leads() const { return leads_; }
-  // Of a thousand installs, that many find no space.
+  // Makes that many of a thousand installs find no space.
   void set_full_installs(uint64_t per_thousand) { full_installs_ = per_thousand; }
 
  private:
@@ -72,7 +73,7 @@ class SimMachine final : public StateMachine {
   class Sink;
 
   Storage& storage_;
-  Book& book_;
+  InvariantChecker& checker_;
   Random& random_;
   const size_t snapshot_bytes_;
   const Events events_;

@@ -9,9 +9,9 @@ namespace dqlite::raft::sim {
 
 namespace {
 
-// How long it takes a node to see that a connection is gone.
+// Longest time until a node sees that a connection is gone.
 constexpr Micros kLinkLossAfter = 2 * kSecond;
-// As net::Transport::hears.
+// Time for which a process counts as heard, as in net::Transport::hears.
 constexpr Micros kHeardFor = 2500 * kMillisecond;
 
 }  // namespace
@@ -27,7 +27,7 @@ void SimNetwork::detach(NetworkHost& process) {
   std::erase_if(addresses_, [&](const auto& item) { return item.second == &process; });
   lives_.erase(process.life());
   const uint64_t life = process.life();
-  // Its connections are gone, and the other ends see it in time.
+  // The connections of this process are gone, and the other ends see it in time.
   const NodeId gone = process.greeting(0).node_id;
   for (const auto& [id, other] : lives_) {
     NetworkHost* told = other;
@@ -57,13 +57,13 @@ void SimNetwork::clog(int from, int to, Micros duration) {
   clogged_until_[{from, to}] = timeline_.now() + duration;
 }
 
-// In order, as on one connection, unless the dice say otherwise.
+// Time until a message arrives. Messages stay in order, as on one connection, unless the plan reorders them.
 Micros SimNetwork::transit(int from, int to) {
-  Micros arrival = timeline_.now() + shape_.delay + random_.below(shape_.jitter + 1);
+  Micros arrival = timeline_.now() + plan_.delay + random_.below(plan_.jitter + 1);
   if (const auto clog = clogged_until_.find({from, to}); clog != clogged_until_.end())
     arrival = std::max(arrival, clog->second);
   Micros& last = last_arrival_[{from, to}];
-  if (chance(shape_.reorder)) {
+  if (chance(plan_.reorder)) {
     if (arrival + random_.below(20 * kMillisecond) < last) counters_[Count::kMessagesReordered]++;
     arrival += random_.below(20 * kMillisecond);
   } else {
@@ -86,14 +86,14 @@ void SimNetwork::send(NetworkHost& from, const std::string& address, NodeId expe
   const auto parcel =
       std::make_shared<Parcel>(Parcel{from.life(), from.host(), address, expected, std::move(frame), 0});
   const auto to = addresses_.find(address);
-  if (to == addresses_.end() || is_cut(from.host(), to->second->host()) || chance(shape_.loss)) {
+  if (to == addresses_.end() || is_cut(from.host(), to->second->host()) || chance(plan_.loss)) {
     trace_.note(from.host(), "lost", expected);
     return lose(from.life(), expected, is_request);
   }
   if (is_request) {
     parcel->connection = next_connection_++;
     askers_[parcel->connection] = {from.life(), expected};
-  } else if (chance(shape_.repeat)) {
+  } else if (chance(plan_.repeat)) {
     counters_[Count::kMessagesRepeated]++;
     timeline_.after(transit(from.host(), to->second->host()), [this, parcel] { deliver(parcel); });
   }
@@ -108,14 +108,15 @@ void SimNetwork::deliver(const std::shared_ptr<Parcel>& parcel) {
   receiver->arrive(0, [this, receiver, parcel] { hand_over(*receiver, *parcel); });
 }
 
-// What is damaged on its way costs the connection, and with it the message; never more.
+// Hands a message to its receiver. Damage on the way costs the connection, and with it the message; never
+// more.
 void SimNetwork::hand_over(NetworkHost& to, const Parcel& parcel) {
   NetworkHost* from = find(parcel.from_life);
-  if (from == nullptr) return;  // what a dead process said on a connection is gone with it
+  if (from == nullptr) return;  // a dead process's connections are gone, with all that was sent
   if (!greet(*from, to, parcel.expected))
     return lose(parcel.from_life, parcel.expected, parcel.connection != 0);
   Bytes frame = parcel.frame;
-  const bool is_damaged = chance(shape_.corrupt);
+  const bool is_damaged = chance(plan_.corrupt);
   if (is_damaged) {
     counters_[Count::kFramesCorrupted]++;
     frame[random_.below(frame.size())] ^= static_cast<uint8_t>(1U << random_.below(8));
@@ -148,7 +149,7 @@ bool SimNetwork::greet(NetworkHost& from, NetworkHost& to, NodeId expected) {
   if (is_member) from.link_judged(expected, greeted);
   if (!greeted) {
     counters_[Count::kGreetingsRefused]++;
-  } else if (is_member) {  // a stranger greets on every connection
+  } else if (is_member) {  // a node without an id greets on every connection
     greeted_.insert({from.life(), to.life()});
   }
   return greeted.is_ok();
@@ -194,8 +195,7 @@ void SimNetwork::reply(NetworkHost& from, net::ConnectionId to, Bytes frame) {
   askers_.erase(found);
   NetworkHost* receiver = find(asker.life);
   if (receiver == nullptr) return;
-  if (is_cut(from.host(), receiver->host()) || chance(shape_.loss))
-    return lose(asker.life, asker.asked, true);
+  if (is_cut(from.host(), receiver->host()) || chance(plan_.loss)) return lose(asker.life, asker.asked, true);
   const NodeId sender = asker.asked;
   auto bytes = std::make_shared<const Bytes>(std::move(frame));
   receiver->arrive(transit(from.host(), receiver->host()), [this, receiver, sender, bytes] {

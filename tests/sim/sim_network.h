@@ -1,9 +1,10 @@
-// The network between all nodes: delays, loses, repeats, reorders and damages what they say, cuts links in
-// one direction or both, and holds a link up to let everything through at once later.
+// Network between all nodes. It delays, loses, repeats, reorders and damages messages, cuts links in one
+// direction or both, and holds a link up to deliver everything at once later.
 //
-// Everything travels as the bytes of raft/net/wire.h and is cut out of them by the real frame reader. Before
-// two processes talk, the real greeters judge each other's greeting. A request (to join, to propose) is never
-// repeated, as on a TCP connection; if it or its answer is lost, the asker learns that the link is gone.
+// Messages travel as the bytes of raft/net/wire.h, and the real frame reader takes them apart. Before two
+// processes talk, each one judges the greeting of the other with the real HandshakePolicy. A request (to
+// join, to propose) is never repeated, as on a TCP connection; if it or its answer is lost, the asker learns
+// that the link is gone.
 #pragma once
 
 #include <map>
@@ -17,27 +18,27 @@
 
 namespace dqlite::raft::sim {
 
-// What the network does with frames for a process. Implemented by SimProcess.
+// Process as the network sees it. Implemented by SimProcess.
 class NetworkHost {
  public:
   virtual ~NetworkHost() = default;
   [[nodiscard]] virtual int host() const = 0;
-  [[nodiscard]] virtual uint64_t life() const = 0;  // of all processes, never used twice
-  // Runs it on the host's loop after `delay`, unless the process has ended by then.
+  [[nodiscard]] virtual uint64_t life() const = 0;  // number of the process, never used twice
+  // Runs the job on the host's loop after `delay`, unless the process has ended by then.
   virtual void arrive(Micros delay, std::function<void()> job) = 0;
   virtual net::Hello greeting(NodeId peer) = 0;
   virtual Status judge_greeting(const net::Hello& hello) = 0;
   virtual Status judge_answer(NodeId peer, const net::Hello& answer) = 0;
   virtual void handle_frame(net::ConnectionId from, NodeId sender, const net::Frame& frame) = 0;
   virtual void link_lost(NodeId peer) = 0;
-  // How the peer took this process's greeting.
+  // Tells how the peer judged this process's greeting.
   virtual void link_judged(NodeId peer, const Status& status) = 0;
 };
 
-struct NetworkShape {
-  Micros delay = 500;  // the least
+struct NetworkPlan {
+  Micros delay = 500;  // shortest
   Micros jitter = 1000;
-  uint64_t loss = 0;  // these four of a thousand
+  uint64_t loss = 0;  // this and the next three: per thousand
   uint64_t repeat = 0;
   uint64_t corrupt = 0;
   uint64_t reorder = 0;
@@ -51,25 +52,26 @@ class SimNetwork {
   // --- processes ---
   void attach(const std::string& address, NetworkHost& process);
   void detach(NetworkHost& process);
-  // A message of the algorithm, or a request. `expected`: the member believed to be there, or 0.
+  // Sends a message of the algorithm, or a request. `expected`: the member believed to be there, or 0.
   void send(NetworkHost& from, const std::string& address, NodeId expected, Bytes frame, bool is_request);
   [[nodiscard]] bool is_connected(const NetworkHost& from, const std::string& address) const;
-  // Ends the connections of members that `judge` does not want, and tells them why.
+  // Ends the connections of members that `judge` refuses, and tells them why.
   void refuse(NetworkHost& host, const std::function<Status(const net::Hello&)>& judge);
-  // Something of this start of a member arrived within the last few seconds, and its end is not known.
+  // True if something from this start of a member arrived within the last few seconds, and its end is not
+  // known.
   [[nodiscard]] bool hears(const NetworkHost& host, uint64_t instance, uint64_t boot_nonce) const;
-  // The answer to a request.
+  // Answers a request.
   void reply(NetworkHost& from, net::ConnectionId to, Bytes frame);
 
   // --- faults ---
-  void set_shape(const NetworkShape& shape) { shape_ = shape; }
-  [[nodiscard]] const NetworkShape& shape() const { return shape_; }
+  void set_plan(const NetworkPlan& plan) { plan_ = plan; }
+  [[nodiscard]] const NetworkPlan& plan() const { return plan_; }
   void cut_one_way(int from, int to) { cuts_.insert({from, to}); }
   void cut(int a, int b);
   void heal() { cuts_.clear(); }
   [[nodiscard]] bool is_cut(int from, int to) const { return cuts_.contains({from, to}); }
   [[nodiscard]] bool has_cuts() const { return !cuts_.empty(); }
-  // What is sent from one to the other arrives after this time, all at once.
+  // Holds up what is sent from one host to the other, and delivers it at once after this time.
   void clog(int from, int to, Micros duration);
   void unclog() { clogged_until_.clear(); }
 
@@ -105,14 +107,14 @@ class SimNetwork {
   Trace& trace_;
   Counters& counters_;
   Random random_;
-  NetworkShape shape_;
+  NetworkPlan plan_;
   std::map<std::string, NetworkHost*> addresses_;
   std::map<uint64_t, NetworkHost*> lives_;
   std::map<std::pair<int, int>, Micros> last_arrival_;
   std::map<std::pair<int, int>, Micros> clogged_until_;
   std::set<std::pair<int, int>> cuts_;
-  std::set<std::pair<uint64_t, uint64_t>> greeted_;      // lives
-  std::map<uint64_t, std::map<uint64_t, Heard>> heard_;  // who hears, whom: lives
+  std::set<std::pair<uint64_t, uint64_t>> greeted_;      // pairs of processes
+  std::map<uint64_t, std::map<uint64_t, Heard>> heard_;  // by receiving process, then by sending process
   std::map<net::ConnectionId, Asker> askers_;
   net::ConnectionId next_connection_ = 1;
 };

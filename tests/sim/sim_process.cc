@@ -1,10 +1,12 @@
 #include "tests/sim/sim_process.h"
 
+#include "codec/base/clock.h"
+
 namespace dqlite::raft::sim {
 
 namespace {
 
-// One progress of the log in so many is proved on a copy of the disk.
+// Number of writes to the log of which one, at random, is proved on a copy of the disk.
 constexpr uint64_t kProofInterval = 150;
 
 std::string describe(const Message& message) {
@@ -40,19 +42,20 @@ SimProcess::SimProcess(SimHost& host)
     : host_(host),
       life_(host.world.next_life++),
       machine_(
-          host.storage, host.world.book, host.random, host.shape.snapshot_bytes,
+          host.storage, host.world.checker, host.random, host.plan.snapshot_bytes,
           {[this](const Entry& entry) { handle_applied(entry); },
            [this](uint64_t write, Index index) { handle_own_fate(write, Result<Index>(index)); },
            [this](uint64_t write, const Status& reason) { handle_own_fate(write, Result<Index>(reason)); },
            [this] { host_.world.counters[Count::kSnapshotsInstalled]++; }}),
-      reader_(lane(reader_lane_, [this] { return host_.latency(host_.shape.read); })),
-      writer_(lane(writer_lane_, [this] { return host_.disk_latency(); }),
+      reader_(executor(reader_executor_, [this] { return host_.latency(host_.plan.read); })),
+      writer_(executor(writer_executor_, [this] { return host_.disk_latency(); }),
               {[this] { log_progressed(); },
                [this](const Status& reason) { post([this, reason] { poison(reason); }); },
                [this](const Status& status) {
                  if (!status) host_.world.counters[Count::kFullDisks]++;
                }}),
-      applier_(lane(applier_lane_, [this] { return host_.latency(host_.shape.apply); }), machine_, published_,
+      applier_(executor(applier_executor_, [this] { return host_.latency(host_.plan.apply); }), machine_,
+               shared_,
                {[this] { request_turn(); },
                 [this](const Status& reason) { post([this, reason] { poison(reason); }); },
                 [this](uint64_t ticket, const Result<Index>& outcome) {
@@ -60,11 +63,11 @@ SimProcess::SimProcess(SimHost& host)
                     if (member_) member_->ticket_decided(ticket, outcome);
                   });
                 }}),
-      greeter_(*this, reader_) {
-  machine_.set_full_installs(host.shape.full_installs);
-  greeter_.set_identity(host.identity, host.address);
-  greeter_.set_hears([this](uint64_t instance, uint64_t nonce) { return hears(instance, nonce); });
-  greeter_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
+      handshake_(*this, reader_) {
+  machine_.set_full_installs(host.plan.full_installs);
+  handshake_.set_identity(host.identity, host.address);
+  handshake_.set_hears([this](uint64_t instance, uint64_t nonce) { return hears(instance, nonce); });
+  handshake_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
   (void)reader_.start("reader", [](const Status&) {});
   (void)writer_.start();
   (void)applier_.start();
@@ -72,14 +75,14 @@ SimProcess::SimProcess(SimHost& host)
 
 SimProcess::~SimProcess() = default;
 
-std::unique_ptr<SimLane> SimProcess::lane(SimLane*& kept, const SimLane::Latency& latency) {
-  auto made = std::make_unique<SimLane>(
+std::unique_ptr<SimExecutor> SimProcess::executor(SimExecutor*& kept, const SimExecutor::Latency& latency) {
+  auto made = std::make_unique<SimExecutor>(
       [this](Micros delay, std::function<void()> event) { schedule(delay, std::move(event)); }, latency);
   kept = made.get();
   return made;
 }
 
-// --- Executor: the loop ---
+// --- EventLoop ---
 
 bool SimProcess::post(Job job) {
   jobs_.push_back(std::move(job));
@@ -89,7 +92,7 @@ bool SimProcess::post(Job job) {
 
 void SimProcess::request_turn() {
   if (std::exchange(turn_is_due_, true)) return;
-  schedule(host_.latency(host_.shape.loop), [this] { turn(); });
+  schedule(host_.latency(host_.plan.loop), [this] { turn(); });
 }
 
 void SimProcess::call_soon(int delay_ms) {
@@ -103,11 +106,11 @@ void SimProcess::call_soon(int delay_ms) {
 }
 
 Deadline SimProcess::now() const {
-  const Micros local = host_.world.timeline.now() * host_.shape.clock_per_thousand / 1000 + clock_ahead_;
+  const Micros local = host_.world.timeline.now() * host_.plan.clock_per_thousand / 1000 + clock_ahead_;
   return Deadline(std::chrono::microseconds(local));
 }
 
-// The order of Driver::on_turn_end and on_turn_sent.
+// Follows the order of Driver::on_turn_end and on_turn_sent.
 void SimProcess::turn() {
   turn_is_due_ = false;
   for (Job& job : std::exchange(jobs_, {})) job();
@@ -126,7 +129,7 @@ void SimProcess::begin() {
 void SimProcess::tick() {
   if (is_shutting_down_ || poisoned_) return;
   const auto usual = static_cast<Micros>(host_.options.tick_ms) * kMillisecond;
-  schedule(usual * 1000 / host_.shape.clock_per_thousand, [this] { tick(); });
+  schedule(usual * 1000 / host_.plan.clock_per_thousand, [this] { tick(); });
   if (!member_ || host_.world.timeline.now() < starved_until_) return;
   member_->tick();
   request_turn();
@@ -139,13 +142,13 @@ void SimProcess::jump_clock(int ticks) {
   request_turn();
 }
 
-// As Driver::end.
+// Does what Driver::end does.
 void SimProcess::poison(const Status& reason) {
   if (poisoned_) return;
   host_.world.trace.note(host(), "poisoned");
   host_.world.trace.line(host(), reason.sentence());
   if (!host_.may_be_poisoned(reason))
-    host_.world.book.fail("h" + std::to_string(host()) + " is poisoned: " + reason.sentence());
+    host_.world.checker.fail("h" + std::to_string(host()) + " is poisoned: " + reason.sentence());
   host_.world.counters[Count::kPoisoned]++;
   poisoned_ = Status(Code::kPoisoned, reason.sentence());
   applier_.poison(*poisoned_);
@@ -206,7 +209,7 @@ void SimProcess::reply(net::ConnectionId to, const net::MemberReply& reply) {
 bool SimProcess::send(const Message& message) {
   const auto peer = peers_.find(message.to);
   if (poisoned_ || peer == peers_.end()) return false;
-  host_.world.book.sent(host(), message, *log_);
+  host_.world.checker.sent(host(), message, *log_);
   if (host_.world.trace.is_printed()) host_.world.trace.line(host(), describe(message));
   host_.world.network.send(*this, peer->second, message.to, net::encode(message), false);
   return true;
@@ -244,7 +247,7 @@ uint64_t SimProcess::peer_boot_counter(uint64_t instance) const {
   return found == host_.peer_boots.end() ? 0 : found->second;
 }
 
-// While the host is paused, the kernel takes it all the same.
+// Takes a message. With delay 0 that works while the host is paused, too, as the kernel would take it.
 void SimProcess::arrive(Micros delay, std::function<void()> job) {
   if (delay == 0) {
     post(std::move(job));
@@ -253,24 +256,24 @@ void SimProcess::arrive(Micros delay, std::function<void()> job) {
   }
 }
 
-// As Driver::judge_greeting: a member that moved is answered at its new address.
+// Sets the new address of a member that moved at once, as Driver::judge_greeting does.
 Status SimProcess::judge_greeting(const net::Hello& hello) {
-  Status judged = greeter_.judge_greeting(hello);
+  Status judged = handshake_.judge_greeting(hello);
   if (judged && hello.node_id != 0) peers_[hello.node_id] = hello.address;
   return judged;
 }
 
 void SimProcess::handle_frame(net::ConnectionId from, NodeId sender, const net::Frame& frame) {
   if (poisoned_ || is_shutting_down_) return;
-  Book& book = host_.world.book;
+  InvariantChecker& checker = host_.world.checker;
   if (frame.type == net::FrameType::kJoinReply) {
     const Result<net::JoinReply> reply = net::decode_join_reply(frame.body);
-    return reply ? handle_join_reply(*reply) : book.fail("a reply cannot be read");
+    return reply ? handle_join_reply(*reply) : checker.fail("a reply cannot be read");
   }
   if (frame.type == net::FrameType::kJoinRequest) {
     const Result<net::JoinRequest> request = net::decode_join_request(frame.body);
-    if (!request) return book.fail("a request to join cannot be read");
-    if (member_) return member_->handle_join(from, *request);
+    if (!request) return checker.fail("a request to join cannot be read");
+    if (member_) return member_->handle_request(from, *request);
     net::JoinReply reply;
     reply.code = net::JoinCode::kNew;
     return SimProcess::reply(from, reply);
@@ -278,23 +281,15 @@ void SimProcess::handle_frame(net::ConnectionId from, NodeId sender, const net::
   if (!member_) return;
   if (frame.type == net::FrameType::kRaft) {
     const Result<Message> message = net::decode_message(frame.body);
-    if (!message) return book.fail("a message cannot be read: " + message.status().sentence());
+    if (!message) return checker.fail("a message cannot be read: " + message.status().sentence());
     if (message->from == sender) member_->step(*message);
-  } else if (frame.type == net::FrameType::kForwardRequest) {
-    Result<net::ForwardRequest> request = net::decode_forward_request(frame.body);
-    if (request) member_->handle_forward(from, std::move(*request));
-  } else if (frame.type == net::FrameType::kForwardReply) {
-    const Result<net::ForwardReply> reply = net::decode_forward_reply(frame.body);
-    if (reply) member_->handle_forward_reply(sender, *reply);
-  } else if (frame.type == net::FrameType::kMemberRequest) {
-    const Result<net::MemberRequest> request = net::decode_member_request(frame.body);
-    if (request) member_->handle_member_request(from, *request);
-  } else if (frame.type == net::FrameType::kMemberReply) {
-    const Result<net::MemberReply> reply = net::decode_member_reply(frame.body);
-    if (reply) member_->handle_member_reply(sender, *reply);
   } else if (frame.type == net::FrameType::kBootReport) {
     const Result<net::BootReport> report = net::decode_boot_report(frame.body);
     if (report) member_->handle_boot_report(sender, *report);
+  } else if (Result<net::Request> request = net::decode_request(frame)) {
+    member_->handle_request(from, std::move(*request));
+  } else if (Result<net::Reply> reply = net::decode_reply(frame)) {
+    member_->handle_reply(sender, std::move(*reply));
   }
 }
 
@@ -305,23 +300,29 @@ void SimProcess::link_lost(NodeId peer) {
 // --- becoming a member; what raft::JoinClient and Driver do ---
 
 void SimProcess::become_member(const MemberFiles& files) {
-  greeter_.set_identity(files.identity, host_.address);
+  handshake_.set_identity(files.identity, host_.address);
   log_ = files.log;
   seen_commit_ = files.recovered.commit;
   note_logged();
   const MemberServices services{.options = host_.options,
                                 .machine = machine_,
-                                .published = published_,
+                                .shared = shared_,
                                 .loop = *this,
                                 .reader = reader_,
                                 .writer = writer_,
                                 .applier = applier_,
                                 .network = *this,
                                 .disk = host_.disk,
-                                .greeter = greeter_,
+                                .handshake = handshake_,
                                 .poison = [this](const Status& reason) { poison(reason); },
-                                .removed = [this] { host_.identity.removed = true; }};
-  member_ = std::make_unique<LiveMember>(services, files.identity, host_.address, files);
+                                .removed = [this] { host_.identity.removed = true; },
+                                .renumber =
+                                    [this](uint64_t start) {
+                                      host_.identity.boot_counter =
+                                          std::max(host_.identity.boot_counter, start);
+                                      handshake_.set_identity(host_.identity, host_.address);
+                                    }};
+  member_ = std::make_unique<MemberRuntime>(services, files.identity, host_.address, files);
   request_turn();
 }
 
@@ -336,7 +337,7 @@ void SimProcess::ask_to_join(const std::string& target) {
   const net::JoinRequest request{host_.identity.instance, host_.address, target};
   host_.world.network.send(*this, target, 0, net::encode(request), true);
   asked_ = target;
-  // No answer: once more, from the beginning.
+  // A request without an answer is repeated, from the first target on.
   constexpr Micros kPatience = 10 * kSecond;
   schedule(kPatience, [this, attempt = ++join_attempt_] {
     if (attempt == join_attempt_) ask_to_join(host_.join_target);
@@ -356,7 +357,8 @@ void SimProcess::handle_join_reply(const net::JoinReply& reply) {
   schedule((is_redirect ? 1 : 100) * kMillisecond, [this, target] { ask_to_join(target); });
 }
 
-// What raft/node/member_files.cc does; its own tests cut it off at every call.
+// Does what raft/node/member_files.cc does, but without faults: the tests of that file cut it off at every
+// call.
 void SimProcess::enter(const net::JoinReply& reply) {
   Identity& identity = host_.identity;
   identity.cluster_id = reply.cluster_id;
@@ -370,7 +372,7 @@ void SimProcess::enter(const net::JoinReply& reply) {
   options.cluster_id_high = identity.cluster_id.high;
   options.cluster_id_low = identity.cluster_id.low;
   if (!Log::open(host_.disk, host_.options.directory, options)) {
-    // The real node is poisoned then, and begins anew with its next start.
+    // A real node would be poisoned here, and begin anew at its next start.
     joins_ = true;
     return schedule(kSecond, [this] { ask_to_join(host_.join_target); });
   }
@@ -383,7 +385,7 @@ void SimProcess::enter(const net::JoinReply& reply) {
   peers_[reply.leader] = asked_;
 }
 
-// --- the end in good order; what RealNode::stop does ---
+// --- orderly end; what RealNode::stop does ---
 
 void SimProcess::stop_in_order() {
   if (!member_ || poisoned_) return shut_down();
@@ -403,7 +405,7 @@ void SimProcess::shut_down() {
 }
 
 void SimProcess::wait_for_writer() {
-  if (writer_lane_->has_ended()) {
+  if (writer_executor_->has_ended()) {
     host_.world.counters[Count::kOrderlyStops]++;
     return host_.end(SimHost::End::kKill, false);
   }
@@ -411,9 +413,9 @@ void SimProcess::wait_for_writer() {
 }
 
 bool SimProcess::work_now() {
-  for (SimLane* lane : {writer_lane_, applier_lane_, reader_lane_}) {
-    if (!lane->is_due()) continue;
-    lane->work_now();
+  for (SimExecutor* executor : {writer_executor_, applier_executor_, reader_executor_}) {
+    if (!executor->is_due()) continue;
+    executor->work_now();
     return true;
   }
   return false;

@@ -1,24 +1,26 @@
-// One life of a node: the production parts from the log to the driver's turn, on lanes in virtual time.
+// Process of a simulated node: the production code from the log to the driver's turn, on executors in virtual
+// time.
 //
-// Stands for raft::Driver, RealNode and the transport, which are made of libuv: the order of a turn is the
-// driver's (what arrived, the core's outputs, the sends, then the log writer and the applier). Everything
-// else is the node's own code.
+// It takes the place of raft::Driver, RealNode and the transport, which are built on libuv. A turn has the
+// driver's order (what arrived, the core's outputs, the sends, then the log writer and the applier).
+// Everything else is the node's own code.
 #pragma once
 
 #include <optional>
 
-#include "raft/node/live_member.h"
+#include "codec/base/clock.h"
+#include "raft/node/member_runtime.h"
+#include "tests/sim/sim_executor.h"
 #include "tests/sim/sim_host.h"
-#include "tests/sim/sim_lane.h"
 
 namespace dqlite::raft::sim {
 
-class SimProcess final : public Executor, public net::Network, public BootMemory, public NetworkHost {
+class SimProcess final : public EventLoop, public net::Network, public BootMemory, public NetworkHost {
  public:
   explicit SimProcess(SimHost& host);
   ~SimProcess() override;
 
-  // --- Executor ---
+  // --- EventLoop ---
   bool post(Job job) override;
   void call_soon(int delay_ms) override;
   [[nodiscard]] Deadline now() const override;
@@ -54,42 +56,42 @@ class SimProcess final : public Executor, public net::Network, public BootMemory
   [[nodiscard]] int host() const override { return host_.number(); }
   [[nodiscard]] uint64_t life() const override { return life_; }
   void arrive(Micros delay, std::function<void()> job) override;
-  net::Hello greeting(NodeId) override { return greeter_.greeting(); }
+  net::Hello greeting(NodeId peer) override { return handshake_.greeting(peer); }
   Status judge_greeting(const net::Hello& hello) override;
   Status judge_answer(NodeId peer, const net::Hello& answer) override {
-    return greeter_.judge_answer(peer, answer);
+    return handshake_.judge_answer(peer, answer);
   }
   void handle_frame(net::ConnectionId from, NodeId sender, const net::Frame& frame) override;
   void link_lost(NodeId peer) override;
   void link_judged(NodeId peer, const Status& status) override { link_status_[peer] = status; }
 
   // --- its life ---
-  void begin();  // the ticks
+  void begin();  // starts the ticks
   void become_member(const MemberFiles& files);
   void begin_joining();
   void stop_in_order();
-  // Of its lanes, the first work that is due is done at once. False: none is.
+  // Does the first work that is due on one of its executors. False: none is.
   bool work_now();
-  // Many ticks at once, or none for a while.
+  // Makes many ticks at once, or none for a while.
   void jump_clock(int ticks);
   void starve(Micros duration) { starved_until_ = host_.world.timeline.now() + duration; }
 
-  // --- what clients and operators ask; each outcome goes to the book ---
+  // --- requests of clients and operators; each outcome goes to the invariant checker ---
   void write(uint64_t stream, size_t padding);
   void write_anywhere(size_t padding, Micros patience);
   void confirm_leadership();
   void hand_over();
   void change_members(const MemberChange& change, Micros patience);
-  // Of the leader's core, at once: for scenarios.
+  // Changes the leader's core at once, for scenarios.
   Result<Index> change(const std::function<Result<Index>(Core&)>& change);
   void make_checkpoint();
 
-  [[nodiscard]] const LiveMember* member() const { return member_.get(); }
-  // Only of a member.
+  [[nodiscard]] const MemberRuntime* member() const { return member_.get(); }
+  // Valid for a member only.
   [[nodiscard]] const Core& core() const { return member_->core(); }
   [[nodiscard]] Log& log() const { return *log_; }
   [[nodiscard]] const SimMachine& machine() const { return machine_; }
-  [[nodiscard]] const Published& published() const { return published_; }
+  [[nodiscard]] const SharedNodeState& shared() const { return shared_; }
   [[nodiscard]] bool is_poisoned() const { return poisoned_.has_value(); }
   [[nodiscard]] const Status& fault() const { return *poisoned_; }
   [[nodiscard]] SimMachine& machine() { return machine_; }
@@ -105,7 +107,7 @@ class SimProcess final : public Executor, public net::Network, public BootMemory
     StatusCompletion completion;
   };
 
-  std::unique_ptr<SimLane> lane(SimLane*& kept, const SimLane::Latency& latency);
+  std::unique_ptr<SimExecutor> executor(SimExecutor*& kept, const SimExecutor::Latency& latency);
   void schedule(Micros delay, std::function<void()> event) { host_.schedule(delay, life_, std::move(event)); }
   void request_turn();
   void turn();
@@ -143,13 +145,13 @@ class SimProcess final : public Executor, public net::Network, public BootMemory
   uint64_t join_attempt_ = 0;
   std::string asked_;
 
-  // --- what it was asked ---
+  // --- open requests ---
   std::vector<Command> commands_;
   std::vector<Read> reads_;
   std::vector<StatusCompletion> transfers_;
   std::vector<MemberCompletion> changes_;
 
-  // --- what was seen ---
+  // --- what was observed ---
   std::map<Index, Term> logged_;
   Index seen_commit_ = 0;
   Index observed_commit_ = 0;
@@ -159,18 +161,18 @@ class SimProcess final : public Executor, public net::Network, public BootMemory
   Index seen_applied_ = 0;
   Role seen_role_ = Role::kFollower;
 
-  // --- the production parts ---
-  Published published_;
+  // --- the production code ---
+  SharedNodeState shared_;
   SimMachine machine_;
-  SimLane* reader_lane_ = nullptr;
-  SimLane* writer_lane_ = nullptr;
-  SimLane* applier_lane_ = nullptr;
+  SimExecutor* reader_executor_ = nullptr;
+  SimExecutor* writer_executor_ = nullptr;
+  SimExecutor* applier_executor_ = nullptr;
   Worker reader_;
   LogWriter writer_;
   Applier applier_;
-  Greeter greeter_;
+  HandshakePolicy handshake_;
   std::shared_ptr<Log> log_;
-  std::unique_ptr<LiveMember> member_;
+  std::unique_ptr<MemberRuntime> member_;
 };
 
 }  // namespace dqlite::raft::sim

@@ -1,14 +1,15 @@
-// What clients and operators ask of a process, what is told them, and what is seen of it after each turn.
+// Part of SimProcess: requests of clients and operators, their answers, and what is observed after each turn.
+#include "codec/base/clock.h"
 #include "tests/sim/sim_process.h"
 
 namespace dqlite::raft::sim {
 
 namespace {
 
-// Core::check_invariants is asked after one turn in so many, and whenever the role changes.
+// Turns between two calls of Core::check_invariants, which is also called when the term or the role changes.
 constexpr uint64_t kInvariantsInterval = 16;
 
-// Ready, or nothing: it never waits.
+// Returns the answer if it is there, and never waits.
 template <typename T>
 auto answer_of(const std::shared_ptr<Completion<T>>& completion) {
   return completion->wait(Deadline::min());
@@ -16,12 +17,12 @@ auto answer_of(const std::shared_ptr<Completion<T>>& completion) {
 
 }  // namespace
 
-// --- questions ---
+// --- requests ---
 
 void SimProcess::write(uint64_t stream, size_t padding) {
   const Term term = machine_.leads();
   if (!member_ || poisoned_ || term == 0) return;
-  Write write{host_.world.book.new_write(), stream, {}};
+  Write write{host_.world.checker.new_write(), stream, {}};
   Proposal proposal;
   proposal.id = write.id;
   if (stream != 0) {
@@ -38,7 +39,7 @@ void SimProcess::write(uint64_t stream, size_t padding) {
 
 void SimProcess::write_anywhere(size_t padding, Micros patience) {
   if (!member_ || poisoned_) return;
-  const Write write{host_.world.book.new_write(), 0, {}};
+  const Write write{host_.world.checker.new_write(), 0, {}};
   auto completion = std::make_shared<Completion<Result<Index>>>();
   commands_.push_back({write.id, completion});
   auto payload = std::make_shared<const Bytes>(encode(write, padding));
@@ -52,7 +53,7 @@ void SimProcess::confirm_leadership() {
   const Term term = machine_.leads();
   if (!member_ || poisoned_ || term == 0) return;
   auto completion = std::make_shared<Completion<Status>>();
-  reads_.push_back({host_.world.book.highest_acked(), completion});
+  reads_.push_back({host_.world.checker.highest_acked(), completion});
   post([this, term, completion] {
     if (!poisoned_) member_->confirm_leadership(term, completion);
   });
@@ -94,26 +95,27 @@ void SimProcess::make_checkpoint() {
 
 void SimProcess::handle_own_fate(uint64_t write, const Result<Index>& fate) {
   if (write == 0) return;
-  Book& book = host_.world.book;
+  InvariantChecker& checker = host_.world.checker;
   Counters& counters = host_.world.counters;
   const Code code = fate.status().code();
   host_.world.trace.note(host(), "fate", write, static_cast<uint64_t>(code));
   if (fate) {
     counters[Count::kWritesAcked]++;
-    book.acked(write, *fate);
+    checker.acked(write, *fate);
   } else if (code == Code::kUnknown || code == Code::kPoisoned || code == Code::kTimeout) {
     counters[Count::kWritesUnknown]++;
   } else {
     counters[Count::kWritesDropped]++;
-    book.dropped(write);
+    checker.dropped(write);
   }
 }
 
 void SimProcess::handle_applied(const Entry& entry) {
   if (entry.index > log_->last_index())
-    host_.world.book.fail("applied beyond the log: h" + std::to_string(host()) + " at " + text(entry.id()));
-  host_.world.book.committed(host(), entry.id(), core().term());
-  host_.world.book.applied(host(), entry, machine_.state().hash);
+    host_.world.checker.fail("applied beyond the log: h" + std::to_string(host()) + " at " +
+                             text(entry.id()));
+  host_.world.checker.committed(host(), entry.id(), core().term());
+  host_.world.checker.applied(host(), entry, machine_.state().hash);
 }
 
 void SimProcess::settle_questions() {
@@ -131,9 +133,9 @@ void SimProcess::settle_questions() {
     host_.world.counters[Count::kReadsConfirmed]++;
     const Index applied = machine_.state().last.index;
     if (applied < read.acked_before) {
-      host_.world.book.fail("stale read: h" + std::to_string(host()) + " stands at entry " +
-                            std::to_string(applied) + ", and " + std::to_string(read.acked_before) +
-                            " was acknowledged before it asked");
+      host_.world.checker.fail("stale read: h" + std::to_string(host()) + " stands at entry " +
+                               std::to_string(applied) + ", and " + std::to_string(read.acked_before) +
+                               " was acknowledged before it asked");
     }
     return true;
   });
@@ -151,9 +153,9 @@ void SimProcess::settle_questions() {
   if (transfers_.empty() && !leads()) shut_down();
 }
 
-// --- what is seen ---
+// --- observation ---
 
-// Entries that came to be on the disk since the last time.
+// Reports the entries that came to the disk since the last call.
 void SimProcess::note_logged() {
   const EntryId start = log_->start().last;
   const Index last = log_->last_index();
@@ -163,9 +165,9 @@ void SimProcess::note_logged() {
   while (same > start.index && logged_[same] != log_->term_at(same)) logged_.erase(same--);
   while (same < last) {
     const Result<std::vector<Entry>> entries = log_->read(same + 1, last, 1 << 20);
-    if (!entries) return;  // the damage is told to whoever needs it
+    if (!entries) return;  // damage is reported to whoever reads the entry
     for (const Entry& entry : *entries) {
-      host_.world.book.logged(host(), entry, log_->term_at(entry.index - 1));
+      host_.world.checker.logged(host(), entry, log_->term_at(entry.index - 1));
       logged_[entry.index] = entry.term;
       same = entry.index;
     }
@@ -174,39 +176,43 @@ void SimProcess::note_logged() {
 
 void SimProcess::observe() {
   const Core& core = SimProcess::core();
-  Book& book = host_.world.book;
-  // It looks at the whole log.
+  InvariantChecker& checker = host_.world.checker;
+  // `check_invariants` looks at the whole log, so it is not called after every turn.
   const bool is_due =
       ++turns_ % kInvariantsInterval == 0 || core.term() != seen_term_ || core.role() != seen_role_;
   if (const Status status = is_due ? core.check_invariants() : Status::ok(); !status)
-    book.fail(status.sentence());
+    checker.fail(status.sentence());
   const std::string who = "h" + std::to_string(host()) + ": ";
-  if (core.term() < seen_term_) book.fail(who + "the term went back");
-  if (core.commit_index() < seen_commit_) book.fail(who + "the commit index went back");
-  if (core.applied_index() < seen_applied_) book.fail(who + "the applied index went back");
+  if (core.term() < seen_term_) checker.fail(who + "the term went back");
+  if (core.commit_index() < seen_commit_) checker.fail(who + "the commit index went back");
+  if (core.applied_index() < seen_applied_) checker.fail(who + "the applied index went back");
   const bool is_new_term = core.term() != seen_term_;
   seen_term_ = core.term();
   seen_applied_ = core.applied_index();
   if (core.role() == Role::kLeader && (seen_role_ != Role::kLeader || is_new_term)) {
     host_.world.counters[Count::kElections]++;
     host_.world.trace.note(host(), "leads", core.term());
-    book.became_leader(host(), core.term(), *log_);
+    checker.became_leader(host(), core.term(), *log_);
   }
   if (core.role() != seen_role_ || is_new_term)
     host_.world.trace.note(host(), "role", static_cast<uint64_t>(core.role()), core.term());
   seen_role_ = core.role();
-  if (!core.is_mute()) host_.note_sound();
+  if (core.is_mute()) {
+    host_.note_mute();
+  } else {
+    host_.note_sound(core.commit_index());
+  }
   observe_commits();
 }
 
-// Only what is durable here: what the disk still holds from before may be another entry.
+// Reports committed entries that are durable here. Beyond these the disk may still hold other entries.
 void SimProcess::observe_commits() {
   const Core& core = SimProcess::core();
   const Index durable = std::min(core.commit_index(), core.durable_index());
   if (durable > observed_commit_) host_.world.trace.note(host(), "commit", durable);
   for (Index index = std::max(observed_commit_, log_->start().last.index) + 1; index <= durable; index++) {
     const Term term = log_->term_at(index);
-    if (term != 0) host_.world.book.committed(host(), {index, term}, core.term());
+    if (term != 0) host_.world.checker.committed(host(), {index, term}, core.term());
   }
   observed_commit_ = std::max(observed_commit_, durable);
   seen_commit_ = core.commit_index();

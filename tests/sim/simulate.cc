@@ -36,8 +36,8 @@ std::string run_once(const SimulationOptions& options, Counters* counters = null
   return violation;
 }
 
-// Leaves out one class of events after the other, then time, as long as it goes on failing: not
-// necessarily in the same words.
+// Leaves out one class of events after the other, and then time, as long as the seed still fails, for
+// whatever reason.
 int shrink(SimulationOptions options) {
   std::string violation = run_once(options);
   if (violation.empty()) {
@@ -84,7 +84,7 @@ int run_all(Arguments arguments) {
   return failed == 0 ? 0 : 1;
 }
 
-// `names`: with commas between them, or "none".
+// `names`: classes with commas between them, or "none".
 bool leave_only(const std::string& names, std::set<Fault>& without) {
   for (size_t i = 0; i < kFaults; i++) without.insert(static_cast<Fault>(i));
   if (names == "none") return true;

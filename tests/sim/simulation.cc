@@ -7,7 +7,7 @@ namespace dqlite::raft::sim {
 namespace {
 
 constexpr int kMostHosts = 8;
-// Changes of the members that were asked for before the calm have ended by then.
+// Time after which a change of the members has ended, however late it was asked for.
 constexpr Micros kStillUnderWay = 5 * kSecond;
 
 template <size_t... kNumbers>
@@ -19,19 +19,19 @@ std::array<Random, sizeof...(kNumbers)> random_streams(uint64_t seed, std::index
 
 Simulation::Simulation(const SimulationOptions& options)
     : options_(options),
-      shape_(options.seed, options.without),
+      plan_(options.seed, options.without),
       cluster_(options.seed),
       client_random_(options.seed ^ 0x636c69656e74),
       randoms_(random_streams(options.seed, std::make_index_sequence<kFaults>())) {
-  if (options.safety != 0) shape_.safety = options.safety;
+  if (options.safety != 0) plan_.safety = options.safety;
   cluster_.world.trace.print(options.trace);
-  cluster_.options = shape_.options;
-  cluster_.shape = shape_.host;
+  cluster_.options = plan_.options;
+  cluster_.plan = plan_.host;
 }
 
 std::string Simulation::run() {
   begin();
-  cluster_.run_for(shape_.safety);
+  cluster_.run_for(plan_.safety);
   if (cluster_.violation().empty()) {
     calm();
     cluster_.run_for(kStillUnderWay);
@@ -41,39 +41,39 @@ std::string Simulation::run() {
   Counters& counters = cluster_.world.counters;
   counters[Count::kVirtualSeconds] = cluster_.world.timeline.now() / kSecond;
   counters[Count::kEvents] = cluster_.world.timeline.events_run();
-  counters[Count::kCommits] = cluster_.world.book.commit_count();
+  counters[Count::kCommits] = cluster_.world.checker.commit_count();
   return cluster_.violation();
 }
 
 // --- the safety phase ---
 
 void Simulation::begin() {
-  for (int number = 1; number <= shape_.hosts; number++) {
-    if (shape_.drift > 0)
-      cluster_.shape.clock_per_thousand = 1000 - shape_.drift / 2 + client_random_.below(shape_.drift + 1);
+  for (int number = 1; number <= plan_.hosts; number++) {
+    if (plan_.drift > 0)
+      cluster_.plan.clock_per_thousand = 1000 - plan_.drift / 2 + client_random_.below(plan_.drift + 1);
     cluster_.add_host();
   }
   clients();
   take_care();
-  if (shape_.is_early) {
+  if (plan_.is_early) {
     begin_faults();
   } else {
-    const size_t voters = std::min(static_cast<size_t>(shape_.hosts), shape_.options.roles.voters);
-    cluster_.await_voters(voters == 2 ? 1 : voters);  // the second comes with the third
+    const size_t voters = std::min(static_cast<size_t>(plan_.hosts), plan_.options.roles.voters);
+    cluster_.await_voters(voters == 2 ? 1 : voters);  // the second voter comes with the third
     begin_faults();
   }
 }
 
 void Simulation::begin_faults() {
-  cluster_.world.network.set_shape(shape_.network);
+  cluster_.world.network.set_plan(plan_.network);
   for (size_t i = 0; i < kFaults; i++) {
-    if (shape_.interval.at(i) != 0) repeat(static_cast<Fault>(i));
+    if (plan_.interval.at(i) != 0) repeat(static_cast<Fault>(i));
   }
 }
 
 void Simulation::repeat(Fault fault) {
   Random& random = randoms_.at(static_cast<size_t>(fault));
-  cluster_.world.timeline.after(random.below(2 * shape_.interval_of(fault)) + 1, [this, fault, &random] {
+  cluster_.world.timeline.after(random.below(2 * plan_.interval_of(fault)) + 1, [this, fault, &random] {
     if (is_calm_) return;
     happen(fault, random);
     repeat(fault);
@@ -81,7 +81,7 @@ void Simulation::repeat(Fault fault) {
 }
 
 SimHost& Simulation::any_host(Random& random) {
-  // The leader is where it hurts most.
+  // The leader is chosen more often, since faults hurt most there.
   if (SimHost* leads = cluster_.leader(); leads != nullptr && random.below(3) == 0) return *leads;
   return cluster_.host(1 + static_cast<int>(random.below(cluster_.hosts().size())));
 }
@@ -89,6 +89,8 @@ SimHost& Simulation::any_host(Random& random) {
 void Simulation::happen(Fault fault, Random& random) {
   SimHost& host = any_host(random);
   cluster_.world.trace.note(host.number(), name(fault));
+  if (fault == Fault::kSetBack) return set_back(host, random);
+  if (fault == Fault::kSetBackMany) return set_back_many(random);
   if (fault <= Fault::kPause) return harm_process(fault, host, random);
   if (fault <= Fault::kHungDisk) return harm_disk(fault, host, random);
   if (fault <= Fault::kClog) return harm_network(fault, host, random);
@@ -131,13 +133,35 @@ void Simulation::harm_disk(Fault fault, SimHost& host, Random& random) {
     case Fault::kRot:
       if (!may_be_damaged() || !host.flip_bit()) return;
       counters[Count::kBitFlips]++;
-      // Whether the damage is found at a start or by a read is the dice's choice.
+      // Damage is found at the next start or by a later read; both must happen.
       if (random.below(2) == 0) host.end(SimHost::End::kKill, false);
       return;
     default:
       counters[Count::kHungDisks]++;
       return host.hang_disk(random.below(6 * kSecond));
   }
+}
+
+void Simulation::set_back(SimHost& host, Random& random) {
+  if (!host.may_be_set_back() || random.below(4) == 0) {
+    if (host.is_running() && !host.is_damaged()) host.take_snapshot();
+    return;
+  }
+  if (may_be_damaged() && others_know_all(host)) host.set_back();
+}
+
+// True if the others can make up for all that this host forgets when it is set back. They must have every
+// entry that it confirmed, and know every term in which it may have voted, or it could vote twice.
+bool Simulation::others_know_all(SimHost& host) {
+  const Term promised = cluster_.world.checker.promised_term(host.identity.node_id);
+  for (const auto& [number, each] : cluster_.hosts()) {
+    if (each.get() == &host || !each->is_member()) continue;
+    if (!each->is_up() || each->process()->member() == nullptr) return false;
+    const Core& core = each->process()->core();
+    const bool has_all = core.durable_index() >= cluster_.world.checker.highest_commit();
+    if (!has_all || each->process()->log().hard_state().term < promised) return false;
+  }
+  return true;
 }
 
 void Simulation::harm_network(Fault fault, SimHost& host, Random& random) {
@@ -148,7 +172,7 @@ void Simulation::harm_network(Fault fault, SimHost& host, Random& random) {
     case Fault::kCut: {
       counters[Count::kPartitions]++;
       network.heal();
-      // One host alone, or two sides.
+      // One host is cut off alone, or the hosts are split into two sides.
       const bool is_alone = random.below(2) == 0;
       std::set<int> side;
       for (const auto& [number, each] : cluster_.hosts()) {
@@ -211,7 +235,8 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
   }
 }
 
-// Members find each other by address: so one moves when all others have heard of the last move.
+// True if all members know each other's addresses. They find each other by these, so one moves only when all
+// others have heard of the last move.
 bool Simulation::everybody_knows_the_addresses() {
   for (const auto& [number, host] : cluster_.hosts()) {
     if (!host->is_up() || host->process()->member() == nullptr) return false;
@@ -225,7 +250,7 @@ bool Simulation::everybody_knows_the_addresses() {
   return true;
 }
 
-// Durably, and all of it: a host that comes back elsewhere has to find the others by itself, and they cannot
+// True if the host knows all members durably. After a move it has to find them by itself, since they cannot
 // find it.
 bool Simulation::knows_the_cluster(SimHost& host) {
   const Core& core = host.process()->core();
@@ -239,7 +264,7 @@ bool Simulation::knows_the_cluster(SimHost& host) {
   return true;
 }
 
-// Asked of any member; the leader's members are what it is about.
+// Asks any member for a change of one of the leader's members.
 void Simulation::change_members(Fault fault, SimHost& asked, Random& random) {
   SimHost* leads = cluster_.leader();
   if (leads == nullptr) return;
@@ -257,12 +282,13 @@ void Simulation::change_members(Fault fault, SimHost& asked, Random& random) {
   asked.process()->change_members(change, random.below(3 * kSecond));
 }
 
-// One at a time, and only of three voters or more: a standby with a damaged log may be made a voter, too.
+// True if a host may be damaged: one at a time, and only of three voters or more. Standbys count, too, since
+// one with a damaged log may be made a voter.
 bool Simulation::may_be_damaged() {
   if (cluster_.world.timeline.now() < vote_is_lost_until_) return false;
   for (const auto& [number, each] : cluster_.hosts()) {
     if (each->is_damaged()) return false;
-    // Nobody knows what configuration a host that is down may come back with.
+    // A host that is down may come back with any configuration.
     if (!each->is_up() && each->is_member()) return false;
   }
   for (const Configuration& configuration : cluster_.configurations()) {
@@ -271,7 +297,7 @@ bool Simulation::may_be_damaged() {
   return true;
 }
 
-// The others are to have a majority by themselves, also with a change that was asked for before.
+// True if the others have a majority without this member, also with a change that was asked for before.
 bool Simulation::may_lose_vote(NodeId member) {
   const auto& hosts = cluster_.hosts();
   const bool has_damage =
@@ -290,7 +316,7 @@ bool Simulation::may_lose_vote(NodeId member) {
   return true;
 }
 
-// Starts again what is down or has failed.
+// Starts the hosts that are down or have failed.
 void Simulation::take_care() {
   for (const auto& [number, host] : cluster_.hosts()) {
     if (host->is_up() && host->process()->is_poisoned() && !host->is_stopping() && !host->is_paused() &&
@@ -302,11 +328,11 @@ void Simulation::take_care() {
 }
 
 void Simulation::clients() {
-  cluster_.world.timeline.after(client_random_.below(2 * shape_.write_interval) + 1, [this] {
+  cluster_.world.timeline.after(client_random_.below(2 * plan_.write_interval) + 1, [this] {
     SimHost& host = any_host(client_random_);
     if (host.is_running()) {
       for (uint64_t count = 1 + client_random_.below(4); count > 0; count--)
-        host.process()->write(client_random_.below(4), client_random_.below(shape_.padding + 1));
+        host.process()->write(client_random_.below(4), client_random_.below(plan_.padding + 1));
     }
     clients();
   });
@@ -320,23 +346,23 @@ void Simulation::calm() {
   SimNetwork& network = cluster_.world.network;
   network.heal();
   network.unclog();
-  network.set_shape({});
+  network.set_plan({});
   for (const auto& [number, host] : cluster_.hosts()) {
     host->empty_disk();
     host->hang_disk(0);
     host->resume();
-    // A leader that cannot read an old entry lets those wait who need it; a start finds the damage.
-    if (host->is_up() && (host->process()->is_poisoned() || host->is_damaged()))
+    // A leader that cannot read an old entry holds up the members that need it. A restart finds the damage.
+    if (host->is_up() && !has_set_back_many_ && (host->process()->is_poisoned() || host->is_damaged()))
       host->end(SimHost::End::kKill, false);
     host->crash_next_start(0);
-    host->shape.disk = 500;
-    host->shape.full_installs = 0;
+    host->plan.disk = 500;
+    host->plan.full_installs = 0;
     if (host->is_up()) host->process()->machine().set_full_installs(0);
     if (!host->is_up()) host->start();
   }
 }
 
-// The leader does not know yet that it is frozen.
+// True if this member may get a vote from a leader that does not know yet that it is frozen.
 bool Simulation::may_be_promoted(NodeId member) {
   for (const Configuration& configuration : cluster_.configurations()) {
     const Member* found = configuration.find(member);
@@ -345,11 +371,12 @@ bool Simulation::may_be_promoted(NodeId member) {
   return false;
 }
 
-// For good. What is left is a majority of every configuration that may turn out to be the one.
+// Freezes some hosts for good. The others are a majority of every configuration that may turn out to be
+// valid.
 void Simulation::freeze_some() {
-  // Addresses travel by way of a leader: members that joined and moved meanwhile may need somebody between
-  // them to elect one.
-  if (cluster_.world.counters[Count::kMoves] > 0) return;
+  // Addresses travel by way of a leader: members that joined and moved meanwhile may need a host between them
+  // to elect one.
+  if (cluster_.world.counters[Count::kMoves] > 0 || has_set_back_many_) return;
   for (const auto& item : cluster_.hosts()) {
     SimHost* host = item.second.get();
     if (client_random_.below(2) == 0 || host->is_lost() || may_be_promoted(host->identity.node_id)) continue;
@@ -363,13 +390,14 @@ void Simulation::live() {
   const uint64_t acked = cluster_.acked();
   const auto has_progress = [&] { return cluster_.acked() > acked + 5; };
   if (!cluster_.run_until(has_progress, limit))
-    return cluster_.world.book.fail("no progress:" + cluster_.describe());
-  // The clients end, and everybody gets to the same state.
-  shape_.write_interval = 100000 * kSecond;
+    return cluster_.world.checker.fail("no progress:" + cluster_.describe());
+  // The clients end, and all members reach the same state.
+  plan_.write_interval = 100000 * kSecond;
   cluster_.run_for(kSecond);
-  if (!cluster_.settle(limit)) return cluster_.world.book.fail("not settled:" + cluster_.describe());
+  if (!cluster_.settle(limit)) return cluster_.world.checker.fail("not settled:" + cluster_.describe());
   if (SimHost* leads = cluster_.leader())
-    cluster_.world.book.check_acked_are_there(leads->process()->machine().state().last.index);
+    cluster_.world.checker.check_acked_are_there(leads->process()->machine().state().last.index);
+  check_loss_is_told();
 }
 
 }  // namespace dqlite::raft::sim

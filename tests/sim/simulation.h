@@ -1,20 +1,21 @@
-// A cluster under a seed: first the safety phase, in which anything goes, then the liveness phase, in which
-// the faults end, some hosts are frozen for good, and the rest, a majority, must make progress within a
-// bounded virtual time.
+// Runs a cluster under a seed. In the safety phase any fault may happen. In the liveness phase the faults
+// end, some hosts are frozen for good, and the rest, a majority, must make progress within a bounded virtual
+// time.
 //
-// Never more damage than a cluster can survive: bits flip on one host at a time, of three voters or more, and
-// what is removed or demoted leaves a majority of sound voters. A host that finds damage repairs itself from the
-// others, or takes no part any more if it cannot.
+// The damage is never more than a cluster can survive: bits flip on one host at a time, of three voters or
+// more, and a removal or demotion leaves a majority of sound voters. A host that finds damage repairs itself
+// from the others, or takes no part any more if it cannot. The one exception is `set-back-many`
+// (simulation_loss.cc).
 #pragma once
 
-#include "tests/sim/shape.h"
+#include "tests/sim/fault_plan.h"
 
 namespace dqlite::raft::sim {
 
 struct SimulationOptions {
   uint64_t seed = 1;
   std::set<Fault> without;
-  Micros safety = 0;  // 0: as the seed draws
+  Micros safety = 0;  // length of the safety phase; 0: as the seed draws it
   bool trace = false;
 };
 
@@ -22,11 +23,11 @@ class Simulation {
  public:
   explicit Simulation(const SimulationOptions& options);
 
-  // Empty, or what was violated.
+  // Returns what was violated, or an empty text.
   std::string run();
   [[nodiscard]] const Counters& counters() const { return cluster_.world.counters; }
   [[nodiscard]] uint64_t trace_hash() const { return cluster_.world.trace.hash(); }
-  [[nodiscard]] Micros safety() const { return shape_.safety; }
+  [[nodiscard]] Micros safety() const { return plan_.safety; }
 
  private:
   // --- the safety phase ---
@@ -44,7 +45,12 @@ class Simulation {
   void take_care();
   void clients();
   SimHost& any_host(Random& random);
+  void set_back(SimHost& host, Random& random);
+  void set_back_many(Random& random);
+  void note_loss(const std::set<int>& gone_back);
+  [[nodiscard]] bool is_whole();
   [[nodiscard]] bool may_be_damaged();
+  [[nodiscard]] bool others_know_all(SimHost& host);
   [[nodiscard]] bool may_lose_vote(NodeId member);
 
   // --- the liveness phase ---
@@ -52,13 +58,16 @@ class Simulation {
   void freeze_some();
   [[nodiscard]] bool may_be_promoted(NodeId member);
   void live();
+  void check_loss_is_told();
 
   const SimulationOptions options_;
-  Shape shape_;
+  FaultPlan plan_;
   SimCluster cluster_;
   Random client_random_;
   std::array<Random, kFaults> randoms_;
   bool is_calm_ = false;
+  bool has_set_back_many_ = false;
+  bool is_loss_known_ = false;     // to a host that did not go back
   Micros vote_is_lost_until_ = 0;  // a voter may be on its way out
 };
 

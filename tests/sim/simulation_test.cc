@@ -1,4 +1,4 @@
-// A few fixed seeds: all of them hold, a run is the same every time, and what a simulation is for happens.
+// Fixed seeds: each of them holds, each run can be repeated, and every kind of event happens.
 #include "tests/sim/simulation.h"
 
 #include <CppUTest/TestHarness.h>
@@ -54,9 +54,9 @@ TEST(SimSeeds, a_broken_promise_is_found) {
   SimCluster cluster(1);
   cluster.form(3);
   CHECK(cluster.write(10));
-  Book& book = cluster.world.book;
-  book.committed(1, {5, 99}, 99);
-  STRCMP_CONTAINS("state machine safety", book.violation().c_str());
+  InvariantChecker& checker = cluster.world.checker;
+  checker.committed(1, {5, 99}, 99);
+  STRCMP_CONTAINS("state machine safety", checker.violation().c_str());
 }
 
 TEST(SimSeeds, a_class_of_faults_can_be_left_out) {

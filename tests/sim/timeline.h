@@ -1,4 +1,5 @@
-// Virtual time: events in the order of their moment, and of their making where moments are equal. One thread.
+// Virtual time: runs events in the order of their time, and of their creation if the time is equal. One
+// thread.
 #pragma once
 
 #include <algorithm>
@@ -23,7 +24,7 @@ class Timeline {
   }
   [[nodiscard]] bool has_event_before(Micros end) const { return !heap_.empty() && heap_.front().when < end; }
   void advance_to(Micros moment) { now_ = std::max(now_, moment); }
-  // False: nothing will ever happen again.
+  // Runs the next event. False: there is none.
   bool run_next() {
     if (heap_.empty()) return false;
     std::pop_heap(heap_.begin(), heap_.end(), is_later);

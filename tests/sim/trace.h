@@ -1,4 +1,4 @@
-// What happened, in a number for comparing two runs, and in lines for reading one. One thread.
+// Trace of a run: a hash for comparing two runs, and lines for reading one. One thread.
 #pragma once
 
 #include <cstdio>
@@ -14,7 +14,7 @@ class Trace {
 
   void print(bool on) { is_printed_ = on; }
   [[nodiscard]] bool is_printed() const { return is_printed_; }
-  // `host` 0: the whole world. `what` names the kind of event; the numbers tell two of a kind apart.
+  // `host`: 0 for the whole world. `what` names the kind of event; the numbers tell two of a kind apart.
   void note(int host, const char* what, uint64_t a = 0, uint64_t b = 0) {
     for (const char* letter = what; *letter != 0; letter++) mix(static_cast<uint64_t>(*letter));
     mix(static_cast<uint64_t>(host));
@@ -23,7 +23,7 @@ class Trace {
     mix(b);
     if (is_printed_) line(host, std::string(what) + " " + std::to_string(a) + " " + std::to_string(b));
   }
-  // Only for reading.
+  // Prints a line that is not part of the hash.
   void line(int host, const std::string& text) const {
     if (!is_printed_) return;
     std::printf("%12.6f  %s  %s\n", static_cast<double>(timeline_.now()) / 1e6,

@@ -1,5 +1,5 @@
-// What a transaction allocates on the application's thread, beside what SQLite does: a count, so that a slower path shows on
-// any machine. The limits leave some room; whoever needs more says why.
+// Counts the allocations of a transaction on the application's thread, without those of SQLite. A count shows
+// a slower path on any machine. The limits leave some room; a change that raises one says why.
 
 #include "tests/lib/sanitizers.h"
 #include "tests/vfs/failing_new.h"
@@ -25,7 +25,7 @@ TEST_GROUP(Allocations) {
     node.reset();
   }
 
-  // By one of `kTimes` runs of a prepared statement.
+  // Returns the allocations of one run of a prepared statement, on average.
   int allocations(const char* text) {
     constexpr int kTimes = 100;
     constexpr int kMore = 1000000;

@@ -1,5 +1,5 @@
-// The machine's own files on a disk that goes bad: sectors of the databases that cannot be read until they are written
-// anew, and syncs that fail. Any thread.
+// Real files on a disk that fails: parts of the database files cannot be read until they are written again,
+// and syncs fail. Any thread.
 #pragma once
 
 #include <atomic>
@@ -12,7 +12,7 @@ namespace dqlite::vfs::test {
 
 class BadFiles : public ForwardingFiles {
  public:
-  // The page that begins there, in every database file.
+  // Makes the page at this offset unreadable in every database file.
   void make_unreadable(uint64_t offset) {
     std::lock_guard lock(mutex_);
     unreadable_.insert(offset);
@@ -21,7 +21,7 @@ class BadFiles : public ForwardingFiles {
     std::lock_guard lock(mutex_);
     return !unreadable_.contains(offset);
   }
-  // How often somebody wanted to read a file from the disk.
+  // Returns how often a file was read from the disk.
   [[nodiscard]] int readings() const { return readings_; }
   void fail_syncs() { fails_syncs_ = true; }
 

@@ -1,5 +1,5 @@
-// Database content for tests of files: canonical pages, the checkpoint record they make, and the file they
-// make.
+// The content of a database, for tests of files: canonical pages, the checkpoint record for them, and the
+// file that a checkpoint makes of them.
 #pragma once
 
 #include <cstring>
@@ -10,21 +10,21 @@
 
 #include "codec/checksum.h"
 #include "codec/page.h"
-#include "vfs/database_file.h"
+#include "vfs/file/database_file.h"
 
 namespace dqlite::vfs {
 
-// Where tests of one database put it, and the indexes of its checkpoints.
+// The paths of a node and its database, and the log indexes of three checkpoints.
 constexpr char kPath[] = "/n1/app.db";
 constexpr char kNode[] = "/n1/dqlite-node";
 constexpr uint64_t kOldIndex = 10, kNewIndex = 20, kLaterIndex = 30;
 
 struct Image {
   uint32_t page_size = 512;
-  std::vector<Bytes> pages;  // canonical
+  std::vector<Bytes> pages;  // canonical pages (docs/architecture.md, glossary)
 };
 
-// Random pages, of which page 1 begins like a database.
+// Returns random content for a page; page 1 begins with a database header.
 inline Bytes random_page(uint32_t number, uint32_t page_size, std::mt19937_64& random) {
   Bytes page(page_size);
   for (uint8_t& byte : page) byte = static_cast<uint8_t>(random());
@@ -58,7 +58,7 @@ inline CheckpointRecord record_of(const Image& image, uint64_t index, uint64_t d
   return record;
 }
 
-// The file that a checkpoint of `image` at `index` is, byte for byte.
+// Returns the file that a checkpoint of `image` at `index` leaves, byte for byte.
 inline Bytes file_of(const Image& image, uint64_t index) {
   Bytes bytes;
   for (const Bytes& page : image.pages) bytes.insert(bytes.end(), page.begin(), page.end());
@@ -70,7 +70,7 @@ inline PageImage shared_page(uint32_t number, const Bytes& bytes) {
   return {number, std::make_shared<const Bytes>(bytes)};
 }
 
-// The pages in which `next` differs from `base`.
+// Returns the pages of `next` that differ from those of `base`.
 inline std::vector<PageImage> changed_pages(const Image& base, const Image& next) {
   std::vector<PageImage> pages;
   for (uint32_t i = 0; i < next.pages.size(); i++) {

@@ -1,5 +1,5 @@
-// The same random script on a replicated database and on stock SQLite gives the same rows, the same codes and
-// a sound file; and a node that gets the log has the same file byte for byte.
+// Runs a random script on a replicated database and on stock SQLite. Rows and result codes must be equal, and
+// the file sound. A node that replays the log must have the same file, byte for byte.
 
 #include <random>
 
@@ -11,7 +11,7 @@ using namespace dqlite::vfs::test;
 
 namespace {
 
-// Random SQL whose effect depends on nothing but its text.
+// Writes random SQL whose effect depends on its text alone.
 class Script {
  public:
   explicit Script(uint64_t seed) : random_(seed) {}
@@ -179,15 +179,15 @@ TEST(Differential, B13_a_random_script_gives_what_stock_gives_with_hardly_any_me
 }
 
 TEST(Differential, B13_a_random_script_gives_what_stock_gives_with_small_parts_1) {
-  limits = {.memory_bytes = 5000, .part_bytes = 500, .parts_in_flight = 3};
+  limits = {.memory_bytes = 5000, .fragment_bytes = 500, .fragments_in_flight = 3};
   run_script(21, 120);
 }
 TEST(Differential, B13_a_random_script_gives_what_stock_gives_with_small_parts_2) {
-  limits = {.memory_bytes = 0, .part_bytes = 1, .parts_in_flight = 1};
+  limits = {.memory_bytes = 0, .fragment_bytes = 1, .fragments_in_flight = 1};
   run_script(22, 120);
 }
 TEST(Differential, B13_a_random_script_gives_what_stock_gives_with_small_parts_3) {
-  limits = {.memory_bytes = 100000, .part_bytes = 5000, .parts_in_flight = 4};
+  limits = {.memory_bytes = 100000, .fragment_bytes = 5000, .fragments_in_flight = 4};
   run_script(23, 120);
 }
 
@@ -206,7 +206,8 @@ TEST(Differential, V_D3_savepoints_spills_and_rewritten_checksums_end_in_the_sam
           "WITH RECURSIVE n(value) AS (SELECT 1 UNION ALL SELECT value + 1 FROM n WHERE value < 40) "
           "INSERT INTO " +
           table + " SELECT NULL, hex(zeroblob(300)) || value FROM n";
-      // Spilled pages change again in place; after ROLLBACK TO the same frame numbers come with other pages.
+      // Pages that SQLite's cache has spilled change again. After ROLLBACK TO, the same frame numbers come
+      // with other pages.
       sql->run("BEGIN");
       for (int i = 0; i < 4; i++) {
         sql->run(fill);

@@ -42,7 +42,7 @@ void* allocate(std::size_t size) {
 }  // namespace
 
 void fail_new_after(int count) {
-  // CppUTest brings operator new with it, and asks here.
+  // CppUTest's operator new gets its memory from this function.
   PlatformSpecificMalloc = allocate;
   allocations_granted = allocations_left = count;
   failed = false;

@@ -1,16 +1,18 @@
-// Operator new of this test program, which can be counted and made to fail on one thread.
+// The `operator new` of this test program, which counts allocations and can fail on one thread.
 #pragma once
 
 namespace dqlite::vfs::test {
 
-// The allocation after `count` more on this thread throws std::bad_alloc, once; negative: none does.
+// Makes one allocation of this thread throw std::bad_alloc, after `count` more that succeed. A
+// negative count: none.
 void fail_new_after(int count);
-// True if one failed since the last `fail_new_after`.
+// Returns true if an allocation has failed since the last `fail_new_after`.
 bool new_has_failed();
-// How many this thread made since the last `fail_new_after`, which granted more. 0 where a sanitizer has its own operator new.
+// Returns how many allocations of this thread have succeeded since the last `fail_new_after`. 0 if a
+// sanitizer has its own `operator new`.
 int new_count();
 
-// What a test's own machinery allocates meanwhile does not count.
+// Excludes allocations of the test itself, as long as this object exists.
 class UncountedNew {
  public:
   UncountedNew();

@@ -2,17 +2,27 @@
 
 #include <future>
 
+#include "codec/base/clock.h"
 #include "codec/command.h"
 #include "tests/vfs/failing_new.h"
 
 namespace dqlite::vfs::test {
+namespace {
+
+bool is_checkpoint(const Bytes& payload) {
+  const Result<codec::Command> command = codec::decode(payload);
+  return command && std::holds_alternative<codec::Checkpoint>(*command);
+}
+
+}  // namespace
 
 FakeReplicator::FakeReplicator(DatabaseSet& databases, std::vector<LogEntry> log, uint64_t dropped)
     : databases_(databases), log_(std::move(log)) {
   databases_.attach(*this);
+  uint64_t checkpoint = 0;
   for (size_t i = 0; i < log_.size(); i++) {
     {
-      // The checkpoint thread asks already: what is replayed may request one.
+      // The checkpoint thread runs already, since a replayed entry may request a checkpoint.
       std::lock_guard lock(mutex_);
       term_ = log_[i].term;
       committed_ = i + 1;
@@ -25,7 +35,10 @@ FakeReplicator::FakeReplicator(DatabaseSet& databases, std::vector<LogEntry> log
       if (!status) queue_.push_back({0, 0, [status, this] { databases_.failed(status); }});
     }
     databases_.applied(i + 1, log_[i].term);
+    if (log_[i].payload != nullptr && is_checkpoint(*log_[i].payload)) checkpoint = i + 1;
   }
+  // The requested checkpoint ends here. Later it would also move to the files what the test writes next.
+  if (checkpoint != 0) databases_.checkpointer().try_all(checkpoint, Deadline::max());
   thread_ = std::thread([this] { run(); });
   if (!log_.empty()) gain_leadership();
 }
@@ -57,7 +70,8 @@ void FakeReplicator::run() {
     queue_.pop_front();
     busy_ = true;
     if (!step.action) {
-      committed_ = step.index;  // with the same look at the queue: it cannot be overwritten now
+      // Set under the same lock as the look at the queue: the entry can no longer be overwritten.
+      committed_ = step.index;
       if (paused_) allowed_--;
     }
     lock.unlock();
@@ -111,7 +125,7 @@ uint64_t FakeReplicator::append(const LogEntry& entry, uint64_t own) {
   return log_.size();
 }
 
-// Compare and append [A1].
+// Appends a proposal if it stands on the newest entry of each database [A1].
 uint64_t FakeReplicator::append_proposal(const ReplicatedProposal& proposal) {
   proposals_++;
   Status status;
@@ -180,7 +194,7 @@ Status FakeReplicator::bootstrap(bool adopted, Deadline) {
 }
 
 void FakeReplicator::propose(ReplicatedProposal proposal) {
-  auto probe = std::make_unique<int>(0);  // out of memory here, or not at all
+  auto probe = std::make_unique<int>(0);  // memory runs out here, before anything is proposed, or not at all
   UncountedNew uncounted;
   std::lock_guard lock(mutex_);
   append_proposal(proposal);
@@ -252,7 +266,7 @@ Result<uint64_t> FakeReplicator::request_checkpoint(Deadline deadline) {
   return Status(Code::kTimeout, "the request was not committed");
 }
 
-// --- what a test does to it ---
+// --- called by tests ---
 
 void FakeReplicator::gain_leadership() {
   std::unique_lock lock(mutex_);

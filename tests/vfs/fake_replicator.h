@@ -1,9 +1,9 @@
-// A cluster of one in memory, for tests of the databases without a consensus.
+// A cluster of one in memory, for tests of the databases without a real consensus.
 //
-// The log is a real one in small: a proposal is appended at once if it stands on the newest entry of its
-// databases in its own term [A1], and committed in order by a thread of its own, which plays the applier. A
-// test can pause the commits, refuse proposals, take leadership away with or without the entries that wait,
-// let "another leader" commit, and restart from the log. Any thread.
+// Its log obeys the rules of a real one: a proposal is appended at once if it stands on the newest entry of
+// its databases, in the leader's term [A1]. A thread commits the entries in order, and plays the applier. A
+// test can pause the commits, refuse proposals, take leadership away with or without the uncommitted entries,
+// commit an entry of "another leader", and restart from the log. Any thread.
 #pragma once
 
 #include <atomic>
@@ -16,8 +16,9 @@
 #include <thread>
 #include <vector>
 
-#include "vfs/database_set.h"
-#include "vfs/replicator.h"
+#include "codec/base/clock.h"
+#include "vfs/commit/replicator.h"
+#include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs::test {
 
@@ -28,7 +29,8 @@ struct LogEntry {
 
 class FakeReplicator : public Replicator {
  public:
-  // `dropped`: so many of the log's entries are gone, since the node did not need them any more.
+  // Returns when the checkpoints that the log asks for were tried. `dropped` is the number of entries at the
+  // start of the log that the node did not need and that are gone.
   explicit FakeReplicator(DatabaseSet& databases, std::vector<LogEntry> log = {}, uint64_t dropped = 0);
   ~FakeReplicator() override;
 
@@ -40,6 +42,7 @@ class FakeReplicator : public Replicator {
   Status read_barrier(Deadline deadline) override;
   uint64_t durable_index() override;
   bool is_caught_up() override;
+  bool awaits_first_state() override { return awaits_first_state_; }
   Status wait_caught_up(Deadline deadline) override;
   Status wait_leader(Deadline deadline) override;
   Result<uint64_t> request_checkpoint(Deadline deadline) override;
@@ -50,53 +53,55 @@ class FakeReplicator : public Replicator {
   std::string fault() override { return "a test"; }
   std::string leader_address() override { return "127.0.0.1:9999"; }
 
-  // --- what a test does to it ---
-  void pause();  // proposals are appended, nothing is committed
+  // --- what a test can make happen ---
+  void pause();  // proposals are appended, but nothing is committed
   void resume();
-  void commit_one();  // though paused; returns when an entry more is applied
-  // The `number`th proposal from now on is refused, as while leadership is handed over, and `count` - 1 after it.
+  void commit_one();  // also while paused; returns when one more entry is applied
+  // Refuses the `number`th proposal from now on and the `count` - 1 after it, as while leadership
+  // is transferred.
   void refuse_proposal(size_t number, size_t count = 1);
-  // The log has no space for anything that depends on a term.
+  // Leaves no space in the log for anything that depends on a term.
   void fill_log(bool full);
-  void wait_proposed(size_t count);  // until so many proposals arrived, in all
-  // Another node leads from now on. `keep`: it has the entries that wait, and commits them; else they are
-  // overwritten.
+  void wait_proposed(size_t count);  // until this many proposals have arrived, in all
+  // Makes another node the leader. With `keep` it has the uncommitted entries, and commits them; else it
+  // overwrites them.
   void lose_leadership(bool keep);
   void gain_leadership();  // in a new term; returns when its first entry is committed
   void set_standing(Standing standing);
   void refuse_confirmation(bool refuse);
-  // What a read barrier does, once: say, another node's commits arrive.
+  // Runs `action` in the next read barrier, once. Commits of another node may arrive there.
   void at_barrier(std::function<Status()> action);
-  // As another leader would: an entry of a new term that every node applies.
+  // Commits an entry of another leader, in a new term.
   void commit_foreign(SharedBytes payload);
-  // Another node leads, with this log: what is not here yet is committed.
+  // Follows another leader, which has this log: entries that are missing here are committed.
   void follow(const std::vector<LogEntry>& log);
-  void hold_durable(uint64_t index);  // this node's disk gets no further; 0: it keeps up
+  void hold_durable(uint64_t index);  // durable_index() stops at `index`, as with a slow disk; 0: no limit
   void set_caught_up(bool caught_up);
-  // Whose verifier `ask_others` asks; null: nobody's.
+  void await_first_state(bool awaits) { awaits_first_state_ = awaits; }
+  // Sets the node whose verifier `ask_others` asks; null: there is none.
   void set_other(DatabaseSet* other);
   [[nodiscard]] std::string doubt();
-  // Every doubt that was told, in order.
+  // Returns every doubt that was reported, in order.
   [[nodiscard]] std::vector<std::string> doubts();
   [[nodiscard]] std::string difference();
-  void wait_idle();  // until all that was appended is applied, or the commits are paused
+  void wait_idle();  // until all appended entries are applied, or commits are paused
   void stop();
 
-  [[nodiscard]] std::vector<LogEntry> log();  // what is committed
+  [[nodiscard]] std::vector<LogEntry> log();  // committed entries
   [[nodiscard]] uint64_t term();
   [[nodiscard]] size_t confirmations() const { return confirmations_; }
   [[nodiscard]] size_t barriers() const { return barriers_; }
-  [[nodiscard]] size_t waits() const { return waits_; }  // to be caught up
+  [[nodiscard]] size_t waits() const { return waits_; }  // calls of wait_caught_up()
   [[nodiscard]] size_t checkpoints() const { return checkpoints_; }
-  // The durable point right after the last checkpoint: a log that is cut then begins behind it.
+  // Returns the durable point after the last checkpoint. A log that is truncated then begins behind it.
   [[nodiscard]] uint64_t droppable() const { return droppable_; }
   [[nodiscard]] size_t proposals();
 
  private:
   struct Step {
     uint64_t index = 0;            // of the entry to commit
-    uint64_t own = 0;              // its proposal, 0: somebody else's
-    std::function<void()> action;  // instead of an entry
+    uint64_t own = 0;              // the proposal that became the entry; 0: another node's
+    std::function<void()> action;  // runs instead of committing an entry
   };
   struct Newest {
     uint64_t index = 0;
@@ -106,7 +111,7 @@ class FakeReplicator : public Replicator {
 
   void run();
   void commit(const Step& step);
-  // Call with mutex_ held; the index of the new entry, 0 if it was refused.
+  // Requires mutex_. Returns the index of the new entry, 0 if it was refused.
   uint64_t append(const LogEntry& entry, uint64_t own);
   uint64_t append_proposal(const ReplicatedProposal& proposal);
   void note_newest(const LogEntry& entry, uint64_t index, uint64_t proposal);
@@ -117,16 +122,16 @@ class FakeReplicator : public Replicator {
   std::condition_variable changed_;
   std::deque<Step> queue_;
   std::vector<LogEntry> log_;          // log_[0] is entry 1
-  std::map<uint64_t, Newest> newest_;  // database -> its newest entry, committed or not
+  std::map<uint64_t, Newest> newest_;  // for each database its newest entry, committed or not
   Standing standing_ = Standing::kNew;
   uint64_t term_ = 0;
-  uint64_t committed_ = 0;  // the applier has begun with it
-  uint64_t applied_ = 0;    // and is done with it
+  uint64_t committed_ = 0;  // newest entry that the applier has begun
+  uint64_t applied_ = 0;    // newest entry that it has completed
   uint64_t held_durable_ = 0;
   bool caught_up_ = true;
   bool paused_ = false;
-  size_t allowed_ = 0;        // entries, while paused
-  size_t until_refused_ = 0;  // proposals that are taken before those that are not
+  size_t allowed_ = 0;        // entries that may still be committed while paused
+  size_t until_refused_ = 0;  // proposals to accept before the refused ones
   size_t refused_ = 0;
   bool log_full_ = false;
   bool busy_ = false;
@@ -137,6 +142,7 @@ class FakeReplicator : public Replicator {
   std::string difference_;
   size_t proposals_ = 0;
   size_t truncations_ = 0;
+  std::atomic<bool> awaits_first_state_{false};
   std::atomic<size_t> confirmations_{0};
   std::atomic<size_t> barriers_{0};
   std::atomic<size_t> waits_{0};

@@ -45,7 +45,7 @@ class FaultFile : public DataFile {
     bool dies_now = false;
     Status status = step("write", true, dies_now);
     if (!status && !dies_now && status.code() != Code::kFull) return status;
-    // Half of it may have been done when the machine stopped or the disk was full.
+    // A write may be half done when the machine stops or the disk is full.
     if (!status) bytes = bytes.first(disk_.coin() ? bytes.size() / 2 / kSector * kSector : 0);
     if (!bytes.empty()) change({false, offset, Bytes(bytes.begin(), bytes.end())});
     return status;
@@ -71,13 +71,14 @@ class FaultFile : public DataFile {
     return status;
   }
 
-  Result<FileStamp> stamp() override {
+  Result<FileInfo> info() override {
     bool dies_now = false;
     if (Status status = step("stamp", false, dies_now); !status) return status;
-    return FileStamp{1, inode_->number, inode_->cache.size(), inode_->changed};
+    return FileInfo{1, inode_->number, inode_->cache.size(), inode_->changed};
   }
 
   bool is_open_elsewhere() override { return false; }
+  Status copy_owner_to(const std::string&) override { return Status::ok(); }
 
   Status lock(uint64_t offset, uint64_t length, LockKind kind) override {
     if (epoch_ != disk_.epoch_) return gone();
@@ -319,6 +320,15 @@ Result<bool> FaultFiles::exists(const std::string& path) {
   bool dies_now = false;
   if (Status status = step("exists of " + path, false, dies_now); !status) return status;
   return disk_.entries_.contains(path);
+}
+
+Result<FileInfo> FaultFiles::look(const std::string& path) {
+  bool dies_now = false;
+  if (Status status = step("stat of " + path, false, dies_now); !status) return status;
+  const auto found = disk_.entries_.find(path);
+  if (found == disk_.entries_.end()) return Status(Code::kNotFound, "stat of " + path + ": no such file");
+  const FaultDisk::Inode& inode = *found->second;
+  return FileInfo{1, inode.number, inode.cache.size(), inode.changed};
 }
 
 Result<std::vector<std::string>> FaultFiles::list(const std::string& directory) {

@@ -1,14 +1,14 @@
-// A disk in memory that loses power: for tests of what must survive.
+// A disk in memory that can lose power, for tests of what must survive.
 //
-// A FaultDisk is the machine's disk, a FaultFiles one process on it. What was written and not synced is in
-// the cache: every process sees it, and `lose_power` keeps or drops each 512-byte sector and each directory
-// entry by a coin. A call can be made to fail, or to be the one at which the machine stops: then it and all
-// later calls fail.
+// A FaultDisk is the disk of a machine, and a FaultFiles is one process on it. Written data stays in the
+// cache until it is synced: every process sees it there, and `lose_power` keeps or drops each sector of 512
+// bytes and each directory entry at random. A call can be made to fail, or to stop the machine: then it and
+// all later calls fail.
 //
-// A failed sync leaves what the kernel leaves: the cache looks right, the disk holds some of it, and later
-// syncs succeed without writing the rest.
+// A failed sync has the same effect as in the kernel: the cache looks right, the disk has some of the data,
+// and later syncs succeed without writing the rest.
 //
-// One thread.
+// Used by one thread.
 #pragma once
 
 #include <atomic>
@@ -20,7 +20,7 @@
 #include <string>
 #include <vector>
 
-#include "vfs/files.h"
+#include "vfs/os/files.h"
 
 namespace dqlite::vfs {
 
@@ -30,29 +30,29 @@ class FaultDisk {
  public:
   explicit FaultDisk(uint64_t seed = 1) : random_(seed) {}
 
-  // The `number`th call from now on (from 1) fails in this way.
+  // Makes the `number`th call from now on, counted from 1, fail in this way.
   void fail_call(uint64_t number, Fault fault);
   void forgive();
-  [[nodiscard]] uint64_t calls() const { return calls_; }  // since the last fail_call or forgive
+  [[nodiscard]] uint64_t calls() const { return calls_; }  // since the last `fail_call` or `forgive`
   [[nodiscard]] uint64_t file_syncs() const { return file_syncs_; }
   [[nodiscard]] bool stopped() const { return std::atomic_ref(stopped_).load(); }  // any thread
 
-  // Runs once, in the midst of the next read of a file: what another thread does meanwhile.
+  // Runs `action` once, within the next read of a file, as another thread might.
   void at_next_read(std::function<void()> action) { at_next_read_ = std::move(action); }
 
-  // All processes end; the cache stays, or goes with the power.
+  // Ends all processes. The cache survives `kill_processes`, but not `lose_power`.
   void kill_processes();
   void lose_power();
 
-  // Past the cache, without a fault: what a test finds and what "somebody else" does.
+  // --- direct access without faults, for the test and for "another program" ---
   [[nodiscard]] std::optional<Bytes> look(const std::string& path) const;
-  void put(const std::string& path, Bytes bytes);  // a new file, or other content of the same one
+  void put(const std::string& path, Bytes bytes);  // creates or overwrites a file
   void erase(const std::string& path);
   [[nodiscard]] std::vector<std::string> paths() const;
-  void touch(const std::string& path);  // ctime alone
-  // One byte changes by itself, on the disk and in the cache.
+  void touch(const std::string& path);  // changes only the ctime
+  // Changes one byte on the disk and in the cache.
   void rot(const std::string& path, uint64_t offset);
-  void sync_all();  // nothing is left that could be lost
+  void sync_all();  // makes everything durable
   void set_changed(const std::string& path, int64_t changed_ns) { entries_.at(path)->changed = changed_ns; }
 
  private:
@@ -61,7 +61,7 @@ class FaultDisk {
 
   struct Change {
     bool is_truncate = false;
-    uint64_t offset = 0;  // or the new size
+    uint64_t offset = 0;  // or the new size of a truncation
     Bytes bytes;
   };
   struct Lock {
@@ -85,12 +85,13 @@ class FaultDisk {
   };
   using Entries = std::map<std::string, std::shared_ptr<Inode>>;
 
-  // Counts a call: ok, or the failure it has to return. `dies_now`: the call that stops the machine.
+  // Counts a call, and returns ok or the failure that it must return. `dies_now` is set for the call that
+  // stops the machine.
   Status step(const std::string& what, bool needs_space, bool& dies_now);
   bool coin() { return (random_() & 1) != 0; }
   std::shared_ptr<Inode> create(const std::string& path);
   void apply(const EntryChange& change);
-  void settle(Inode& inode);  // keeps or drops each pending sector
+  void settle(Inode& inode);  // keeps or drops each unsynced sector
   static void apply(const Change& change, Bytes& content);
 
   std::mt19937_64 random_;
@@ -100,7 +101,7 @@ class FaultDisk {
   Fault fault_ = Fault::kError;
   mutable bool stopped_ = false;
   std::function<void()> at_next_read_;
-  uint64_t epoch_ = 0;  // processes of an earlier one are gone
+  uint64_t epoch_ = 0;  // files of processes with an earlier epoch are unusable
   uint64_t next_inode_ = 1;
   int64_t clock_ = 1;
   Entries entries_;
@@ -116,6 +117,7 @@ class FaultFiles : public Files {
   Result<std::shared_ptr<DataFile>> open(const std::string& path, bool create) override;
   Result<std::shared_ptr<DataFile>> create_new(const std::string& path) override;
   Result<bool> exists(const std::string& path) override;
+  Result<FileInfo> look(const std::string& path) override;
   Result<std::vector<std::string>> list(const std::string& directory) override;
   Status make_directory(const std::string& path) override;
   Status rename(const std::string& from, const std::string& to) override;

@@ -15,13 +15,13 @@
 namespace dqlite::vfs::test {
 namespace {
 
-// What a test waits for comes, however long the machine pauses; ctest ends one that hangs. A test of a time-out names its
-// own.
+// Time-out for all that a test waits for: long enough for any pause of the machine. ctest ends a test that
+// hangs. A test of a time-out sets its own.
 constexpr std::chrono::minutes kPatience{2};
 constexpr int kPatienceMs = std::chrono::milliseconds(kPatience).count();
 
-// The table of routines comes to an extension at load; here an automatic extension of no other use fetches
-// it.
+// SQLite passes its table of routines to extensions when it loads them. Here an automatic extension takes the
+// table, and does nothing else.
 int take_api(sqlite3*, char**, const sqlite3_api_routines* api) {
   set_sqlite_api(api);
   return SQLITE_OK;
@@ -53,6 +53,7 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   databases_ = std::move(*databases);
   databases_->limits() = limits;
   replicator_ = std::make_unique<FakeReplicator>(*databases_, std::move(log), dropped);
+  databases_->checkpointer().set_quiet(kPatience);
   databases_->begin_reading();
   TestProvider::instance().add(this);
 }
@@ -128,7 +129,7 @@ Sql::Sql(TestNode& node, const std::string& name, const std::string& uri_paramet
 }
 
 Sql::Sql(const std::string& uri) {
-  TestProvider::instance();  // brings the table of SQLite's routines
+  TestProvider::instance();  // fetches the table of SQLite's routines
   open_result_ = sqlite3_open_v2(uri.c_str(), &handle_,
                                  SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI, nullptr);
   sqlite3_extended_result_codes(handle_, 1);

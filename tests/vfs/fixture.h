@@ -1,4 +1,4 @@
-// A node of the test's own behind the real VFS and the real SQLite, in a directory that goes with it.
+// A node for tests of the VFS, with the real SQLite and in a directory that is removed after the test.
 #pragma once
 
 #include <CppUTest/TestHarness.h>
@@ -10,17 +10,19 @@
 
 #include "tests/lib/temporary_directory.h"
 #include "tests/vfs/fake_replicator.h"
-#include "vfs/error_codes.h"
-#include "vfs/sqlite_vfs.h"
+#include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::vfs::test {
 
-// The table of most tests.
+// The table that most tests use.
 inline constexpr const char* kSchema = "CREATE TABLE t(id INTEGER PRIMARY KEY, x)";
 
-// One node: a directory, its databases and a fake cluster.
+// One node: a directory, its databases, and a fake cluster.
 class TestNode {
  public:
+  // `log` is applied before the node leads, as after a restart or on another member. `dropped`: see
+  // FakeReplicator.
   explicit TestNode(std::string directory, std::vector<LogEntry> log = {},
                     const TransactionLimits& limits = {}, Files& files = posix_files(), uint64_t dropped = 0);
   ~TestNode();
@@ -28,7 +30,7 @@ class TestNode {
   [[nodiscard]] DatabaseSet& databases() { return *databases_; }
   [[nodiscard]] FakeReplicator& cluster() { return *replicator_; }
   [[nodiscard]] const std::string& directory() const { return directory_; }
-  // Carries out a checkpoint of all that is committed; fails the test if it cannot.
+  // Checkpoints everything that is committed; fails the test if that fails.
   CheckpointReport checkpoint();
   Database& database(const std::string& name = "app.db");
 
@@ -38,10 +40,10 @@ class TestNode {
   std::unique_ptr<FakeReplicator> replicator_;
 };
 
-// Gives the VFS the nodes that tests made.
+// Gives the VFS the nodes that tests have created.
 class TestProvider : public NodeProvider {
  public:
-  static TestProvider& instance();  // registers the VFS at its first call
+  static TestProvider& instance();  // the first call registers the VFS
 
   Result<OpenedNode> open(const std::string& directory, const OpenParameters& parameters,
                           bool create) override;
@@ -53,7 +55,7 @@ class TestProvider : public NodeProvider {
   void add(TestNode* node);
   void remove(TestNode* node);
   void pretend_fork(bool forked) { forked_ = forked; }
-  // The next open finds that the system has no thread to spare.
+  // Makes the next open fail as if the system could start no thread.
   void refuse_thread() { refuses_thread_ = true; }
 
  private:
@@ -63,29 +65,29 @@ class TestProvider : public NodeProvider {
   std::atomic<bool> refuses_thread_{false};
 };
 
-// A connection with the verbs tests speak in.
+// A connection, with short functions for tests.
 class Sql {
  public:
-  // `uri_parameters`: appended to file:<directory>/<name>?vfs=dqlite
+  // Opens file:<directory>/<name>?vfs=dqlite, followed by `uri_parameters`.
   explicit Sql(TestNode& node, const std::string& name = "app.db", const std::string& uri_parameters = "");
-  explicit Sql(const std::string& uri);  // any URI or path, as it is
+  explicit Sql(const std::string& uri);  // opens any URI or path
   ~Sql();
   Sql(const Sql&) = delete;
   Sql& operator=(const Sql&) = delete;
 
-  // Fails the test unless it returns SQLITE_OK.
+  // Fails the test unless the result is SQLITE_OK.
   void run(const std::string& sql);
-  // The result code (extended), without failing.
+  // Returns the extended result code, and does not fail the test.
   int attempt(const std::string& sql);
-  // First column of the first row as text; "" if there is no row.
+  // Returns the first column of the first row as text; "" if there is no row.
   std::string value(const std::string& sql);
-  // All rows, columns separated by '|', rows by newlines.
+  // Returns all rows, with '|' between columns and a newline between rows.
   std::string rows(const std::string& sql);
 
   [[nodiscard]] sqlite3* handle() { return handle_; }
   [[nodiscard]] std::string error() { return sqlite3_errmsg(handle_); }
   [[nodiscard]] int open_result() const { return open_result_; }
-  // What dqlite_last_error() would say.
+  // Returns the text of dqlite_last_error().
   [[nodiscard]] std::string sentence() { return last_error(handle_); }
   void busy_timeout(int milliseconds) { sqlite3_busy_timeout(handle_, milliseconds); }
 
@@ -94,12 +96,12 @@ class Sql {
   int open_result_ = SQLITE_OK;
 };
 
-// Schema and rows of every table, in an order of their own: equal for equal databases.
+// Returns schema and rows of every table, in a fixed order: equal texts for equal databases.
 std::string dump(Sql& sql);
 std::string file_content(const std::string& path);
-// Flips a bit of the byte there.
+// Flips one bit of the byte at `offset`.
 void rot_byte(const std::string& path, long offset);
-// A connection of stock SQLite to the same path, in this process.
+// Returns the URI with which stock SQLite opens the database of a node.
 std::string stock_uri(const TestNode& node, const std::string& name = "app.db");
 
 }  // namespace dqlite::vfs::test

@@ -1,4 +1,4 @@
-// Files that pass every call on to others: what tests derive from to change some of the calls.
+// Files that pass every call on to other files. Tests derive from these classes to change some of the calls.
 #pragma once
 
 #include <memory>
@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "vfs/files.h"
+#include "vfs/os/files.h"
 
 namespace dqlite::vfs::test {
 
@@ -18,13 +18,14 @@ class ForwardingFile : public DataFile {
   Status write(uint64_t offset, ByteView bytes) override { return below_->write(offset, bytes); }
   Status truncate(uint64_t size) override { return below_->truncate(size); }
   Status sync() override { return below_->sync(); }
-  Result<FileStamp> stamp() override { return below_->stamp(); }
+  Result<FileInfo> info() override { return below_->info(); }
   void begin_write_back() override { below_->begin_write_back(); }
   void forget_cached() override { below_->forget_cached(); }
   bool is_open_elsewhere() override { return below_->is_open_elsewhere(); }
   Status lock(uint64_t offset, uint64_t length, LockKind kind) override {
     return below_->lock(offset, length, kind);
   }
+  Status copy_owner_to(const std::string& path) override { return below_->copy_owner_to(path); }
 
  private:
   const std::shared_ptr<DataFile> below_;
@@ -44,6 +45,7 @@ class ForwardingFiles : public Files {
     return below_.create_new(path);
   }
   Result<bool> exists(const std::string& path) override { return below_.exists(path); }
+  Result<FileInfo> look(const std::string& path) override { return below_.look(path); }
   Result<std::vector<std::string>> list(const std::string& directory) override {
     return below_.list(directory);
   }

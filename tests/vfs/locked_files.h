@@ -1,4 +1,4 @@
-// Files of one thread, made fit for several: every call takes one lock.
+// Makes files that only one thread may use safe for several: one mutex is held during every call.
 #pragma once
 
 #include <memory>
@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "vfs/files.h"
+#include "vfs/os/files.h"
 
 namespace dqlite::vfs::test {
 
@@ -30,6 +30,10 @@ class LockedFiles : public Files {
   Result<bool> exists(const std::string& path) override {
     std::lock_guard lock(*mutex_);
     return files_.exists(path);
+  }
+  Result<FileInfo> look(const std::string& path) override {
+    std::lock_guard lock(*mutex_);
+    return files_.look(path);
   }
   Result<std::vector<std::string>> list(const std::string& directory) override {
     std::lock_guard lock(*mutex_);
@@ -93,9 +97,9 @@ class LockedFiles : public Files {
       std::lock_guard lock(*mutex_);
       return file_->sync();
     }
-    Result<FileStamp> stamp() override {
+    Result<FileInfo> info() override {
       std::lock_guard lock(*mutex_);
-      return file_->stamp();
+      return file_->info();
     }
     bool is_open_elsewhere() override {
       std::lock_guard lock(*mutex_);
@@ -104,6 +108,10 @@ class LockedFiles : public Files {
     Status lock(uint64_t offset, uint64_t length, LockKind kind) override {
       std::lock_guard lock(*mutex_);
       return file_->lock(offset, length, kind);
+    }
+    Status copy_owner_to(const std::string& path) override {
+      std::lock_guard lock(*mutex_);
+      return file_->copy_owner_to(path);
     }
 
    private:

@@ -1,18 +1,20 @@
-// A node works through SQLite, and its machine stops at any call to its disk: what was acknowledged is there again.
+// A node executes SQL, and its machine stops at any call to the disk. Everything that was acknowledged must
+// be there afterwards.
 //
-// The log is the fake cluster's, and nothing of it is lost but what the node said it does not need any more: entries up
-// to its durable point. The disk loses what was not synced, sector by sector, or the processes alone end.
-// DQLITE_EVERY_CALL=1 tries every call; without it a sample.
+// The log is the fake cluster's, and loses only what the node no longer needs: entries up to its durable
+// point. Either the disk loses what was not synced, sector by sector, or only the processes end. With
+// DQLITE_EVERY_CALL=1 the test tries every call, otherwise a sample.
 #include <atomic>
 #include <cstdlib>
 #include <set>
 #include <thread>
 
+#include "codec/base/clock.h"
 #include "tests/lib/sanitizers.h"
 #include "tests/vfs/fault_files.h"
 #include "tests/vfs/fixture.h"
 #include "tests/vfs/locked_files.h"
-#include "vfs/snapshot.h"
+#include "vfs/replica/snapshot.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -20,14 +22,14 @@ using namespace dqlite::vfs::test;
 
 namespace {
 
-// With a sanitizer this is many times slower: it sees a smaller sample.
+// A sanitizer makes this test many times slower, so it tries fewer calls.
 #if defined(DQLITE_THREAD_SANITIZER) || defined(DQLITE_ADDRESS_SANITIZER)
 constexpr uint64_t kFewer = 5;
 #else
 constexpr uint64_t kFewer = 1;
 #endif
 
-// So that a few rows are a large transaction.
+// With these limits a few rows are a large transaction, which is sent in fragments.
 constexpr TransactionLimits kSmall{8 << 10, 4 << 10, 2};
 
 // One life of a process on the machine.
@@ -58,7 +60,7 @@ std::set<std::string> lines_of(const std::string& text) {
   return lines;
 }
 
-// Each row says what it is, in both databases.
+// Writes to two databases. Each row tells which transaction wrote it.
 class Workload {
  public:
   Workload(TestNode& node, const FaultDisk& disk, Ledger& ledger)
@@ -104,10 +106,11 @@ class Workload {
                     ", randomblob(1500)); INSERT INTO second.t VALUES(" + value +
                     ", 2); INSERT INTO filler VALUES(zeroblob(900));";
     }
-    // Somebody writes to another database meanwhile and asks for checkpoints, so that both fall between the parts.
+    // Another thread writes to a third database and asks for checkpoints, so that both happen between the
+    // fragments.
     std::atomic<bool> is_over{false};
     std::thread beside([&] {
-      Sql third("file:" + node_.directory() + "/third.db?vfs=dqlite");  // the machine may be off
+      Sql third("file:" + node_.directory() + "/third.db?vfs=dqlite");  // fails if the machine has stopped
       while (!is_over && !disk_.stopped()) {
         (void)third.attempt("INSERT INTO t VALUES(1)");
         (void)node_.cluster().request_checkpoint(std::chrono::steady_clock::now() + std::chrono::seconds(20));
@@ -117,7 +120,7 @@ class Workload {
     is_over = true;
     beside.join();
   }
-  // Its failure is that of the machine.
+  // Asks for a checkpoint. Errors are ignored: only a stopped machine causes them.
   void checkpoint() {
     if (disk_.stopped()) return;
     const Deadline end = std::chrono::steady_clock::now() + std::chrono::seconds(20);
@@ -154,7 +157,7 @@ TEST_GROUP(MachineCrash) {
     }
   }
 
-  // False: the workload was through before that call.
+  // Stops the machine at that call, and checks what a restart finds. False: the workload needed fewer calls.
   bool stops_at(uint64_t call, bool power) {
     FaultDisk disk(call);
     std::vector<LogEntry> log;
@@ -190,7 +193,7 @@ TEST_GROUP(MachineCrash) {
       for (const std::string& id : found) {
         CHECK_TRUE(ledger.acknowledged.contains(id) || ledger.uncertain.contains(id));
       }
-      // And it goes on.
+      // The database can still be written.
       sql.run("INSERT INTO t VALUES(1000, 'later')");
       life.node().checkpoint();
     }

@@ -1,5 +1,5 @@
-// Memory that runs out at any allocation of ours: an error code, never an exception in SQLite, and an error
-// means that nothing was committed.
+// Memory runs out at any allocation of the extension. The application gets an error code, and never an
+// exception; after an error nothing is committed.
 
 #include <future>
 
@@ -29,12 +29,13 @@ TEST_GROUP(OutOfMemory) {
     return code == SQLITE_NOMEM || code == SQLITE_IOERR_NOMEM;
   }
 
-  // Repeats `text` with one more allocation granted each time, until none fails. `inserted`: by one success.
+  // Repeats `text` with one more allocation granted each time, until none fails. `inserted`: rows that one
+  // success adds.
   void exhaust(Sql & sql, const std::string& text, int inserted) {
     Sql other(*node);
     for (int granted = 0;; granted++) {
       if (granted > 3000) FAIL("it never succeeds");
-      // Another's commit, so that the connection has to move its snapshot.
+      // Another connection commits, so that this one has to move its snapshot.
       other.run("INSERT INTO t(x) VALUES('other')");
       rows++;
       fail_new_after(granted);
@@ -70,6 +71,31 @@ TEST(OutOfMemory, V_A5_a_transaction_that_spills_fails_whole_or_succeeds) {
           2);
 }
 
+TEST(OutOfMemory, P11_a_transaction_that_moves_to_the_tip_fails_whole_or_succeeds) {
+  const uint32_t short_thought_us =
+      WritePredictor::short_thought_us.exchange(0);  // it reads without the turn
+  Sql sql(*node);
+  Sql other(*node);
+  other.run("CREATE TABLE u(x); INSERT INTO u VALUES(0); CREATE TABLE log(x)");
+  const std::string text = "UPDATE u SET x = x + 1; COMMIT";
+  bool has_failed = true;
+  for (int granted = 0, done = 0; has_failed; granted++) {
+    sql.run("BEGIN");
+    sql.value("SELECT count(*) FROM t");
+    other.run("INSERT INTO log VALUES(zeroblob(20000))");
+    fail_new_after(granted);
+    const int code = sql.attempt(text);
+    has_failed = new_has_failed();
+    fail_new_after(-1);
+    if (code == SQLITE_OK) done++;
+    if (code != SQLITE_OK) CHECK_TRUE(is_memory_error(code));
+    if (sqlite3_get_autocommit(sql.handle()) == 0) sql.run("ROLLBACK");
+    CHECK_EQUAL(done, std::stoi(other.value("SELECT x FROM u")));
+  }
+  STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
+  WritePredictor::short_thought_us = short_thought_us;
+}
+
 TEST(OutOfMemory, a_commit_of_two_databases_fails_in_both_or_succeeds) {
   Sql sql(*node);
   sql.run("ATTACH 'file:" + directory.path() + "/two.db?vfs=dqlite' AS two; CREATE TABLE two.n(x)");
@@ -88,7 +114,7 @@ TEST(OutOfMemory, a_transaction_that_holds_two_databases_and_changes_one_or_none
 
 TEST(OutOfMemory, B13_a_commit_in_parts_fails_whole_or_succeeds) {
   TemporaryDirectory here;
-  const TransactionLimits limits{.memory_bytes = 8192, .part_bytes = 3000, .parts_in_flight = 2};
+  const TransactionLimits limits{.memory_bytes = 8192, .fragment_bytes = 3000, .fragments_in_flight = 2};
   node = std::make_unique<TestNode>(here.path(), std::vector<LogEntry>(), limits);
   Sql sql(*node);
   sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x); PRAGMA cache_size = 2; PRAGMA cache_spill = 1");
@@ -109,7 +135,8 @@ TEST(OutOfMemory, what_stands_on_a_proposal_fails_whole_or_succeeds) {
         std::async(std::launch::async, [&] { return other.attempt("INSERT INTO t(x) VALUES(1)"); });
     node->cluster().wait_proposed(before + 1);
     while (!turn.holds(nullptr)) std::this_thread::yield();
-    // Once it has proposed its own, or after a while: where it gives up it may wait for what it read.
+    // Commits go on when this transaction is proposed, too, or after a while: if it fails, it may wait for
+    // what it has read.
     auto resumed = std::async(std::launch::async, [&] {
       for (int i = 0; i < 2000 && node->cluster().proposals() == before + 1; i++) std::this_thread::yield();
       node->cluster().resume();

@@ -1,4 +1,5 @@
-// The real files, of which those for the pages of large transactions can be full or rot, and journals can find no space.
+// Real files, except that the spill files of large transactions can be full or damaged, and journals
+// can find no space.
 #pragma once
 
 #include <atomic>
@@ -10,11 +11,11 @@
 
 namespace dqlite::vfs::test {
 
-// What a test does to them; any thread.
+// Faults that a test switches on. Any thread.
 struct SpillFaults {
-  std::atomic<bool> full{false};  // no page more finds space
+  std::atomic<bool> full{false};  // writes find no space
   std::atomic<bool> journals_full{false};
-  std::atomic<bool> rot{false};  // each page that is read has a bit that is wrong
+  std::atomic<bool> rot{false};  // every read returns one wrong bit
   std::atomic<size_t> writes{0};
 };
 

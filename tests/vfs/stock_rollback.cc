@@ -24,7 +24,8 @@ void open_like_stock(FaultDisk& disk, const std::string& path, int records) {
   }
   if (journal->empty() || (*journal)[0] == 0) return;  // not hot
   const uint8_t magic[8] = {0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7};
-  if (journal->size() >= 512 && std::memcmp(journal->data(), magic, sizeof magic) == 0) {
+  constexpr size_t kLargestSector = 65536;  // assumed by SQLite before it has read the header
+  if (journal->size() >= kLargestSector && std::memcmp(journal->data(), magic, sizeof magic) == 0) {
     const uint32_t count = big(*journal, 8);
     const uint32_t nonce = big(*journal, 12);
     const uint32_t page_count = big(*journal, 16);

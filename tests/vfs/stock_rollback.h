@@ -1,7 +1,7 @@
-// What stock SQLite does with a hot journal when it opens a database: for disks in memory.
+// Does what stock SQLite does with a hot journal when it opens a database, for disks in memory.
 //
-// Written after pager.c (hasHotJournal, readJournalHdr, pager_playback) and independent of
-// vfs/rollback_journal.cc.
+// Written after SQLite's pager.c (hasHotJournal, readJournalHdr, pager_playback), and independent of
+// vfs/file/rollback_journal.cc.
 #pragma once
 
 #include <string>
@@ -10,7 +10,7 @@
 
 namespace dqlite::vfs {
 
-// `records`: it is killed after so many pages; the journal stays then. -1: it gets through.
+// With `records` >= 0 the process is killed after this many pages, and the journal stays; -1 lets it finish.
 void open_like_stock(FaultDisk& disk, const std::string& path, int records = -1);
 
 }  // namespace dqlite::vfs

@@ -9,7 +9,13 @@
 #include <filesystem>
 #include <fstream>
 
-#include "vfs/files.h"
+#include "vfs/os/files.h"
+
+// Calls go to SQLite itself, and not through the table of routines that extensions get: tests of files alone
+// have no such table.
+#undef sqlite3_close
+#undef sqlite3_exec
+#undef sqlite3_open_v2
 
 namespace dqlite::vfs {
 namespace {
@@ -62,7 +68,8 @@ bool receive_text(int descriptor, std::string& text) {
 }  // namespace
 
 StockConnection::StockConnection(const std::string& path) {
-  if (sqlite3_open(path.c_str(), &handle_) != SQLITE_OK) std::abort();
+  constexpr int kFlags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI;
+  if (sqlite3_open_v2(path.c_str(), &handle_, kFlags, nullptr) != SQLITE_OK) std::abort();
 }
 
 StockConnection::~StockConnection() {

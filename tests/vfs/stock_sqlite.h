@@ -1,4 +1,4 @@
-// Stock SQLite as a neighbour of the node: a connection in this process, or one in a process of its own.
+// Stock SQLite beside a node: a connection in this process, or in a process of its own.
 #pragma once
 
 #include <sqlite3.h>
@@ -11,7 +11,7 @@
 
 namespace dqlite::vfs {
 
-// Where a node and its database would be. In memory: nobody loses power here.
+// A directory for a node and its database. It is in memory, since no test here loses power.
 class NodeDirectory : public TemporaryDirectory {
  public:
   NodeDirectory() : TemporaryDirectory(Place::kMemory) { std::filesystem::create_directory(node()); }
@@ -19,10 +19,10 @@ class NodeDirectory : public TemporaryDirectory {
   [[nodiscard]] std::string database() const { return path() + "/app.db"; }
 };
 
-// What one or more statements gave.
+// The result of one or more statements.
 struct StockAnswer {
-  int code = SQLITE_OK;  // the primary result code
-  std::string rows;      // values separated by '|', rows by '\n'
+  int code = SQLITE_OK;  // primary result code
+  std::string rows;      // '|' between values, '\n' between rows
 };
 
 class StockConnection {
@@ -36,12 +36,12 @@ class StockConnection {
   sqlite3* handle_ = nullptr;
 };
 
-// A forked child with a connection. Make it before this process opens a stock connection of its own to the
-// same file: the child inherits SQLite's memory of the parent's locks.
+// A forked child with a connection. It must be created before this process opens the same file with stock
+// SQLite: the child inherits SQLite's record of the parent's locks.
 class StockProcess {
  public:
   explicit StockProcess(const std::string& path);
-  ~StockProcess();  // kills it
+  ~StockProcess();  // kills the child
   StockProcess(const StockProcess&) = delete;
   StockAnswer run(const std::string& sql);
   void kill();
@@ -57,7 +57,7 @@ Bytes read_whole(const std::string& path);
 void write_whole(const std::string& path, const Bytes& bytes);
 bool is_there(const std::string& path);
 
-// The canonical pages of a real database file.
+// Returns the canonical pages of a real database file.
 Image image_of(const std::string& path);
 
 }  // namespace dqlite::vfs

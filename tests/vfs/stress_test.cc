@@ -1,5 +1,5 @@
-// Everything at once: writers of every habit, readers, checkpoints and changes of leadership, with the sum of
-// all accounts and the fate of every transaction as the invariants.
+// Writers of all kinds, readers, checkpoints and changes of leadership at the same time. The sum of all
+// accounts must stay, and each transaction must have the effect that its result code promises.
 
 #include <random>
 #include <set>
@@ -16,7 +16,7 @@ constexpr int kAccounts = 40;
 constexpr int kStart = 1000;
 constexpr int kWriters = 8;
 constexpr int kReaders = 2;
-constexpr int kTransfers = 60;  // of each writer
+constexpr int kTransfers = 60;  // by each writer
 
 enum class Fate : uint8_t { kCommitted, kRefused, kUnknown };
 
@@ -27,7 +27,7 @@ struct Transfer {
   int amount = 0;
 };
 
-// Complaints of threads, which must not fail the test themselves.
+// Collects the failures of other threads, since CppUTest's checks may fail on the test's own thread only.
 class Complaints {
  public:
   void add(const std::string& text) {
@@ -64,7 +64,7 @@ struct Bank {
   TestNode node;
   Complaints complaints;
   std::mutex mutex;
-  std::map<int, Fate> fates;  // of every transfer that was begun
+  std::map<int, Fate> fates;  // by the transfer's id
   std::atomic<size_t> committed{0};
   std::atomic<size_t> unknown{0};
   std::atomic<int> writers_left{kWriters};
@@ -83,7 +83,7 @@ class Writer {
       : bank_(bank),
         number_(number),
         random_(static_cast<uint64_t>(number)),
-        // Two of them soon give up waiting for the cluster, so that some outcomes stay unknown.
+        // Two writers have a short time-out, so that some outcomes stay unknown.
         sql_(bank.node, "app.db", number < 2 ? "&timeout=15" : "") {
     if (number % 3 == 0) sql_.run("PRAGMA cache_size = 4");
   }
@@ -99,7 +99,7 @@ class Writer {
  private:
   int pick(int end) { return static_cast<int>(random_() % static_cast<uint64_t>(end)); }
 
-  // Repeats what was certainly not done, as an application would.
+  // Tries a transfer again while it is certainly not committed, as an application would.
   Fate book(const Transfer& transfer) {
     int way = pick(6);
     for (;;) {
@@ -165,7 +165,7 @@ void read_on(Bank& bank, bool pooled) {
   auto sql = std::make_unique<Sql>(bank.node);
   int64_t newest = 0;
   while (bank.writers_left > 0) {
-    if (!pooled) sql = std::make_unique<Sql>(bank.node);  // as a web application: one for each request
+    if (!pooled) sql = std::make_unique<Sql>(bank.node);  // as for each request of a web application
     int codes[4];
     codes[0] = sql->attempt("BEGIN");
     int64_t first = number_of(sql->handle(), "SELECT sum(balance) FROM account", &codes[1]);
@@ -183,14 +183,15 @@ void read_on(Bank& bank, bool pooled) {
 
 void checkpoint_on(Bank& bank) {
   while (bank.writers_left > 0) {
-    // Refused while nobody leads.
+    // A checkpoint is refused while there is no leader.
     (void)bank.node.databases().checkpoint_cluster(std::chrono::steady_clock::now() +
                                                    std::chrono::seconds(10));
     std::this_thread::yield();
   }
 }
 
-// Takes leadership away again and again: with the entries that wait, without them, and after a pause.
+// Takes leadership away again and again, in three ways: the waiting entries survive, or are lost, or COMMITs
+// time out first.
 void disturb(Bank& bank) {
   FakeReplicator& cluster = bank.node.cluster();
   for (int round = 0; bank.writers_left > 0; round++) {
@@ -200,15 +201,15 @@ void disturb(Bank& bank) {
     if (bank.writers_left == 0) return;
     cluster.pause();
     if (round % 3 == 2) {
-      // Until somebody has given up, or nobody is left who would.
+      // Waits until a COMMIT has timed out, or until all writers have ended.
       for (int i = 0; i < 100 && bank.writers_left > 0 && bank.unknown == unknown; i++) {
         std::this_thread::sleep_for(std::chrono::milliseconds(1));
       }
     }
     cluster.lose_leadership(round % 2 == 0);
     cluster.resume();
-    // In order behind the loss. Nobody waits for an empty queue: refused requests for checkpoints keep
-    // coming.
+    // The gain comes after the loss in one queue. That queue may never be empty, since refused requests for
+    // checkpoints keep coming.
     cluster.gain_leadership();
   }
 }
@@ -229,7 +230,7 @@ TEST_GROUP(Stress) {
       if (fate == Fate::kRefused && found) FAIL("a refused transaction is there");
     }
     CHECK_TRUE(present.empty());
-    // Whole or absent: the balances are what the transfers that are there make them.
+    // Transfers took effect as a whole or not at all: the balances follow from those that are in the table.
     STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM account a WHERE balance <> " + std::to_string(kStart) +
                                 " - (SELECT ifnull(sum(amount), 0) FROM transfer WHERE source = a.id)"
                                 " + (SELECT ifnull(sum(amount), 0) FROM transfer WHERE target = a.id)")

@@ -1,5 +1,6 @@
-// Writers of two databases that stand on each other's proposals, some of which are refused, cut off or never confirmed:
-// small and large transactions, over one database and both, and changes of the schema.
+// Several connections write to two databases, and their transactions stand on each other's proposals. Some of
+// these are refused, lost with a leader, or never confirmed. There are small and large transactions, in one
+// database and in both, and changes of the schema.
 
 #include <random>
 #include <set>
@@ -13,7 +14,7 @@ using namespace dqlite::vfs::test;
 namespace {
 
 constexpr int kMixedWriters = 6;
-constexpr int kOfEachWriter = 60;  // of each writer
+constexpr int kOfEachWriter = 60;  // transactions by each writer
 
 enum class MixedFate : uint8_t { kCommitted, kRefused, kUnknown };
 
@@ -30,7 +31,8 @@ std::string attach_two(const TestNode& node) {
   return "ATTACH 'file:" + node.directory() + "/two.db?vfs=dqlite' AS two";
 }
 
-// Each transaction `id` puts a row of that number into `t`, and what else it does is told by the row.
+// Returns the SQL of a transaction. It puts a row with the number `id` into `t`, which tells what else the
+// transaction does.
 std::string mixed_transaction(int way, int id) {
   const std::string number = std::to_string(id);
   const std::string row = "INSERT INTO main.t VALUES(" + number + ", ";
@@ -40,7 +42,7 @@ std::string mixed_transaction(int way, int id) {
     case 1:  // both databases
       return "BEGIN; " + row + "'both', " + number + "); INSERT INTO two.t(id) VALUES(" + number +
              "); COMMIT";
-    case 2:  // stands on a row of the other, which it locks and does not change
+    case 2:  // reads a row of the other database, which it locks and does not change
       return "BEGIN IMMEDIATE; " + row + "'read', (SELECT id FROM two.t ORDER BY n DESC LIMIT 1)); COMMIT";
     case 3:
       return "BEGIN IMMEDIATE; " + row + "randomblob(40000), NULL); COMMIT";
@@ -75,7 +77,7 @@ void write_on(MixedWork& shared, int writer) {
       shared.complaints += text + ": " + std::to_string(code) + " " + sql.sentence() + "\n";
       break;
     }
-    // Once, whatever becomes of it.
+    // This statement is not repeated, whatever its outcome.
     sql.attempt("INSERT INTO two.t(id) VALUES(-" + std::to_string(id) + ")");
     std::lock_guard lock(shared.mutex);
     shared.fates[id] = fate;
@@ -135,7 +137,7 @@ TEST_GROUP(TwoDatabaseStress) {
 };
 
 TEST(TwoDatabaseStress, refused_proposals_take_all_that_stands_on_them_and_nothing_else) {
-  const TransactionLimits limits{.memory_bytes = 3 * 4096, .part_bytes = 9000, .parts_in_flight = 2};
+  const TransactionLimits limits{.memory_bytes = 3 * 4096, .fragment_bytes = 9000, .fragments_in_flight = 2};
   TestNode node(directory.path(), {}, limits);
   Sql sql(node);
   sql.run(attach_two(node));

@@ -8,6 +8,8 @@
 #include <memory>
 #include <thread>
 
+#include "codec/base/descriptors.h"
+
 using namespace dqlite;
 using namespace dqlite::extension;
 using Arrival = ClientSocket::Arrival;
@@ -24,8 +26,8 @@ Bytes request(codec::RequestType type, uint64_t number) {
 }  // namespace
 
 TEST_GROUP(ClientSocket) {
-  raft::Descriptors descriptors;
-  std::atomic<bool> is_frozen{false};
+  base::Descriptors descriptors;
+  Service service;
   std::unique_ptr<ClientSocket> socket;
   int client = -1;
 
@@ -42,7 +44,7 @@ TEST_GROUP(ClientSocket) {
     CHECK(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) == 0);
     client = ends[0];
     socket =
-        std::make_unique<ClientSocket>(ends[1], std::move(first_bytes), descriptors, is_frozen, kPatienceMs);
+        std::make_unique<ClientSocket>(ends[1], std::move(first_bytes), descriptors, service, kPatienceMs);
   }
   void hang_up() {
     if (client >= 0) close(client);
@@ -120,7 +122,7 @@ TEST(ClientSocket, a_client_that_does_not_take_its_answer_is_given_up) {
 }
 
 TEST(ClientSocket, another_thread_can_end_the_wait) {
-  std::thread other([this] { socket->shut_down(); });
+  std::thread other([this] { socket->hang_up(); });
   CHECK(socket->receive(-1) == Arrival::kClosed);
   other.join();
 }

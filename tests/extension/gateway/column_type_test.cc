@@ -17,7 +17,7 @@ TEST(ColumnType, times_and_truths_are_known_by_their_declaration_in_any_case) {
   CHECK(kind_of_declaration(nullptr) == ColumnKind::kPlain);
 }
 
-// What Go's driver cannot read as a time ends the whole result there.
+// Go's driver ends the whole result at a time that it cannot read.
 TEST(ColumnType, only_what_every_client_reads_as_a_time_is_one) {
   for (const char* time :
        {"2026-01-02", "2026-01-02 03:04", "2026-01-02T03:04", "2026-01-02 03:04:05", "2026-01-02T03:04:05Z",

@@ -207,7 +207,7 @@ bool Cluster::answer_log_read(TestMember& m) {
   return true;
 }
 
-// One chunk carries the whole state: the machine's hash and streams as bytes.
+// The whole state fits into one chunk: the machine's hash, and its streams as bytes.
 void Cluster::send_snapshot(TestMember& m, NodeId to) {
   if (!m.core || m.core->role() != Role::kLeader) return;
   const LogStart start = m.core->log_start_at(m.machine.last.index).value();

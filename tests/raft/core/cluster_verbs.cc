@@ -1,4 +1,4 @@
-// What a scenario says in one line: many steps at once.
+// Verbs with which a scenario says in one line what takes many steps.
 #include <CppUTest/TestHarness.h>
 
 #include <algorithm>
@@ -81,7 +81,8 @@ void Cluster::time_out(NodeId id) {
 }
 
 void Cluster::elect(NodeId id) {
-  // The others stop hearing of a leader first.
+  // Other members do not campaign meanwhile. They vote once they have not heard of a leader for an election
+  // time-out.
   for (auto& [other, m] : members) {
     if (other != id && m->core && m->core->role() != Role::kLeader) m->core->set_may_campaign(false);
   }

@@ -59,7 +59,7 @@ TEST(Configuration, bytes_that_cannot_be_right_are_refused) {
   version[0] = 2;
   CHECK(decode_configuration(version).status().code() == Code::kUnsupported);
   Bytes many = encode(three());
-  many[4] = 0xff;  // four thousand million members
+  many[4] = 0xff;  // says that there are some 4 billion members
   CHECK(decode_configuration(many).status().code() == Code::kCorrupt);
   Bytes role = encode(three());
   role[5 + 16] = 4;

@@ -1,4 +1,4 @@
-// Elections: scenarios E1 … E15. Ids are 1, 2, 3 …; nothing happens that a line does not say.
+// Elections: scenarios E1 … E15. The ids of members are 1, 2, 3 …; nothing happens that a line does not say.
 #include <CppUTest/TestHarness.h>
 
 #include "tests/raft/core/cluster.h"
@@ -12,7 +12,7 @@ const T* body(const Message& message) {
   return std::get_if<T>(&message.body);
 }
 
-// The answers to vote requests, of one kind, that are on their way.
+// Returns the answers to vote requests, or to those of pre-votes, that are on their way.
 std::vector<Message> votes_in_flight(const Cluster& cluster, bool pre_vote) {
   return cluster.in_flight([=](const Message& m) {
     const auto* vote = body<VoteResponse>(m);
@@ -37,7 +37,7 @@ TEST(Election, E1_single_node_elects_on_its_first_tick_and_commits_after_its_own
   cluster.member(1).disk_held = true;
   cluster.tick(1);
   CHECK(cluster.core(1).role() == Role::kCandidate);
-  cluster.write_one(cluster.member(1));  // the vote
+  cluster.write_one(cluster.member(1));  // stores the vote
   CHECK(cluster.core(1).role() == Role::kLeader);
   cluster.propose(1, "a");
   CHECK_EQUAL(0, cluster.core(1).commit_index());
@@ -55,7 +55,7 @@ TEST(Election, E1_the_own_vote_counts_only_when_it_is_durable) {
   cluster.core(1).step({2, 1, 1, VoteResponse{.pre_vote = true, .granted = true}});
   cluster.collect(cluster.member(1));
   CHECK(cluster.core(1).role() == Role::kCandidate);
-  // Nobody can have been asked yet; an answer all the same is one vote, and not two.
+  // Member 1 has sent no vote requests yet. An answer that comes all the same is one vote, and not two.
   cluster.core(1).step({2, 1, 1, VoteResponse{.pre_vote = false, .granted = true}});
   cluster.collect(cluster.member(1));
   CHECK(cluster.core(1).role() == Role::kCandidate);
@@ -79,7 +79,7 @@ TEST(Election, E2_three_nodes_one_leader_per_term) {
 
 TEST(Election, E3_split_vote_resolves_with_random_timeouts) {
   Cluster cluster(2);
-  // Both campaign at once, and each has voted for itself when the other's request comes.
+  // Both members campaign at the same time. Each has voted for itself when the other's request comes.
   cluster.time_out(1);
   cluster.time_out(2);
   cluster.settle();
@@ -94,7 +94,7 @@ TEST(Election, E4_vote_denied_to_a_shorter_log) {
   cluster.pump(2);
   CHECK_EQUAL(1, votes_in_flight(cluster, false).size());
   CHECK_FALSE(granted(votes_in_flight(cluster, false)[0]));
-  CHECK_EQUAL(2, cluster.core(2).term());  // the term is adopted all the same
+  CHECK_EQUAL(2, cluster.core(2).term());  // the newer term is adopted, although the vote is refused
 }
 
 TEST(Election, E5_vote_denied_to_a_lower_last_term_even_if_longer) {
@@ -131,7 +131,7 @@ TEST(Election, E7_a_vote_is_not_answered_before_it_is_durable_and_survives_the_c
   cluster.deliver(vote_request(1, 2, 2, {0, 0}, false));
   cluster.pump(2);
   CHECK_EQUAL(0, votes_in_flight(cluster, false).size());
-  // The disk has it, the answer was never sent.
+  // The vote is on the disk, and the answer was never sent.
   cluster.member(2).disk.write(cluster.member(2).writes.front());
   cluster.crash(2);
   cluster.restart(2);
@@ -165,8 +165,8 @@ TEST(Election, E8_a_node_that_was_cut_off_never_raises_the_term) {
   CHECK_EQUAL(1, cluster.core(3).leader());
 }
 
-// Finding 2: member 1 has the longer log and the older term, member 2 the newer term. If a rejected pre-vote
-// did not carry the voter's own term, member 1 would never learn it, and no one could ever win.
+// Member 1 has the longer log and the older term, and member 2 the newer term. If a rejected pre-vote did not
+// carry the voter's own term, member 1 would never learn it, and no one could ever win.
 TEST(Election, E9_prevote_longer_log_older_term_still_elects) {
   Cluster cluster(3);
   cluster.set_log(1, {1, 1, 1}, 1);
@@ -199,7 +199,7 @@ TEST(Election, E10_stale_prevote_answers_are_not_counted) {
   other_term.from = 2;
   cluster.deliver(other_term);
   CHECK(cluster.core(1).role() == Role::kPreCandidate);
-  // Two real ones win the pre-vote; the same two repeated do not count as votes.
+  // Two genuine answers win the pre-vote. If they are repeated, they do not count as votes.
   Message fresh = stale;
   fresh.term = 5;
   cluster.deliver(fresh);
@@ -246,7 +246,7 @@ TEST(Election, E11_a_voter_with_a_live_leader_refuses_and_keeps_its_term) {
   CHECK_EQUAL(0, votes_in_flight(cluster, false).size());
   CHECK_EQUAL(term, cluster.core(2).term());
   CHECK_EQUAL(1, cluster.leader());
-  // When the leader has been silent for an election time-out it answers.
+  // Member 2 votes when the leader has been silent for an election time-out.
   cluster.isolate(1);
   cluster.tick_silently(2, 20);
   cluster.drop_all();
@@ -257,7 +257,7 @@ TEST(Election, E11_a_voter_with_a_live_leader_refuses_and_keeps_its_term) {
 
 TEST(Election, E12_a_learner_that_is_asked_to_vote_votes) {
   Cluster cluster(3);
-  TestMember& learner = cluster.add_blank(9);  // does not even know a configuration
+  TestMember& learner = cluster.add_blank(9);  // knows no configuration yet
   cluster.deliver(vote_request(1, 9, 3, {4, 2}, false));
   cluster.pump(9);
   CHECK_TRUE(granted(votes_in_flight(cluster, false)[0]));
@@ -316,7 +316,7 @@ TEST(Election, E13_no_campaign_when_the_node_may_not) {
 }
 
 TEST(Election, E14_partial_mesh_of_5_reaches_a_stable_leader) {
-  // 1-2, 2-3, 3-4, 4-5, 5-1 are cut: every member hears two others besides itself.
+  // The links 1-2, 2-3, 3-4, 4-5 and 5-1 are cut: every member hears two others besides itself.
   Cluster cluster(5);
   for (NodeId id = 1; id <= 5; id++) cluster.cut(id, id % 5 + 1);
   cluster.tick_all(400);
@@ -366,13 +366,13 @@ TEST(Election, R15_a_leader_whose_disk_takes_longer_than_an_election_goes_on) {
   CHECK(cluster.leader() != 1);
 }
 
-// The followers answer heartbeats, and their disks hang: the leader has its quorum and commits nothing.
+// The followers answer heartbeats, but their disks hang: the leader hears a majority and can commit nothing.
 TEST(Election, C13_a_leader_that_commits_nothing_steps_down) {
   Cluster cluster(3);
   cluster.elect(1);
   const Term term = cluster.core(1).term();
   cluster.member(2).disk_held = cluster.member(3).disk_held = true;
-  cluster.tick_all(1000);  // nothing waits
+  cluster.tick_all(1000);  // no entry waits to be committed
   CHECK_EQUAL(term, cluster.core(1).term());
   CHECK_EQUAL(1, cluster.leader());
   cluster.propose(1, "a");
@@ -390,7 +390,7 @@ TEST(Election, C13_a_leader_whose_followers_store_a_little_from_time_to_time_goe
   cluster.propose(1, "a");
   for (int i = 0; i < 10; i++) {
     cluster.tick_all(100);
-    cluster.core(1).heard_from(2);  // a part of something long
+    cluster.core(1).heard_from(2);  // a part of a long message
   }
   CHECK_EQUAL(term, cluster.core(1).term());
   CHECK(cluster.core(1).role() == Role::kLeader);
@@ -437,7 +437,7 @@ TEST(Election, M9_a_removed_member_that_does_not_know_disturbs_nobody) {
   cluster.tick_all(200);
   CHECK_EQUAL(term, cluster.core(1).term());
   CHECK_EQUAL(1, cluster.leader());
-  // Its requests are not even answered, whatever they claim.
+  // Vote requests of a removed member are not answered, whatever term and log they claim.
   cluster.drop_all();
   cluster.deliver(vote_request(3, 2, term + 9, {900, term}, false, true));
   cluster.pump(2);
@@ -469,7 +469,8 @@ TEST(Election, a_node_stuck_at_a_higher_term_is_freed_by_its_own_answer) {
   Cluster cluster(3);
   cluster.elect(1);
   cluster.crash(3);
-  cluster.member(3).disk.hard_state = {50, 3};  // campaigned, was durable, and was never heard
+  // Member 3 campaigned and voted for itself, and nobody heard of it.
+  cluster.member(3).disk.hard_state = {50, 3};
   cluster.restart(3);
   cluster.tick_all(300);
   CHECK(cluster.leader() != 0);
@@ -517,9 +518,9 @@ TEST(Election, a_stored_term_below_the_log_poisons_at_the_start) {
   CHECK(core.take().poisoned.has_value());
 }
 
-// --- a member whose disk lost what it had acknowledged (raft.md 5.4) ---
+// --- a member whose disk lost what it had acknowledged [C4] ---
 
-// Members 1 and 3 hold an entry that 2 never got: committed, and then lost by 3.
+// Members 1 and 3 have an entry that member 2 never got. It is committed, and then member 3 loses it.
 struct DamagedAcknowledgement : Cluster {
   DamagedAcknowledgement() : Cluster(3) {
     elect(1);
@@ -546,7 +547,7 @@ TEST(Election, D3_faulty_node_does_not_vote_until_repaired) {
   for (int i = 0; i < 200 && cluster.core(3).is_mute(); i++) cluster.tick_all();
   CHECK(!cluster.core(3).is_mute());
   CHECK_EQUAL(1, cluster.leader());
-  // Its vote is worth one again, and what it knows counts: without member 1 the entry wins.
+  // Member 3 votes again, and its log counts: without member 1 the entry survives.
   cluster.tick_all(5);
   cluster.crash(1);
   for (int i = 0; i < 200 && cluster.leader() == 0; i++) cluster.tick_all();
@@ -562,7 +563,8 @@ TEST(Election, C4_D3_a_damaged_member_makes_a_leader_of_before_step_down_and_tru
   cluster.restart(3);
   cluster.tick(1, 3);
   cluster.settle();
-  // Member 1 may believe that member 3 has the entry; as a leader of a later term it does not.
+  // In its old term member 1 may believe that member 3 has the entry. As the leader of a later term it does
+  // not.
   CHECK(cluster.core(1).term() > before);
   for (int i = 0; i < 200 && cluster.core(3).is_mute(); i++) cluster.tick_all();
   CHECK(!cluster.core(3).is_mute());

@@ -47,7 +47,7 @@ TEST(LogWindow, the_hint_is_the_largest_entry_that_may_match) {
   CHECK(log.largest_not_above(5, 6) == (EntryId{5, 6}));
   CHECK(log.largest_not_above(6, 3) == (EntryId{2, 1}));
   CHECK(log.largest_not_above(6, 0) == (EntryId{0, 0}));
-  // Never below the start, which is committed.
+  // The result is never below the start of the log, which is committed.
   const LogWindow later = window({10, 3}, {5, 5});
   CHECK(later.largest_not_above(12, 4) == (EntryId{10, 3}));
   CHECK(later.largest_not_above(12, 1) == (EntryId{10, 3}));
@@ -102,7 +102,7 @@ TEST(LogWindow, eviction_takes_the_oldest_first_and_only_what_it_may) {
   LogWindow log({0, 0}, {}, 0);
   for (Index i = 1; i <= 10; i++) log.append(sized_entry(i, 1, 1000));
   log.evict(6, 5000);
-  CHECK_EQUAL(7, log.cache_begin());  // the limit would take more, what is above 6 stays
+  CHECK_EQUAL(7, log.cache_begin());  // the limit asks for more, but entries after 6 stay
   CHECK_EQUAL(0, log.slice(6, 10, 99999).size());
   CHECK_EQUAL(4, log.slice(7, 10, 99999).size());
   CHECK_EQUAL(1, *log.term_at(3));

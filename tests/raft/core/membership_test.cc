@@ -1,4 +1,4 @@
-// Changes of the membership: scenarios M1 … M14 as far as one core can tell.
+// Changes of the membership: scenarios M1 … M14, as far as the core alone decides them.
 #include <CppUTest/TestHarness.h>
 
 #include "tests/raft/core/cluster.h"
@@ -9,7 +9,7 @@ namespace {
 
 constexpr Index kBase = 100;
 
-// What `change` answered, with what it appended sent.
+// Returns the answer to `change`, and sends what it has appended.
 template <typename Change>
 Result<Index> ask(Cluster& cluster, NodeId id, Change change) {
   Result<Index> result = change(cluster.core(id));
@@ -22,7 +22,7 @@ Result<Index> add(Cluster& cluster, NodeId leader, uint64_t instance) {
              [=](Core& core) { return core.add_member(instance, "new" + std::to_string(instance) + ":1"); });
 }
 
-// A new member that runs, of a leader that is member 1.
+// Adds a member that runs. Member 1 leads.
 NodeId joined(Cluster& cluster, uint64_t instance) {
   const Result<Index> id = add(cluster, 1, instance);
   CHECK(id.is_ok());
@@ -44,7 +44,7 @@ MemberRole role_of(Cluster& cluster, NodeId seen_by, NodeId id) {
   return member->role;
 }
 
-// Every message of this kind of change is lost except those `only` lets through.
+// Loses all messages except those over `links`.
 void let_only(Cluster& cluster, std::set<std::pair<NodeId, NodeId>> links) {
   cluster.lose = [links](const Message& m) {
     return !links.contains({m.from, m.to}) && !links.contains({m.to, m.from});
@@ -59,7 +59,7 @@ void elect_by(Cluster& cluster, NodeId id, const std::set<NodeId>& voters) {
     return true;
   };
   cluster.drop_all();
-  // The voters have not heard of a leader for an election time-out.
+  // The voters must not have heard of a leader for an election time-out.
   for (NodeId voter : voters) {
     cluster.core(voter).set_may_campaign(false);
     cluster.tick(voter, 60);
@@ -145,7 +145,7 @@ TEST(Membership, M3_two_removes_by_two_leaders) {
   Cluster cluster(4, kBase);
   cluster.elect(1);
   cluster.tick_all(3);
-  CHECK(remove(cluster, 1, 2).is_ok());  // {1, 3, 4}, seen by nobody else
+  CHECK(remove(cluster, 1, 2).is_ok());  // leaves {1, 3, 4}, which no other member hears of
   cluster.drop_all();
   elect_by(cluster, 2, {3, 4});
   CHECK(remove(cluster, 2, 1).status().code() == Code::kBusy);
@@ -200,8 +200,8 @@ TEST(Membership, M6_a_truncated_configuration_rolls_back) {
   cluster.settle();
   for (NodeId id : {1, 2}) CHECK(cluster.core(id).configuration().find(*added) != nullptr);
   CHECK(cluster.core(3).configuration().find(*added) == nullptr);
-  // Member 3 alone knows nothing of it and is elected (member 2 has lost its disk's newest write, which it
-  // had not acknowledged).
+  // Member 3 is elected without knowing of the new member. Member 2 has lost the newest write of its disk,
+  // which it had not acknowledged.
   cluster.lose = nullptr;
   cluster.isolate(1);
   TestDisk& disk = cluster.member(2).disk;
@@ -235,10 +235,10 @@ TEST(Membership, M7_a_log_start_holds_the_last_committed_configuration) {
   CHECK_EQUAL(2, after.configuration.members.size());
   CHECK_EQUAL(removed, after.configuration_index);
   CHECK_EQUAL(removed + 1, after.last.index);
-  // The addition is in effect, but a log cannot start behind what is not committed.
+  // The new member is in the configuration, but a log cannot begin after an entry that is not committed.
   CHECK(cluster.core(1).configuration().find(added) != nullptr);
   CHECK_FALSE(cluster.core(1).log_start_at(added).is_ok());
-  // And compaction keeps what a later start needs.
+  // Compaction keeps the configuration that a later start of the log needs.
   cluster.compact(cluster.member(1), 0);
   CHECK_EQUAL(removed, cluster.core(1).log_start_at(removed + 1).value().configuration_index);
   cluster.pump(1);
@@ -255,14 +255,14 @@ TEST(Membership, M8_a_leader_that_removes_itself_steps_down_after_the_commit) {
   cluster.cut(1, 2);
   const Index removed = *remove(cluster, 1, 1);
   cluster.settle();
-  CHECK_EQUAL(1, cluster.leader());  // its own copy does not count
+  CHECK_EQUAL(1, cluster.leader());  // the leader removes itself, so its own copy does not count
   CHECK(cluster.core(1).commit_index() < removed);
   cluster.heal();
   cluster.tick_all(5);
   CHECK(cluster.core(1).role() == Role::kFollower);
   CHECK_FALSE(cluster.member(1).leadership.back().gained);
   CHECK_EQUAL(removed, cluster.core(1).commit_index());
-  // It asked the next one to lead at once.
+  // The removed leader has asked another member to campaign at once.
   const NodeId next = cluster.leader();
   CHECK(next == 2 || next == 3);
   CHECK_EQUAL(2, cluster.core(next).configuration().members.size());
@@ -299,7 +299,7 @@ TEST(Membership, M10_a_joiner_is_promoted_when_it_has_caught_up) {
   cluster.settle();
   const Index id = *add(cluster, 1, 77);
   cluster.tick_all(60);
-  // Nobody runs it yet: it does not vote, and commits go on without it.
+  // The new member does not run yet, so it gets no vote, and commits go on without it.
   CHECK(role_of(cluster, 1, id) == MemberRole::kStandby);
   CHECK_EQUAL(cluster.core(1).last().index, cluster.core(1).commit_index());
   cluster.add_blank(id);
@@ -318,7 +318,8 @@ TEST(Membership, M10_a_joiner_that_does_not_keep_up_is_not_promoted) {
   for (int i = 0; i < 150; i++) {
     cluster.propose(1, "a");
     cluster.tick_all();
-    // First the snapshot, then one write in 30 ticks: every round takes longer than an election time-out.
+    // The joiner installs the snapshot, and then writes once in 30 ticks: each round takes longer than an
+    // election time-out.
     if (i == 30) joiner.apply_held = false;
     if (i % 30 == 29) cluster.write_one(joiner);
   }
@@ -353,7 +354,7 @@ TEST(Membership, a_standby_by_choice_stays_one) {
   cluster.tick_all(100);
   CHECK(role_of(cluster, 1, 3) == MemberRole::kStandby);
   CHECK_EQUAL(cluster.core(1).commit_index(), cluster.core(3).applied_index());
-  // Asked to vote again, it does so at once: it has the whole log.
+  // Member 3 becomes a voter again at once, since it has the whole log.
   CHECK(set_role(cluster, 1, 3, MemberRole::kVoter).is_ok());
   CHECK(role_of(cluster, 1, 3) == MemberRole::kVoter);
 }
@@ -398,13 +399,18 @@ TEST(Membership, C3_an_address_changes_without_changing_who_votes) {
   CHECK(cluster.core(1).change_address(2, "moved:1").status().code() == Code::kRefused);
 }
 
-TEST(Membership, C1_the_second_voter_comes_together_with_the_third) {
-  Cluster cluster(1);
+// Member 1 leads alone, and takes no second voter without a third.
+static void lead_towards_three_voters(Cluster& cluster) {
   cluster.set_options([](CoreOptions& options) {
     options.avoids_two_voters = true;
     options.max_voters = 3;
   });
   cluster.elect(1);
+}
+
+TEST(Membership, C1_the_second_voter_comes_together_with_the_third) {
+  Cluster cluster(1);
+  lead_towards_three_voters(cluster);
   const NodeId second = joined(cluster, 71);
   cluster.tick_all(100);
   CHECK_EQUAL(1, cluster.core(1).configuration().voter_count());
@@ -418,17 +424,86 @@ TEST(Membership, C1_the_second_voter_comes_together_with_the_third) {
 
 TEST(Membership, C1_the_second_voter_may_be_asked_for_by_hand) {
   Cluster cluster(1);
-  cluster.set_options([](CoreOptions& options) {
-    options.avoids_two_voters = true;
-    options.max_voters = 3;
-  });
-  cluster.elect(1);
+  lead_towards_three_voters(cluster);
   const NodeId second = joined(cluster, 73);
   cluster.tick_all(100);
   const auto by_hand = [=](Core& core) { return core.change_role(second, MemberRole::kVoter, true); };
   CHECK(ask(cluster, 1, by_hand).is_ok());
   cluster.tick_all(10);
   CHECK(cluster.core(1).configuration().is_voter(second));
+}
+
+// The leader heard of it a moment ago, and does not know yet that it is gone.
+TEST(Membership, C1_a_standby_that_just_died_gets_no_vote_with_the_third) {
+  Cluster cluster(1);
+  lead_towards_three_voters(cluster);
+  const NodeId second = joined(cluster, 71);
+  cluster.tick_all(100);
+  cluster.crash(second);
+  const NodeId third = joined(cluster, 72);
+  for (int i = 0; i < 100; i++) {
+    cluster.tick_all();
+    cluster.propose(1, "without it");
+    cluster.settle();
+    CHECK_EQUAL(cluster.core(1).last().index, cluster.core(1).commit_index());
+  }
+  cluster.restart(second);
+  cluster.tick_all(30);
+  CHECK(cluster.core(1).configuration().is_voter(second));
+  CHECK(cluster.core(1).configuration().is_voter(third));
+}
+
+TEST(Membership, C1_two_standbys_get_their_votes_in_the_same_moment) {
+  Cluster cluster(1);
+  lead_towards_three_voters(cluster);
+  const NodeId second = joined(cluster, 71);
+  cluster.tick_all(100);
+  cluster.crash(second);
+  cluster.tick_all(100);
+  const NodeId third = joined(cluster, 72);
+  cluster.tick_all(100);
+  cluster.restart(second);
+  cluster.tick_all(30);
+  CHECK_EQUAL(1, cluster.core(1).configuration().voter_count());
+  CHECK(set_role(cluster, 1, second, MemberRole::kVoter).is_ok());
+  for (int i = 0; i < 30; i++) {
+    cluster.tick_all();
+    CHECK(cluster.core(1).configuration().voter_count() != 2);
+  }
+  CHECK(cluster.core(1).configuration().is_voter(third));
+}
+
+TEST(Membership, C1_a_standby_that_just_died_gets_no_vote_by_hand) {
+  Cluster cluster(1);
+  cluster.set_options([](CoreOptions& options) { options.max_voters = 1; });
+  cluster.elect(1);
+  const NodeId second = joined(cluster, 71);
+  cluster.tick_all(100);
+  cluster.crash(second);
+  CHECK(ask(cluster, 1, [=](Core& core) {
+          return core.change_role(second, MemberRole::kVoter, true);
+        }).is_ok());
+  cluster.tick_all(5);
+  cluster.propose(1, "without it");
+  cluster.settle();
+  CHECK_EQUAL(cluster.core(1).last().index, cluster.core(1).commit_index());
+}
+
+TEST(Membership, a_voter_stays_if_another_one_just_died) {
+  Cluster cluster(3, kBase);
+  cluster.elect(1);
+  cluster.tick_all(30);
+  CHECK_FALSE(cluster.core(1).majority_answers_without(3));
+  cluster.collect(cluster.member(1));
+  cluster.settle();
+  CHECK_TRUE(cluster.core(1).majority_answers_without(3));
+  cluster.tick_all(30);
+  cluster.crash(2);
+  for (int i = 0; i < 100; i++) {
+    CHECK_FALSE(cluster.core(1).majority_answers_without(3));
+    CHECK_TRUE(i < 30 || cluster.core(1).majority_answers_without(2));
+    cluster.tick_all();
+  }
 }
 
 TEST(Membership, the_last_voter_cannot_be_removed_or_demoted) {
@@ -463,20 +538,20 @@ TEST(Membership, M14_two_with_one_dead_cannot_shrink_without_a_leader) {
 TEST(Membership, a_removed_follower_is_told_that_its_removal_is_committed) {
   Cluster cluster(3, kBase);
   cluster.elect(1);
-  cluster.member(3).disk_held = true;  // its answer comes after the commit
+  cluster.member(3).disk_held = true;  // member 3 answers after the commit
   const Index removed = *remove(cluster, 1, 3);
   cluster.settle();
   CHECK(cluster.core(1).commit_index() >= removed);
   cluster.member(3).disk_held = false;
   cluster.settle();
   CHECK(cluster.core(3).commit_index() >= removed);
-  // After that nothing is sent to it any more.
+  // The leader sends it nothing after that.
   cluster.tick_all(3);
   cluster.tick(1, 10);
   CHECK_EQUAL(0, cluster.in_flight([](const Message& m) { return m.to == 3; }).size());
 }
 
-// It shows the state of its removal from then on, and not what came a moment later.
+// A removed member goes on showing the state at its removal, and nothing that came a moment later.
 TEST(Membership, a_removed_follower_gets_nothing_that_is_proposed_after_its_removal_is_committed) {
   Cluster cluster(3, kBase);
   cluster.elect(1);
@@ -503,7 +578,8 @@ TEST(Membership, a_removed_follower_does_not_learn_that_what_came_behind_its_rem
   CHECK_EQUAL(0, cluster.in_flight([](const Message& m) { return m.to == 3; }).size());
 }
 
-// A link is closed when the leader does not know its member any more, and what was to go over it is lost.
+// The leader closes the link when it does not know the member any more, and messages that still wait there
+// are lost.
 TEST(Membership, a_removed_follower_is_kept_until_what_tells_it_so_is_sent) {
   Cluster cluster(3, kBase);
   cluster.set_options([](CoreOptions& options) { options.waits_to_tell_commit = true; });
@@ -568,15 +644,16 @@ TEST(Membership, C2_a_member_that_goes_on_alone_keeps_its_tail_in_a_new_term) {
   Cluster cluster(3, kBase);
   cluster.elect(1);
   cluster.cut(1, 3);
-  cluster.cut_one_way(2, 1);  // 1 does not learn that it arrived
+  cluster.cut_one_way(2, 1);  // member 1 does not learn that the entry arrived
   cluster.propose(1, "on two");
   cluster.settle();
   cluster.isolate(2);
   const Index last = cluster.core(2).last().index;
   const Index commit = cluster.core(2).commit_index();
   const Term term = cluster.core(2).term();
-  CHECK(commit < last);  // perhaps acknowledged
-  const Result<Index> alone = ask(cluster, 2, [](Core& core) { return core.become_alone(202, "here:2"); });
+  CHECK(commit < last);  // this entry may have been acknowledged to a client
+  const Result<Index> alone =
+      ask(cluster, 2, [](Core& core) { return core.force_new_cluster(202, "here:2"); });
   CHECK_EQUAL(last + 1, *alone);
   CHECK(cluster.core(2).term() > term);
   CHECK(cluster.core(2).last().term > term);
@@ -593,13 +670,13 @@ TEST(Membership, C2_a_member_that_goes_on_alone_keeps_its_tail_in_a_new_term) {
 TEST(Membership, C2_who_leads_or_has_no_state_of_its_own_does_not_go_on_alone) {
   Cluster cluster(3, kBase);
   cluster.elect(1);
-  CHECK(cluster.core(1).become_alone(101, "here:1").status().code() == Code::kRefused);
+  CHECK(cluster.core(1).force_new_cluster(101, "here:1").status().code() == Code::kRefused);
   TestMember& blank = cluster.add_blank(9);
-  CHECK(blank.core->become_alone(909, "here:9").status().code() == Code::kRefused);
+  CHECK(blank.core->force_new_cluster(909, "here:9").status().code() == Code::kRefused);
   cluster.member(3).disk.rot(kBase + 1);
   cluster.restart(3);
   CHECK(cluster.core(3).is_mute());
-  CHECK(cluster.core(3).become_alone(303, "here:3").status().code() == Code::kBusy);
+  CHECK(cluster.core(3).force_new_cluster(303, "here:3").status().code() == Code::kBusy);
 }
 
 }  // namespace dqlite::raft

@@ -29,7 +29,7 @@ void Observer::fail(const std::string& what) {
   if (violation.empty()) violation = what;
 }
 
-// Log matching: an entry is the same wherever it stands, and so is the one before it, and so on.
+// Checks log matching: an entry is the same in all logs, and so is the one before it.
 void Observer::entry_appended(const Entry& entry, Term previous_term, NodeId member) {
   const auto [found, is_new] = entries_.try_emplace(entry.id(), Appended{hash_of(entry), previous_term});
   if (!is_new &&

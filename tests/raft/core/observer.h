@@ -1,6 +1,6 @@
-// Sees every step of every member and remembers it across crashes, so that a promise broken in one life is
-// found in the next: election safety, log matching, leader completeness, state machine safety, one vote a
-// term, and nothing told before it is durable.
+// Checks Raft's guarantees after every step of every member: election safety, log matching, leader
+// completeness, state machine safety, one vote in each term, and nothing acknowledged before it is durable.
+// What it saw is remembered across crashes, so a violation after a restart is found, too.
 #pragma once
 
 #include <map>
@@ -11,19 +11,19 @@
 
 namespace dqlite::raft {
 
-// For comparing and naming entries.
+// Hashes and names of entries, for comparisons and messages.
 uint64_t mix(uint64_t hash, uint64_t value);
 uint64_t hash_of(const Entry& entry);
 std::string name(EntryId id);
 std::string name(const TestMember& m);
 
-// Remembers what was promised and decided, over all members and lives.
+// Remembers what all members have promised and decided, before and after restarts.
 class Observer {
  public:
   struct Committed {
     Term term;
     uint64_t payload_hash;
-    Term committed_in;  // the term of the member that was first seen to know it
+    Term committed_in;  // term of the member that was first seen to know that the entry is committed
   };
   void entry_appended(const Entry& entry, Term previous_term, NodeId member);
   void became_leader(const TestMember& member);
@@ -32,7 +32,7 @@ class Observer {
   void sent(const TestMember& member, const Message& message);
   void fail(const std::string& what);
 
-  std::string violation;  // the first
+  std::string violation;  // the first violation, or empty
   std::map<Index, Committed> canonical;
   Index highest_commit = 0;
 

@@ -33,7 +33,7 @@ TEST(Progress, inflights_count_messages_and_bytes_and_are_freed_by_acknowledgeme
   CHECK_TRUE(inflights.empty());
 }
 
-// Every answer in every state: what becomes of match, next and state.
+// Each answer in each state of a follower's progress, and the match, next and state that follow.
 TEST(Progress, the_table_of_answers) {
   struct Row {
     const char* what;

@@ -1,4 +1,4 @@
-// Compare and append: what a proposal's content stands on is what it is appended to [A1].
+// Compare and append: a proposal is appended only to the entries on which its content is based [A1].
 #include <CppUTest/TestHarness.h>
 
 #include "tests/raft/core/cluster.h"
@@ -52,9 +52,9 @@ TEST(Proposals, A1_each_entry_of_a_stream_stands_on_the_one_before) {
   const EntryId first = p.entry();
   CHECK(p.propose(first).is_ok());
   const EntryId second = p.entry();
-  CHECK(p.propose(first).code() == Code::kNotCommitted);  // overtaken
+  CHECK(p.propose(first).code() == Code::kNotCommitted);  // `second` is newer
   CHECK(p.propose(second).is_ok());
-  // Another stream has its own newest entry.
+  // Each stream has a newest entry of its own.
   CHECK(p.propose(second, 0, kStream + 1).code() == Code::kNotCommitted);
   CHECK(p.propose({0, 0}, 0, kStream + 1).is_ok());
 }
@@ -66,7 +66,7 @@ TEST(Proposals, A1_i_reelected_with_uncommitted_entries_a_proposal_of_the_old_te
   const Term old_term = cluster.core(1).term();
   const EntryId committed = cluster.propose(1, "10");
   cluster.settle();
-  // 11 … 15 of the first term are only in its own log.
+  // Entries 11 to 15 of the first term are only in the log of member 1.
   cluster.isolate(1);
   EntryId newest = committed;
   for (int i = 0; i < 5; i++) {
@@ -85,13 +85,14 @@ TEST(Proposals, A1_i_reelected_with_uncommitted_entries_a_proposal_of_the_old_te
   cluster.elect(1);
   const Term new_term = cluster.core(1).term();
   CHECK(new_term > old_term);
-  // The writer computed on the committed state of the first term: whatever it names, it is refused.
+  // The writer has computed on the committed state of the first term. Its proposal is refused, whatever base
+  // it names.
   for (EntryId base : {EntryId{}, committed, newest}) {
     const Status refused = cluster.try_propose(
         1, {.id = 2, .term = old_term, .bases = {{kStream, base}}, .payload = command("late")});
     CHECK(refused.code() == Code::kNotCommitted);
   }
-  // What is computed on the state after the no-op stands on the last of them.
+  // A proposal that is computed after the no-op stands on the last of these entries.
   CHECK(
       cluster
           .try_propose(1, {.id = 3, .term = new_term, .bases = {{kStream, newest}}, .payload = command("b")})
@@ -117,11 +118,11 @@ TEST(Proposals, A1_ii_after_one_refusal_everything_built_on_it_is_refused) {
   cluster.tick_all(3);  // the limit clears
   const EntryId e13_that_never_was{e12.index + 1, term};
   CHECK(propose(e13_that_never_was).code() == Code::kNotCommitted);
-  // Not even if another entry has taken that very place.
+  // The proposal is refused even if another entry has that index by now.
   CHECK_EQUAL(e13_that_never_was.index, cluster.propose(1, "unrelated").index);
   CHECK(propose(e13_that_never_was).code() == Code::kNotCommitted);
   cluster.settle();
-  CHECK(propose(e12).is_ok());  // computed again on what there is
+  CHECK(propose(e12).is_ok());  // computed again on the newest entry
 }
 
 TEST(Proposals, A1_ii_a_pipeline_names_the_proposals_it_stands_on) {
@@ -136,11 +137,11 @@ TEST(Proposals, A1_ii_a_pipeline_names_the_proposals_it_stands_on) {
   CHECK(propose(11, 0, term).is_ok());
   CHECK(propose(12, 11, term).is_ok());
   const EntryId of_12 = cluster.member(1).proposals.front().entry;
-  CHECK(propose(13, 11, term).code() == Code::kNotCommitted);  // overtaken
-  CHECK(propose(14, 13, term).code() == Code::kNotCommitted);  // and what was built on it
+  CHECK(propose(13, 11, term).code() == Code::kNotCommitted);  // proposal 12 is newer
+  CHECK(propose(14, 13, term).code() == Code::kNotCommitted);  // stands on a refused proposal
   CHECK(propose(15, 12, term).is_ok());
   cluster.settle();
-  // Its index is known by now; both names are right.
+  // The entry has an index by now. A proposal may name either that or the earlier proposal.
   const EntryId of_15 = cluster.member(1).proposals.front().entry;
   const auto on_entry = [&](EntryId entry) {
     return cluster.try_propose(
@@ -148,7 +149,7 @@ TEST(Proposals, A1_ii_a_pipeline_names_the_proposals_it_stands_on) {
   };
   CHECK(on_entry(of_12).code() == Code::kNotCommitted);
   CHECK(on_entry(of_15).is_ok());
-  // In another term a proposal of this one names nothing.
+  // In a later term the proposals of this term are no valid base.
   cluster.isolate(1);
   cluster.tick_silently(1, 45);
   cluster.heal();

@@ -1,4 +1,4 @@
-// The seeds of members that know nothing of each other.
+// Members choose their random seeds without knowing of each other.
 #include "raft/core/random.h"
 
 #include <CppUTest/TestHarness.h>
@@ -9,10 +9,11 @@ namespace dqlite::raft {
 
 namespace {
 
-// How many draws the stream of `b` is ahead of that of `a`: SplitMix64 counts in steps of one increment.
+// Returns by how many draws the stream of `b` is ahead of that of `a`: SplitMix64 adds the same increment
+// each time.
 int64_t draws_between(uint64_t a, uint64_t b) {
   constexpr uint64_t kIncrement = 0x9e3779b97f4a7c15ULL;
-  uint64_t inverse = kIncrement;  // Newton: each round doubles the bits that are right
+  uint64_t inverse = kIncrement;  // Newton's method: each round doubles the number of correct bits
   for (int i = 0; i < 6; i++) inverse *= 2 - kIncrement * inverse;
   return static_cast<int64_t>((b - a) * inverse);
 }

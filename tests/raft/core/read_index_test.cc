@@ -62,7 +62,7 @@ TEST(ReadIndex, Q2_a_cluster_of_one_waits_too) {
   cluster.set_log(1, {1, 1}, 1);
   cluster.member(1).disk_held = true;
   cluster.tick(1);
-  cluster.write_one(cluster.member(1));  // the vote: it leads, its no-op is not durable
+  cluster.write_one(cluster.member(1));  // stores the vote: the member leads, and its no-op is not durable
   CHECK(cluster.core(1).role() == Role::kLeader);
   read(cluster, 1, 5);
   CHECK_EQUAL(0, cluster.member(1).reads.size());
@@ -77,7 +77,8 @@ TEST(ReadIndex, Q3_a_deposed_and_paused_leader_gives_no_stale_read) {
   Cluster cluster(3);
   cluster.elect(1);
   cluster.tick_all(3);
-  // An answer of an earlier round is on its way while member 1 is paused and another leader commits.
+  // Member 1 pauses while another leader commits. An answer to an earlier round of member 1 is still on its
+  // way.
   read(cluster, 1, 4);
   cluster.settle();
   CHECK_EQUAL(1, cluster.member(1).reads.size());
@@ -91,7 +92,7 @@ TEST(ReadIndex, Q3_a_deposed_and_paused_leader_gives_no_stale_read) {
   CHECK(next != 1 && cluster.core(1).role() == Role::kLeader);
   cluster.propose(next, "new");
   cluster.settle();
-  // It wakes up, still thinks that it leads, and is asked.
+  // Member 1 wakes up, still believes that it leads, and gets a read.
   read(cluster, 1, 5);
   CHECK(cluster.core(1).role() == Role::kLeader);
   const uint64_t old_round = 1;
@@ -179,7 +180,7 @@ TEST(ReadIndex, Q4_retry_uses_new_round_id) {
   Cluster cluster(3);
   cluster.elect(1);
   cluster.tick_all(3);
-  // The first answer is late, and meanwhile something is committed that the answer knows nothing of.
+  // The first answer is late. Meanwhile an entry is committed that the answer does not cover.
   read(cluster, 2, 5);
   std::vector<Message> late;
   cluster.lose = [&](const Message& m) {

@@ -46,8 +46,8 @@ TEST(Replication, R1_the_logs_of_figure_7_converge) {
   }
 }
 
-// Figure 8: an command_entry of an old term is on a majority and is overwritten all the same. Nobody may have
-// committed it.
+// Figure 8 of the Raft paper: an entry of an old term is on a majority, and is overwritten all the same. No
+// member may have committed it.
 TEST(Replication, R2_figure_8_an_entry_of_an_old_term_is_not_committed_by_count) {
   Cluster cluster(5);
   cluster.set_options([](CoreOptions& options) { options.max_message_bytes = 1; });
@@ -56,7 +56,7 @@ TEST(Replication, R2_figure_8_an_entry_of_an_old_term_is_not_committed_by_count)
   cluster.set_log(3, {1}, 3);
   cluster.set_log(4, {1}, 3);
   cluster.set_log(5, {1, 3}, 3);
-  // (c) Member 1 leads term 4 and spreads command_entry 2/2 to member 3, but nothing of its own term.
+  // (c) Member 1 leads term 4 and sends entry 2 of term 2 to member 3, but nothing of its own term.
   cluster.crash(5);
   cluster.lose = [&](const Message& m) {
     const auto* request = std::get_if<AppendRequest>(&m.body);
@@ -68,7 +68,7 @@ TEST(Replication, R2_figure_8_an_entry_of_an_old_term_is_not_committed_by_count)
   STRCMP_EQUAL("1 2", cluster.log_of(3).c_str());
   CHECK_EQUAL(2, cluster.core(1).peers()[2].match);
   CHECK_EQUAL(0, cluster.core(1).commit_index());
-  // (d) Member 1 crashes; member 5 is elected and overwrites command_entry 2.
+  // (d) Member 1 crashes. Member 5 is elected and overwrites entry 2.
   cluster.crash(1);
   cluster.restart(5);
   cluster.lose = nullptr;
@@ -95,7 +95,7 @@ TEST(Replication, R4_append_is_idempotent_under_repetition_and_reordering) {
   Cluster cluster(3);
   const Message first = append(1, 2, 1, {0, 0}, {command_entry(1, 1), command_entry(2, 1)});
   const Message second = append(1, 2, 1, {2, 1}, {command_entry(3, 1), command_entry(4, 1)}, 2);
-  cluster.deliver(second);  // before what it stands on: refused
+  cluster.deliver(second);  // refused, since it comes before the entries on which it stands
   cluster.pump(2);
   CHECK(last_answer(cluster, 2).rejected);
   cluster.deliver(first);
@@ -112,7 +112,7 @@ TEST(Replication, R4_append_is_idempotent_under_repetition_and_reordering) {
 TEST(Replication, R5_follower_commit_is_min_of_leader_commit_and_prev_plus_n) {
   Cluster cluster(3);
   cluster.set_log(2, {1, 1, 1, 1, 1}, 1);
-  // The leader of term 2 has committed 5 entries, but has shown only the first two to be its own.
+  // The leader of term 2 has committed 5 entries. Only the first two are known to be the same in both logs.
   cluster.deliver(append(1, 2, 2, {2, 1}, {}, 5));
   CHECK_EQUAL(2, cluster.core(2).commit_index());
   cluster.deliver(append(1, 2, 2, {2, 1}, {command_entry(3, 2)}, 5));
@@ -136,6 +136,15 @@ TEST(Replication, R6_a_previous_entry_that_differs_below_the_commit_index_poison
   Cluster cluster(3);
   cluster.set_log(2, {1, 1, 1}, 1, 3);
   cluster.deliver(append(1, 2, 3, {2, 2}, {}));
+  CHECK(cluster.member(2).poisoned.has_value());
+}
+
+// Without this check the follower would acknowledge its whole log, as if the leader had it, too.
+TEST(Replication, R6_a_newer_term_in_front_of_the_logs_start_is_another_history) {
+  Cluster cluster(3, 50);
+  cluster.deliver(append(1, 2, 3, {10, 1}, {}));
+  CHECK_FALSE(cluster.member(2).poisoned.has_value());
+  cluster.deliver(append(1, 2, 3, {10, 2}, {}));
   CHECK(cluster.member(2).poisoned.has_value());
 }
 
@@ -204,7 +213,7 @@ TEST(Replication, R10_async_append_aba_a_late_completion_is_not_taken_for_the_ne
   cluster.deliver(append(3, 2, 2, {0, 0}, {command_entry(1, 2, "c")}));
   cluster.deliver(append(4, 2, 3, {0, 0},
                          {command_entry(1, 1, "a"), command_entry(2, 1, "b"), command_entry(3, 3, "d")}));
-  cluster.write_one(m);  // the first a, b: but the disk will truncate them next
+  cluster.write_one(m);  // writes the first a and b, which the next write truncates
   CHECK_EQUAL(0, cluster.core(2).durable_index());
   for (const Message& answer : answers(cluster, 2)) CHECK(answer.term < 3);
   while (cluster.write_one(m)) {
@@ -228,14 +237,17 @@ TEST(Replication, R10_an_acknowledgement_of_an_older_term_is_ignored) {
   CHECK_EQUAL(1, cluster.core(1).commit_index());
 }
 
-TEST(Replication, an_acknowledgement_of_what_the_leader_never_had_poisons_it) {
+TEST(Replication, A13_an_acknowledgement_of_what_the_leader_never_had_costs_it_nothing) {
   Cluster cluster(3);
   cluster.elect(1);
   const Index last = cluster.core(1).last().index;
   const Term term = cluster.core(1).term();
   cluster.deliver({2, 1, term, AppendResponse{false, last + 1, {}, last + 1, 0}});
-  CHECK(cluster.member(1).poisoned.has_value());
-  CHECK(cluster.member(1).poisoned->sentence().find("member 2 acknowledges") != std::string::npos);
+  cluster.deliver({2, 1, term, AppendResponse{false, last, {}, last, 99}});
+  CHECK_FALSE(cluster.member(1).poisoned.has_value());
+  cluster.tick_all(20);
+  CHECK_EQUAL(1, cluster.leader());
+  CHECK_EQUAL(last, cluster.core(1).commit_index());
 }
 
 TEST(Replication, an_acknowledgement_leaves_only_when_the_entries_are_durable) {
@@ -243,7 +255,7 @@ TEST(Replication, an_acknowledgement_leaves_only_when_the_entries_are_durable) {
   cluster.member(2).disk_held = true;
   cluster.deliver(append(1, 2, 1, {0, 0}, {command_entry(1, 1)}));
   CHECK_EQUAL(0, answers(cluster, 2).size());
-  // A repetition is no way around the disk.
+  // A repeated request is not acknowledged before the disk has the entry either.
   cluster.deliver(append(1, 2, 1, {0, 0}, {command_entry(1, 1)}));
   CHECK_EQUAL(0, answers(cluster, 2).size());
   while (cluster.write_one(cluster.member(2))) {
@@ -293,7 +305,7 @@ TEST(Replication, R12_proposals_over_the_uncommitted_limit_are_refused_for_a_tim
   cluster.heal();
   cluster.tick_all(5);
   cluster.propose(1, large);
-  // A single one is never too large by itself.
+  // One proposal alone is never too large.
   cluster.settle();
   cluster.propose(1, std::string(1000, 'x'));
 }
@@ -301,11 +313,11 @@ TEST(Replication, R12_proposals_over_the_uncommitted_limit_are_refused_for_a_tim
 TEST(Replication, R13_entries_that_are_not_contiguous_are_rejected) {
   Cluster cluster(3);
   const std::vector<std::vector<Entry>> bad = {
-      {command_entry(2, 1)},                       // not behind `previous`
+      {command_entry(2, 1)},                       // does not follow `previous`
       {command_entry(1, 1), command_entry(3, 1)},  // a gap
       {command_entry(1, 2), command_entry(2, 1)},  // terms descend
-      {command_entry(1, 5)},                       // newer than its sender
-      {command_entry(1, 0)},                       // of no term
+      {command_entry(1, 5)},                       // has a newer term than its sender
+      {command_entry(1, 0)},                       // has no term
   };
   for (const auto& entries : bad) {
     cluster.drop_all();
@@ -374,7 +386,7 @@ TEST(Replication, a_commit_can_wait_for_the_next_entries_or_until_it_is_asked_fo
   CHECK_EQUAL(first.index, cluster.core(1).commit_index());
   CHECK(cluster.core(2).commit_index() < first.index);
   CHECK_TRUE(cluster.core(1).has_commit_to_tell());
-  const EntryId second = cluster.propose(1, "b");  // carries it
+  const EntryId second = cluster.propose(1, "b");  // the message with this entry has the commit index
   cluster.settle();
   CHECK_EQUAL(first.index, cluster.core(2).commit_index());
   cluster.core(1).tell_commit();
@@ -385,7 +397,7 @@ TEST(Replication, a_commit_can_wait_for_the_next_entries_or_until_it_is_asked_fo
   CHECK_FALSE(cluster.core(1).has_commit_to_tell());
   const EntryId third = cluster.propose(1, "c");
   cluster.settle();
-  cluster.tick_all(3);  // and heartbeats do
+  cluster.tick_all(3);  // heartbeats have the commit index, too
   CHECK_EQUAL(third.index, cluster.core(3).commit_index());
 }
 
@@ -405,20 +417,23 @@ TEST(Replication, entries_that_come_while_others_are_unacknowledged_share_the_ne
     return counts;
   };
   cluster.propose(1, "a");
-  cluster.propose(1, "a");  // at most one is on its way: at once
+  CHECK_FALSE(cluster.core(1).is_gathering());
+  cluster.propose(1, "a");  // sent at once, since at most one message is on its way
+  CHECK_TRUE(cluster.core(1).is_gathering());
   for (int i = 0; i < 4; i++) cluster.propose(1, "b");
   CHECK((sent_to_2() == std::vector<size_t>{1, 1}));
-  // What fills a message does not wait.
+  // Entries that fill a message are sent at once.
   cluster.propose(1, std::string(100, 'c'));
   CHECK((sent_to_2() == std::vector<size_t>{1, 1, 5}));
   cluster.propose(1, "d");
   const EntryId last = cluster.propose(1, "e");
   CHECK((sent_to_2() == std::vector<size_t>{1, 1, 5}));
-  // A message that is lost does not hold them for ever.
+  // A lost message does not keep the others waiting for ever.
   cluster.drop_all();
   cluster.tick_all(10);
   CHECK_EQUAL(last.index, cluster.core(1).commit_index());
   CHECK_EQUAL(last.index, cluster.core(2).last().index);
+  CHECK_FALSE(cluster.core(1).is_gathering());
 }
 
 TEST(Replication, A2_every_write_carries_the_commit_index_known_then) {
@@ -444,7 +459,7 @@ TEST(Replication, a_follower_below_the_cache_gets_entries_read_from_the_log) {
   cluster.heal();
   for (int i = 0; i < 20; i++) {
     cluster.tick(1);
-    CHECK(cluster.member(1).log_reads.size() <= 1);  // one outstanding for one peer
+    CHECK(cluster.member(1).log_reads.size() <= 1);  // at most one read of the log for each peer
     cluster.settle();
   }
   CHECK(cluster.member(1).log_reads_asked > 0);
@@ -486,7 +501,7 @@ TEST(Replication, what_is_not_handed_out_to_be_applied_stays_in_memory_whatever_
   for (Index index = 2; index <= 6; index++) {
     CHECK(cluster.write_one(m));
     CHECK_EQUAL(index, m.apply_to);
-    // Until the next input, so that the driver can take it from here.
+    // The entries stay in memory until the next input, so that the driver can take them from there.
     CHECK_EQUAL(6 - index + 1, m.core->cached(index, 6).size());
   }
   m.apply_held = m.disk_held = false;
@@ -510,7 +525,7 @@ TEST(Replication, what_the_state_machine_brought_along_is_committed) {
   core.applied(3);
   CHECK_EQUAL(3, core.commit_index());
   CHECK_EQUAL(0, core.take().apply_to);
-  core.applied(4);  // later it is a mistake
+  core.applied(4);  // later this call is an error
   CHECK(core.take().poisoned.has_value());
 }
 
@@ -556,7 +571,7 @@ TEST(Replication, entries_handed_to_a_state_machine_that_lags_leave_the_memory) 
     CHECK_EQUAL(0, cluster.core(id).cached(1, 80).size());
     CHECK_EQUAL(1, cluster.core(id).cached(101, 101).size());
   }
-  // What left the leader's memory was counted as committed before.
+  // Entries had been counted as committed before they left the leader's memory.
   cluster.member(1).apply_held = false;
   cluster.member(2).apply_held = false;
   cluster.settle();

@@ -51,7 +51,7 @@ Simulation::Simulation(uint64_t seed)
   shape_.network_speed = 1 + static_cast<int>(random_.below(3 * members.size() + 1));
   shape_.rot = chance(500) ? 0 : static_cast<int>(random_.below(600));
   if (chance(300)) {
-    // Leaders change faster than messages arrive, and each leaves a little of its own behind.
+    // Leaders change faster than messages arrive, and each one leaves some uncommitted entries.
     shape_.storm = 50 + static_cast<int>(random_.below(150));
     shape_.membership = rate(300);
     shape_.propose = rate(200);
@@ -88,7 +88,7 @@ TestMember* Simulation::any_live() {
 
 void Simulation::move_network() {
   if (network.empty()) return;
-  // Mostly in order, as TCP does; sometimes from anywhere.
+  // Delivers messages mostly in order, as TCP does, and sometimes out of order.
   const size_t at = chance(700) ? 0 : random_.below(network.size());
   const Message message = network[at];
   if (!chance(shape_.duplicate)) network.erase(network.begin() + static_cast<std::ptrdiff_t>(at));
@@ -119,7 +119,7 @@ void Simulation::move_disks(TestMember& m) {
       send_snapshot(m, peer);
     }
   }
-  // A sender gives a stream up that nobody answers.
+  // A sender gives up a snapshot that nobody answers.
   if (chance(20)) {
     for (const auto& [id, other] : members) {
       m.core->snapshot_sent(id, {}, false);
@@ -128,7 +128,7 @@ void Simulation::move_disks(TestMember& m) {
   }
 }
 
-// The disk may have more than the core was told, and the last write may be torn.
+// At a crash the disk may have more than the core was told, and its last write may be torn.
 void Simulation::crash_now(TestMember& m) {
   counts_.crashes++;
   while (!m.writes.empty() && chance(400)) {
@@ -147,8 +147,8 @@ bool Simulation::is_any_damaged() const {
                      [](const auto& member) { return member.second->disk.mute_below != 0; });
 }
 
-// While it is down a member's disk loses the end of its log, and who knows how much of that it acknowledged.
-// One member at a time, and only one that the others can do without.
+// Damages a member's log while the member is down: it loses the end, some of which it may have acknowledged.
+// Only one member at a time, and only one that the others can do without.
 void Simulation::rot(TestMember& m) {
   const bool others_live = std::any_of(members.begin(), members.end(),
                                        [](const auto& member) { return member.second->core != nullptr; });
@@ -198,7 +198,7 @@ void Simulation::partition(TestMember& m) {
       if (const NodeId lead = leader(); lead != 0) isolate(lead);
       break;
     default: {
-      // Two sides.
+      // Splits the members into two sides.
       heal();
       std::set<NodeId> side;
       for (const auto& [id, unused] : members) {
@@ -244,9 +244,9 @@ void Simulation::client() {
   if (chance(shape_.compact)) compact(*m, random_.below(30));
 }
 
-// A client of the write pipeline: it may write when the term's no-op is applied here, builds on what it
-// appended last, and falls back to the applied state after a refusal. Sometimes it is wrong about its base,
-// and must then be refused.
+// Proposes like the databases: only when the term's no-op is applied here, each time on the entry that was
+// appended last, and after a refusal on the applied state. Sometimes the base is wrong, and the proposal must
+// be refused.
 void Simulation::propose_stream(TestMember& m) {
   if (m.core->role() != Role::kLeader) return;
   if (chance(200)) {
@@ -263,7 +263,8 @@ void Simulation::propose_stream(TestMember& m) {
   for (uint64_t i = 0; i < count; i++) {
     const uint64_t stream = 1 + random_.below(3);
     EntryId base = tip.newest[stream];
-    // Before the stream's first entry of this term the core has only the word of the state machine.
+    // The core can check a base only after the stream's first entry of this term. Before that it relies on
+    // the state machine.
     if (base.index > noop && chance(50)) base.index--;
     const bool wrong_term = chance(30);
     const uint64_t id = next_id_++;
@@ -288,7 +289,7 @@ void Simulation::propose_stream(TestMember& m) {
 void Simulation::operate() {
   TestMember* m = any_live();
   if (m == nullptr || !chance(shape_.membership)) return;
-  // Any member that thinks it leads will do.
+  // Any member that believes to lead may do it.
   for (auto& [id, other] : members) {
     if (other->core && other->core->role() == Role::kLeader && chance(500)) m = other.get();
   }
@@ -312,7 +313,7 @@ void Simulation::operate() {
   collect(*m);
 }
 
-// A member comes to life when the entry that adds it is committed.
+// Starts each new member when the entry that adds it is committed.
 void Simulation::create_joiners() {
   std::map<NodeId, CoreOptions> joiners;
   for (const auto& [id, m] : members) {
@@ -384,14 +385,15 @@ std::string Simulation::run(int steps) {
   return observer.violation;
 }
 
-// True if a majority of every configuration that any member holds is left without it.
+// True if every configuration that any member knows has a majority without `frozen`.
 bool Simulation::can_spare(NodeId frozen) const {
   for (const auto& [id, m] : members) {
     if (!m->core) continue;
     const Configuration newest = m->core->configuration();
     const auto committed = m->core->log_start_at(m->core->commit_index());
     for (const Configuration& c : {newest, committed ? committed.value().configuration : newest}) {
-      // It may be promoted in the moment it freezes, which a cluster of one would not survive.
+      // The member may become a voter in the moment in which it freezes, and a cluster of one would not
+      // survive that.
       if (c.find(frozen) != nullptr && c.find(frozen)->promote) return false;
       if (c.voter_count() > 0 && c.is_voter(frozen) && c.voter_count() - 1 < c.quorum()) return false;
     }
@@ -412,7 +414,7 @@ void Simulation::calm() {
   shape_.disk_speed = 1000;
 }
 
-// One tick of every clock, and all that follows from it.
+// Advances every clock by one tick, and carries out all that follows from that.
 void Simulation::calm_tick() {
   for (auto& [id, m] : members) {
     if (!frozen_.contains(id)) tick(id);
@@ -432,7 +434,7 @@ void Simulation::calm_tick() {
   after_step();
 }
 
-// Everybody the leader replicates to has applied `target`, and who wants to vote does.
+// True if all members to which the leader replicates have applied `target`, and all that are to vote do.
 bool Simulation::is_everywhere(const TestMember& leading, Index target) const {
   if (leading.core->applied_index() < target) return false;
   for (const Member& other : leading.core->configuration().members) {
@@ -444,8 +446,8 @@ bool Simulation::is_everywhere(const TestMember& leading, Index target) const {
 }
 
 std::string Simulation::live() {
-  // A damaged member has no vote until a leader has repaired it, so a change of the members may have made the
-  // others too few: a cluster in which one member more is down.
+  // A damaged member has no vote until a leader has repaired it. After a change of the membership the others
+  // may be no majority, so this run cannot promise progress.
   if (is_any_damaged() && shape_.membership != 0) return {};
   calm();
   Index target = 0;  // 0: nothing proposed yet
@@ -454,14 +456,14 @@ std::string Simulation::live() {
   for (int ticks = 0; ticks < 3000; ticks++) {
     calm_tick();
     if (!observer.violation.empty()) return observer.violation;
-    // Progress: a command proposed now is applied by everybody, and it stays so.
+    // Progress means that a new command is applied by all members, and that this lasts.
     const NodeId lead = leader();
     if (lead == 0 || frozen_.contains(lead)) {
       target = 0;
       continue;
     }
     TestMember& m = member(lead);
-    // Another leader may not have the entry, and be right.
+    // Another leader may rightly lack the entry.
     if (m.core->term() != proposed_in) target = 0;
     if (target == 0) {
       proposed_in = m.core->term();

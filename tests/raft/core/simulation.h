@@ -1,11 +1,12 @@
-// A cluster under a seed: every choice (who ticks, what is delivered, lost, repeated or reordered, which
-// write reaches its disk, who crashes with how much of its last write, what clients and operators ask for) is
-// drawn from it, so a failing seed is a reproduction. First the safety phase, in which anything goes; then
-// the liveness phase, in which the network is whole (or one member is frozen for good) and the cluster must
-// make progress within a bounded time.
+// A cluster that is driven by a seed. Every choice is drawn from it: who ticks, which messages are delivered,
+// lost, repeated or reordered, which write reaches its disk, who crashes with how much of its last write, and
+// what clients and operators ask for. So a failing seed reproduces the failure.
 //
-// The shape is drawn first (swarm testing: how many members, how bad the network, how slow the disks, which
-// operations occur at all), so that seeds differ in kind and not only in order.
+// In the first phase anything may happen, and the guarantees must hold. In the second one the network works,
+// although one member may be down for good, and the cluster must make progress within a bounded time.
+//
+// The seed first decides on the kind of the run (swarm testing): how many members, how bad the network, how
+// slow the disks, and which operations occur at all. So seeds differ in kind and not only in order.
 #pragma once
 
 #include "raft/core/random.h"
@@ -17,10 +18,10 @@ class Simulation : private Cluster {
  public:
   explicit Simulation(uint64_t seed);
 
-  // Empty, or what was violated.
+  // Returns an empty text, or what was violated.
   std::string run(int steps);
 
-  // How often something happened: a simulation in which nothing does proves nothing.
+  // How often each event happened. A simulation without events would prove nothing.
   struct Counts {
     int elections = 0, commits = 0, crashes = 0, proposals = 0, refused_bases = 0, membership_changes = 0,
         transfers = 0, transfers_done = 0, reads = 0, reads_done = 0, snapshots = 0, installs = 0,
@@ -75,8 +76,8 @@ class Simulation : private Cluster {
   std::map<NodeId, int> clock_speed_;  // ticks in a thousand steps
   std::set<NodeId> frozen_;
   std::set<NodeId> retired_;
-  // What a client of a leader builds on: the newest entry per stream, appended or applied. In one term of one
-  // life.
+  // The newest entry of each stream, appended or applied, on which a leader's client builds. It is valid for
+  // one term and until a restart.
   struct Tip {
     Term term = 0;
     std::map<uint64_t, EntryId> newest;

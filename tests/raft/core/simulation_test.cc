@@ -1,5 +1,5 @@
-// The randomised simulation. A failing seed is printed; run it alone with DQLITE_SEED=<seed>.
-// DQLITE_SEEDS=<n> runs more.
+// A randomised simulation of the core. It prints the seed of a failure; DQLITE_SEED=<seed> runs that one
+// alone, and DQLITE_SEEDS=<n> runs more.
 #include "tests/raft/core/simulation.h"
 
 #include <CppUTest/TestHarness.h>
@@ -43,7 +43,7 @@ TEST(Simulation, every_seed_is_safe_and_then_live) {
         counts.snapshots, counts.installs, counts.log_reads, counts.rots, counts.repairs);
   }
   if (only != 0) return;
-  // It must reach what it is meant to reach.
+  // The runs must have reached all that they are meant to test.
   CHECK(counts.elections > 0 && counts.commits > 0 && counts.crashes > 0 && counts.membership_changes > 0);
   CHECK(counts.transfers_done > 0 && counts.reads_done > 0 && counts.installs > 0 && counts.log_reads > 0);
   CHECK(counts.refused_bases > 0 && counts.rots > 0 && counts.repairs > 0);

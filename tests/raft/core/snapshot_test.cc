@@ -1,4 +1,4 @@
-// Snapshots as the core sees them: S1, S4, S6, S7, S9. The stream itself is the node's.
+// Snapshots as the core sees them: scenarios S1, S4, S6, S7 and S9. The node sends and installs the data.
 #include <CppUTest/TestHarness.h>
 
 #include "tests/raft/core/cluster.h"
@@ -26,7 +26,7 @@ std::vector<AppendResponse> append_answers(const Cluster& cluster, NodeId from) 
   return found;
 }
 
-// Three members; the leader's log begins behind what member 3 has.
+// Lets the leader's log begin after the last entry that member 3 has.
 void leave_behind(Cluster& cluster) {
   cluster.elect(1);
   cluster.tick_all(3);
@@ -37,7 +37,7 @@ void leave_behind(Cluster& cluster) {
   cluster.heal();
 }
 
-// The leader has just begun to send member 3 a snapshot, and nothing else is under way.
+// Stops when the leader has begun to send a snapshot to member 3, and nothing else is under way.
 TestMember& begin_snapshot(Cluster& cluster) {
   leave_behind(cluster);
   TestMember& leader = cluster.member(1);
@@ -79,7 +79,8 @@ TEST(Snapshot, none_is_asked_for_a_follower_that_does_not_answer) {
     cluster.collect(cluster.member(1));
   }
   CHECK_EQUAL(0, cluster.member(1).snapshots.size());
-  // Also not when its connection is known to be lost, so that the leader looks for the place to go on from.
+  // No snapshot begins either when the connection is known to be lost and the leader looks for the entry from
+  // which to go on.
   cluster.core(1).peer_unreachable(3);
   cluster.collect(cluster.member(1));
   CHECK_EQUAL(0, cluster.member(1).snapshots.size());
@@ -100,7 +101,7 @@ TEST(Snapshot, while_one_is_sent_only_heartbeats_go_and_a_failure_tries_again) {
   CHECK_EQUAL(1, leader.snapshots.size());
   leader.core->snapshot_sent(3, {}, false);
   cluster.collect(leader);
-  CHECK_EQUAL(1, leader.snapshots.size());  // not at once: first a sign of life, a heartbeat later
+  CHECK_EQUAL(1, leader.snapshots.size());  // not at once, but after a sign of life and a heartbeat
   cluster.tick(1, leader.options.heartbeat_ticks);
   cluster.drop_all();
   cluster.deliver(to_3.front());
@@ -150,7 +151,7 @@ TEST(Snapshot, no_entry_is_accepted_while_one_is_installed_or_it_would_be_lost_w
   cluster.set_log(2, {1, 1}, 1);
   cluster.deliver(chunk(cluster, 1, 2, 1, {20, 1}));
   CHECK(cluster.member(2).install.has_value());
-  // Another leader, of a higher term, has the log at hand.
+  // A new leader of a higher term still has these log entries.
   cluster.deliver(append(3, 2, 2, {2, 1}, {command_entry(3, 1), command_entry(4, 2)}, 4));
   cluster.pump(2);  // installs
   for (const AppendResponse& answer : append_answers(cluster, 2)) {
@@ -159,7 +160,7 @@ TEST(Snapshot, no_entry_is_accepted_while_one_is_installed_or_it_would_be_lost_w
   }
   CHECK_EQUAL(20, cluster.core(2).last().index);
   CHECK_EQUAL(20, cluster.core(2).commit_index());
-  // S4: it goes on with the new leader, which hears of the snapshot.
+  // S4: the member continues with the new leader, which learns of the snapshot.
   CHECK_EQUAL(20, append_answers(cluster, 2).back().match);
   cluster.deliver(append(3, 2, 2, {20, 1}, {command_entry(21, 2)}));
   cluster.pump(2);
@@ -237,7 +238,7 @@ TEST(Snapshot, chunks_of_an_older_term_are_answered_with_the_newer_one) {
 TEST(Snapshot, chunks_before_the_last_one_pass_and_the_log_stays_as_it_is) {
   Cluster cluster(3);
   cluster.deliver(chunk(cluster, 1, 2, 1, {20, 1}, false));
-  CHECK(cluster.member(2).install.has_value());  // handed out
+  CHECK(cluster.member(2).install.has_value());  // the core passes the chunk on
   cluster.deliver(append(1, 2, 1, {0, 0}, {command_entry(1, 1)}));
   CHECK_EQUAL(1, cluster.core(2).last().index);
 }
@@ -250,8 +251,7 @@ TEST(Snapshot, compaction_behind_what_is_committed_and_durable_poisons) {
   CHECK(cluster.member(2).poisoned.has_value());
 }
 
-// Found by the simulation: the window is full, everything in it was lost, and then the log is cut in the
-// middle of it.
+// The window of messages is full and all of them were lost. Then the log is cut in the middle of that window.
 TEST(Snapshot, S9_a_log_that_is_cut_under_a_full_window_leads_to_a_snapshot) {
   Cluster cluster(3);
   cluster.set_options([](CoreOptions& options) { options.max_inflight_messages = 1; });

@@ -34,7 +34,7 @@ TEST(StorageQueue, changes_of_one_turn_share_one_persist) {
   CHECK_EQUAL(2, persists[0].commit);
   CHECK_EQUAL(1, persists[0].after.size());
   CHECK_EQUAL(3, queue.durable_index());
-  CHECK_FALSE(queue.is_durable(3));  // the term is not
+  CHECK_FALSE(queue.is_durable(3));  // the new term is not durable yet
   queue.persisted(persists[0].token, 0);
   CHECK_EQUAL(5, queue.durable_index());
   CHECK_TRUE(queue.is_durable(5));
@@ -65,7 +65,7 @@ TEST(StorageQueue, a_completion_counts_only_for_the_log_of_now) {
   for (Index i = 1; i <= 3; i++) queue.append(empty_entry(i, 1));
   const auto first = queue.take(0, 0);
   queue.truncate_from(2);
-  queue.append(empty_entry(2, 1));  // the same index and term again
+  queue.append(empty_entry(2, 1));  // has the same index and term as the entry before
   const auto second = queue.take(0, 0);
   queue.persisted(first[0].token, 0);
   CHECK_EQUAL(1, queue.durable_index());

@@ -1,5 +1,5 @@
-// One member of a cluster in memory: what its disk holds, what its state machine has applied, and its present
-// life.
+// One member of a cluster in memory: what its disk holds, what its state machine has applied, and what it has
+// in memory until the next crash.
 #pragma once
 
 #include <deque>
@@ -12,7 +12,7 @@
 
 namespace dqlite::raft {
 
-// What one member's disk holds. `entries` begin right behind `start.last`.
+// The content of one member's disk. The first of `entries` follows `start.last`.
 struct TestDisk {
   HardState hard_state;
   LogStart start;
@@ -23,13 +23,13 @@ struct TestDisk {
   [[nodiscard]] Index last_index() const { return start.last.index + entries.size(); }
   [[nodiscard]] Term term_at(Index index) const;
   void write(const Persist& persist);
-  // The entries from `from` on are gone, and the member has seen it.
+  // Removes the entries from `from` on, as damage that the member has noticed.
   void rot(Index from);
   [[nodiscard]] Recovered recovered() const;
 };
 
-// A state machine that can tell whether two members applied the same: a running hash, and the newest entry
-// per stream.
+// A state machine whose hash shows whether two members have applied the same entries. It also knows the
+// newest entry of each stream.
 struct TestMachine {
   EntryId last;
   uint64_t hash = 0;
@@ -42,21 +42,21 @@ struct TestMember {
   TestDisk disk;
   TestMachine durable_machine;  // survives a crash
 
-  // One life; gone with a crash.
+  // Members from here to `install` are lost in a crash.
   std::unique_ptr<Core> core;
-  std::vector<Entry> log;  // everything behind disk.start as the core sees it: on disk or on its way
+  std::vector<Entry> log;  // all entries behind disk.start as the core sees them: on disk or on their way
   std::deque<Persist> writes;
   TestMachine machine;
   Index apply_to = 0;
   std::vector<LogReadRequest> log_reads;
   size_t log_reads_asked = 0;
   std::optional<Message> install;
-  // What was last seen.
+  // State of the core that the test saw last.
   Term seen_term = 0;
   Index seen_commit = 0;
   bool seen_leading = false;
 
-  // Outcomes, for the test to look at.
+  // Outcomes, which the test checks.
   std::vector<LeadershipEvent> leadership;
   std::vector<ProposalOutcome> proposals;
   std::vector<ReadOutcome> reads;
@@ -64,7 +64,8 @@ struct TestMember {
   std::optional<Status> poisoned;
   std::vector<SnapshotRequest> snapshots;
 
-  // Scenarios: writes reach the disk at once unless this is set.
+  // Writes reach the disk at once unless disk_held is set, and entries are applied at once
+  // unless apply_held is.
   bool disk_held = false;
   bool apply_held = false;
 };

@@ -185,7 +185,7 @@ TEST(Transfer, B9_one_that_would_not_lead_is_not_chosen) {
   cluster.tick_all(3);
   transfer(cluster, 1, 0);
   CHECK(cluster.member(1).transfer->code() == Code::kRefused);
-  // Nothing was begun.
+  // No transfer has begun.
   cluster.propose(1, "a");
   cluster.core(3).set_may_campaign(true);
   cluster.tick_all(3);

@@ -15,7 +15,7 @@ TEST_GROUP(BatchPlan) {
     records.push_back(
         {RecordType::kEntry, EntryKind::kCommand, index, 1, make_payload(index, 1, size), index});
   }
-  // One line a part: "[begin] 2 records [footer]", a new segment's size before it.
+  // Returns the plan as text, with the size of each new segment, and which records go into which segment.
   std::string plan(uint64_t end) {
     std::string text;
     for (const BatchPart& part : plan_batches(records, {end, kSize}, kSize)) {

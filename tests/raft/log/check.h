@@ -1,6 +1,7 @@
-// CppUTest, and checks on a Status, for the tests of this folder.
+// CppUTest, and macros that check a Status, for the tests of this folder.
 //
-// CppUTest redefines `new`, which breaks standard headers that come after it: so they come first, here.
+// CppUTest redefines `new`, which breaks standard headers that are included after it. So this header
+// includes them first.
 #pragma once
 
 // clang-format off
@@ -19,14 +20,14 @@
 #include <CppUTest/TestHarness.h>
 // clang-format on
 
-// The call works; else its sentence is the message.
+// Fails the test if the call fails; the message is the sentence.
 #define OK(expression)                                                 \
   do {                                                                 \
     dqlite::Status status_of_it = (expression);                        \
     CHECK_TEXT(status_of_it.is_ok(), status_of_it.sentence().c_str()); \
   } while (false)
 
-// The call fails with this code, and its sentence says `words`.
+// Fails the test unless the call fails with this code and a sentence that contains `words`.
 #define FAILS(expected_code, words, expression)                                                \
   do {                                                                                         \
     dqlite::Status status_of_it = (expression);                                                \
@@ -35,6 +36,6 @@
     STRCMP_CONTAINS(words, status_of_it.sentence().c_str());                                   \
   } while (false)
 
-// In a test with a LogFixture named `node`.
+// Both need a LogFixture named `node`.
 #define OPENS(expression) CHECK_TEXT((expression), node.failure.c_str())
 #define LOG_IS(expected) STRCMP_EQUAL(expected, node.text().c_str())

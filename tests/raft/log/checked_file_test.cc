@@ -44,7 +44,7 @@ TEST(CheckedFile, any_flipped_bit_in_one_copy_is_found_and_survived) {
     flipped[bit / 8] ^= static_cast<uint8_t>(1U << (bit % 8));
     Result<CheckedContent> content = decode_checked(kMagic, flipped, "f");
     OK(content.status());
-    // Four bytes of the header are padding, which the checksum covers too.
+    // The checksum also covers the header's four bytes of padding.
     LONGS_EQUAL(1, content->valid_copies);
     CHECK(content->body == body);
   }
@@ -104,7 +104,7 @@ TEST(CheckedFile, replacing_leaves_the_old_file_or_the_new_one) {
       copy->power_loss(FaultDisk::Survival::kRandom, seed);
       Bytes content = copy->content("d/f");
       CHECK(content == Bytes(2000, 1) || content == Bytes(3000, 2));
-      OK(replace_file(*copy, "d", "f", Bytes(10, 3)));  // whatever was left over
+      OK(replace_file(*copy, "d", "f", Bytes(10, 3)));  // works whatever files the crash left
       CHECK(copy->content("d/f") == Bytes(10, 3));
     }
   }

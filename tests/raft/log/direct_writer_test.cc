@@ -1,4 +1,4 @@
-// Appends past the page cache, where the file system has that way, read back through it.
+// Appends with direct I/O, where the file system supports it, and reads back through the page cache.
 #include "raft/log/direct_writer.h"
 
 #include <random>
@@ -24,7 +24,7 @@ TEST_GROUP(DirectWriter) {
     expected.assign(600 << 10, 0);
     OK(file->write(0, expected));
     OK(file->sync_data());
-    // As a segment that was prepared.
+    // A prepared segment gets its name in the same way.
     OK(disk.rename(directory.path() + "/spare", directory.path() + "/live"));
   }
   Bytes some(size_t size) {

@@ -9,7 +9,7 @@ TEST_GROUP(EntryIndex) {
   EntryIndex index;
   uint64_t offset = 4096;
 
-  // Entries of 100 bytes, one behind the other.
+  // Adds entries of 100 bytes, one after the other.
   void add(Term term, int count) {
     for (int i = 0; i < count; i++) {
       index.append(term, 3, offset, 104);

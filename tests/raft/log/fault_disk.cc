@@ -77,11 +77,12 @@ class FaultDisk::FaultFile : public File {
     Fate fate = fate_of_call();
     if (fate == Fate::kNormal) disk_.sync_calls_++;
     if (fate == Fate::kNormal) make_durable(*inode_);
-    if (fate == Fate::kFail) {  // clean, and not durable
+    if (fate == Fate::kFail) {  // the pages count as clean, but are not on the disk
       inode_->dirty.clear();
       inode_->length_changed = false;
     }
-    return fate == Fate::kNormal ? Status::ok() : disk_.failure(fate, "sync of " + path_);
+    if (fate == Fate::kNormal) return Status::ok();
+    return {Code::kIo, disk_.failure(fate, "sync of " + path_).sentence()};
   }
 
   Status truncate(uint64_t size) override {
@@ -159,7 +160,7 @@ Result<std::vector<std::string>> FaultDisk::list(const std::string& directory) {
   for (const auto& [path, inode] : names_) {
     if (parent_of(path) == directory) result.push_back(path.substr(directory.size() + 1));
   }
-  std::reverse(result.begin(), result.end());  // no order is promised
+  std::reverse(result.begin(), result.end());  // real disks promise no order either
   return result;
 }
 
@@ -233,7 +234,7 @@ void FaultDisk::apply(const NameChange& change, Names& names) {
   std::shared_ptr<Inode> inode = change.inode;
   if (!change.from.empty()) {
     auto found = names.find(change.from);
-    if (found == names.end()) return;  // what made it did not survive
+    if (found == names.end()) return;  // the file itself did not survive
     if (!inode) inode = found->second;
     names.erase(found);
   }
@@ -312,7 +313,7 @@ void FaultDisk::power_loss(Survival survival, uint64_t seed) {
     if (lives) apply(change, durable_names_);
   }
   pending_.clear();
-  // What lies in a directory whose own name is gone is gone too.
+  // Files are lost if the name of their directory did not survive.
   std::erase_if(durable_names_, [this](const auto& name) {
     std::string parent = parent_of(name.first);
     return !is_root(parent) && !durable_names_.contains(parent);
@@ -366,7 +367,7 @@ void FaultDisk::drop_file(const std::string& path) {
   durable_names_.erase(path);
 }
 
-// --- looking ---
+// --- called by tests to look at files ---
 
 FaultDisk::Inode& FaultDisk::find(const std::string& path) const {
   auto found = names_.find(path);
@@ -423,6 +424,17 @@ void FaultDisk::forget_counts() {
   std::lock_guard lock(mutex_);
   largest_read_ = 0;
   sync_calls_ = 0;
+}
+
+void FaultDisk::go_back_to(const FaultDisk& earlier) {
+  const std::unique_ptr<FaultDisk> copy = earlier.clone();
+  std::lock_guard lock(mutex_);
+  names_ = std::move(copy->names_);
+  durable_names_ = std::move(copy->durable_names_);
+  pending_ = std::move(copy->pending_);
+  generation_++;
+  crashed_ = false;
+  crash_call_ = fail_call_ = 0;
 }
 
 std::unique_ptr<FaultDisk> FaultDisk::clone() const {

@@ -1,12 +1,14 @@
-// A disk in memory that keeps apart what was written and what would survive a power failure, and fails on
-// demand.
+// A disk in memory that distinguishes what was written from what would survive a power failure, and that
+// fails on demand.
 //
-// Model: a write goes to the cache and makes its sectors dirty; a sync makes dirty sectors and the length
-// durable. A power failure keeps of each dirty sector the old bytes, the new ones, or a mixture cut at any
-// byte. Creating, renaming and removing names is durable only after the directory's sync; of unsynced ones
-// any subset may survive. A FAILED sync leaves the pages clean but not durable, so that a second sync makes
-// nothing of them durable (as Linux does). Counted, and hit by `crash_at` and `fail_call`, are the calls that
-// change something; reads fail by place. Thread-safe.
+// A write goes to the cache and makes its sectors dirty; a sync makes dirty sectors and the length durable.
+// After a power failure each dirty sector has its old bytes, the new ones, or a mixture cut at any byte. The
+// creation, renaming or removal of a name is durable only after its directory was synced; of those that were
+// not, any subset may survive. A failed sync leaves the pages clean but not durable, so that a second sync
+// does not write them either, as on Linux.
+//
+// `crash_at` and `fail_call` count only calls that change something; reads fail by their place in the
+// file. Thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -40,39 +42,42 @@ class FaultDisk : public Disk {
   Result<uint64_t> free_bytes(const std::string& path) override;
 
   // --- failures to come; calls are counted from 1, beginning with the next one ---
-  // The power fails in that call: it may have had any part of its effect, and nothing works until
-  // `power_loss`.
+  // The power fails in this call. The call may have any part of its effect, and everything fails
+  // until `power_loss`.
   void crash_at(uint64_t call);
-  // That call alone fails. A write leaves half of its bytes, a sync nothing durable, other calls no effect.
+  // Only this call fails. A write leaves half of its bytes, a sync makes nothing durable, and any other
+  // call has no effect.
   void fail_call(uint64_t call, Code code);
-  // No more than that many bytes in all files: a write beyond fails with kFull, half done.
+  // Limits all files together to this size. A write beyond it fails with kFull, half done.
   void set_space(uint64_t bytes);
-  // Reads that touch these bytes fail.
+  // Makes reads fail that touch these bytes.
   void fail_reads(const std::string& path, uint64_t offset, uint64_t length);
-  // A disk that lies: from now on writes to this file are forgotten, and succeed.
+  // From now on writes to this file succeed but are lost, as on a disk that lies.
   void lose_writes(const std::string& path);
 
-  // --- the end of a process; every open file is dead afterwards ---
-  enum class Survival : uint8_t { kNothing, kEverything, kRandom };  // of what was not synced
+  // --- the end of a process; all open files are unusable afterwards ---
+  enum class Survival : uint8_t { kNothing, kEverything, kRandom };  // what is left of unsynced changes
   void power_loss(Survival survival, uint64_t seed = 0);
-  void kill();  // kill -9: the page cache survives, and is still not durable
+  void kill();  // as by kill -9: the page cache survives, and is still not durable
 
-  // --- rot: changes the medium and the cache alike ---
+  // --- rot: changes the disk and the cache alike ---
   void flip_bit(const std::string& path, uint64_t offset, int bit = 0);
   void put(const std::string& path, uint64_t offset, ByteView bytes);
   void resize(const std::string& path, uint64_t size);
   void drop_file(const std::string& path);
 
-  // --- looking ---
+  // --- inspection ---
   [[nodiscard]] Bytes content(const std::string& path) const;
   [[nodiscard]] std::vector<std::string> files() const;  // paths, sorted
   [[nodiscard]] uint64_t calls() const;                  // so far
   [[nodiscard]] uint64_t sync_calls() const;
   [[nodiscard]] size_t largest_read() const;
   [[nodiscard]] uint64_t used() const;  // bytes in all files
-  [[nodiscard]] bool is_off() const;    // the power failed, and `power_loss` has not come yet
+  [[nodiscard]] bool is_off() const;    // the power has failed, and `power_loss` was not called yet
   void forget_counts();
   [[nodiscard]] std::unique_ptr<FaultDisk> clone() const;
+  // Restores the state of `earlier`, a clone of this disk. All open files are unusable afterwards.
+  void go_back_to(const FaultDisk& earlier);
 
  private:
   struct Inode {
@@ -108,7 +113,7 @@ class FaultDisk : public Disk {
   Names names_;
   Names durable_names_;
   std::vector<NameChange> pending_;
-  uint64_t generation_ = 0;  // of open files
+  uint64_t generation_ = 0;  // open files of an earlier one are unusable
   uint64_t calls_ = 0;
   uint64_t sync_calls_ = 0;
   uint64_t crash_call_ = 0;

@@ -1,5 +1,5 @@
-// Who a node is: what outlives its process, and how a second process, a copy and a restored backup are found
-// out.
+// The identity of a node: what outlives its process, and how it finds a second process, a copy of its
+// directory, and a restored backup.
 #include "raft/log/identity.h"
 
 #include <sys/wait.h>
@@ -25,7 +25,7 @@ TEST_GROUP(Identity) {
     if (opened) file = std::move(*opened);
     return opened.status();
   }
-  // The lock lies on the real file system; a faulty disk holds the rest under the same names.
+  // The lock is a file on the real disk. The faulty disk has the other files, under the same names.
   void prepare(FaultDisk & disk) {
     OK(disk.make_directory("/tmp"));
     OK(disk.sync_directory("/"));
@@ -64,7 +64,7 @@ TEST(Identity, what_is_saved_comes_back) {
   identity.join_target = "other:9002";
   identity.timeout_ms = 1234;
   identity.former_clusters = {{1, 2}, {3, 4}};
-  identity.becomes_alone = true;
+  identity.forces_new_cluster = true;
   OK(file->save(identity));
   OK(try_open());
   LONGS_EQUAL(3, file->identity().node_id);
@@ -73,7 +73,7 @@ TEST(Identity, what_is_saved_comes_back) {
   STRCMP_EQUAL("other:9002", file->identity().join_target.c_str());
   LONGS_EQUAL(1234, file->identity().timeout_ms);
   CHECK(file->identity().former_clusters == (std::vector<ClusterId>{{1, 2}, {3, 4}}));
-  CHECK(file->identity().becomes_alone);
+  CHECK(file->identity().forces_new_cluster);
 }
 
 TEST(Identity, B7_a_copied_directory_is_found_out_until_its_place_is_accepted) {
@@ -82,7 +82,7 @@ TEST(Identity, B7_a_copied_directory_is_found_out_until_its_place_is_accepted) {
   file.reset();
   TemporaryDirectory copy;
   std::filesystem::copy(path("identity"), copy.path() + "/identity");
-  for (int open = 0; open < 2; open++) {  // the first open must not make the copy pass for the original
+  for (int open = 0; open < 2; open++) {  // the first open must not make the copy count as the original
     Result<std::unique_ptr<IdentityFile>> copied = IdentityFile::open(posix_disk(), copy.path());
     OK(copied.status());
     CHECK((*copied)->was_copied());
@@ -104,19 +104,47 @@ TEST(Identity, B7_a_device_number_that_a_reboot_changed_makes_no_copy) {
   CHECK(file->identity().device == device);
 }
 
-TEST(Identity, B7_another_machine_or_inode_makes_a_copy) {
+TEST(Identity, B7_another_inode_makes_a_copy_and_the_machine_tells_from_where) {
   OK(try_open());
-  const Identity identity = file->identity();
+  Identity changed = file->identity();
+  changed.inode++;
+  OK(file->save(changed));
+  for (int open = 0; open < 2; open++) {
+    OK(try_open());
+    CHECK_TRUE(file->was_copied() && file->was_copied_here());
+  }
+  changed.machine_id += "x";
+  OK(file->save(changed));
+  for (int open = 0; open < 2; open++) {
+    OK(try_open());
+    CHECK_TRUE(file->was_copied() && !file->was_copied_here());
+  }
+}
+
+TEST(Identity, B7_a_machine_id_that_a_container_drew_anew_makes_no_copy_of_a_member) {
+  OK(try_open());
+  Identity identity = file->identity();
+  identity.node_id = 1;
   Identity changed = identity;
   changed.machine_id += "x";
   OK(file->save(changed));
   OK(try_open());
-  CHECK_TRUE(file->was_copied());
-  changed = identity;
-  changed.inode++;
-  OK(file->save(changed));
+  CHECK_FALSE(file->was_copied());
+  STRCMP_EQUAL(identity.machine_id.c_str(), file->identity().machine_id.c_str());
+}
+
+TEST(Identity, B7_a_new_directory_on_another_machine_is_a_copy_until_it_is_accepted) {
   OK(try_open());
-  CHECK_TRUE(file->was_copied());
+  Identity changed = file->identity();
+  changed.machine_id += "x";
+  OK(file->save(changed));
+  for (int open = 0; open < 2; open++) {
+    OK(try_open());
+    CHECK(file->was_copied());
+  }
+  OK(file->accept_location());
+  OK(try_open());
+  CHECK_FALSE(file->was_copied());
 }
 
 TEST(Identity, B7_the_highest_boot_counter_of_a_peer_is_remembered) {
@@ -155,7 +183,7 @@ TEST(Identity, a_power_failure_at_any_call_loses_nothing_that_was_durable) {
     while (true) {
       identity = file->identity();
       identity.node_id = node_id + 1;
-      identity.listen = std::string(node_id * 3000, 'x');  // now and then of another size
+      identity.listen = std::string(node_id * 3000, 'x');  // changes the size of the file
       if (!file->save(identity)) break;
       node_id++;
       if (!file->remember_peer(5, node_id)) break;
@@ -238,7 +266,7 @@ int in_child(Action action) {
   return WIFEXITED(state) ? WEXITSTATUS(state) : -1;
 }
 
-// A process that holds something until it is told to go.
+// A child process that runs `action` and then waits until it is told to end.
 class HeldProcess {
  public:
   template <typename Action>
@@ -294,7 +322,7 @@ TEST(Identity, a_second_open_in_the_same_process_is_refused) {
 
 TEST(Identity, B6_the_lock_ends_with_its_owner_though_a_child_lives) {
   OK(try_open());
-  HeldProcess child([] {});  // a fork with the lock's descriptor in it
+  HeldProcess child([] {});  // inherits the descriptor of the lock
   CHECK(child.is_ready());
   file.reset();
   OK(try_open());
@@ -326,7 +354,7 @@ TEST(Identity, B6_after_a_kill_a_living_child_is_named_as_that_of_a_dead_pid) {
   waitpid(owner, nullptr, 0);
   FAILS(Code::kBusy, ("a child of dead pid " + std::to_string(owner)).c_str(), try_open());
   for (int descriptor : {ready[0], ready[1], go[0], go[1]})
-    close(descriptor);  // the child ends, and the lock with it
+    close(descriptor);  // ends the child, which releases the lock
   Status status = try_open();
   while (status.code() == Code::kBusy) {
     std::this_thread::yield();

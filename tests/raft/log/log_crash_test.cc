@@ -1,9 +1,9 @@
-// A power failure at every call that changes the disk: during work, and during the recovery from it.
+// The power fails at every call that changes the disk, during normal work and during the recovery.
 //
-// A workload of fixed order is run once per call and seed. Beside it runs a model of what may be found
-// afterwards: the acknowledged state, or a step of the call that was under way. Nothing acknowledged may be
-// missing, nothing else may appear, term and vote never go back, and what one recovery found every later one
-// finds.
+// A fixed workload is run once for each call and seed. A model has the states that may be found afterwards:
+// the acknowledged one, or a step of the call that was interrupted. Nothing acknowledged may be missing,
+// nothing else may appear, term and vote never go back, and all later recoveries find what the first one
+// found.
 #include <functional>
 #include <random>
 
@@ -18,11 +18,11 @@ using Survival = FaultDisk::Survival;
 
 namespace {
 
-// What a log is, as far as its promises go.
+// The content of a log, as far as the log promises to keep it.
 struct Model {
   EntryId start;
   HardState hard_state;
-  std::vector<std::pair<Term, size_t>> entries;  // behind the start
+  std::vector<std::pair<Term, size_t>> entries;  // after the start
 
   [[nodiscard]] Index last() const { return start.index + entries.size(); }
   void truncate(Index from) { entries.resize(std::min<size_t>(entries.size(), from - start.index - 1)); }
@@ -41,11 +41,12 @@ struct Model {
 // Runs the workload against a log, and keeps the states that a crash may leave.
 class Workload {
  public:
-  explicit Workload(FaultDisk& disk) : disk_(disk) {}
+  // `tries`: how often each call is made while there is no space for it.
+  explicit Workload(FaultDisk& disk, int tries = 1) : disk_(disk), tries_(tries) {}
 
   // False as soon as a call fails.
   bool run() { return open() && steps(); }
-  // A workload drawn from a seed.
+  // Runs random steps.
   bool run_random(uint64_t seed, int steps) {
     std::mt19937_64 random(seed);
     bool works = open();
@@ -53,17 +54,28 @@ class Workload {
     return works;
   }
 
-  // All states that may be found now: the first is the acknowledged one.
+  // The code of the call that failed.
+  [[nodiscard]] Code failure() const { return failure_; }
+  // All states that may be found after a crash now. The first one is the acknowledged state.
   [[nodiscard]] const std::vector<std::string>& allowed() const { return allowed_; }
-  // At least that commit index was recorded, and none above the second was ever told.
+  // The recovered commit index is at least the first of these, and at most the second.
   [[nodiscard]] Index commit_recorded() const { return commit_recorded_; }
   [[nodiscard]] Index commit_told() const { return commit_told_; }
 
  private:
   bool open() {
-    Result<std::unique_ptr<Log>> opened = Log::open(disk_, kDirectory, LogFixture().options);
-    if (opened) log_ = std::move(*opened);
-    return opened.is_ok();
+    return works([this] {
+      Result<std::unique_ptr<Log>> opened = Log::open(disk_, kDirectory, LogFixture().options);
+      if (opened) log_ = std::move(*opened);
+      return opened.status();
+    });
+  }
+
+  bool works(const std::function<Status()>& action) {
+    Status done = action();
+    for (int i = 1; i < tries_ && done.code() == Code::kFull; i++) done = action();
+    failure_ = done.code();
+    return done.is_ok();
   }
 
   bool random_step(std::mt19937_64& random) {
@@ -102,11 +114,11 @@ class Workload {
            append(6, Sizes{6000}) && vote(7, 1) && reset({42, 6}) && append(7, Sizes{10});
   }
 
-  // `steps`: the models that may be found while the call runs, besides the one before.
+  // Calls `action`. `steps`: the states that may be found while it runs, besides the state before it.
   bool call(const std::vector<Model>& steps, const std::function<Status()>& action) {
     allowed_ = {model_.text()};
     for (const Model& step : steps) allowed_.push_back(step.text());
-    if (!action().is_ok()) return false;
+    if (!works(action)) return false;
     if (!steps.empty()) model_ = steps.back();
     allowed_ = {model_.text()};
     return true;
@@ -116,7 +128,7 @@ class Workload {
     return replace(model_.last() + 1, term, sizes, commit);
   }
 
-  // Truncation and entries, in one call; while it runs, any first part of it may be found.
+  // Truncates the log and appends entries in one call. While it runs, any first part of this may be found.
   bool replace(Index from, Term term, const std::vector<size_t>& sizes, Index commit = 0) {
     Persist persist;
     persist.commit = commit;
@@ -174,6 +186,8 @@ class Workload {
   }
 
   FaultDisk& disk_;
+  const int tries_;
+  Code failure_ = Code::kOk;
   std::unique_ptr<Log> log_;
   Model model_;
   std::vector<std::string> allowed_{Model().text()};
@@ -193,7 +207,7 @@ std::string joined(const std::vector<std::string>& texts) {
 TEST_GROUP(LogCrash) {
   std::string where;  // for messages
 
-  // Opens the log, compares it with what may be there, and returns what is.
+  // Opens the log, compares it with the allowed states, and returns its text.
   std::string check(FaultDisk & disk, const Workload& work) {
     Result<std::unique_ptr<Log>> log = Log::open(disk, kDirectory, LogFixture().options);
     CHECK_TEXT(log.is_ok(), (where + ": " + log.status().sentence()).c_str());
@@ -323,11 +337,33 @@ TEST(LogCrash, D11_D12_every_call_fails_once_with_EIO_and_with_no_space) {
       FaultDisk disk;
       disk.fail_call(call, code);
       Workload work(disk);
-      bool all_went_well = work.run();  // a left-over file that cannot be removed is told, too
+      bool all_went_well = work.run();  // an old file that cannot be removed is an error, too
       CHECK_FALSE(all_went_well);
       disk.power_loss(Survival::kRandom, call);
       std::string found = check(disk, work);
       check_it_stays(disk, found);
     }
   }
+}
+
+TEST(LogCrash, D12_what_found_no_space_once_is_done_by_the_same_call_again) {
+  const uint64_t calls = calls_of_workload();
+  uint64_t went_on = 0;
+  for (uint64_t call = 1; call <= calls; call++) {
+    // The power fails soon after that call, or when the workload has ended.
+    for (uint64_t crash : {call + 1, call + 2, call + 5, uint64_t{0}}) {
+      where = "no space in call " + std::to_string(call) + ", crash in call " + std::to_string(crash);
+      FaultDisk disk;
+      disk.fail_call(call, Code::kFull);
+      if (crash != 0) disk.crash_at(crash);
+      Workload work(disk, 2);
+      const bool all_went_well = work.run();
+      // After a failed sync the log must not try again, and returns another code than kFull.
+      CHECK_TEXT(all_went_well || work.failure() != Code::kFull, where.c_str());
+      if (all_went_well) went_on++;
+      disk.power_loss(crash % 2 == 0 ? Survival::kRandom : Survival::kEverything, call);
+      check_it_stays(disk, check(disk, work));
+    }
+  }
+  CHECK(went_on > calls / 3);
 }

@@ -1,8 +1,7 @@
-// A log on a faulty disk, with the verbs of the domain: write, vote, truncate, kill, lose power, let a record
-// rot.
+// A log on a faulty disk, with the verbs of the domain: write, vote, truncate, kill, lose power,
+// damage a record.
 //
-// Payloads are a function of (index, term, size), so that a reader knows whether bytes are those of their
-// entry.
+// A payload is a function of (index, term, size), so a reader can tell whether it belongs to its entry.
 #pragma once
 
 #include <memory>
@@ -20,12 +19,12 @@ inline constexpr const char* kDirectory = "node";
 SharedBytes make_payload(Index index, Term term, size_t size);
 Entry make_entry(Index index, Term term, size_t size);
 
-// Everything that a log promises to keep, as one line:
+// Returns everything that a log promises to keep, as one line:
 //   "start 0/0 | vote 3/1 | 1@1#100 2@1#100"    (index@term#payload bytes)
-// Entries are read back; a wrong payload or a failed read becomes part of the text.
+// Entries are read back; a wrong payload or a failed read appears in the text.
 std::string describe(Log& log);
 
-// A record as a test finds it in the files.
+// A record and its place in the files.
 struct FoundRecord {
   std::string path;
   uint64_t offset = 0;
@@ -37,34 +36,35 @@ class LogFixture {
  public:
   LogFixture();
 
-  // --- life ---
+  // --- opening and ending ---
   Status try_open();
-  bool open();  // and it works; else `failure` says why
+  bool open();  // false if it fails; `failure` says why
   bool reopen_after_kill();
   bool reopen_after_power_loss(FaultDisk::Survival survival = FaultDisk::Survival::kNothing,
                                uint64_t seed = 0);
   void close() { log.reset(); }
 
-  // --- work; each is one append ---
+  // --- writing; each call is one append ---
   Status write(int entries, size_t size = 100, Index commit = 0);
-  Status replace_from(Index from, int entries, size_t size = 100);  // truncation and new entries of `term`
+  // Truncates, and appends entries of `term`.
+  Status replace_from(Index from, int entries, size_t size = 100);
   Status write_configuration(const Configuration& configuration);
   Status vote(Term new_term, NodeId candidate);
   Status compact_to(Index index);
   Status reset_to(EntryId last);
 
-  // --- looking ---
+  // --- inspection ---
   std::string text() { return describe(*log); }
-  [[nodiscard]] std::vector<FoundRecord> records()
-      const;  // of all segments, oldest first; payloads are not checked
-  [[nodiscard]] FoundRecord record_of(Index index) const;   // the last one of that entry
+  // Returns the records of all segments, oldest first. Payloads are not checked.
+  [[nodiscard]] std::vector<FoundRecord> records() const;
+  [[nodiscard]] FoundRecord record_of(Index index) const;   // the newest record of that entry
   [[nodiscard]] std::vector<std::string> segments() const;  // paths, oldest first
 
-  // --- harm ---
+  // --- damage ---
   void rot(const FoundRecord& record, uint64_t offset_in_record) {
     disk.flip_bit(record.path, record.offset + offset_in_record);
   }
-  // As if the disk had never got this record's bytes.
+  // Overwrites a record with zeros, as if the disk had never got it.
   void lose(const FoundRecord& record);
 
   FaultDisk disk;

@@ -51,7 +51,7 @@ TEST(Log, X5_term_and_vote_are_durable_before_the_entries_of_the_same_call) {
   Persist persist;
   persist.hard_state = HardState{5, 2};
   persist.entries.push_back(make_entry(1, 5, 10));
-  // Whenever the entry is there, term and vote are; tried at every call.
+  // If the entry survives, term and vote do, too, wherever the power fails.
   for (uint64_t call = 1; call <= 4; call++) {
     LogFixture other;
     CHECK(other.open());
@@ -177,7 +177,7 @@ TEST(Log, entries_are_read_while_others_are_written_and_dropped) {
       Index first = node.log->start().last.index + 1;
       Result<std::vector<Entry>> entries = node.log->read(first, first + 20, 1 << 20);
       if (!entries) {
-        if (entries.status().code() != Code::kNotFound) wrong++;  // dropped in between
+        if (entries.status().code() != Code::kNotFound) wrong++;  // compaction has dropped them meanwhile
         continue;
       }
       for (const Entry& entry : *entries) {
@@ -258,7 +258,7 @@ TEST(Log, compaction_may_leave_truncated_entries_without_those_before_them) {
   OK(node.write(1));  // entry 4 begins the second segment
   node.term = 2;
   OK(node.replace_from(3, 4));
-  OK(node.compact_to(2));  // the first segment goes, and with it the old entry 3
+  OK(node.compact_to(2));  // removes the first segment, with the old entry 3
   LONGS_EQUAL(1, node.segments().size());
   OPENS(node.reopen_after_power_loss());
   LOG_IS("start 2/1 | vote 0/0 | 3@2#100 4@2#100 5@2#100 6@2#100");
@@ -292,7 +292,7 @@ TEST(Log, compaction_below_the_start_does_nothing_and_beyond_the_end_is_refused)
 
 TEST(Log, B12_a_segment_that_cannot_be_removed_is_left_over_and_harmless) {
   for (int i = 0; i < 20; i++) OK(node.write(1, 3000));
-  node.disk.fail_call(3, Code::kIo);  // write and sync of the state, then the first removal
+  node.disk.fail_call(3, Code::kIo);  // calls 1 and 2 store the state; call 3 is the first removal
   FAILS(Code::kIo, "left over", node.compact_to(11));
   OK(node.write(1));
   std::string text = node.text();
@@ -315,7 +315,7 @@ TEST(Log, the_start_keeps_its_configuration) {
 TEST(Log, a_reset_log_is_empty_and_keeps_the_vote) {
   OK(node.vote(4, 2));
   OK(node.write(5, 5000));
-  OK(node.reset_to({3, 2}));  // below the old end: the old entries 4 and 5 are gone
+  OK(node.reset_to({3, 2}));  // before the old end: the old entries 4 and 5 are gone
   LOG_IS("start 3/2 | vote 4/2 |");
   OPENS(node.reopen_after_power_loss());
   LOG_IS("start 3/2 | vote 4/2 |");
@@ -347,17 +347,47 @@ TEST(Log, D11_fsync_EIO_poisons_no_ack_no_retry) {
   FAILS(Code::kPoisoned, first.sentence().c_str(), node.compact_to(1));
   FAILS(Code::kPoisoned, first.sentence().c_str(), node.reset_to({9, 9}));
   FAILS(Code::kPoisoned, first.sentence().c_str(), node.log->append_commit(1));
-  LONGS_EQUAL(calls, node.disk.calls());  // nothing was tried
+  LONGS_EQUAL(calls, node.disk.calls());  // the disk was not called
   STRCMP_EQUAL("1 ", read(1, 1).c_str());
 }
 
 TEST(Log, D12_write_ENOSPC_no_partial_ack) {
   OK(node.write(1));
-  node.disk.fail_call(1, Code::kFull);  // in a segment that had its space: no ordinary shortage
+  node.disk.fail_call(
+      1, Code::kFull);  // a copy-on-write file system needs space even for bytes that were allocated
   FAILS(Code::kFull, "injected", node.write(2));
-  FAILS(Code::kPoisoned, "injected", node.write(1));
+  LONGS_EQUAL(1, node.log->last_index());
   OPENS(node.reopen_after_power_loss(Survival::kEverything));
   LOG_IS("start 0/0 | vote 0/0 | 1@1#100");
+}
+
+TEST(Log, D12_after_a_write_without_space_the_same_call_goes_on) {
+  OK(node.write(1));
+  node.disk.fail_call(1, Code::kFull);
+  FAILS(Code::kFull, "injected", node.write(2));
+  CHECK(node.log->is_short_of_space());
+  LONGS_EQUAL(0, node.log->reserved_bytes());
+  FAILS(Code::kFull, "waits for space", node.reset_to({9, 9}));
+  OK(node.write(2));
+  CHECK_FALSE(node.log->is_short_of_space());
+  OK(node.write(1));
+  OPENS(node.reopen_after_power_loss());
+  LOG_IS("start 0/0 | vote 0/0 | 1@1#100 2@1#100 3@1#100 4@1#100");
+}
+
+TEST(Log, D12_after_a_write_without_space_no_other_call_may_take_its_place) {
+  OK(node.write(1));
+  node.disk.fail_call(1, Code::kFull);
+  FAILS(Code::kFull, "injected", node.write(2));
+  FAILS(Code::kInvalid, "something else", node.log->append({Persist(), Persist()}));
+  FAILS(Code::kPoisoned, "something else", node.write(2));
+}
+
+TEST(Log, D11_a_sync_is_never_tried_again_whatever_its_failure_says) {
+  OK(node.write(1));
+  node.disk.fail_call(2, Code::kFull);
+  FAILS(Code::kIo, "injected", node.write(2));
+  FAILS(Code::kPoisoned, "injected", node.write(2));
 }
 
 TEST(Log, D12_no_space_for_a_segment_is_found_before_anything_is_written) {
@@ -372,7 +402,7 @@ TEST(Log, D12_no_space_for_a_segment_is_found_before_anything_is_written) {
   FAILS(Code::kFull, "no space", node.log->append({persist}));
   LOG_IS("start 0/0 | vote 1/1 | 1@1#4000 2@1#4000");
   node.disk.set_space(1 << 20);
-  OK(node.log->append({persist}));  // the same call, later
+  OK(node.log->append({persist}));  // the same call succeeds later
   OPENS(node.reopen_after_power_loss());
   LONGS_EQUAL(20, node.log->last_index());
   LONGS_EQUAL(2, node.log->hard_state().vote);

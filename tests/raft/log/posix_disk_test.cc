@@ -1,4 +1,4 @@
-// The real disk, in a directory of its own; and the log on it.
+// The real disk in a temporary directory, and the log on it.
 #include <fcntl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -72,7 +72,7 @@ TEST(PosixDisk, a_directory_may_be_there_already_but_a_file_in_its_place_is_told
 }
 
 TEST(PosixDisk, every_descriptor_is_close_on_exec_and_nobody_else_may_read) {
-  int before = open("/dev/null", O_RDONLY | O_CLOEXEC);  // the lowest free number is the file's next
+  int before = open("/dev/null", O_RDONLY | O_CLOEXEC);  // the next file gets the lowest free number
   close(before);
   std::unique_ptr<File> file = create("a");
   CHECK((fcntl(before, F_GETFD) & FD_CLOEXEC) != 0);
@@ -82,7 +82,8 @@ TEST(PosixDisk, every_descriptor_is_close_on_exec_and_nobody_else_may_read) {
 }
 
 TEST(PosixDisk, D15_a_short_write_continues_and_a_refused_one_is_told) {
-  // The limit lets the first part of a write through, and refuses the rest: EFBIG, at that very offset.
+  // With this limit the kernel accepts the first part of a write, and refuses the rest with EFBIG at exactly
+  // that offset.
   rlimit old{};
   CHECK(getrlimit(RLIMIT_FSIZE, &old) == 0);
   auto handler = std::signal(SIGXFSZ, SIG_IGN);

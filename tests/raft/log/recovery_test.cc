@@ -1,5 +1,5 @@
-// What a log makes of the files it finds: the rows of the table in raft/log/recovery.h, and raft.md's storage
-// scenarios D1 to D18 as far as they concern the log.
+// How a log recovers from the files that it finds: the rows of the table in raft/log/recovery.h, and the
+// storage scenarios D1 to D18 of tests/SCENARIOS.md, as far as they concern the log.
 #include "raft/log/recovery.h"
 
 #include "tests/raft/log/check.h"
@@ -9,7 +9,7 @@ using namespace dqlite;
 using namespace dqlite::raft;
 using namespace dqlite::raft::test;
 
-// Opening fails as damage, says what `words` say, and changed nothing in the log.
+// Opening must fail with kCorrupt and a sentence that contains `words`, and must change nothing in the log.
 #define DAMAGED(words)                             \
   do {                                             \
     auto before = contents(node);                  \
@@ -79,7 +79,8 @@ TEST(Recovery, a_truncated_configuration_is_not_told) {
 }
 
 TEST(Recovery, A2_the_commit_index_of_a_batch_is_what_was_durable_before_it) {
-  OK(node.write(3, 100, 3));  // not yet durable when it was written: nothing to record
+  // These entries are not durable when the batch is written, so it records no commit index.
+  OK(node.write(3, 100, 3));
   OPENS(node.reopen_after_power_loss());
   LONGS_EQUAL(0, node.log->recovered().commit);
   OK(node.write(1, 100, 3));
@@ -93,9 +94,9 @@ TEST(Recovery, A2_an_orderly_stop_records_the_commit_index_exactly) {
   OPENS(node.reopen_after_power_loss());
   LONGS_EQUAL(2, node.log->recovered().commit);
   uint64_t syncs = node.log->sync_count();
-  OK(node.log->append_commit(2));  // known already: no write
+  OK(node.log->append_commit(2));  // the log has this one already, so it writes nothing
   LONGS_EQUAL(syncs, node.log->sync_count());
-  OK(node.log->append_commit(9));  // above the log: what is durable
+  OK(node.log->append_commit(9));  // beyond the end of the log: the last durable entry is recorded
   OPENS(node.reopen_after_power_loss());
   LONGS_EQUAL(3, node.log->recovered().commit);
 }
@@ -116,12 +117,11 @@ TEST(Recovery, D1_torn_last_record_truncated) {
 
 TEST(Recovery, D2_A8_torn_batch_of_two_records_is_cut) {
   OK(node.write(1));
-  OK(node.write(2));  // one batch: the disk kept the second record's sectors and not the first's
+  OK(node.write(2));  // one batch, of which the disk loses the first record
   node.lose(node.record_of(2));
   OPENS(node.open());
   LOG_IS("start 0/0 | vote 0/0 | 1@1#100");
-  // The batch that follows gets the same number and the same length: the old second record must not come
-  // back.
+  // The next batch gets the same number and length. The old second record must not come back with it.
   OK(node.write(1));
   OPENS(node.reopen_after_power_loss());
   LOG_IS("start 0/0 | vote 0/0 | 1@1#100 2@1#100");
@@ -140,7 +140,8 @@ TEST(Recovery, A8_what_was_cut_is_zeros_afterwards) {
 }
 
 TEST(Recovery, A8_a_commit_index_never_names_an_entry_of_its_own_batch) {
-  // As a follower's: a truncation, entries that cross into a new segment, and all of it committed.
+  // A follower gets a truncation, entries that continue in a new segment, and the commit index of all of
+  // them.
   Persist persist;
   persist.truncate_from = 2;
   persist.entries = {make_entry(2, 2, 9000), make_entry(3, 2, 9000)};
@@ -163,7 +164,7 @@ TEST(Recovery, A8_a_footer_before_a_truncation_does_not_count_what_replaces_its_
   uint64_t room =
       node.options.segment_bytes - kSegmentHeaderBytes - kBeginBytes - 3 * kRecordHeaderBytes - kFooterBytes;
   OK(node.write(1, room));
-  OK(node.write(1, 8));  // entries 1 and 2: the segment has no room but for its footer
+  OK(node.write(1, 8));  // the segment has room for nothing but its footer after entries 1 and 2
   Persist persist;
   persist.truncate_from = 2;
   persist.entries = {make_entry(2, 2, 100)};
@@ -238,7 +239,7 @@ TEST(Recovery, D4_bit_flip_in_last_committed_record) {
   OK(node.write(2));
   OK(node.log->append_commit(2));
   node.rot(node.record_of(2), kRecordHeaderBytes);
-  DAMAGED("entries 1 to 2 are in doubt");  // the batch of both entries
+  DAMAGED("entries 1 to 2 are in doubt");  // both entries are in one batch
 }
 
 TEST(Recovery, D4_an_entry_below_the_logs_start_is_not_needed_but_its_rot_is_told) {
@@ -258,8 +259,8 @@ TEST(Recovery, D5_all_zero_tail_is_clean_end) {
 
 TEST(Recovery, D6_recycled_segment_old_records_not_read) {
   OK(node.write(2));
-  // The bytes of another segment of this very log, record by record as it was: another salt made their
-  // checksums.
+  // These bytes come from another segment of the same log. Its records have valid checksums, but with another
+  // salt.
   Bytes other = node.disk.content(node.segments()[0]);
   OK(node.reset_to({2, 1}));
   OPENS(node.open());
@@ -271,9 +272,10 @@ TEST(Recovery, D6_recycled_segment_old_records_not_read) {
 TEST(Recovery, D7_lost_write_detected_by_chain) {
   OK(node.write(1));
   node.disk.lose_writes(node.segments()[0]);
-  OK(node.write(1));  // acknowledged, and nowhere
+  OK(node.write(1));  // acknowledged, but the disk has lost it
   OK(node.write(1));
-  OPENS(node.reopen_after_power_loss());  // both gone: as if they had never been; the chain cannot tell
+  // The last batches are gone without a gap, so the chain shows nothing.
+  OPENS(node.reopen_after_power_loss());
   LONGS_EQUAL(1, node.log->last_index());
 }
 
@@ -371,8 +373,7 @@ TEST(Recovery, a_log_whose_oldest_segment_begins_too_late_is_damage) {
   for (int i = 0; i < 5; i++) OK(node.write(1, 4000));
   OK(node.compact_to(4));
   OK(node.write(10, 4000));
-  // The state of before the compaction, with its first segment raised: as if a file had been taken for
-  // another.
+  // This is the state before the compaction, but with a later first segment, as if files had been mixed up.
   DurableState state;
   state.start.last = {1, 1};
   state.first_segment = parse_segment_name(node.segments()[0].substr(5))->sequence;
@@ -407,7 +408,7 @@ TEST(Recovery, D18_what_was_not_synced_is_gone_and_the_rest_is_there) {
 
 TEST(Recovery, A12_what_survived_a_kill_in_the_page_cache_is_durable_before_open_returns) {
   OK(node.write(1));
-  node.disk.crash_at(2);  // the write happens, the sync does not
+  node.disk.crash_at(2);  // the process ends between write and sync
   CHECK_FALSE(node.write(2).is_ok());
   OPENS(node.reopen_after_kill());
   LOG_IS("start 0/0 | vote 0/0 | 1@1#100 2@1#100 3@1#100");
@@ -417,7 +418,7 @@ TEST(Recovery, A12_what_survived_a_kill_in_the_page_cache_is_durable_before_open
 
 TEST(Recovery, A12_what_a_failed_sync_left_in_the_page_cache_is_written_again) {
   OK(node.write(1));
-  node.disk.fail_call(2, Code::kIo);  // the sync: its pages are clean now, and not on the disk
+  node.disk.fail_call(2, Code::kIo);  // the sync fails: its pages count as clean, and are not on the disk
   CHECK_FALSE(node.write(2).is_ok());
   OPENS(node.reopen_after_kill());
   LOG_IS("start 0/0 | vote 0/0 | 1@1#100 2@1#100 3@1#100");
@@ -428,8 +429,8 @@ TEST(Recovery, A12_what_a_failed_sync_left_in_the_page_cache_is_written_again) {
 TEST(Recovery, A12_a_footer_in_the_page_cache_is_made_durable_too) {
   OK(node.write(2, 4000));
   node.disk.set_space(1 << 20);
-  // The next entry needs a new segment: zeros, sync, rename, directory sync, footer, and its sync fails to
-  // happen.
+  // The next entry needs a new segment. That takes zeros, a sync, a rename, a sync of the directory, and a
+  // footer, whose sync does not happen.
   uint64_t calls = 0;
   {
     std::unique_ptr<FaultDisk> dry = node.disk.clone();
@@ -443,7 +444,8 @@ TEST(Recovery, A12_a_footer_in_the_page_cache_is_made_durable_too) {
     calls = dry->calls() - calls;
   }
   OPENS(node.open());
-  node.disk.crash_at(calls - 2);  // the sync of the footer; then the new segment's write and sync
+  // The sync of the footer, which the new segment's write and sync would follow.
+  node.disk.crash_at(calls - 2);
   CHECK_FALSE(node.write(1, 4000).is_ok());
   OPENS(node.reopen_after_kill());
   OPENS(node.reopen_after_power_loss());
@@ -536,10 +538,10 @@ TEST(Recovery, a_log_of_another_cluster_is_refused) {
   options.cluster_id_high = 6;
   Status status = Log::open(fresh, kDirectory, options).status();
   LONGS_EQUAL(static_cast<long>(Code::kRefused), static_cast<long>(status.code()));
-  // That one was left by force, and its segments are still this log's.
+  // A member that was forced out of cluster 5 may still use the segments from there.
   options.former_clusters = {{5, 0}};
   OK(Log::open(fresh, kDirectory, options).status());
-  // A segment of a node that was new belongs to any cluster.
+  // A segment that was written before the node had a cluster belongs to any cluster.
   node.options.cluster_id_high = 6;
   OPENS(node.open());
 }
@@ -558,7 +560,7 @@ TEST(Recovery, a_length_field_that_lies_allocates_nothing) {
   RecordHeader header = last.header;
   header.payload_length = 0xFFFFFFF0;
   Bytes bytes(kRecordHeaderBytes);
-  encode_record_header(header, last.salt, bytes);  // with a right checksum, too
+  encode_record_header(header, last.salt, bytes);  // its checksum is valid
   node.disk.put(last.path, last.offset, bytes);
   OPENS(node.open());
   LOG_IS("start 0/0 | vote 0/0 |");
@@ -584,13 +586,13 @@ TEST_GROUP(PutAside) {
     OPENS(node.open());
     OK(node.vote(3, 2));
   }
-  void put_aside() {
+  void result_of_write() {
     node.options.on_damage = OnDamage::kPutAside;
     node.options.raise_term_to = 4;
     OPENS(node.open());
     node.options.on_damage = OnDamage::kRefuse;
   }
-  // It goes on as any other log does, through a loss of power.
+  // The log takes new entries, and they survive a power failure.
   void goes_on() {
     node.term = 4;
     OK(node.write(2));
@@ -608,7 +610,7 @@ TEST(PutAside, D3_the_readable_part_stays_and_the_log_goes_on_from_there) {
   const FoundRecord third = node.record_of(3);
   node.rot(third, kRecordHeaderBytes + 7);
   const Bytes damaged = node.disk.content(third.path);
-  put_aside();
+  result_of_write();
   LOG_IS("start 0/0 | vote 4/0 | 1@1#100 2@1#100");
   STRCMP_CONTAINS("entries 3 to 5 are in doubt", node.log->damage().c_str());
   LONGS_EQUAL(1, files_aside(node).size());
@@ -623,7 +625,7 @@ TEST(PutAside, D3_a_second_damage_of_the_same_segment_is_kept_beside_the_first) 
     const Index first = node.log->last_index() - 1;
     OK(node.log->append_commit(first + 1));
     node.rot(node.record_of(first), kRecordHeaderBytes);
-    put_aside();
+    result_of_write();
     LONGS_EQUAL(first - 1, node.log->last_index());
     LONGS_EQUAL(round, files_aside(node).size());
   }
@@ -636,7 +638,7 @@ TEST(PutAside, D4_damage_below_the_start_leaves_an_empty_log_behind_the_start) {
   OK(node.write(1));
   OK(node.compact_to(2));
   node.rot(node.record_of(1), kRecordHeaderBytes);
-  put_aside();
+  result_of_write();
   LOG_IS("start 2/1 | vote 4/0 |");
   LONGS_EQUAL(2, node.log->recovered().commit);
   goes_on();
@@ -647,7 +649,7 @@ TEST(PutAside, D13_a_sector_that_cannot_be_read_costs_what_lies_behind_it) {
   OK(node.write(1));
   const FoundRecord last = node.record_of(2);
   node.disk.fail_reads(last.path, last.offset + kRecordHeaderBytes, 8);
-  put_aside();
+  result_of_write();
   LOG_IS("start 0/0 | vote 4/0 | 1@1#100");
   goes_on();
 }
@@ -658,7 +660,7 @@ TEST(PutAside, D14_a_missing_segment_costs_what_lies_behind_it) {
   CHECK(segments.size() >= 3);
   const Index last_of_first = parse_segment_name(segments[1].substr(segments[1].rfind('/') + 1))->first - 1;
   node.disk.drop_file(segments[1]);
-  put_aside();
+  result_of_write();
   LONGS_EQUAL(last_of_first, node.log->last_index());
   LONGS_EQUAL(segments.size() - 2, files_aside(node).size());
   goes_on();
@@ -667,14 +669,14 @@ TEST(PutAside, D14_a_missing_segment_costs_what_lies_behind_it) {
 TEST(PutAside, B12_a_bad_header_costs_its_segment_and_what_lies_behind_it) {
   for (int i = 0; i < 10; i++) OK(node.write(1, 4000));
   for (const std::string& path : node.segments()) node.disk.flip_bit(path, 20);
-  put_aside();
+  result_of_write();
   LOG_IS("start 0/0 | vote 4/0 |");
   goes_on();
 }
 
 TEST(PutAside, a_sound_log_loses_nothing_but_takes_the_term) {
   OK(node.write(3));
-  put_aside();
+  result_of_write();
   LOG_IS("start 0/0 | vote 4/0 | 1@1#100 2@1#100 3@1#100");
   CHECK(node.log->damage().empty() && files_aside(node).empty());
 }
@@ -696,7 +698,7 @@ TEST(PutAside, what_is_kept_readable_is_never_written) {
   CHECK(before == contents(node));
 }
 
-// Whatever is cut off, the next start can go on, and no byte of the log is deleted.
+// Wherever the power fails, the next start can continue, and no byte of the log is deleted.
 TEST(PutAside, S5_a_crash_at_every_call_loses_no_file_and_can_be_gone_on_from) {
   bool through = false;
   for (uint64_t call = 1; !through; call++) {

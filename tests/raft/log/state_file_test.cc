@@ -79,7 +79,7 @@ TEST(StateFile, a_configuration_of_many_blocks_fits) {
   disk.power_loss(Survival::kNothing);
   CHECK(load());
   LONGS_EQUAL(500, file->current().start.configuration.members.size());
-  OK(save_term(7));  // a shorter one after it, in the same slots
+  OK(save_term(7));  // a shorter state in the same slots
   state = DurableState();
   state.hard_state = {8, 108};
   OK(file->save(state));
@@ -91,7 +91,7 @@ TEST(StateFile, D9_meta_slot_torn_uses_other) {
   OK(save_term(2));
   OK(save_term(3));  // in slot 0
   ruin(0);
-  term_is(2);  // and the ruin is repaired with it, so that the other slot may be lost now
+  term_is(2);  // the damaged slot is written again, so the other one may be lost next
   ruin(1);
   term_is(2);
 }
@@ -144,7 +144,7 @@ TEST(StateFile, D10_a_log_with_both_slots_gone_is_not_a_new_one) {
 TEST(StateFile, A12_a_state_that_survived_a_kill_is_durable_when_loaded) {
   OK(save_term(1));
   OK(save_term(2));
-  disk.crash_at(2);  // written, not synced
+  disk.crash_at(2);  // the state is written and not synced
   CHECK_FALSE(save_term(3).is_ok());
   disk.kill();
   term_is(3);
@@ -174,10 +174,10 @@ TEST(StateFile, a_save_never_touches_the_slot_of_the_newest_state) {
 TEST(StateFile, another_format_version_is_refused_not_forgotten) {
   OK(save_term(1));
   Bytes content = disk.content(path(0));
-  // Version 2, with a right checksum: seeded with magic and version.
+  // Version 2 needs another checksum, since magic and version are its seed.
   LONGS_EQUAL(1, content[4]);
   content[4] = 2;
   disk.put(path(0), 0, content);
   StateFile flipped(disk, kDirectory);
-  CHECK(flipped.load().is_ok());  // one flipped byte is rot, and the second copy is there
+  CHECK(flipped.load().is_ok());  // one changed byte is rot, and the second copy is valid
 }

@@ -37,6 +37,37 @@ TEST(Address, everything_else_is_refused_with_an_example) {
   refuses((std::string(300, 'a') + ":1").c_str());
 }
 
+TEST(Address, what_people_type_is_completed) {
+  const char* const whole[][2] = {{"db1", "db1:9001"},
+                                  {"10.0.0.1", "10.0.0.1:9001"},
+                                  {" db1:7000\n", "db1:7000"},
+                                  {"\tdb1 ", "db1:9001"},
+                                  {"[::1]", "[::1]:9001"},
+                                  {"[::1]:7000", "[::1]:7000"},
+                                  {"::1", "[::1]:9001"},
+                                  {"2001:db8::a", "[2001:db8::a]:9001"},
+                                  {"1:2:3:4:5:6:7:8", "[1:2:3:4:5:6:7:8]:9001"},
+                                  {"db1:09001", "db1:09001"}};  // existing nodes have stored such addresses
+  for (const auto& [typed, expected] : whole) {
+    const Result<std::string> address = complete_address(typed);
+    CHECK_TEXT(address.is_ok(), typed);
+    STRCMP_EQUAL(expected, address->c_str());
+  }
+}
+
+TEST(Address, what_is_missing_or_could_be_two_things_is_said) {
+  const auto refused = [](const char* typed, const char* sentence) {
+    STRCMP_CONTAINS(sentence, complete_address(typed).status().sentence().c_str());
+  };
+  refused("7000", "'7000' is a port without a host");
+  refused(":7000", "for example 10.0.0.1:7000");
+  refused("::1:7000", "'::1:7000' may be [::1]:7000 or [::1:7000]:9001");
+  for (const char* typed :
+       {"", " ", "a b", "db1:", "db1:x", "db1:70000", "http://db1", "db1,db2", "::1::2", "[db1]"}) {
+    refused(typed, "is not host:port, for example");
+  }
+}
+
 TEST(Address, numbers_need_no_resolver_and_names_do) {
   sockaddr_storage out;
   CHECK(numeric_socket_address(*parse_address("127.0.0.1:9001"), out));
@@ -45,9 +76,17 @@ TEST(Address, numbers_need_no_resolver_and_names_do) {
   CHECK(resolve_blocking(*parse_address("localhost:9001")).is_ok());
 }
 
+TEST(Address, a_socket_address_has_a_text) {
+  for (const char* text : {"127.0.0.1:9001", "[::1]:9002"}) {
+    sockaddr_storage socket_address;
+    CHECK(numeric_socket_address(*parse_address(text), socket_address));
+    STRCMP_EQUAL(text, numeric_address(reinterpret_cast<const sockaddr&>(socket_address)).text().c_str());
+  }
+}
+
 TEST(Address, wildcards_are_told_from_addresses) {
-  CHECK(is_wildcard(*resolve_blocking(*parse_address("0.0.0.0:1"))));
-  CHECK(is_wildcard(*resolve_blocking(*parse_address("[::]:1"))));
-  CHECK(!is_wildcard(*resolve_blocking(*parse_address("127.0.0.1:1"))));
-  CHECK(!is_wildcard(*resolve_blocking(*parse_address("[::1]:1"))));
+  CHECK(is_wildcard(resolve_blocking(*parse_address("0.0.0.0:1"))->front()));
+  CHECK(is_wildcard(resolve_blocking(*parse_address("[::]:1"))->front()));
+  CHECK(!is_wildcard(resolve_blocking(*parse_address("127.0.0.1:1"))->front()));
+  CHECK(!is_wildcard(resolve_blocking(*parse_address("[::1]:1"))->front()));
 }

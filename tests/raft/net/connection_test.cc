@@ -1,10 +1,11 @@
-// One connection, to a listener that takes it and never reads.
+// A connection to a listener that accepts it and never reads.
 #include "raft/net/connection.h"
 
 #include <CppUTest/TestHarness.h>
 
 #include <chrono>
 
+#include "codec/base/mutex.h"
 #include "tests/raft/net/silent_listener.h"
 
 using namespace dqlite;
@@ -36,7 +37,7 @@ TEST_GROUP(Connection) {
     context.loop = &loop;
   }
   void teardown() override {
-    // Every handle has ended; one that has not must not hold up the tests.
+    // Every libuv handle must have been closed. One that is open must not keep the tests waiting.
     LONGS_EQUAL(0, uv_run(&loop, UV_RUN_NOWAIT));
     LONGS_EQUAL(0, uv_loop_close(&loop));
   }

@@ -1,4 +1,4 @@
-// A listener on loopback that takes connections, and says and reads nothing.
+// A listener on the loopback that accepts connections, and neither sends nor reads anything.
 #pragma once
 
 // clang-format off

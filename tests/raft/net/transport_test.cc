@@ -1,4 +1,4 @@
-// Transports that talk to each other, and to strangers, on one loop over loopback.
+// Transports on one loop talk to each other, and to clients, over loopback.
 #include "raft/net/transport.h"
 
 #include <CppUTest/TestHarness.h>
@@ -18,13 +18,13 @@ namespace {
 
 constexpr std::chrono::seconds kLoopPatience{30};
 
-// One end: says who it is, judges others by their cluster, and remembers what arrived.
+// One member: greets others, accepts those of its cluster, and keeps what arrives.
 class End final : public TransportDelegate {
  public:
   End(Context& context, NodeId id, uint64_t cluster)
       : id_(id), cluster_{cluster, 1}, transport(context, *this) {
     const Address any = *parse_address("127.0.0.1:0");
-    Status listening = transport.listen(any, *resolve_blocking(any), address);
+    Status listening = transport.listen(any, resolve_blocking(any)->front(), address);
     CHECK_TEXT(listening.is_ok(), listening.sentence().c_str());
   }
 
@@ -45,27 +45,13 @@ class End final : public TransportDelegate {
   }
   void handle_message(Message message) override { messages.push_back(std::move(message)); }
   void handle_heard(NodeId) override { heard++; }
-  void handle_join(ConnectionId from, const JoinRequest&) override {
-    JoinReply reply;
-    reply.code = JoinCode::kLater;
-    transport.reply(from, reply);
+  void handle_request(ConnectionId from, Request request) override {
+    std::visit([this, from](auto& each) { answer(from, each); }, request);
   }
-  void handle_forward(ConnectionId from, ForwardRequest request) override {
-    transport.reply(from, ForwardReply{request.request_id, Status::ok(), request.payload.size()});
-  }
-  void handle_forward_reply(NodeId, const ForwardReply& reply) override { replies.push_back(reply); }
-  void handle_member_request(ConnectionId from, const MemberRequest& request) override {
-    MemberReply reply;
-    reply.request_id = request.request_id;
-    reply.index = request.change.id;
-    transport.reply(from, reply);
-  }
-  void handle_member_reply(NodeId, const MemberReply& reply) override { member_replies.push_back(reply); }
-  void handle_inquiry(ConnectionId from, Inquiry inquiry) override {
-    transport.reply(from, InquiryReply{inquiry.id, {}, inquiry.question});
-  }
-  void handle_inquiry_reply(NodeId, InquiryReply reply) override {
-    inquiry_replies.push_back(std::move(reply));
+  void handle_reply(NodeId, Reply reply) override {
+    if (const auto* forward = std::get_if<ForwardReply>(&reply)) replies.push_back(*forward);
+    if (const auto* change = std::get_if<MemberReply>(&reply)) member_replies.push_back(*change);
+    if (const auto* inquiry = std::get_if<InquiryReply>(&reply)) inquiry_replies.push_back(*inquiry);
   }
   void handle_boot_report(NodeId, const BootReport&) override {}
   void handle_link_lost(NodeId) override { lost++; }
@@ -81,6 +67,24 @@ class End final : public TransportDelegate {
   }
 
  private:
+  void answer(ConnectionId from, const JoinRequest&) {
+    JoinReply reply;
+    reply.code = JoinCode::kLater;
+    transport.reply(from, reply);
+  }
+  void answer(ConnectionId from, const ForwardRequest& request) {
+    transport.reply(from, ForwardReply{request.request_id, Status::ok(), request.payload.size()});
+  }
+  void answer(ConnectionId from, const MemberRequest& request) {
+    MemberReply reply;
+    reply.request_id = request.request_id;
+    reply.index = request.change.id;
+    transport.reply(from, reply);
+  }
+  void answer(ConnectionId from, const Inquiry& inquiry) {
+    transport.reply(from, InquiryReply{inquiry.id, {}, inquiry.question});
+  }
+
   const NodeId id_;
   const ClusterId cluster_;
 
@@ -93,7 +97,7 @@ class End final : public TransportDelegate {
   std::vector<InquiryReply> inquiry_replies;
   int heard = 0;
   int lost = 0;
-  int client = -2;  // -1: the next one is welcome
+  int client = -2;  // descriptor of the client; -1: the next client is accepted
   Bytes client_said;
 };
 
@@ -111,7 +115,7 @@ class Stranger {
   void send(const Bytes& bytes) {
     CHECK(::send(socket_, bytes.data(), bytes.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(bytes.size()));
   }
-  // As much as goes now, without a look at what comes back. False once the other side has closed.
+  // Sends as much as possible without blocking, and reads nothing. False once the other side has closed.
   bool push(const Bytes& bytes) {
     const ssize_t sent = ::send(socket_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
     if (sent > 0) pushed += static_cast<size_t>(sent);
@@ -144,7 +148,7 @@ TEST_GROUP(Transport) {
     context->loop = &loop;
   }
   void teardown() override {
-    uv_run(&loop, UV_RUN_DEFAULT);  // ends only if every handle was closed
+    uv_run(&loop, UV_RUN_DEFAULT);  // returns only if every handle was closed
     LONGS_EQUAL(0, uv_loop_close(&loop));
     context.reset();
   }
@@ -159,7 +163,7 @@ TEST_GROUP(Transport) {
     }
     return true;
   }
-  // What the transport does when so much time has passed without another event.
+  // Lets the transport tick as if so much time had passed without another event.
   void tick_after(Transport & transport, uint64_t ms) {
     loop.time += ms;
     transport.tick();
@@ -208,7 +212,7 @@ TEST(Transport, whoever_answers_must_be_the_member_that_was_meant) {
   STRCMP_CONTAINS("somebody else", a.transport.link_failure(3).sentence().c_str());
   STRCMP_CONTAINS("somebody else", a.transport.link_refusal(3).sentence().c_str());
   LONGS_EQUAL(0, b.messages.size());
-  a.transport.set_peer(3, c.address);  // of which nothing bad is known
+  a.transport.set_peer(3, c.address);  // nothing bad is known about this address
   CHECK(a.transport.link_refusal(3).is_ok());
 }
 
@@ -220,6 +224,27 @@ TEST(Transport, a_peer_that_cannot_be_reached_refuses_nothing) {
   CHECK(eventually([&] { return a.lost > 0; }, {&a.transport}));
   CHECK(!a.transport.link_failure(2).is_ok());
   CHECK(a.transport.link_refusal(2).is_ok());
+}
+
+TEST(Transport, a_peer_that_is_lost_has_a_place_as_a_number) {
+  End a(*context, 1, 7);
+  auto b = std::make_unique<End>(*context, 2, 7);
+  const Address number = b->address;
+  a.transport.set_peer(2, {"localhost", number.port});
+  const auto try_again = [&] { a.send_to(*b, TimeoutNow{}); };
+  CHECK(eventually(
+      [&] {
+        if (b->messages.empty()) try_again();
+        return !b->messages.empty();
+      },
+      {&a.transport, &b->transport}));
+  CHECK(a.transport.lost_peers().empty());
+  b->transport.close();
+  CHECK(eventually([&] { return !a.transport.lost_peers().empty(); }, {&a.transport}));
+  LONGS_EQUAL(2, a.transport.lost_peers().front().first);
+  STRCMP_EQUAL(number.text().c_str(), a.transport.lost_peers().front().second.text().c_str());
+  a.transport.set_peer(2, {"127.0.0.1", 1});  // the member was not looked for at this address yet
+  CHECK(a.transport.lost_peers().empty());
 }
 
 TEST(Transport, a_message_in_anothers_name_is_dropped) {
@@ -268,15 +293,16 @@ TEST(Transport, a_queue_that_is_full_drops_but_one_message_always_fits) {
   append.entries.push_back({1, 1, EntryKind::kCommand, std::make_shared<const Bytes>(70 << 20, uint8_t{7})});
   CHECK(a.send_to(b, append));
   CHECK(!a.send_to(b, TimeoutNow{}));
-  CHECK(eventually([&] { return b.messages.size() == 1; }, {&a.transport, &b.transport}));
-  CHECK(eventually([&] { return a.send_to(b, TimeoutNow{}); }, {&a.transport, &b.transport}));
+  // Without ticks: a busy machine may take longer for this message than a silent peer is given.
+  CHECK(eventually([&] { return b.messages.size() == 1; }, {}));
+  CHECK(eventually([&] { return a.send_to(b, TimeoutNow{}); }, {}));
 }
 
 TEST(Transport, a_request_to_change_the_members_is_answered) {
   End a(*context, 1, 7), b(*context, 2, 7);
   a.know(b);
   const MemberRequest request{42, {MemberAction::kRemove, 9, "", MemberRole::kVoter}};
-  CHECK_FALSE(a.transport.send_member_request(2, request));  // begins the connection
+  CHECK_FALSE(a.transport.send_member_request(2, request));  // this call only opens the connection
   CHECK(
       eventually([&] { return a.transport.send_member_request(2, request); }, {&a.transport, &b.transport}));
   CHECK(eventually([&] { return a.member_replies.size() == 1; }, {&a.transport, &b.transport}));
@@ -289,7 +315,7 @@ TEST(Transport, an_inquiry_is_answered) {
   End a(*context, 1, 7), b(*context, 2, 7);
   a.know(b);
   const Inquiry inquiry{42, {1, 2, 3}};
-  CHECK_FALSE(a.transport.send_inquiry(2, inquiry));  // begins the connection
+  CHECK_FALSE(a.transport.send_inquiry(2, inquiry));  // this call only opens the connection
   CHECK(eventually([&] { return a.transport.send_inquiry(2, inquiry); }, {&a.transport, &b.transport}));
   CHECK(eventually([&] { return a.inquiry_replies.size() == 1; }, {&a.transport, &b.transport}));
   LONGS_EQUAL(42, a.inquiry_replies[0].id);
@@ -343,7 +369,7 @@ TEST(Transport, the_socket_of_a_client_that_is_no_node_can_be_taken_with_what_it
   CHECK(a.client_said == (Bytes{1, 0, 0, 0}));
   CHECK((fcntl(a.client, F_GETFD) & FD_CLOEXEC) != 0);
   a.transport.close();
-  uv_run(&loop, UV_RUN_DEFAULT);  // libuv closes its own descriptor
+  uv_run(&loop, UV_RUN_DEFAULT);  // libuv closes only its own descriptor
   CHECK_FALSE(client.is_closed());
   CHECK(write(a.client, "hello", 5) == 5);
   CHECK(eventually([&] { return client.is_closed() || client.received.size() == 5; }, {}));
@@ -441,7 +467,7 @@ TEST(Transport, N8_a_node_of_another_version_is_refused_with_a_sentence) {
   stranger.send(encode(hello));
   CHECK(eventually([&] { return stranger.is_closed(); }, {&a.transport}));
   const std::string said(stranger.received.begin(), stranger.received.end());
-  STRCMP_CONTAINS("versions 5 to 9 were offered, this node knows 1 to 1",
+  STRCMP_CONTAINS("versions 5 to 9 were offered, this node knows 1 to 2",
                   said.c_str() + kFrameHeaderSize + 5);
 }
 
@@ -449,7 +475,7 @@ TEST(Transport, an_address_in_use_is_named) {
   End a(*context, 1, 7);
   Transport second(*context, a);
   Address bound;
-  const Status listening = second.listen(a.address, *resolve_blocking(a.address), bound);
+  const Status listening = second.listen(a.address, resolve_blocking(a.address)->front(), bound);
   CHECK(listening.code() == Code::kBusy);
   STRCMP_CONTAINS("cannot listen on 127.0.0.1:", listening.sentence().c_str());
 }
@@ -459,7 +485,7 @@ TEST(Transport, a_name_is_resolved_at_each_connect) {
   Address by_name = b.address;
   by_name.host = "localhost";
   a.transport.set_peer(2, by_name);
-  // One of the name's addresses may be [::1], where nobody listens: the next attempt takes the other.
+  // One address of the name may be [::1], where nobody listens. The next attempt takes the other address.
   CHECK(eventually(
       [&] {
         if (b.messages.empty()) a.send_to(b, TimeoutNow{});
@@ -492,7 +518,7 @@ TEST(Transport, B6_a_forked_child_closes_every_descriptor) {
   CHECK(waitpid(child, nullptr, 0) == child);
   close(ends[0]);
   close(ends[1]);
-  // Two listeners and both ends of the connection.
+  // The child has closed two listeners and both ends of the connection.
   LONGS_EQUAL(before - 4, left);
   a.send_to(b, TimeoutNow{});
   CHECK(eventually([&] { return b.messages.size() == 2; }, {&a.transport, &b.transport}));

@@ -1,4 +1,4 @@
-// Every message survives the way over the wire, and no bytes can break its reader.
+// Every message is the same after encoding and decoding, and no input can crash a decoder.
 #include "raft/net/wire.h"
 
 #include <CppUTest/TestHarness.h>
@@ -7,6 +7,7 @@
 #include <functional>
 
 #include "codec/checksum.h"
+#include "raft/net/founding_message.h"
 
 using namespace dqlite;
 using namespace dqlite::raft;
@@ -52,14 +53,16 @@ std::vector<Message> all_messages() {
           message(SnapshotAck{77, 8, false, true, {}}),
           message(SnapshotAck{77, 8, false, false, {1, 2, 3}}),
           message(ReadRequest{9}),
-          message(ReadResponse{9, 10})};
+          message(ReadResponse{9, 10}),
+          message(VoteConsent{true}),
+          message(PromiseReport{{{5, 2}, 4}, {{1, {2, 5}}, {3, {1, 4}}}})};
 }
 
 Bytes body_of(const Bytes& frame) {
   return {frame.begin() + kFrameHeaderSize, frame.end()};
 }
 
-// Of every kind of frame, its body and its decoder.
+// A frame's body, and the decoder for it.
 struct Sample {
   Bytes body;
   std::function<Status(ByteView)> decode;
@@ -134,6 +137,24 @@ TEST(Wire, an_append_keeps_each_field) {
   CHECK(append.entries[2].kind == EntryKind::kCommand);
   CHECK(*append.entries[2].payload == *shared("what"));
   CHECK(append.entries[0].payload == nullptr);
+}
+
+TEST(Wire, A13_a_greeting_keeps_the_testimony_and_one_of_an_older_version_has_none) {
+  Hello hello;
+  CHECK_FALSE(decode_hello(body_of(encode(hello)))->peer_record.has_value());
+  hello.peer_record = PeerRecord{9, {8, 7}, {{6, 5}, 2}, {4, 3}};
+  CHECK(decode_hello(body_of(encode(hello)))->peer_record == hello.peer_record);
+  CHECK_FALSE(decode_hello(body_of(encode(hello)))->ended_start.has_value());
+  hello.ended_start = MemberStart{2, 1};
+  CHECK(decode_hello(body_of(encode(hello)))->ended_start == hello.ended_start);
+}
+
+TEST(Wire, A13_a_report_of_promises_keeps_each_field) {
+  const Result<Message> decoded = decode_message(
+      body_of(encode(Message{1, 2, 3, PromiseReport{{{5, 2}, 4}, {{1, {2, 5}}, {3, {1, 4}}}}})));
+  const auto& report = std::get<PromiseReport>(decoded->body);
+  CHECK(report.committed == (HeardCommit{{5, 2}, 4}));
+  CHECK(report.promises == (std::vector<std::pair<NodeId, Promise>>{{1, {2, 5}}, {3, {1, 4}}}));
 }
 
 TEST(Wire, greetings_and_answers_keep_each_field) {
@@ -229,8 +250,8 @@ TEST(Wire, bytes_left_over_are_refused) {
 }
 
 TEST(Wire, no_flipped_byte_breaks_a_decoder) {
-  // What comes out may be wrong (the frame's checksum is there for that), but nothing is read or allocated
-  // beyond.
+  // The result may be wrong, which the frame's checksum finds. But no decoder may read or allocate beyond the
+  // frame.
   for (const Sample& sample : all_samples()) {
     for (size_t at = 0; at < sample.body.size(); at++) {
       for (int bit = 0; bit < 8; bit++) {
@@ -267,6 +288,16 @@ TEST_GROUP(Frame) {
   }
 };
 
+// Nodes of version 1 accept no other version, whatever a greeting offers them.
+TEST(Frame, each_type_carries_the_version_that_brought_it) {
+  const std::vector<std::pair<Bytes, int>> frames{{pong, 1},
+                                                  {long_one, 1},
+                                                  {encode(Hello{}), 1},
+                                                  {encode(FoundingRequest{}), 2},
+                                                  {encode(FoundingReply{}), 2}};
+  for (const auto& [frame, version] : frames) LONGS_EQUAL(version, frame[4]);
+}
+
 TEST(Frame, the_header_is_as_documented) {
   const Bytes ping = encode_empty(FrameType::kPing);
   const uint8_t expected[] = {0x64, 0x71, 0x72, 0x70, 1, 0, 8, 0, 0, 0, 0, 0};
@@ -301,7 +332,7 @@ TEST(Frame, N5_every_flipped_bit_is_found) {
   for (size_t at = 0; at < long_one.size(); at += at < 32 ? 1 : 97) {
     Bytes damaged = long_one;
     damaged[at] ^= 0x10;
-    // A flip in the length makes it wait for more only if the header's checksum is right, which it is not.
+    // A damaged length cannot make the reader wait for more, since the header has a checksum of its own.
     CHECK(!feed(damaged));
   }
 }
@@ -313,7 +344,7 @@ TEST(Frame, N6_a_length_beyond_the_limit_is_refused_with_its_header) {
 }
 
 TEST(Frame, N6_a_claimed_length_is_not_allocated) {
-  // A header that claims 300 MB costs its 24 bytes until more arrives.
+  // Until more arrives, a header that announces a large body takes only its own 24 bytes.
   Bytes large = seal_frame(FrameType::kRaft, Bytes(kFrameHeaderSize + 1000));
   FrameReader reader(kMaxFrameBody);
   reader.append(ByteView(large).first(kFrameHeaderSize));
@@ -328,7 +359,7 @@ TEST(Frame, N8_an_unknown_version_is_refused_with_a_sentence) {
   for (int i = 0; i < 4; i++) newer[12 + static_cast<size_t>(i)] = static_cast<uint8_t>(checksum >> (8 * i));
   const Status status = feed(newer);
   CHECK(status.code() == Code::kUnsupported);
-  STRCMP_CONTAINS("protocol version 9, this node knows 1 to 1", status.sentence().c_str());
+  STRCMP_CONTAINS("protocol version 9, this node knows 1 to 2", status.sentence().c_str());
 }
 
 TEST(Frame, the_first_word_tells_nodes_from_others) {
@@ -338,4 +369,31 @@ TEST(Frame, the_first_word_tells_nodes_from_others) {
   CHECK(classify_first_word(dqlite_client) == FirstWord::kUnknown);
   const Bytes http = {'G', 'E', 'T', ' '};
   CHECK(classify_first_word(http) == FirstWord::kUnknown);
+}
+
+TEST_GROUP(FoundingMessage){};
+
+TEST(FoundingMessage, both_survive_the_way_and_nothing_shorter_or_unknown_is_read) {
+  const Bytes request =
+      body_of(encode(FoundingRequest{FoundingWish::kForce, 7, "db1:9001", "db1:9001,db2:9001"}));
+  const Bytes reply =
+      body_of(encode(FoundingReply{FoundingCode::kBound, true, true, "db2:9001", "db1:9001"}));
+  const Result<FoundingRequest> asked = decode_founding_request(request);
+  CHECK(asked && asked->wish == FoundingWish::kForce && asked->instance == 7);
+  STRCMP_EQUAL("db1:9001 db1:9001,db2:9001", (asked->address + " " + asked->list).c_str());
+  const Result<FoundingReply> said = decode_founding_reply(reply);
+  CHECK(said && said->code == FoundingCode::kBound && said->seeks && said->is_forced);
+  STRCMP_EQUAL("db2:9001 db1:9001", (said->address + " " + said->list).c_str());
+  for (size_t size = 0; size < request.size(); size++)
+    CHECK(!decode_founding_request(ByteView(request).first(size)));
+  for (size_t size = 0; size < reply.size(); size++)
+    CHECK(!decode_founding_reply(ByteView(reply).first(size)));
+  for (uint8_t unknown : {0, 9}) {
+    Bytes changed = request;
+    changed[0] = unknown;
+    CHECK(!decode_founding_request(changed));
+    changed = reply;
+    changed[0] = unknown;
+    CHECK(!decode_founding_reply(changed));
+  }
 }

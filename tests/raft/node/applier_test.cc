@@ -1,4 +1,4 @@
-// The one ordered queue into the state machine, without a node around it [A1 iv].
+// The ordered queue into the state machine, without a node around it [A1 iv].
 #include "raft/node/applier.h"
 
 #include "tests/raft/node/test_node.h"
@@ -11,13 +11,13 @@ using Events = std::vector<std::string>;
 TEST_GROUP(Applier) {
   Checkpoint file;
   FakeMachine machine{file};
-  Published published;
+  SharedNodeState shared;
   std::mutex mutex;
   std::vector<std::pair<uint64_t, Result<Index>>> decided;
   Status failure;
-  Applier applier{std::make_unique<ThreadLane>(),
+  Applier applier{std::make_unique<ThreadExecutor>(),
                   machine,
-                  published,
+                  shared,
                   {[] {},
                    [this](const Status& reason) {
                      std::lock_guard lock(mutex);
@@ -32,7 +32,7 @@ TEST_GROUP(Applier) {
     WORKS(applier.start());
     applier.begin(nullptr, 0);
   }
-  // Everything put so far was handled.
+  // Waits until everything in the queue has been handled.
   void settle() {
     applier.close();
     CHECK(applier.wait_ended(patience()));
@@ -102,14 +102,14 @@ TEST(Applier, what_was_overwritten_is_dropped_when_an_entry_of_a_later_term_is_c
   for (Index index = 1; index <= 4; index++) applier.appended({index, 1}, {index, 0});
   applier.truncated(3);
   applier.apply({command(1, 1, "x"), command(2, 1, "y")});
-  applier.apply({noop(3, 2)});  // entry 4 cannot come behind it any more
+  applier.apply({noop(3, 2)});  // after this one, entry 4 of term 1 cannot come back
   settle();
   CHECK(machine.events() == (Events{"applied x", "own 1", "applied y", "own 2", "dropped 3", "dropped 4"}));
   CHECK(machine.drop_reason(4).code() == Code::kNotCommitted);
 }
 
-// Entry 2 of term 1 is on two of five disks. The leader of term 2, which nobody else hears, overwrites it on one of
-// them; the other leads term 3 and brings it back.
+// Entry 2 of term 1 is on two of five disks. The leader of term 2, which only one member hears, overwrites it
+// on that member's disk. The other member with the entry leads term 3 and brings it back.
 TEST(Applier, R2_an_entry_that_was_overwritten_and_comes_back_is_own) {
   applier.appended({1, 1}, {7, 0});
   applier.appended({2, 1}, {8, 0});
@@ -155,7 +155,7 @@ TEST(Applier, a_snapshot_leaves_the_fate_of_what_it_covers_unknown) {
   WORKS(installed);
   CHECK(machine.events() == (Events{"installed", "dropped 7", "applied c"}));
   CHECK(machine.drop_reason(7).code() == Code::kUnknown);
-  LONGS_EQUAL(11, published.applied.load());
+  LONGS_EQUAL(11, shared.applied.load());
 }
 
 TEST(Applier, a_gap_is_refused_before_it_is_applied) {
@@ -163,7 +163,7 @@ TEST(Applier, a_gap_is_refused_before_it_is_applied) {
   applier.apply({command(2, 1, "y")});
   settle();
   CHECK(machine.events() == (Events{"applied x"}));
-  // Before the state machine sees it, which has eyes of its own here.
+  // The applier finds the gap itself, before the state machine sees the entry.
   FAILS_WITH(Code::kCorrupt, "entry 3 was to be applied behind entry 1", failure);
 }
 
@@ -172,8 +172,8 @@ TEST(Applier, nothing_is_applied_or_answered_after_the_poison) {
   CHECK(applier.wait_ended(patience()));
   Checkpoint empty;
   FakeMachine other(empty);
-  Published fresh;
-  Applier second(std::make_unique<ThreadLane>(), other, fresh,
+  SharedNodeState fresh;
+  Applier second(std::make_unique<ThreadExecutor>(), other, fresh,
                  {[] {}, [](const Status&) {}, [](uint64_t, const Result<Index>&) {}});
   second.begin(nullptr, 0);
   second.apply({command(1, 1, "x")});

@@ -2,19 +2,22 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include "codec/base/clock.h"
+
+using dqlite::Clock;
 using namespace dqlite::raft;
 using std::chrono::microseconds;
 using std::chrono::milliseconds;
 
 TEST_GROUP(BusyPoll) {
   BusyPoll poll;
-  BusyPoll::Clock::time_point now{std::chrono::hours(1)};
+  Clock::time_point now{std::chrono::hours(1)};
 
-  void waits(int count, BusyPoll::Clock::duration each) {
+  void waits(int count, Clock::duration each) {
     for (int i = 0; i < count; i++) poll.ended(each);
   }
   [[nodiscard]] bool looks_out() const {
-    return poll.patience(now) > BusyPoll::Clock::duration::zero();
+    return poll.patience(now) > Clock::duration::zero();
   }
 };
 
@@ -35,7 +38,7 @@ TEST(BusyPoll, one_long_wait_and_the_next_ones_are_slept_through) {
   CHECK(looks_out());
 }
 
-// Every third wait of a leader with a COMMIT each millisecond is a long one: it is never worth it.
+// A leader with one COMMIT in each millisecond waits long every third time, so polling never pays.
 TEST(BusyPoll, who_has_pauses_sleeps) {
   for (int commit = 0; commit < 100; commit++) {
     waits(2, microseconds(100));
@@ -46,14 +49,14 @@ TEST(BusyPoll, who_has_pauses_sleeps) {
 
 TEST(BusyPoll, who_is_kept_away_from_its_processor_sleeps_for_a_hundred_times_as_long) {
   waits(BusyPoll::kShortWaitsInARow, microseconds(50));
-  poll.looked(now, now + microseconds(100));  // another thread had little to do
+  poll.looked(now, now + microseconds(100));  // the loop was away from the processor for a moment
   CHECK(looks_out());
   poll.looked(now, now + milliseconds(50));
   now += milliseconds(5049);
   CHECK_FALSE(looks_out());
   now += milliseconds(1);
   CHECK(looks_out());
-  // The process was stopped.
+  // The process was stopped for an hour.
   poll.looked(now, now + std::chrono::hours(1));
   now += std::chrono::hours(1) + BusyPoll::kLongestSleep;
   CHECK(looks_out());

@@ -1,5 +1,4 @@
-// A state machine for tests of the node: the list of all commands applied, with a checkpoint that survives
-// its life.
+// State machine for tests of the node: the list of all applied commands.
 //
 // `Checkpoint` stands for the database file: it outlives the machine, as a file outlives a process.
 // Thread-safe; every wait is for a condition.
@@ -11,11 +10,12 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "raft/state_machine.h"
 
 namespace dqlite::raft {
 
-// How long a test waits for what must happen.
+// Time that a test waits for what must happen.
 constexpr std::chrono::seconds kPatience{60};
 
 struct Checkpoint {
@@ -48,23 +48,23 @@ class FakeMachine final : public StateMachine {
 
   // --- tests ---
   void checkpoint();
-  void install();  // what came in
+  void install();  // the snapshot that came in
   void write_incoming(uint64_t offset, ByteView bytes);
   [[nodiscard]] Bytes incoming() const;
-  // Whoever stores an arriving snapshot waits there until `open_gate`.
+  // Makes the thread that stores an arriving snapshot wait at this size until `open_gate`.
   void hold_incoming_at(uint64_t bytes);
   bool wait_incoming_held() const;
-  // Written in this life.
+  // Bytes of snapshots that this machine has stored.
   [[nodiscard]] uint64_t incoming_bytes_written() const;
-  // Questions wait until `answer_inquiries`.
+  // Makes questions wait until `answer_inquiries`.
   void hold_inquiries();
   void answer_inquiries();
   [[nodiscard]] size_t held_inquiries() const;
-  // The next apply fails so.
+  // Makes the next apply fail with this status.
   void fail_with(const Status& status);
-  // The next apply finds no memory.
+  // Makes the next apply run out of memory.
   void fail_by_exception();
-  // Every apply waits until `open` again.
+  // Makes every apply wait until `open_gate`.
   void close_gate();
   void open_gate();
 
@@ -88,7 +88,7 @@ class FakeMachine final : public StateMachine {
   Checkpoint& file_;
   std::vector<std::string> commands_;
   EntryId applied_;
-  EntryId held_;  // at the beginning; what comes of it again is skipped, as databases do
+  EntryId held_;  // at the start; entries up to here are skipped, as by databases
   std::vector<std::string> events_;
   std::vector<std::pair<ProposalId, Status>> dropped_;
   Status failure_;

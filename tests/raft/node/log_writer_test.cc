@@ -2,7 +2,7 @@
 #include "raft/node/log_writer.h"
 
 #include "tests/raft/log/fault_disk.h"
-#include "tests/raft/node/hand_lane.h"
+#include "tests/raft/node/manual_executor.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
@@ -15,7 +15,7 @@ TEST_GROUP(LogWriter) {
   std::mutex mutex;
   std::vector<Status> failures;
   std::vector<Status> fullness;
-  LogWriter writer{std::make_unique<ThreadLane>(),
+  LogWriter writer{std::make_unique<ThreadExecutor>(),
                    {[] {},
                     [this](const Status& reason) {
                       std::lock_guard lock(mutex);
@@ -39,7 +39,7 @@ TEST_GROUP(LogWriter) {
   void open_log() {
     LogOptions options;
     options.segment_bytes = 64 << 10;
-    options.spare_segments = 0;  // whose thread would take the failure that is meant for the writer
+    options.spare_segments = 0;  // their thread would get the failure that is meant for the writer
     Result<std::unique_ptr<Log>> opened = Log::open(disk, "n", options);
     WORKS(opened.status());
     log = std::move(*opened);
@@ -96,11 +96,24 @@ TEST(LogWriter, B5_a_full_disk_is_waited_out_and_loses_nothing) {
   LONGS_EQUAL(0, failures.size());
 }
 
-// What waits behind a batch, such as a vote, waits for one sync of bounded size.
+// A copy-on-write file system may need space for bytes that were allocated.
+TEST(LogWriter, B5_a_disk_without_space_for_what_had_its_space_is_waited_out) {
+  put(1, 100);
+  CHECK(eventually([this] { return writer.durable_token() == 1; }));
+  disk.fail_call(1, Code::kFull);
+  put(2, 100);
+  CHECK(eventually([this] { return writer.durable_token() == 2; }));
+  settle(0);
+  LONGS_EQUAL(2, log->last_index());
+  LONGS_EQUAL(2, fullness.size());
+  LONGS_EQUAL(0, failures.size());
+}
+
+// A vote may have to wait behind a batch, so a batch takes one sync of bounded size.
 TEST(LogWriter, C7_a_batch_is_hardly_larger_than_a_megabyte) {
-  auto* lane = new HandLane;
+  auto* executor = new ManualExecutor;
   int batches = 0;
-  LogWriter by_hand{std::unique_ptr<Lane>(lane),
+  LogWriter by_hand{std::unique_ptr<SerialExecutor>(executor),
                     {[&] { batches++; }, [](const Status&) {}, [](const Status&) {}}};
   WORKS(by_hand.start());
   by_hand.begin(log);
@@ -113,11 +126,11 @@ TEST(LogWriter, C7_a_batch_is_hardly_larger_than_a_megabyte) {
     by_hand.put(std::move(persist));
   }
   by_hand.wake();
-  CHECK(lane->run());
+  CHECK(executor->run());
   LONGS_EQUAL(4, batches);
   LONGS_EQUAL(8, by_hand.durable_token());
   by_hand.close(0);
-  CHECK(lane->run());
+  CHECK(executor->run());
 }
 
 TEST(LogWriter, D11_a_failed_sync_is_told_once_and_nothing_is_durable_afterwards) {
@@ -134,10 +147,10 @@ TEST(LogWriter, D11_a_failed_sync_is_told_once_and_nothing_is_durable_afterwards
   LONGS_EQUAL(1, writer.durable_token());
 }
 
-// On a lane without a thread: what it waits for is the lane's next call.
+// This executor has no thread. The writer waits until the test runs the executor again.
 TEST(LogWriter, B5_a_full_disk_is_asked_again_after_a_rest_and_given_up_at_the_close) {
-  auto owned = std::make_unique<HandLane>();
-  HandLane& lane = *owned;
+  auto owned = std::make_unique<ManualExecutor>();
+  ManualExecutor& executor = *owned;
   int full = 0;
   int failed = 0;
   LogWriter by_hand(std::move(owned),
@@ -150,17 +163,17 @@ TEST(LogWriter, B5_a_full_disk_is_asked_again_after_a_rest_and_given_up_at_the_c
   persist.entries.push_back(
       {1, 1, EntryKind::kCommand, std::make_shared<const Bytes>(size_t{200} << 10, uint8_t{1})});
   by_hand.put(std::move(persist));
-  CHECK_FALSE(lane.run());
+  CHECK_FALSE(executor.run());
   by_hand.wake();
   for (int i = 0; i < 3; i++) {
-    CHECK(lane.run());
-    CHECK(lane.rests());
-    CHECK_FALSE(lane.run());
-    lane.end_rest();
+    CHECK(executor.run());
+    CHECK(executor.rests());
+    CHECK_FALSE(executor.run());
+    executor.end_rest();
   }
   LONGS_EQUAL(1, full);
   by_hand.close(0);
-  CHECK(lane.run());
+  CHECK(executor.run());
   CHECK(by_hand.wait_ended(patience()));
   LONGS_EQUAL(1, failed);
   LONGS_EQUAL(0, by_hand.durable_token());

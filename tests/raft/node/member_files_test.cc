@@ -1,8 +1,8 @@
-// Becoming a member, and installing a snapshot, with the power cut at every call to the disk.
+// A node becomes a member, or installs a snapshot, and the power fails at every call to the disk.
 #include "raft/node/member_files.h"
 
-#include "raft/node/install_note.h"
-#include "raft/node/repair_note.h"
+#include "raft/node/install_marker.h"
+#include "raft/node/repair_marker.h"
 #include "tests/raft/log/fault_disk.h"
 #include "tests/raft/node/test_node.h"
 
@@ -11,7 +11,7 @@ using namespace dqlite::raft;
 using dqlite::raft::test::FaultDisk;
 
 TEST_GROUP(MemberFiles) {
-  TemporaryDirectory directory;  // the lock is a real file
+  TemporaryDirectory directory;  // the lock is a file on the real disk
   std::unique_ptr<FaultDisk> disk_memory;
   NodeOptions options;
   std::unique_ptr<IdentityFile> identity;
@@ -24,7 +24,7 @@ TEST_GROUP(MemberFiles) {
     options.segment_bytes = 64 << 10;
     new_disk();
   }
-  // The path of the real directory, durably there; nothing in it.
+  // Creates an empty disk on which the path of the real directory is durable.
   void new_disk() {
     identity.reset();
     file = {};
@@ -50,8 +50,8 @@ TEST_GROUP(MemberFiles) {
     if (opened) identity = std::move(*opened);
     return opened.status();
   }
-  // Runs `step` with the power cut at its first call, its second, …, and `check` after each restart, until a
-  // run gets through. Each run begins with an empty disk.
+  // Runs `step` and cuts the power at its first call, at its second, and so on, until a run completes.
+  // `check` runs after each restart. Each run begins with an empty disk.
   template <typename Step, typename Check>
   void cut_everywhere(Step step, Check check) {
     for (uint64_t seed = 0; seed < 3; seed++) {
@@ -71,7 +71,7 @@ TEST_GROUP(MemberFiles) {
     }
   }
 
-  // A life that ended with entries of `term` up to 10 in the log, and the note of an install at {5, 4}.
+  // Leaves a log with entries of `term` up to 10, and the marker of an unfinished installation at {5, 4}.
   void leave_note_beside_log(Term term) {
     WORKS(begin_life());
     {
@@ -84,7 +84,7 @@ TEST_GROUP(MemberFiles) {
         persist.entries.push_back({index, term, EntryKind::kNoop, nullptr});
       WORKS(files->log->append({persist}));
     }
-    WORKS(write_install_note(disk(), directory.path(), {{5, 4}, {}, 1}));
+    WORKS(write_install_marker(disk(), directory.path(), {{5, 4}, {}, 1}));
   }
 };
 
@@ -104,6 +104,29 @@ TEST(MemberFiles, B7_a_founding_cut_off_anywhere_leaves_a_new_node_or_a_founder)
     LONGS_EQUAL(1, files->recovered.configurations.size());
     LONGS_EQUAL(1, files->recovered.configurations[0].second.members.at(0).id);
   });
+}
+
+TEST(MemberFiles, a_founding_that_failed_leaves_no_founder_unless_it_says_that_it_may) {
+  size_t in_doubt = 0;
+  bool through = false;
+  for (uint64_t call = 1; !through; call++) {
+    CHECK(call < 500);
+    new_disk();
+    WORKS(begin_life());
+    disk().fail_call(call, Code::kIo);
+    const Status founded = found_cluster(disk(), options, *identity, "here:1", false, *machine).status();
+    disk().fail_call(0, Code::kIo);
+    through = founded.is_ok();
+    const bool knows_it = identity->identity().node_id != 0;
+    identity.reset();
+    disk().power_loss(FaultDisk::Survival::kEverything);
+    WORKS(begin_life());
+    const bool is_founder = identity->identity().node_id != 0;
+    if (!is_founder || knows_it) continue;
+    CHECK(founded.code() == Code::kPoisoned);
+    in_doubt++;
+  }
+  CHECK(in_doubt > 0);
 }
 
 TEST(MemberFiles, B8_an_adoption_cut_off_anywhere_leaves_a_new_node_or_a_founder) {
@@ -158,7 +181,7 @@ TEST(MemberFiles, a_log_that_is_not_of_this_nodes_making_is_never_removed) {
   LogOptions log_options;
   log_options.cluster_id_high = log_options.cluster_id_low = 7;
   {
-    // Of a member whose identity file was lost; the node would be new otherwise.
+    // This log belongs to a member that has lost its identity file. Without the log the node would be new.
     WORKS(begin_life());
     Result<std::unique_ptr<Log>> log = Log::open(disk(), directory.path(), log_options);
     WORKS(log.status());
@@ -177,7 +200,7 @@ TEST(MemberFiles, S5_an_install_cut_off_anywhere_leaves_state_and_log_in_agreeme
   const auto install = [&]() -> Status {
     Result<MemberFiles> files = found_cluster(disk(), options, *identity, "here:1", false, *machine);
     if (!files) return files.status();
-    Status done = write_install_note(disk(), directory.path(), start);
+    Status done = write_install_marker(disk(), directory.path(), start);
     if (!done) return done;
     machine->write_incoming(0, encode({start.last, {"x"}}));
     machine->install();
@@ -191,7 +214,7 @@ TEST(MemberFiles, S5_an_install_cut_off_anywhere_leaves_state_and_log_in_agreeme
     CHECK(installed || !through);
     LONGS_EQUAL(installed ? 100 : 0, files->recovered.start.last.index);
     LONGS_EQUAL(installed ? 100 : 1, files->recovered.last_index);
-    Result<std::optional<LogStart>> note = read_install_note(disk(), directory.path());
+    Result<std::optional<LogStart>> note = read_install_marker(disk(), directory.path());
     CHECK(note.is_ok() && !*note);
   });
 }
@@ -204,7 +227,7 @@ TEST(MemberFiles, a_log_that_reached_a_snapshot_by_itself_outlives_the_note_of_i
   WORKS(files.status());
   LONGS_EQUAL(0, files->recovered.start.last.index);
   LONGS_EQUAL(10, files->recovered.last_index);
-  Result<std::optional<LogStart>> note = read_install_note(disk(), directory.path());
+  Result<std::optional<LogStart>> note = read_install_marker(disk(), directory.path());
   CHECK(note.is_ok() && !*note);
 }
 
@@ -243,7 +266,7 @@ TEST(MemberFiles, D3_a_repair_cut_off_anywhere_leaves_the_damage_as_it_was_or_a_
   cut_everywhere(damage_and_open, [&](bool) {
     Result<MemberFiles> files = open();
     WORKS(files.status());
-    CHECK(files->recovered.mute_below > 4);  // what it may have voted in
+    CHECK(files->recovered.mute_below > 4);  // above every term in which it may have voted
     LONGS_EQUAL(files->recovered.mute_below, files->recovered.hard_state.term);
     LONGS_EQUAL(0, files->recovered.hard_state.vote);
     CHECK(files->recovered.last_index < 3);
@@ -254,10 +277,10 @@ TEST(MemberFiles, D3_a_repair_cut_off_anywhere_leaves_the_damage_as_it_was_or_a_
 TEST(MemberFiles, D13_a_sector_that_can_be_read_again_has_cost_nothing) {
   WORKS(begin_life());
   WORKS(enter_cluster(disk(), options, *identity, {7, 7}, 5, *machine).status());
-  WORKS(write_repair_note(disk(), directory.path(), {9, "unreadable for a while"}));
+  WORKS(write_repair_marker(disk(), directory.path(), {9, "unreadable for a while"}));
   Result<MemberFiles> files = open_member_files(disk(), options, *identity, *machine);
   WORKS(files.status());
   LONGS_EQUAL(0, files->recovered.mute_below);
-  Result<std::optional<RepairNote>> note = read_repair_note(disk(), directory.path());
+  Result<std::optional<RepairMarker>> note = read_repair_marker(disk(), directory.path());
   CHECK(note.is_ok() && !*note);
 }

@@ -1,5 +1,5 @@
-// Members whose logs are damaged while they are down: what they show, when they vote again, and that nothing
-// committed is lost meanwhile (raft.md D3 to D14, 5.2, 5.4).
+// Logs are damaged while their members are down: what the members show, when they vote again, and that
+// nothing committed is lost meanwhile [C4, D3].
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
@@ -40,7 +40,7 @@ struct RecordPlace {
   RecordHeader header;
 };
 
-// The record of the entry that carries this command.
+// Finds the record of the entry with this command.
 RecordPlace record_of(const TestNode& node, const std::string& command) {
   for (const std::string& path : files_of(node, "log-")) {
     const Bytes bytes = content_of(path);
@@ -63,14 +63,10 @@ void flip_byte(const std::string& path, uint64_t offset) {
   put(path, offset, Bytes{byte});
 }
 
-// In the payload of this command's entry.
+// Damages the payload of the entry with this command.
 void rot(const TestNode& node, const std::string& command) {
   const RecordPlace place = record_of(node, command);
   flip_byte(place.path, place.offset + kRecordHeaderBytes);
-}
-
-Deadline a_while() {
-  return Clock::now() + std::chrono::seconds(1);  // several elections
 }
 
 }  // namespace
@@ -88,7 +84,7 @@ TEST_GROUP(NodeDamage) {
     std::string text = "command " + std::to_string(i);
     return text + std::string(std::max(size, text.size()) - text.size(), '.');
   }
-  // It opens, gets well by itself, and has everything again; its damaged files are still there.
+  // The node starts, repairs itself and gets all entries again. Its damaged files are kept.
   void heals(TestNode & node, TestNode & other) {
     node.start();
     CHECK(eventually([&] { return node.node->status().warning.empty(); }));
@@ -109,12 +105,12 @@ TEST(NodeDamage, D3_damaged_follower_repairs_itself_and_votes_again) {
   rot(c, name(10));
   heals(c, a);
   LONGS_EQUAL(1, files_of(c, "damaged-log-").size());
-  // Two of three are needed to elect, and two are left: c is one of them, whoever goes.
+  // Two votes of three elect a leader. Without the present leader, one of them must come from c.
   TestNode& leader = leader_of({&a, &b});
   TestNode& other = &leader == &a ? b : a;
   leader.kill();
   write_somewhere({&other, &c}, "with the vote of c");
-  // Also in its next life, from the log that was repaired.
+  // The repaired log also works after another restart.
   c.stop();
   c.start();
   CHECK(c.node->status().warning.empty());
@@ -138,16 +134,16 @@ TEST(NodeDamage, D4_faulty_node_does_not_vote_until_repaired) {
   const std::string path = record_of(c, "everywhere").path;
   b.start();
   c.start();
-  // With the vote of c the node b would win, and the entry be lost.
+  // With the vote of c, node b would win and the entry would be lost.
   FAILS_WITH(Code::kNoQuorum, "", b.node->wait_leader(a_while()));
   const std::string warning = c.node->status().warning;
   STRCMP_CONTAINS(path.c_str(), warning.c_str());
   STRCMP_CONTAINS("offset", warning.c_str());
   STRCMP_CONTAINS("are in doubt", warning.c_str());
   STRCMP_CONTAINS("neither votes nor campaigns", warning.c_str());
-  CHECK(c.machine->has_event("applied everywhere"));  // what is readable is there to be read
+  CHECK(c.machine->has_event("applied everywhere"));  // readable entries are applied
   CHECK(!c.node->is_caught_up());
-  // Also in its next life, in which nothing looks damaged any more.
+  // The member stays mute after a restart, although its log does not look damaged any more.
   c.kill();
   c.start();
   FAILS_WITH(Code::kNoQuorum, "", b.node->wait_leader(a_while()));
@@ -156,7 +152,7 @@ TEST(NodeDamage, D4_faulty_node_does_not_vote_until_repaired) {
   CHECK(b.machine->wait_event("applied on a and c only"));
   CHECK(c.machine->wait_event("applied on a and c only"));
   CHECK(eventually([this] { return c.node->status().warning.empty(); }));
-  // The entry outlives its leader now: c knows it again.
+  // The entry survives without `a` now, since `c` has it again.
   a.kill();
   write_somewhere({&b, &c}, "without a");
   CHECK(b.machine->has_event("applied on a and c only"));
@@ -272,7 +268,7 @@ TEST(NodeDamage, D3_a_node_that_is_alone_shows_what_is_readable_and_says_what_ca
   a.stop();
   CHECK(before == content_of(place.path));
   CHECK(files_of(a, "damaged-").empty() && files_of(a, "repairing").empty());
-  // The file comes back, and with it everything.
+  // With the file repaired, all entries are there again.
   flip_byte(place.path, place.offset + kRecordHeaderBytes);
   a.start();
   leader_of({&a}).write("more");
@@ -293,7 +289,7 @@ TEST(NodeDamage, D10_a_node_without_term_and_vote_is_there_to_be_read_and_takes_
   STRCMP_CONTAINS("term and vote cannot be read", c.node->status().fault.c_str());
   STRCMP_CONTAINS("let it join again", c.node->status().fault.c_str());
   LONGS_EQUAL(5, c.machine->commands().size());
-  // It gives no vote: one of the others alone cannot lead.
+  // The node does not vote, so one of the others alone cannot lead.
   TestNode& leader = leader_of({&a, &b});
   TestNode& other = &leader == &a ? b : a;
   leader.kill();

@@ -1,4 +1,4 @@
-// A node that doubts its own copy leaves it to others to lead.
+// A node that is in doubt about its own copy does not lead.
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
@@ -48,7 +48,8 @@ TEST(NodeDoubt, B9_a_leader_in_doubt_like_all_others_hands_over_when_one_of_them
   found_three(a, b, c);
   for (TestNode* each : {&b, &c, &a}) each->node->set_doubt("rot");
   CHECK(eventually([this] { return warns(a, "rot") && warns(b, "rot") && warns(c, "rot"); }));
-  a.write("x");
+  write_somewhere({&a, &b, &c},
+                  "x");  // while leadership is offered to the others, the leader takes no writes
   c.node->set_doubt("");
   CHECK(eventually([this] { return c.leads(); }));
 }

@@ -1,4 +1,5 @@
-// Questions from one member's state machine to another's, on whole nodes.
+// State machines of different members ask each other questions, on whole nodes.
+#include "codec/base/clock.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;

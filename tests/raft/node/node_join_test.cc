@@ -1,7 +1,9 @@
-// Bootstrap, join and identity: what must not make two clusters of one [B7].
+// Bootstrap, join and identity: one cluster must never become two [B7].
 #include <filesystem>
 
+#include "codec/base/clock.h"
 #include "raft/net/exchange.h"
+#include "tests/lib/directory_copy.h"
 #include "tests/raft/net/silent_listener.h"
 #include "tests/raft/node/test_node.h"
 
@@ -16,7 +18,8 @@ Deadline soon() {
   return Clock::now() + std::chrono::milliseconds(300);
 }
 
-// Asks again until the time-out says so: a slow disk may need longer for the target alone than one join waits.
+// Tries to join until the time-out gives this reason. On a slow disk, storing the target alone may take
+// longer than one attempt.
 bool times_out_with(const TestNode& node, const std::string& target, const std::string& reason) {
   return eventually([&] {
     const Status asked = node.node->join(target, soon());
@@ -25,7 +28,7 @@ bool times_out_with(const TestNode& node, const std::string& target, const std::
   });
 }
 
-// As if it had died between its request and the answer.
+// Leaves the node as if it had been killed between its request and the answer.
 void begin_join(const TestNode& node, const std::string& target) {
   Result<std::unique_ptr<IdentityFile>> file = IdentityFile::open(posix_disk(), node.options.directory);
   WORKS(file.status());
@@ -34,7 +37,7 @@ void begin_join(const TestNode& node, const std::string& target) {
   WORKS((*file)->save(identity));
 }
 
-// Asks in the name of a node that is not running.
+// Sends a join request for a node that does not run.
 net::JoinReply ask_to_join(const std::string& target, uint64_t instance, const std::string& address) {
   uv_loop_t loop;
   uv_loop_init(&loop);
@@ -75,6 +78,7 @@ TEST(NodeJoin, B7_a_join_waits_for_a_target_that_is_new_until_somebody_writes_th
   a.found();
   a.write("x");
   b.join(a);
+  CHECK(b.machine->wait_event("applied x"));  // the entry may come after the join has returned
   CHECK(b.machine->commands() == Commands{"x"});
 }
 
@@ -121,12 +125,12 @@ TEST(NodeJoin, B7_two_new_nodes_that_join_each_other_are_told_so) {
   a.start();
   b.start();
   CHECK(times_out_with(b, a.address(), "yet: write there first"));
-  // Whoever asks the other first is told, and a node that nobody can have counted as a member gives up then.
-  // One that was restarted does not know that, and goes on: so it is member a that is told here.
+  // If two new nodes join each other, the first to ask is told so. It gives up, unless a cluster may count it
+  // as a member already. After its restart `b` no longer knows that, and goes on. So the test asks `a`.
   b.kill();
   b.start();
   FAILS_WITH(Code::kRefused, "are both new and join each other", a.node->join(b.address(), patience()));
-  // Nobody can have counted it as a member, so it may still do as it was told.
+  // No cluster can count `a` as a member, so it may still found one.
   a.found();
   a.write("x");
   CHECK(b.machine->wait_commands(1));
@@ -144,7 +148,7 @@ TEST(NodeJoin, a_target_that_nobody_listens_at_is_named) {
   a.kill();
   b.start();
   FAILS_WITH(Code::kTimeout, nobody.c_str(), b.node->join(nobody, soon()));
-  FAILS_WITH(Code::kInvalid, "is not host:port", b.node->join("nowhere", soon()));
+  FAILS_WITH(Code::kInvalid, "is not host:port", b.node->join("no/where", soon()));
 }
 
 TEST(NodeJoin, B7_a_second_target_that_cannot_be_stored_leaves_the_join_with_the_first_under_way) {
@@ -155,7 +159,7 @@ TEST(NodeJoin, B7_a_second_target_that_cannot_be_stored_leaves_the_join_with_the
   FAILS_WITH(Code::kTimeout, nobody.c_str(), b.node->join(nobody, soon()));
   const std::string file = b.options.directory + "/identity";
   std::filesystem::rename(file, file + ".aside");
-  std::filesystem::create_directory(file);  // nothing can be written there
+  std::filesystem::create_directory(file);  // a directory of this name makes the write fail
   FAILS_WITH(Code::kIo, "storing the target", b.node->join("127.0.0.1:1", patience()));
   CHECK(b.node->standing() == Standing::kJoining);
   std::filesystem::remove(file);
@@ -199,7 +203,7 @@ TEST(NodeJoin, M11_a_new_directory_cannot_take_the_place_of_a_member) {
   FAILS_WITH(Code::kRefused, "dqlite_remove(", other.node->join(a.address(), patience()));
 }
 
-TEST(NodeJoin, B7_a_directory_restored_from_a_backup_is_refused_by_its_peers) {
+TEST(NodeJoin, A13_B7_a_directory_that_is_older_than_the_last_start_is_repaired) {
   a.start();
   a.found();
   b.start();
@@ -221,15 +225,15 @@ TEST(NodeJoin, B7_a_directory_restored_from_a_backup_is_refused_by_its_peers) {
   std::filesystem::rename(backup, c.options.directory);
   c.start();
   write_somewhere({&a, &b}, "after the restore");
-  CHECK(a.machine->wait_event("applied after the restore"));
-  // It hears of no leader, since nobody talks to it.
-  CHECK(c.node->wait_leader(soon()).code() == Code::kNoQuorum);
+  CHECK(c.machine->wait_event("applied after the restore"));
+  CHECK(c.machine->commands() == a.machine->commands());
+  CHECK(eventually([this] { return c.node->status().warning.empty(); }));
 }
 
-// A copy of a node's directory, beside its own.
+// Copies a node's directory, and returns the path of the copy.
 static std::string copy_of(const TestNode& original) {
   const std::string path = original.directory.path() + "/copy";
-  std::filesystem::copy(original.options.directory, path, std::filesystem::copy_options::recursive);
+  copy_directory(original.options.directory, path);
   return path;
 }
 
@@ -247,7 +251,7 @@ static uint64_t start_of(const TestNode& node, const TestNode& as_seen_by) {
   return 0;
 }
 
-TEST(NodeJoin, B7_a_copy_is_refused_also_by_a_member_that_never_met_the_original_since) {
+TEST(NodeJoin, B7_a_copy_gets_no_vote_also_from_a_member_that_never_met_the_original_since) {
   a.start();
   a.found();
   b.start();
@@ -269,8 +273,10 @@ TEST(NodeJoin, B7_a_copy_is_refused_also_by_a_member_that_never_met_the_original
   a.kill();
   c.options.directory = copy;
   c.start();
-  CHECK(eventually([this] { return has_problem(c, "copied or restored directory"); }));
-  // With the vote of the copy there would be a leader.
+  CHECK(eventually([this] {
+    return c.node->status().warning.find("is older than the node's start") != std::string::npos;
+  }));
+  // The copy must not vote, or there would be a leader.
   CHECK(eventually([this] { return b.node->standing() == Standing::kLeaderless; }));
   FAILS_WITH(Code::kNoQuorum, "", b.node->wait_leader(soon()));
 }

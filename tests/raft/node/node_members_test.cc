@@ -1,6 +1,8 @@
-// Removal, roles and transfer, asked for on any member: what is answered, and what those learn who are concerned.
+// Removals, changes of roles and transfers, requested on any member: what it answers, and what the affected
+// members learn.
 #include <thread>
 
+#include "codec/base/clock.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
@@ -43,7 +45,7 @@ bool is_removed(const TestNode& node) {
 TEST_GROUP(NodeMembers) {
   TestNode a, b, c;
 
-  // `leader` has not heard of it for longer than an election time-out.
+  // Waits until `leader` has not heard of a member for longer than an election time-out.
   static void wait_silent(const TestNode& leader, NodeId id) {
     CHECK(eventually([&] {
       for (const MemberStatus& member : leader.node->status().members) {
@@ -81,8 +83,8 @@ TEST(NodeMembers, C10_one_that_was_removed_while_it_was_away_is_told_and_remembe
   done(a, removal_of(a.node->status().members.back().member.id));
   c.start();
   CHECK(is_removed(c));
-  CHECK(c.node->is_caught_up());  // its readers need not wait for anybody
-  // The answer to its greeting was stored.
+  CHECK(c.node->is_caught_up());  // readers on `c` need not wait
+  // The removal was stored when a greeting was answered with it.
   c.stop();
   a.stop();
   b.stop();

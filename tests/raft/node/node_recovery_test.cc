@@ -1,11 +1,11 @@
-// Members that lost the majority of their cluster, or what nobody else has, and are made a cluster of one by force:
-// what they keep, when they refuse, and that the old cluster is another one from then on [B7, C2].
+// Members that have lost the majority of their cluster are made a cluster of one by force: what they keep,
+// when they refuse, and that the old cluster is another one from then on [B7, C2].
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
 
-#include "raft/node/lone_cluster.h"
+#include "raft/node/force_new_cluster.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
@@ -22,7 +22,7 @@ std::vector<std::string> paths_of(const TestNode& node, const std::string& begin
   return found;
 }
 
-// The first place where the log holds this command.
+// Damages the first place in the log that has this command.
 void rot_command(const TestNode& node, const std::string& command) {
   for (const std::string& path : paths_of(node, "log-")) {
     std::fstream file(path, std::ios::binary | std::ios::in | std::ios::out);
@@ -59,7 +59,7 @@ std::string recovered_text(TestNode& node, bool force) {
 TEST_GROUP(NodeRecovery) {
   TestNode a, b, c;
 
-  // On the disks of all, and known to be committed by all.
+  // Writes an entry, and waits until all members know that it is committed.
   void write_everywhere(const std::string& command) {
     write_somewhere({&a, &b, &c}, command);
     for (TestNode* node : {&a, &b, &c}) CHECK(node->machine->wait_event("applied " + command));
@@ -88,12 +88,12 @@ TEST(NodeRecovery, C2_a_survivor_becomes_a_cluster_of_one_and_others_join_it) {
   STRCMP_CONTAINS("may have committed behind entry", report.c_str());
   leader_of({&c}).write("alone");
   LONGS_EQUAL(21, c.machine->commands().size());
-  // In its next life it is the same, from a log with segments of both clusters.
-  CHECK(eventually([this] { return !c.node->status().identity.becomes_alone; }));
+  // After a restart it is the same, with a log that has segments of both clusters.
+  CHECK(eventually([this] { return !c.node->status().identity.forces_new_cluster; }));
   c.stop();
   c.start();
   leader_of({&c}).write("alone again");
-  // A member of the old cluster is refused, and says why.
+  // The new cluster refuses a member of the old one, which shows why.
   b.start();
   CHECK(eventually([this] {
     const NodeStatus status = b.node->status();
@@ -135,7 +135,7 @@ TEST(NodeRecovery, C2_what_only_the_lost_majority_may_have_acknowledged_is_kept)
   for (TestNode* node : {&a, &b, &c}) {
     if (node != &leader) others.push_back(node);
   }
-  // Written, and never known to be committed by the one that survives.
+  // The surviving member writes an entry, and never learns whether it is committed.
   others[0]->kill();
   others[1]->kill();
   const Index before = leader.node->status().last_index;
@@ -238,12 +238,52 @@ TEST(NodeRecovery, A5_C2_a_log_cut_below_the_databases_begins_anew_behind_them) 
   CHECK(a.machine->commands() == b.machine->commands());
 }
 
-TEST(NodeRecovery, B7_a_copy_that_is_alone_does_not_lead_until_it_is_told) {
+// Changes the machine id, as if the directory had come from another machine, or the machine had a new id.
+static void came_from_elsewhere(const TestNode& node) {
+  Result<std::unique_ptr<IdentityFile>> file = IdentityFile::open(posix_disk(), node.options.directory);
+  WORKS(file.status());
+  Identity identity = (*file)->identity();
+  identity.machine_id = "another";
+  WORKS((*file)->save(identity));
+}
+
+TEST(NodeRecovery, B7_a_copy_beside_its_original_is_a_cluster_of_its_own) {
   a.start();
   a.found();
   a.write("original");
   a.stop();
   std::filesystem::copy(a.options.directory, b.options.directory);
+  b.start();
+  leader_of({&b}).write("copy");
+  CHECK(b.machine->commands() == (std::vector<std::string>{"original", "copy"}));
+  const std::string own = cluster_of(b);
+  b.stop();
+  b.start();
+  leader_of({&b}).write("again");
+  CHECK(own == cluster_of(b));
+  a.start();
+  leader_of({&a}).write("the original goes on");
+  CHECK(cluster_of(a) != own);
+}
+
+TEST(NodeRecovery, B7_a_node_that_is_alone_goes_on_under_another_machine_id) {
+  a.start();
+  a.found();
+  const std::string before = cluster_of(a);
+  a.stop();
+  came_from_elsewhere(a);
+  a.start();
+  leader_of({&a}).write("after");
+  CHECK(before == cluster_of(a));
+}
+
+TEST(NodeRecovery, B7_a_copy_on_another_machine_does_not_lead_until_it_is_told) {
+  a.start();
+  a.found();
+  a.write("original");
+  a.stop();
+  std::filesystem::copy(a.options.directory, b.options.directory);
+  came_from_elsewhere(b);
   b.start();
   CHECK(b.node->standing() == Standing::kPoisoned);
   STRCMP_CONTAINS("was copied, restored or moved", b.node->status().fault.c_str());

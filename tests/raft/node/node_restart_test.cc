@@ -1,5 +1,5 @@
-// What a node keeps across its death, and how it catches up.
-#include "raft/node/install_note.h"
+// What a node keeps when its process is killed, and how it catches up.
+#include "raft/node/install_marker.h"
 #include "raft/node/snapshot_sender.h"
 #include "tests/raft/node/test_node.h"
 
@@ -11,9 +11,9 @@ using Commands = std::vector<std::string>;
 namespace {
 
 constexpr size_t kSnapshotCommands = 300;
-constexpr uint64_t kFirstPiece =
-    kSnapshotPieceBytes;  // always comes: the leader does not know yet what is held
-constexpr uint64_t kMuchOfSnapshot = 48 * kFirstPiece;  // of the 9 MB that those commands take
+// The first piece is always sent, since the leader does not know yet what the receiver has.
+constexpr uint64_t kFirstPiece = kSnapshotPieceBytes;
+constexpr uint64_t kMuchOfSnapshot = 48 * kFirstPiece;  // of some 9 MB for those commands
 
 }  // namespace
 
@@ -32,7 +32,7 @@ TEST_GROUP(NodeRestart) {
     for (int i = 0; i < count; i++) leader.propose("command " + std::to_string(i));
     CHECK(leader.machine->wait_commands(static_cast<size_t>(count)));
   }
-  // Three members; what `c`, which is down, needs to go on is in no log any more.
+  // Creates three members and kills `c`. No log has the entries any more that `c` needs to go on.
   void leave_behind_with_large_snapshot() {
     a.options.log_tail_bytes = b.options.log_tail_bytes = 0;
     found_two();
@@ -41,10 +41,10 @@ TEST_GROUP(NodeRestart) {
     CHECK(eventually([this] { return a.voters() == 3; }));
     c.kill();
     const std::string large(30000, 'x');
-    for (size_t i = 0; i < kSnapshotCommands; i++) a.propose(std::to_string(i) + large);
+    for (size_t i = 0; i < kSnapshotCommands; i++) write_somewhere({&a, &b}, std::to_string(i) + large);
     CHECK(a.machine->wait_commands(kSnapshotCommands));
     CHECK(b.machine->wait_commands(kSnapshotCommands));
-    // Whichever of the two leads then.
+    // Both must do this, since either may lead later.
     for (TestNode* node : {&a, &b}) {
       node->checkpoint();
       CHECK(eventually([node] { return node->node->status().log_start >= kSnapshotCommands; }));
@@ -120,7 +120,7 @@ TEST(NodeRestart, S1_a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_
   c.join(a);
   CHECK(eventually([this] { return a.voters() == 3; }));
   c.kill();
-  const std::string large(3000, 'x');  // several pieces
+  const std::string large(3000, 'x');  // makes a snapshot of several pieces
   for (int i = 0; i < 300; i++) a.propose(large + std::to_string(i));
   CHECK(a.machine->wait_commands(300));
   a.checkpoint();
@@ -130,7 +130,7 @@ TEST(NodeRestart, S1_a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_
   a.write("next");
   CHECK(c.machine->wait_commands(301));
   CHECK(c.machine->commands() == a.machine->commands());
-  // And it is durable: log and state agree at the next start.
+  // The snapshot is durable: log and state match at the next start.
   c.kill();
   c.start();
   CHECK(c.machine->wait_commands(301));
@@ -165,7 +165,7 @@ TEST(NodeRestart, S4_leader_change_mid_install) {
   CHECK(c.machine->wait_event("installed"));
   CHECK(next.leads());
   CHECK(c.machine->commands() == next.machine->commands());
-  // The new leader's stream took over what the old one's had brought.
+  // The new leader sent only the pieces that the old one had not sent.
   CHECK(c.machine->incoming_bytes_written() - before <=
         encode(next.file).size() - kMuchOfSnapshot + kFirstPiece);
 }
@@ -176,7 +176,7 @@ TEST(NodeRestart, S10_corrupt_chunk_detected_and_refetched) {
   c.start();
   CHECK(c.machine->wait_incoming_held());
   c.kill();
-  // What lies there is not believed: it is read again, and only what is right is not sent again.
+  // Stored pieces are read again and checked. Only those that are right are not sent again.
   c.file.incoming[kMuchOfSnapshot / 2] ^= 1;
   c.start();
   CHECK(c.machine->wait_event("installed"));
@@ -197,8 +197,7 @@ TEST(NodeRestart, B8_an_adopted_state_reaches_a_joiner_by_a_snapshot) {
   CHECK(a.machine->wait_commands(2));
 }
 
-TEST(NodeRestart, the_log_is_cut_behind_the_checkpoint_but_keeps_a_tail) {
-  a.options.log_tail_bytes = 0;
+TEST(NodeRestart, B5_the_log_of_a_node_that_is_alone_is_cut_behind_the_checkpoint) {
   a.start();
   a.found();
   write_many(a, 100);
@@ -211,15 +210,22 @@ TEST(NodeRestart, the_log_is_cut_behind_the_checkpoint_but_keeps_a_tail) {
   CHECK(eventually([this] { return a.node->status().log_start >= 100; }));
   LONGS_EQUAL(before - dropped, a.node->status().log_bytes);
   LONGS_EQUAL(dropped, a.node->status().log_bytes_dropped);
-  a.stop();
-  a.options.log_tail_bytes = 1 << 30;
-  a.start();
-  leader_of({&a}).write("next");
+}
+
+TEST(NodeRestart, B5_the_log_keeps_a_tail_as_long_as_another_member_may_need_it) {
+  found_two();
+  write_many(a, 20);
+  CHECK(b.machine->wait_commands(20));
   const Index start = a.node->status().log_start;
   a.checkpoint();
-  a.write("one more");
+  LONGS_EQUAL(0, *a.node->drop_log_prefix(patience()));
   LONGS_EQUAL(start, a.node->status().log_start);
-  LONGS_EQUAL(102, a.machine->commands().size());
+  MemberChange change;
+  change.action = MemberAction::kSetRole;
+  change.id = b.node->status().identity.node_id;
+  change.role = MemberRole::kSpare;
+  WORKS(a.node->change_members(change, patience()).status());
+  CHECK(eventually([this] { return a.node->status().log_start >= 20; }));
 }
 
 TEST(NodeRestart, C3_a_member_that_moved_is_found_at_its_new_address) {
@@ -227,7 +233,7 @@ TEST(NodeRestart, C3_a_member_that_moved_is_found_at_its_new_address) {
   b.kill();
   b.options.listen = "127.0.0.1:0";
   b.start();
-  // Two voters: nothing is committed without the other.
+  // With two voters, nothing is committed without the other one.
   write_somewhere({&a, &b}, "x");
   CHECK(eventually([&] {
     for (const MemberStatus& member : a.node->status().members) {
@@ -266,7 +272,7 @@ TEST(NodeRestart, S5_an_install_cut_off_behind_the_state_is_finished_at_the_next
   a.stop();
   Configuration configuration;
   configuration.members = {members.at(0).member};
-  WORKS(write_install_note(posix_disk(), a.options.directory, {{100, term}, configuration, 50}));
+  WORKS(write_install_marker(posix_disk(), a.options.directory, {{100, term}, configuration, 50}));
   a.file = {{100, term}, {"from the snapshot"}};
   a.start();
   LONGS_EQUAL(100, a.node->status().log_start);
@@ -282,10 +288,10 @@ TEST(NodeRestart, S5_an_install_cut_off_before_the_state_never_was) {
   a.found();
   a.write("x");
   a.stop();
-  WORKS(write_install_note(posix_disk(), a.options.directory, {{100, 9}, {}, 50}));
+  WORKS(write_install_marker(posix_disk(), a.options.directory, {{100, 9}, {}, 50}));
   a.start();
   LONGS_EQUAL(0, a.node->status().log_start);
   CHECK(a.machine->wait_commands(1));
-  Result<std::optional<LogStart>> note = read_install_note(posix_disk(), a.options.directory);
+  Result<std::optional<LogStart>> note = read_install_marker(posix_disk(), a.options.directory);
   CHECK(note.is_ok() && !*note);
 }

@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "codec/base/clock.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
@@ -51,13 +52,14 @@ TEST(Node, leadership_is_gained_after_the_noop_and_before_any_command) {
 
 TEST(Node, the_thread_that_reads_and_stores_whole_databases_gives_way_to_the_others) {
   a.start();
-  a.found();  // saved by that thread
+  a.found();  // that thread stores the new cluster
   const int usual = ::getpriority(PRIO_PROCESS, 0);
   for (const auto& thread : std::filesystem::directory_iterator("/proc/self/task")) {
     std::string name;
     std::ifstream(thread.path() / "comm") >> name;
     const auto id = static_cast<id_t>(std::stoi(thread.path().filename()));
     const int expected = name == "dqlite-reader" ? std::min(usual + 10, 19) : usual;
+    if (name == "dqlite-segments") continue;  // inherits the priority of the thread that opened the log
     if (name.starts_with("dqlite-")) LONGS_EQUAL(expected, ::getpriority(PRIO_PROCESS, id));
   }
 }
@@ -84,7 +86,8 @@ TEST(Node, two_more_join_and_apply_everything) {
   a.write("x");
   b.start();
   b.join(a);
-  CHECK(b.machine->commands() == Commands{"x"});  // what was committed before the join, when it returns
+  // All that was committed before the join is there when it returns.
+  CHECK(b.machine->commands() == Commands{"x"});
   c.start();
   c.join(a);
   a.write("y");
@@ -149,7 +152,7 @@ TEST(Node, a_command_may_be_proposed_anywhere) {
   WORKS(b.node->wait_applied(*index, patience()));
   CHECK(b.machine->commands() == Commands{"x"});
   WORKS(a.node->wait_applied(*index, patience()));
-  LONGS_EQUAL(0, a.machine->count_events("own "));  // nobody's own
+  LONGS_EQUAL(0, a.machine->count_events("own "));  // no member counts it as its own proposal
   LONGS_EQUAL(0, a.machine->count_events("dropped"));
 }
 
@@ -221,7 +224,7 @@ TEST(Node, an_orderly_stop_hands_leadership_over) {
   const Term before = a.node->status().term;
   a.stop();
   TestNode& next = leader_of({&b, &c});
-  // One campaign, asked for by the old leader: nobody waited for an election time-out.
+  // The old leader has asked another member to campaign, so one term was enough, and no election time-out.
   LONGS_EQUAL(before + 1, next.node->status().term);
 }
 

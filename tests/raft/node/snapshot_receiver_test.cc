@@ -1,13 +1,13 @@
-// The receiver of snapshots, with pieces made by hand: what it answers, and what it installs. Everything runs on
-// the test's own thread.
+// The receiver of snapshots gets pieces from the test: what it answers, and what it installs. Everything runs
+// on the test's own thread.
 #include "raft/node/snapshot_receiver.h"
 
 #include "codec/checksum.h"
-#include "raft/node/install_note.h"
+#include "raft/node/install_marker.h"
 #include "raft/node/snapshot_sender.h"
 #include "tests/raft/log/fault_disk.h"
-#include "tests/raft/node/hand_lane.h"
-#include "tests/raft/node/hand_loop.h"
+#include "tests/raft/node/manual_event_loop.h"
+#include "tests/raft/node/manual_executor.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
@@ -19,7 +19,7 @@ constexpr NodeId kReceiver = 1;
 constexpr NodeId kLeader = 2;
 constexpr uint64_t kSnapshotStream = 7;
 
-// A follower of term 1 with an empty log.
+// Returns the state of a follower of term 1 with an empty log.
 Recovered empty_follower() {
   Recovered recovered;
   recovered.hard_state.term = 1;
@@ -49,15 +49,15 @@ TEST_GROUP(SnapshotReceiver) {
   test::FaultDisk disk;
   Checkpoint file;
   FakeMachine machine{file};
-  Published published;
-  HandLane* applier_lane = new HandLane;
-  HandLane* reader_lane = new HandLane;
-  Worker reader{std::unique_ptr<Lane>(reader_lane)};
-  Applier applier{std::unique_ptr<Lane>(applier_lane),
+  SharedNodeState shared;
+  ManualExecutor* applier_executor = new ManualExecutor;
+  ManualExecutor* reader_executor = new ManualExecutor;
+  Worker reader{std::unique_ptr<SerialExecutor>(reader_executor)};
+  Applier applier{std::unique_ptr<SerialExecutor>(applier_executor),
                   machine,
-                  published,
+                  shared,
                   {[] {}, [](const Status&) {}, [](uint64_t, const Result<Index>&) {}}};
-  HandExecutor loop;
+  ManualEventLoop loop;
   KeepingNetwork network;
   Core core{options_of_receiver(), empty_follower()};
   std::shared_ptr<Log> log;
@@ -78,7 +78,7 @@ TEST_GROUP(SnapshotReceiver) {
     run_all();
     receiver.reset();
   }
-  // As the node does at its start.
+  // Creates the receiver, as the node does when it starts.
   void start_receiver() {
     receiver.reset();
     const auto note = [this](const LogStart& start) {
@@ -90,7 +90,7 @@ TEST_GROUP(SnapshotReceiver) {
         SnapshotReceiver::Events{note, [this](const Status& reason) { failure = reason; }});
   }
   void run_all() {
-    while (reader_lane->run() || applier_lane->run() || loop.run()) {
+    while (reader_executor->run() || applier_executor->run() || loop.run()) {
     }
   }
 
@@ -117,7 +117,7 @@ TEST_GROUP(SnapshotReceiver) {
     }
     return chain;
   }
-  // The piece with one bit of it wrong.
+  // Returns the piece with one wrong bit.
   [[nodiscard]] SnapshotChunk flipped(size_t number) const {
     SnapshotChunk chunk = piece(number);
     Bytes other = *chunk.data;
@@ -125,7 +125,7 @@ TEST_GROUP(SnapshotReceiver) {
     chunk.data = std::make_shared<const Bytes>(std::move(other));
     return chunk;
   }
-  // Through the core, as the node does.
+  // Passes a piece through the core, as the node does.
   void comes(const SnapshotChunk& chunk) {
     core.step({kLeader, kReceiver, 1, chunk});
     for (const Message& message : core.take().snapshot_chunks) receiver->handle_chunk(message);
@@ -134,7 +134,7 @@ TEST_GROUP(SnapshotReceiver) {
     comes(chunk);
     run_all();
   }
-  // The next thing it says.
+  // Returns the next answer of the receiver.
   SnapshotAck answer() {
     CHECK_FALSE(network.sent.empty());
     const Message message = network.sent.front();
@@ -161,7 +161,7 @@ TEST_GROUP(SnapshotReceiver) {
     CHECK(machine.commands() == leaders.commands);
     LONGS_EQUAL(leaders.last.index, log->start().last.index);
     LONGS_EQUAL(leaders.last.index, core.last().index);
-    CHECK_FALSE(read_install_note(disk, "node")->has_value());
+    CHECK_FALSE(read_install_marker(disk, "node")->has_value());
     CHECK_TRUE(last_answer().installed);
   }
 };
@@ -172,6 +172,21 @@ TEST(SnapshotReceiver, S1_a_piece_that_comes_alone_is_acknowledged_at_once_and_t
   stored_up_to(2 * kSnapshotPieceBytes);
   stored_up_to(bytes.size());
   check_installed();
+}
+
+TEST(SnapshotReceiver, D12_a_log_without_space_for_its_new_beginning_gets_it_when_there_is_some) {
+  arrives(piece(0));
+  arrives(piece(1));
+  disk.set_space(disk.used() + (32 << 10));  // enough for the marker, and not for a segment
+  arrives(piece(2));
+  CHECK_FALSE(installed.has_value());
+  WORKS(failure);
+  disk.set_space(UINT64_MAX);
+  for (int i = 0; i < 100; i++) receiver->tick();
+  run_all();
+  CHECK(installed.has_value());
+  CHECK(installed->last == leaders.last);
+  CHECK(log->start().last == leaders.last);
 }
 
 TEST(SnapshotReceiver, pieces_that_come_together_have_one_answer) {
@@ -196,9 +211,9 @@ TEST(SnapshotReceiver, of_many_pieces_that_come_together_the_leader_hears_before
 TEST(SnapshotReceiver, S2_a_lost_piece_is_asked_for_by_the_offset_stored) {
   arrives(piece(0));
   stored_up_to(kSnapshotPieceBytes);
-  arrives(piece(2));  // the one before it was lost
+  arrives(piece(2));  // the piece before this one was lost
   stored_up_to(kSnapshotPieceBytes);
-  arrives(piece(0));  // and an old one comes again
+  arrives(piece(0));  // an old piece comes again
   stored_up_to(kSnapshotPieceBytes);
   CHECK(machine.commands().empty());
   arrives(piece(1));
@@ -216,7 +231,7 @@ TEST(SnapshotReceiver, S3_one_that_was_restarted_asks_for_the_beginning_and_says
   arrives(piece(0));
   const SnapshotAck said = answer();
   CHECK(said.held == (std::vector<uint64_t>{piece(0).data_checksum, piece(1).data_checksum}));
-  // So the second need not be sent again.
+  // The sender names the second piece instead of sending it again.
   SnapshotChunk named = piece(1);
   named.held = true;
   named.data = nullptr;
@@ -282,6 +297,6 @@ TEST(SnapshotReceiver, S10_pieces_that_are_right_but_not_of_one_snapshot_are_giv
   CHECK_TRUE(last_answer().failed);
   CHECK(machine.commands().empty());
   LONGS_EQUAL(0, log->start().last.index);
-  // The next stream, and entries, find the door open.
+  // The receiver accepts the next snapshot, and entries.
   takes_entries();
 }

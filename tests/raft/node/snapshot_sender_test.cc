@@ -1,11 +1,11 @@
-// The sender of snapshots, with a leader that talks to itself over loopback: what comes back are the chunks.
+// The sender of snapshots sends to itself over loopback, so that the test sees the chunks.
 #include "raft/node/snapshot_sender.h"
 
 #include "codec/checksum.h"
 #include "raft/net/transport.h"
 #include "raft/node/completion.h"
-#include "raft/node/loop.h"
-#include "tests/raft/node/deaf_delegate.h"
+#include "raft/node/uv_loop.h"
+#include "tests/raft/node/null_delegate.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
@@ -24,8 +24,8 @@ class NoTurns final : public LoopDelegate {
   void on_turn_sent() override {}
 };
 
-// Keeps what arrives.
-class Mirror final : public DeafDelegate {
+// Keeps the messages that arrive.
+class Mirror final : public NullDelegate {
  public:
   net::Hello greeting(NodeId) override {
     net::Hello hello;
@@ -37,7 +37,7 @@ class Mirror final : public DeafDelegate {
   std::vector<Message> messages;
 };
 
-// A sole voter with a log that begins behind what the snapshot holds.
+// Returns the state of a sole voter whose log begins after the entries in the snapshot.
 Recovered log_behind(EntryId last) {
   Recovered recovered;
   recovered.hard_state.term = last.term;
@@ -62,9 +62,9 @@ TEST_GROUP(SnapshotSender) {
   FakeMachine machine{file};
   NoTurns no_turns;
   Mirror mirror;
-  Loop loop{no_turns};
+  UvLoop loop{no_turns};
   net::Transport transport{loop.context(), mirror};
-  Worker reader{std::make_unique<ThreadLane>()};
+  Worker reader{std::make_unique<ThreadExecutor>()};
   Core core{options_of_self(), log_behind(file.last)};
   SnapshotSender sender{core, transport, loop, reader, machine, 20, 1};
 
@@ -73,7 +73,7 @@ TEST_GROUP(SnapshotSender) {
     WORKS(reader.start("reader", [](const Status&) {}));
     const net::Address any = *net::parse_address("127.0.0.1:0");
     net::Address bound;
-    WORKS(transport.listen(any, *net::resolve_blocking(any), bound));
+    WORKS(transport.listen(any, net::resolve_blocking(any)->front(), bound));
     transport.set_peer(kPeer, bound);
     while (core.role() != Role::kLeader) {
       core.tick();
@@ -87,7 +87,7 @@ TEST_GROUP(SnapshotSender) {
     CHECK(reader.wait_ended(patience()));
   }
 
-  // What was asked of the reader is done, and its answers wait for the loop.
+  // Waits until the reader thread has done its work. Its answers then wait for the loop.
   void settle_reader() {
     auto done = std::make_shared<Completion<Status>>();
     reader.post([done] { done->complete(Status::ok()); });
@@ -97,7 +97,7 @@ TEST_GROUP(SnapshotSender) {
     loop.context().flush_all();
     uv_run(loop.context().loop, UV_RUN_NOWAIT);
   }
-  // One more answer of the reader is taken.
+  // Handles one more answer of the reader thread.
   void step() {
     settle_reader();
     turn();
@@ -106,7 +106,7 @@ TEST_GROUP(SnapshotSender) {
     core.step({3, kSender, core.term() + 1, AppendRequest{}});
     CHECK(core.role() == Role::kFollower);
   }
-  // Enough for all that could come: each piece needs one answer of the reader.
+  // Takes enough steps for all pieces: each one needs an answer of the reader thread.
   void run_on() {
     for (int i = 0; i < 20; i++) step();
   }
@@ -117,7 +117,7 @@ TEST_GROUP(SnapshotSender) {
       return mirror.messages.size() == transport.messages_sent();
     }));
   }
-  // The receiver has answered the first piece; the others are there as well.
+  // Sends all pieces. The receiver has answered only the first one.
   void send_all() {
     sender.begin(kPeer);
     all_arrives();
@@ -159,7 +159,7 @@ TEST(SnapshotSender, the_pieces_go_out_in_order_with_the_checksum_of_all) {
     return !mirror.messages.empty();
   }));
   run_on();
-  LONGS_EQUAL(1, chunks().size());  // the receiver may hold the others
+  LONGS_EQUAL(1, chunks().size());  // the receiver may have the others already
   acknowledge(kSnapshotPieceBytes);
   check_all_pieces_came_in_order();
 }
@@ -174,7 +174,7 @@ TEST(SnapshotSender, a_leader_deposed_while_the_snapshot_is_opened_sends_no_piec
 
 TEST(SnapshotSender, a_leader_deposed_while_a_piece_is_read_does_not_send_it_in_the_next_term) {
   sender.begin(kPeer);
-  step();  // opened
+  step();  // opens the snapshot
   LONGS_EQUAL(0, transport.messages_sent());
   be_deposed();
   run_on();
@@ -183,8 +183,8 @@ TEST(SnapshotSender, a_leader_deposed_while_a_piece_is_read_does_not_send_it_in_
 
 TEST(SnapshotSender, an_acknowledgement_of_pieces_that_were_never_read_is_ignored) {
   sender.begin(kPeer);
-  step();  // opened
-  step();  // the first piece
+  step();  // opens the snapshot
+  step();  // sends the first piece
   LONGS_EQUAL(1, transport.messages_sent());
   acknowledge(3 * kSnapshotPieceBytes);
   check_all_pieces_came_in_order();
@@ -208,7 +208,7 @@ TEST(SnapshotSender, S3_a_piece_that_the_receiver_holds_is_only_named) {
   sender.begin(kPeer);
   step();
   step();
-  // It has the second and, where the third belongs, something else.
+  // The receiver has the second piece, and another one in the place of the third.
   SnapshotAck ack{1, 0, false, false, {checksum_of(0), checksum_of(1), checksum_of(0)}};
   sender.handle_ack({kPeer, kSender, core.term(), ack});
   check_all_pieces_came_in_order();
@@ -218,7 +218,7 @@ TEST(SnapshotSender, S3_a_piece_that_the_receiver_holds_is_only_named) {
   CHECK_FALSE(chunks()[3].held);
 }
 
-// It lost what it held, or gave it up, and the answer that said so was lost as well.
+// The receiver has lost its pieces or dropped them, and the answer that said so was lost as well.
 TEST(SnapshotSender, S3_a_receiver_that_begins_anew_and_names_nothing_gets_every_piece) {
   sender.begin(kPeer);
   step();
@@ -238,7 +238,7 @@ TEST(SnapshotSender, S2_a_piece_without_answer_is_sent_again_from_the_offset_ack
   send_all();
   acknowledge(2 * kSnapshotPieceBytes);
   all_arrives();
-  const size_t sent = chunks().size();  // all of them; they are on their way for all that is known
+  const size_t sent = chunks().size();  // all pieces are sent, and may still be on their way
   LONGS_EQUAL(4, sent);
   for (int i = 0; i < 20; i++) sender.tick();
   all_arrives();
@@ -262,7 +262,7 @@ TEST(SnapshotSender, S3_a_receiver_that_was_restarted_gets_the_stream_from_its_b
   all_arrives();
   acknowledge(0);
   all_arrives();
-  LONGS_EQUAL(5, chunks().size());  // one, until it has said what it holds
+  LONGS_EQUAL(5, chunks().size());  // one piece, until the receiver says what it has
   LONGS_EQUAL(0, chunks().back().offset);
   acknowledge(kSnapshotPieceBytes);
   all_arrives();

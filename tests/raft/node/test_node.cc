@@ -4,6 +4,8 @@
 #include <thread>
 #include <utility>
 
+#include "codec/base/clock.h"
+
 namespace dqlite::raft {
 
 std::atomic<ProposalId> TestNode::next_proposal_{1};
@@ -21,6 +23,7 @@ TestNode::TestNode() {
   options.directory = directory.path() + "/dqlite-node";
   options.listen = "127.0.0.1:0";
   options.tick_ms = 10;
+  options.skipped_terms_below = 1;  // each election raises the term by one
   options.segment_bytes = 1 << 20;
 }
 
@@ -37,7 +40,7 @@ Status TestNode::try_start() {
 
 void TestNode::start() {
   WORKS(try_start());
-  // The next start is at the same place, as a node with a fixed address would be.
+  // The next start listens at the same address, as a node with a fixed one does.
   if (!options.listen.empty()) options.listen = node->status().listening_on;
 }
 

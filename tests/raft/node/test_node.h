@@ -1,5 +1,5 @@
-// A whole node in this process, on loopback, with a fake state machine: started, stopped and killed as often
-// as a test likes. Its directory and its checkpoint outlive each start.
+// Whole node in this process, on loopback, with a fake state machine. A test starts, stops and kills it as
+// often as it likes; its directory and its checkpoint outlive each start.
 #pragma once
 
 // clang-format off
@@ -8,6 +8,7 @@
 #include <set>
 #include <string>
 
+#include "codec/base/clock.h"
 #include "raft/node.h"
 #include "tests/lib/temporary_directory.h"
 #include "tests/raft/node/fake_machine.h"
@@ -21,7 +22,12 @@ inline Deadline patience() {
   return Clock::now() + kPatience;
 }
 
-// Polls, for conditions that no condition variable tells of.
+// Time for several elections, to see that none succeeds.
+inline Deadline a_while() {
+  return Clock::now() + std::chrono::seconds(2);
+}
+
+// Polls a condition that no condition variable tells of.
 bool eventually(const std::function<bool()>& condition);
 
 class TestNode {
@@ -29,19 +35,20 @@ class TestNode {
   TestNode();
   ~TestNode() { kill(); }
 
-  // The node as it is on disk. `failed` gets the sentence if it does not start.
+  // Starts the node as it is on disk. Returns the failure if it does not start.
   Status try_start();
   void start();
   void stop();  // orderly
-  void kill();  // without a word to the others
+  void kill();  // without telling the others
   // Founds a cluster with this node.
   void found(bool adopted = false);
   void join(TestNode& other);
-  // Proposes as the state machine would; waits until it is applied. For a leader that stays one.
+  // Proposes a command as the state machine would, and waits until it is applied. The node must stay the
+  // leader.
   void write(const std::string& command);
-  // False: it was dropped.
+  // Like `write`. False: the command was dropped.
   bool try_write(const std::string& command);
-  // Proposes; the fate comes later.
+  // Proposes a command, whose fate comes later.
   ProposalId propose(const std::string& command, Term term = 0);
   void checkpoint();
 
@@ -60,26 +67,26 @@ class TestNode {
   static std::atomic<ProposalId> next_proposal_;
 };
 
-// By hand, for the second of two members has none otherwise.
+// Gives `member` a vote. The second of two members does not get one by itself.
 void give_vote(TestNode& asked, const TestNode& member);
 
 // `a` founds a cluster, the others join it, and all know that all three vote.
 void found_three(TestNode& a, TestNode& b, TestNode& c);
 
-// The one of them that leads, as soon as there is one.
+// Waits for a leader, and returns it.
 TestNode& leader_of(const std::vector<TestNode*>& nodes);
 
-// Whoever leads takes the command, in the end, while leadership may still change.
+// Writes through whichever node leads, and tries again while leadership changes.
 void write_somewhere(const std::vector<TestNode*>& nodes, const std::string& command);
 
-// The call works; else its sentence is the message.
+// Checks that the call succeeds; the message is its sentence.
 #define WORKS(expression)                                              \
   do {                                                                 \
     dqlite::Status status_of_it = (expression);                        \
     CHECK_TEXT(status_of_it.is_ok(), status_of_it.sentence().c_str()); \
   } while (false)
 
-// The call fails with this code, and its sentence says `words`.
+// Checks that the call fails with this code, and that its sentence contains `words`.
 #define FAILS_WITH(expected_code, words, expression)                                           \
   do {                                                                                         \
     dqlite::Status status_of_it = (expression);                                                \

@@ -1,10 +1,11 @@
-// libuv closes descriptors by a system call that the thread sanitizer does not see, so a number that is used
-// again for another file looks like a race with its former owner.
+// libuv closes descriptors with a system call that ThreadSanitizer does not see. If the number is used again
+// for another file, that looks like a race with the old file's owner: libuv, or the listener that accepted
+// it.
 #include "tests/lib/sanitizers.h"
 
 #if defined(DQLITE_THREAD_SANITIZER)
 extern "C" const char* __tsan_default_suppressions();
 extern "C" const char* __tsan_default_suppressions() {
-  return "called_from_lib:libuv.so\n";
+  return "called_from_lib:libuv.so\nrace:dqlite::raft::net::Listener::accept_all\n";
 }
 #endif

@@ -1,5 +1,5 @@
-// The words behind a verb of a transcript, as values. What does not fit is a std::invalid_argument, which the
-// interpreter shows as the command's outcome.
+// Converts the arguments of a transcript's command. A wrong one throws std::invalid_argument, whose text the
+// interpreter shows as the outcome.
 #pragma once
 
 #include <algorithm>
@@ -19,7 +19,7 @@ inline uint64_t to_number(const std::string& word) {
   return std::stoull(word);
 }
 
-// 4/2: index and term.
+// Converts 4/2: index and term.
 inline EntryId to_entry_id(const std::string& word) {
   const size_t slash = word.find('/');
   if (slash == std::string::npos) {
@@ -43,7 +43,7 @@ inline MemberRole to_role(const std::string& word) {
   throw std::invalid_argument("voter, standby or spare was expected instead of '" + word + "'");
 }
 
-// The value of key=value among the words; `otherwise` if it is not there.
+// Returns the value of key=value among the words, or `otherwise`.
 inline std::string option(const std::vector<std::string>& words, const std::string& key,
                           const std::string& otherwise) {
   for (const std::string& word : words) {
@@ -52,7 +52,7 @@ inline std::string option(const std::vector<std::string>& words, const std::stri
   return otherwise;
 }
 
-// What stands between commas.
+// Splits a text at its commas.
 inline std::vector<std::string> to_list(const std::string& text) {
   std::vector<std::string> items;
   for (size_t at = 0; at < text.size();) {

@@ -118,11 +118,12 @@ bool Interpreter::Filter::takes(const Message& message) const {
          (kinds.empty() || kinds.contains(kind_of(message)));
 }
 
-// forge 1->2 append term=2 behind=2/1 commit=5 entries=3/2,4/2
-// forge 1->2 vote term=2 log=2/1    (or pre-vote, or transfer-vote)
-// forge 2->1 has term=1 up-to=2 round=1
-// forge 1->2 snapshot term=2 at=20/1
-// forge 1->2 campaign-now term=2
+// Makes a message from the words of a line such as these:
+//   forge 1->2 append term=2 behind=2/1 commit=5 entries=3/2,4/2
+//   forge 1->2 vote term=2 log=2/1    (or pre-vote, or transfer-vote)
+//   forge 2->1 has term=1 up-to=2 round=1
+//   forge 1->2 snapshot term=2 at=20/1
+//   forge 1->2 campaign-now term=2
 Message Interpreter::message(const Words& words) {
   if (words.size() < 3) throw std::invalid_argument("forge needs a link and a kind");
   const auto [from, to] = to_link(words[1]);
@@ -167,7 +168,7 @@ void Interpreter::indent(size_t first_line) {
   for (size_t i = first_line; i < out_.size(); i++) out_[i] = "  " + out_[i];
 }
 
-// An answer that came out is told once.
+// Prints what has changed since `before`. Answers are printed once.
 void Interpreter::say_changes(const Moment& before, TestMember& m, bool whole) {
   const Lines lines = changes(before, m, whole);
   out_.insert(out_.end(), lines.begin(), lines.end());
@@ -201,7 +202,7 @@ void Interpreter::act(TestMember& m, const std::function<void()>& what) {
   pump(m);
 }
 
-// One write, told before what follows from it.
+// Carries out one write, and prints it before its consequences.
 bool Interpreter::step_disk(TestMember& m) {
   if (!m.core || m.writes.empty()) return false;
   const std::string what = words(m.writes.front());
@@ -210,7 +211,7 @@ bool Interpreter::step_disk(TestMember& m) {
   const size_t sent = cluster_->network.size();
   cluster_->write_one(m);
   say_changes(before, m, false);
-  // The one that was written has left the queue.
+  // The finished write has left the queue.
   say_queued(m, before.writes - 1);
   say_sent(sent);
   return true;
@@ -277,7 +278,7 @@ void Interpreter::tick(const Words& w) {
   for (uint64_t i = 0; i < count; i++) act(m, [&] { cluster_->tick(m.id); });
 }
 
-// The member's own clock runs until it campaigns; nobody else's does.
+// Advances the clock of this member alone until it campaigns.
 void Interpreter::campaign(const Words& w) {
   TestMember& m = living(w[1]);
   const Term before = m.core->term();
@@ -294,8 +295,8 @@ void Interpreter::elect(const Words& w) {
   say(state_words(m));
 }
 
-// More than an election time-out passes for these members without a word from anybody; what they say meanwhile
-// is lost.
+// Lets more than an election time-out pass for these members, without a word from anybody. What they send
+// meanwhile is lost.
 void Interpreter::forget_leader(const Words& w) {
   for (size_t i = 1; i < w.size(); i++) {
     TestMember& m = living(w[i]);
@@ -309,7 +310,7 @@ void Interpreter::forget_leader(const Words& w) {
   }
 }
 
-// Every clock runs and everything is delivered; only what it came to is told.
+// Advances every clock and delivers all messages. Prints only the result.
 void Interpreter::run_all(const Words& w) {
   std::map<NodeId, Moment> before;
   for (auto& [id, m] : cluster_->members) before.emplace(id, Moment(*m));
@@ -371,7 +372,7 @@ void Interpreter::forge(const Words& w) {
   if (auto* chunk = std::get_if<SnapshotChunk>(&forged.body)) {
     chunk->configuration = encode(cluster_->first_configuration);
   }
-  // Whatever is cut: it may have been on its way for long.
+  // The message is delivered even over a cut link: it may have been on its way for long.
   const auto cuts = std::exchange(cluster_->cuts, {});
   deliver_one(forged);
   cluster_->cuts = cuts;

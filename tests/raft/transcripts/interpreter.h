@@ -1,9 +1,9 @@
-// Carries out the commands of a transcript on a cluster in memory, one at a time, and says what every member
-// did. README.md lists the verbs. Nothing happens by itself but what a member's own disk and machine do, and
-// those at once unless they are held.
+// Carries out the commands of a transcript on a cluster in memory, one at a time, and returns what every
+// member did. README.md lists the commands. Nothing happens by itself, except that a member's disk and state
+// machine finish their work at once unless they are held.
 //
-// A command that cannot be carried out answers with one line "error: ..."; a broken promise of the algorithm
-// (tests/raft/core/observer.h) with "BROKEN: ...". One thread.
+// A command that cannot be carried out answers with one line "error: ..."; a violated guarantee of Raft
+// (tests/raft/core/observer.h) with "BROKEN: ...". Used by one thread.
 #pragma once
 
 #include <functional>
@@ -13,21 +13,22 @@
 #include <string>
 #include <vector>
 
-#include "tests/raft/transcripts/narrator.h"
+#include "tests/raft/transcripts/transcript_printer.h"
 
 namespace dqlite::raft {
 
 class Interpreter {
  public:
   Interpreter();
-  // What happened, a line each.
+  // Returns what happened, one line for each event.
   Lines run(const std::string& command);
 
  private:
-  using Words = std::vector<std::string>;  // of a command; the first is the verb
+  using Words = std::vector<std::string>;  // words of a command; the first is the verb
   using Verb = void (Interpreter::*)(const Words&);
 
-  // Which messages a command is about: all of those named links, among those members, of those kinds.
+  // Selects the messages that a command is about: all on the named links, among the named members, and of
+  // the named kinds.
   struct Filter {
     std::set<std::pair<NodeId, NodeId>> links;
     std::set<NodeId> among;
@@ -35,10 +36,10 @@ class Interpreter {
     [[nodiscard]] bool takes(const Message& message) const;
   };
 
-  // --- narration ---
+  // --- output ---
   void say(const std::string& line) { out_.push_back(line); }
   void indent(size_t first_line);
-  // Does `what` to one member, says what became of it and of its disk and machine.
+  // Does `what` to one member, and reports how it, its disk and its state machine have changed.
   void act(TestMember& m, const std::function<void()>& what);
   bool step_disk(TestMember& m);
   bool step_machine(TestMember& m);
@@ -54,13 +55,13 @@ class Interpreter {
   [[nodiscard]] static Filter filter(const Words& words);
   [[nodiscard]] static Message message(const Words& words);
 
-  // --- verbs: the beginning ---
+  // --- verbs: set-up ---
   void nodes(const Words& w);
   void blank(const Words& w);
   void options(const Words& w);
   void first_role(const Words& w);
   void first_log(const Words& w);
-  // --- clocks and the network ---
+  // --- verbs: clocks and the network ---
   void tick(const Words& w);
   void campaign(const Words& w);
   void elect(const Words& w);
@@ -75,7 +76,7 @@ class Interpreter {
   void cut(const Words& w);
   void isolate(const Words& w);
   void heal(const Words& w);
-  // --- disks, machines, crashes ---
+  // --- verbs: disks, state machines, crashes ---
   void hold(const Words& w);
   void release(const Words& w);
   void write(const Words& w);
@@ -83,7 +84,7 @@ class Interpreter {
   void restart(const Words& w);
   void compact(const Words& w);
   void install(const Words& w);
-  // --- requests ---
+  // --- verbs: requests ---
   void propose(const Words& w);
   void read(const Words& w);
   void transfer(const Words& w);
@@ -91,7 +92,7 @@ class Interpreter {
   void remove(const Words& w);
   void role(const Words& w);
   void may_campaign(const Words& w);
-  // --- looking ---
+  // --- verbs: inspection ---
   void state(const Words& w);
   void disk(const Words& w);
 
@@ -100,7 +101,8 @@ class Interpreter {
   static const std::map<std::string, Verb>& verbs();
 
   std::unique_ptr<Cluster> cluster_;
-  bool says_sent_ = true;  // a command that delivers everything names each message once, at its delivery
+  // False if a command delivers everything: each message is then named once, at its delivery.
+  bool says_sent_ = true;
   Lines out_;
 };
 

@@ -1,4 +1,5 @@
-// The verbs for beginnings, disks, requests and looks.
+// The verbs that create members, control disks, make requests and print states. An example stands above each
+// that needs one.
 #include <algorithm>
 
 #include "tests/raft/transcripts/arguments.h"
@@ -25,7 +26,7 @@ void set_option(CoreOptions& options, const std::string& word) {
 
 }  // namespace
 
-// --- the beginning ---
+// --- creating members ---
 
 // nodes 3 [base]: with a base, the members' logs are empty behind that index, and configurations are real.
 void Interpreter::nodes(const Words& w) {
@@ -173,7 +174,7 @@ void Interpreter::may_campaign(const Words& w) {
   act(m, [&] { m.core->set_may_campaign(may); });
 }
 
-// --- looking ---
+// --- printing states ---
 
 void Interpreter::state(const Words& w) {
   for (const auto& [id, m] : cluster_->members) {

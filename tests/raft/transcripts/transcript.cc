@@ -12,7 +12,7 @@ namespace {
 
 const std::string kIndent = "  ";  // NOLINT: a string of the test program
 
-// Both versions of the lines that differ, between those that agree.
+// Returns both versions of the lines that differ.
 std::string difference(const Lines& expected, const Lines& actual) {
   size_t head = 0;
   while (head < expected.size() && head < actual.size() && expected[head] == actual[head]) head++;

@@ -1,5 +1,5 @@
-// A transcript: a text file of commands, and below each, indented, what is to happen. README.md describes the
-// format. Reading and comparing; no member of a cluster in sight.
+// A transcript: a text file with commands and, indented below each, the expected events. README.md describes
+// the format. This class reads and compares; the interpreter runs the commands.
 #pragma once
 
 #include <string>
@@ -9,18 +9,18 @@ namespace dqlite::raft {
 
 class Transcript {
  public:
-  // Empty content if there is no such file: a run then shows everything as missing.
+  // Reads the file. If there is none, the transcript is empty.
   static Transcript load(const std::string& path);
 
-  // Carries every command out, from the first. Empty if all happens as written, else what differs, with the
-  // line of each command.
+  // Runs all commands. Returns an empty text if everything happened as expected, else the differences, each
+  // with the line number of its command.
   std::string run();
-  // The file with what happens now in the place of what was written. Comments stay.
+  // Returns the file with the events of the last run in place of the expected ones. Comments stay.
   [[nodiscard]] std::string rewritten() const;
 
  private:
   struct Item {
-    std::string text;  // a command, or a comment or an empty line, which `is_command` tells apart
+    std::string text;  // a command; also a comment or an empty line if `is_command` is false
     size_t line = 0;
     bool is_command = false;
     std::vector<std::string> expected;
@@ -29,7 +29,7 @@ class Transcript {
   std::vector<Item> items_;
 };
 
-// The names of the transcripts beside this file, without ".txt", ascending; and where one of them is.
+// Return the names of the transcripts in this folder, sorted and without ".txt", and the path of one of them.
 std::vector<std::string> transcript_names();
 std::string transcript_path(const std::string& name);
 

@@ -1,5 +1,5 @@
-// Every transcript of this folder is a test of its own, named after its file. `tests/raft/transcripts/rewrite`
-// writes what happens now into the files instead.
+// Each transcript in this folder is a test, named after its file. `tests/raft/transcripts/rewrite` writes the
+// present output into the files instead.
 #include <CppUTest/TestHarness.h>
 #include <CppUTest/TestRegistry.h>
 
@@ -31,7 +31,7 @@ class TranscriptTest : public Utest {
   std::string name_;
 };
 
-// What CppUTest's macro TEST declares for each test; here as many as there are files.
+// Does what CppUTest's macro TEST does for each test. Here there are as many tests as files.
 class TranscriptShell : public UtestShell {
  public:
   explicit TranscriptShell(std::string name) : name_(std::move(name)) {
@@ -48,7 +48,7 @@ class TranscriptShell : public UtestShell {
 
 const bool kAdded = [] {
   const auto names = transcript_names();
-  // The registry keeps them for the life of the program, the last one added in front.
+  // The registry keeps these tests until the program ends, and puts each new one first.
   for (auto name = names.rbegin(); name != names.rend(); ++name) {
     TestRegistry::getCurrentRegistry()->addTest(new TranscriptShell(*name));
   }

@@ -1,0 +1,17 @@
+// Lines for the host's log from threads that may not call SQLite [V-D12]. They wait here, in order, until an
+// application thread takes them and hands them to sqlite3_log (`vfs::pass_on_log_lines`). Any thread may call these
+// functions.
+#pragma once
+
+#include <string>
+#include <vector>
+
+namespace dqlite::base {
+
+// Adds a line. If the queue is full, the oldest one is dropped.
+void queue_log(std::string line);
+// Removes and returns all lines. If there are none, that costs one atomic load and no allocation: each read
+// transaction asks.
+std::vector<std::string> take_log();
+
+}  // namespace dqlite::base

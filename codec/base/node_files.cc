@@ -1,0 +1,188 @@
+#include "codec/base/node_files.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <deque>
+#include <mutex>
+#include <string_view>
+
+#include "codec/base/reserved_descriptors.h"
+
+namespace dqlite::base {
+
+namespace {
+
+constexpr size_t kKeptDirectories = 8;
+constexpr mode_t kOwnersBits = 0700;
+
+struct KeptDirectory {
+  std::string path;
+  dev_t device = 0;
+  ino_t inode = 0;
+  std::shared_ptr<const OpenDirectory> open;
+};
+
+struct KeptDirectories {
+  std::mutex mutex;  // never held over a disk call
+  std::deque<KeptDirectory> newest_last;
+};
+
+// The list is leaked on purpose: the log is written until the process is gone.
+KeptDirectories& kept_directories() {
+  static auto* kept = new KeptDirectories;
+  return *kept;
+}
+
+int open_retrying(int directory, const char* path, int flags, mode_t mode) {
+  return open_with_reserve([&] {
+    int descriptor = -1;
+    do {
+      descriptor = ::openat(directory, path, flags | O_CLOEXEC, mode);
+    } while (descriptor < 0 && errno == EINTR);
+    return descriptor;
+  });
+}
+
+std::string parent_of(const std::string& path, std::string& name) {
+  const size_t end = path.find_last_not_of('/');
+  const size_t slash = end == std::string::npos ? end : path.rfind('/', end);
+  name = slash == std::string::npos ? path : path.substr(slash + 1);
+  return slash == std::string::npos ? "." : slash == 0 ? "/" : path.substr(0, slash);
+}
+
+// Gives a new file to the owner of its directory, and the owner the permissions that the umask took. After a
+// failure it stays root's, as on file systems that know no owners.
+void settle(int descriptor, const struct stat& directory, mode_t mode) {
+  struct stat found {};
+  if (::fstat(descriptor, &found) != 0) return;
+  if (::geteuid() == 0 && (directory.st_uid != found.st_uid || directory.st_gid != found.st_gid)) {
+    (void)!::fchown(descriptor, directory.st_uid, directory.st_gid);
+  }
+  const mode_t missing = mode & kOwnersBits & ~found.st_mode;
+  if (missing != 0) (void)::fchmod(descriptor, (found.st_mode & 07777) | missing);
+}
+
+bool is_empty_directory(int descriptor) {
+  const int copy = open_with_reserve([&] { return ::fcntl(descriptor, F_DUPFD_CLOEXEC, 0); });
+  DIR* entries = copy < 0 ? nullptr : ::fdopendir(copy);
+  if (entries == nullptr) {
+    if (copy >= 0) ::close(copy);
+    return false;
+  }
+  int names = 0;
+  while (const dirent* entry = ::readdir(entries)) {
+    const std::string_view name = entry->d_name;
+    if (name != "." && name != "..") names++;
+  }
+  ::closedir(entries);
+  return names == 0;
+}
+
+// The directory in which something is created. It is used by its descriptor, so that nobody can replace it in
+// between.
+class Parent {
+ public:
+  explicit Parent(const std::string& path)
+      : descriptor_(open_retrying(AT_FDCWD, parent_of(path, name_).c_str(), O_PATH | O_DIRECTORY, 0)) {
+    if (descriptor_ < 0 || ::fstat(descriptor_, &status_) == 0) return;
+    const int error = errno;
+    close_into_reserve(descriptor_);
+    descriptor_ = -1;
+    errno = error;
+  }
+  ~Parent() {
+    const int error = errno;
+    if (descriptor_ >= 0) close_into_reserve(descriptor_);
+    errno = error;
+  }
+  Parent(const Parent&) = delete;
+  Parent& operator=(const Parent&) = delete;
+
+  [[nodiscard]] int descriptor() const { return descriptor_; }
+  [[nodiscard]] const char* name() const { return name_.c_str(); }
+  [[nodiscard]] const struct stat& status() const { return status_; }
+
+ private:
+  std::string name_;
+  int descriptor_;
+  struct stat status_ {};
+};
+
+}  // namespace
+
+int open_file(const std::string& path, int flags) {
+  return open_retrying(AT_FDCWD, path.c_str(), flags, 0);
+}
+
+int create_file(const std::string& path, int flags, mode_t mode) {
+  const Parent parent(path);
+  if (parent.descriptor() < 0) return -1;
+  const int descriptor =
+      open_retrying(parent.descriptor(), parent.name(), flags | O_CREAT | O_EXCL | O_NOFOLLOW, mode);
+  if (descriptor >= 0) settle(descriptor, parent.status(), mode);
+  return descriptor;
+}
+
+void close_file(int descriptor) {
+  close_into_reserve(descriptor);
+}
+
+int make_directory(const std::string& path, mode_t mode) {
+  const Parent parent(path);
+  if (parent.descriptor() < 0 || ::mkdirat(parent.descriptor(), parent.name(), mode) != 0) return -1;
+  const int descriptor =
+      open_retrying(parent.descriptor(), parent.name(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW, 0);
+  if (descriptor < 0) return 0;
+  // The owner of the parent may have put another directory in its place, which must not be given away.
+  if (is_empty_directory(descriptor)) settle(descriptor, parent.status(), mode);
+  close_into_reserve(descriptor);
+  return 0;
+}
+
+OpenDirectory::~OpenDirectory() {
+  close_into_reserve(descriptor_);
+}
+
+std::shared_ptr<const OpenDirectory> open_directory(const std::string& path) {
+  struct stat there {};
+  if (::stat(path.c_str(), &there) != 0) return nullptr;
+  KeptDirectories& kept = kept_directories();
+  const auto is_it = [&](const KeptDirectory& each) {
+    return each.path == path && each.device == there.st_dev && each.inode == there.st_ino;
+  };
+  {
+    std::lock_guard lock(kept.mutex);
+    const auto found = std::find_if(kept.newest_last.begin(), kept.newest_last.end(), is_it);
+    if (found != kept.newest_last.end()) return found->open;
+  }
+  const int descriptor = open_file(path, O_RDONLY | O_DIRECTORY);
+  if (descriptor < 0) return nullptr;
+  auto opened =
+      close_unless_owned(descriptor, [&] { return std::make_shared<const OpenDirectory>(descriptor); });
+  KeptDirectory oldest;  // closed after the lock is released
+  std::lock_guard lock(kept.mutex);
+  if (kept.newest_last.size() >= kKeptDirectories) {
+    oldest = std::move(kept.newest_last.front());
+    kept.newest_last.pop_front();
+  }
+  kept.newest_last.push_back({path, there.st_dev, there.st_ino, opened});
+  return opened;
+}
+
+// Does not wait for the lock, which a thread that the child does not have may have held. The directories then
+// stay open, and do no harm.
+void close_node_files_after_fork() {
+  KeptDirectories& kept = kept_directories();
+  if (kept.mutex.try_lock()) {
+    kept.newest_last.clear();
+    kept.mutex.unlock();
+  }
+  close_reserve_after_fork();
+}
+
+}  // namespace dqlite::base

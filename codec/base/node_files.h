@@ -1,0 +1,59 @@
+// Opens and creates the files of a node, for the log and for the databases alike.
+//
+// If the process has no descriptor left, these functions use a reserve (codec/base/reserved_descriptors.h).
+// What root creates is given to the owner of its directory, as SQLite does with its journals: a command that
+// was run once with `sudo` must not lock out the service's own user. A file is given away by the descriptor
+// that has just created it, never by its name: the owner of a directory can put a link there that leads to
+// any file of root's.
+//
+// Descriptors are close-on-exec. After a failure the functions return -1 or null, with errno; no call ends
+// with EINTR. Any thread may call them.
+#pragma once
+
+#include <sys/types.h>
+
+#include <memory>
+#include <string>
+
+namespace dqlite::base {
+
+// Opens a file that exists.
+int open_file(const std::string& path, int flags);
+// Creates a file. Fails with EEXIST if the name is taken, even by a link that leads nowhere. The umask takes
+// no permission from the owner.
+int create_file(const std::string& path, int flags, mode_t mode);
+void close_file(int descriptor);
+// Returns the result of `make`, which must own the descriptor and close it some day. If `make` throws, the
+// descriptor is closed here.
+template <typename Make>
+auto close_unless_owned(int descriptor, const Make& make) {
+  try {
+    return make();
+  } catch (...) {
+    close_file(descriptor);
+    throw;
+  }
+}
+// Returns 0 or -1.
+int make_directory(const std::string& path, mode_t mode);
+
+// A directory that is open for its sync.
+class OpenDirectory {
+ public:
+  explicit OpenDirectory(int descriptor) : descriptor_(descriptor) {}
+  ~OpenDirectory();
+  OpenDirectory(const OpenDirectory&) = delete;
+  OpenDirectory& operator=(const OpenDirectory&) = delete;
+  [[nodiscard]] int descriptor() const { return descriptor_; }
+
+ private:
+  const int descriptor_;
+};
+
+// Opens a directory. The last few stay open, so that a renamed file can always be made durable.
+std::shared_ptr<const OpenDirectory> open_directory(const std::string& path);
+
+// In a forked child: closes the directories and the reserve of descriptors.
+void close_node_files_after_fork();
+
+}  // namespace dqlite::base

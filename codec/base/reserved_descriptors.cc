@@ -1,0 +1,86 @@
+#include "codec/base/reserved_descriptors.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <array>
+#include <atomic>
+#include <cerrno>
+
+namespace dqlite::base {
+
+namespace {
+
+// The size of the reserve. A checkpoint needs two descriptors at a time, the log one for its next segment,
+// and a connection of another member one.
+constexpr int kReserve = 8;
+
+// Each place holds a descriptor + 1, or 0 for none. The first one is never given away, so that there is
+// always something to fill a gap with.
+std::array<std::atomic<int>, kReserve + 1> places;
+
+int open_null() {
+  return ::open("/dev/null", O_RDONLY | O_CLOEXEC);
+}
+
+// Returns false if another thread was faster; the caller still has the descriptor then.
+bool put(std::atomic<int>& place, int descriptor) {
+  int empty = 0;
+  return place.compare_exchange_strong(empty, descriptor + 1);
+}
+
+}  // namespace
+
+bool give_from_reserve() {
+  const int error = errno;
+  if (error != EMFILE && error != ENFILE) return false;
+  for (int i = 1; i <= kReserve; i++) {
+    const int kept = places[i].exchange(0);
+    if (kept == 0) continue;
+    ::close(kept - 1);
+    errno = error;
+    return true;
+  }
+  return false;
+}
+
+void close_into_reserve(int descriptor) {
+  const int null = places[0].load() - 1;
+  for (int i = 1; i <= kReserve && null >= 0; i++) {
+    if (places[i].load() != 0) continue;
+    // dup3 closes the old file and takes its number in one step.
+    if (::dup3(null, descriptor, O_CLOEXEC) < 0) break;
+    if (put(places[i], descriptor)) return;
+  }
+  ::close(descriptor);
+}
+
+void fill_reserve() {
+  const int error = errno;
+  const bool is_host_well_off = can_open(3 * kReserve);
+  for (std::atomic<int>& place : places) {
+    if (place.load() != 0 || !is_host_well_off) continue;
+    const int descriptor = open_null();
+    if (descriptor < 0) break;
+    if (!put(place, descriptor)) ::close(descriptor);
+  }
+  errno = error;
+}
+
+bool can_open(int count) {
+  if (count == 0) return true;
+  const int descriptor = open_null();
+  if (descriptor < 0) return false;
+  const bool can = can_open(count - 1);
+  ::close(descriptor);
+  return can;
+}
+
+void close_reserve_after_fork() {
+  for (std::atomic<int>& place : places) {
+    const int kept = place.exchange(0);
+    if (kept != 0) ::close(kept - 1);
+  }
+}
+
+}  // namespace dqlite::base

@@ -1,0 +1,27 @@
+// The pages that a database page refers to: its children, and those on which its content continues.
+//
+// The format is SQLite's (sqlite.org/fileformat2.html, section 1.6). Pure functions; any thread may call
+// them.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "codec/bytes.h"
+
+namespace dqlite::codec {
+
+// The page number from which on an overflow page may look like a page of a b-tree: the first byte of the
+// number stands where that has its type.
+constexpr uint32_t kFirstAmbiguousPage = 0x02000000;
+
+// Returns the largest page number in a b-tree page (not page 1) or an overflow page; 0 if there is none,
+// UINT32_MAX if the page is neither. `reserved`: bytes at the end of each page that SQLite does not use, as
+// page 1 tells.
+uint32_t largest_page_named(ByteView page, size_t reserved);
+
+// Returns the last child in `before`, if both are the same interior page of a table and `now` has further
+// children after that one; otherwise 0.
+uint32_t last_child_before_growth(ByteView before, ByteView now);
+
+}  // namespace dqlite::codec

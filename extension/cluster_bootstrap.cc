@@ -1,0 +1,121 @@
+#include "extension/cluster_bootstrap.h"
+
+#include <algorithm>
+
+#include "codec/base/clock.h"
+#include "raft/net/address_list.h"
+#include "raft/net/route.h"
+
+namespace dqlite::extension {
+
+using raft::Standing;
+
+bool ClusterBootstrap::has_records() {
+  std::vector<vfs::Database*> all = databases_.databases();
+  return std::any_of(all.begin(), all.end(), [](vfs::Database* database) { return database->id() != 0; });
+}
+
+// Extends `deadline` by the time that the check takes, so that founding the cluster has all of its own.
+Status ClusterBootstrap::check_unclaimed(bool has_data, Deadline& deadline) {
+  const Deadline begin = Clock::now();
+  Status unclaimed = node_.check_unclaimed(has_data);
+  deadline += Clock::now() - begin;
+  return unclaimed;
+}
+
+Status ClusterBootstrap::found(Deadline deadline) {
+  // A database with a checkpoint record was adopted, and `adopt` has made this check.
+  Status unclaimed = has_records() ? Status::ok() : check_unclaimed(false, deadline);
+  return unclaimed ? found_by_force(deadline) : unclaimed;
+}
+
+Status ClusterBootstrap::found_by_force(Deadline deadline) {
+  std::lock_guard lock(mutex_);
+  // A checkpoint record in a new node is left of an adoption that was cut off before the cluster was founded.
+  bool adopted = node_.standing() == Standing::kNew && !empty_founded_ && has_records();
+  if (adopted) {
+    databases_.applied(1, 1);
+  } else {
+    empty_founded_ = true;
+  }
+  return node_.bootstrap(adopted, deadline);
+}
+
+Status ClusterBootstrap::adopt(vfs::Database& database, Deadline deadline) {
+  std::lock_guard lock(mutex_);
+  if (database.id() != 0) return Status::ok();  // another thread has adopted it meanwhile
+  const std::string& name = database.name();
+  Standing standing = node_.standing();
+  bool joins = standing == Standing::kJoining || joining_ > 0;
+  if (standing != Standing::kNew || joins || empty_founded_ || has_records()) {
+    std::string path = databases_.paths().directory + "/" + name;
+    return {Code::kRefused,
+            path + " holds data that is not the cluster's, and this node " +
+                (joins ? "is joining a cluster" : "belongs to a cluster already") +
+                ": only a new node takes over an existing file. Move it away, and load its content "
+                "as SQL (sqlite3 " +
+                path + " .dump) into a replicated database"};
+  }
+  if (Status unclaimed = check_unclaimed(true, deadline); !unclaimed) return unclaimed;
+  if (Status status = databases_.adopt(name); !status) return status.in("taking over " + name);
+  databases_.applied(1, 1);
+  return node_.bootstrap(true, deadline);
+}
+
+Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
+  const Result<std::vector<raft::net::Address>> targets = raft::net::parse_address_list(typed);
+  if (!targets) return targets.status().in("the address to join");
+  const std::string address = raft::net::text(*targets);
+  if (listen_.empty()) {
+    return {Code::kRefused,
+            "this node has no address at which a cluster could reach it: end this process, and open the "
+            "database with listen=host:port in its URI"};
+  }
+  if (address == listen_ && node_.standing() <= Standing::kJoining) {
+    return {Code::kRefused, address + " is this node itself: name a member of the cluster to join"};
+  }
+  for (const raft::net::Address& target : *targets) {
+    if (node_.standing() != Standing::kNew) break;
+    if (Status status = raft::net::check_reachable_from(target.text(), listen_); !status) return status;
+  }
+  if (Status status = begin_join(); !status) return status;
+  Status joined = node_.join(address, deadline);
+  if (joined) joined = await_leader(deadline);
+  std::lock_guard lock(mutex_);
+  joining_--;
+  return joined;
+}
+
+// Waits until a new member knows the leader. A spare is never told of one, so it does not wait.
+Status ClusterBootstrap::await_leader(Deadline deadline) {
+  const raft::NodeStatus status = node_.status();
+  const auto self = std::find_if(status.members.begin(), status.members.end(),
+                                 [](const raft::MemberStatus& member) { return member.is_self; });
+  const bool is_spare = self != status.members.end() && self->member.role == raft::MemberRole::kSpare;
+  if (status.leader != 0 || is_spare) return Status::ok();
+  Status led = node_.wait_leader(deadline);
+  if (led || led.code() != Code::kNoQuorum) return led;
+  const std::string& warning = node_.status().warning;
+  return {
+      Code::kNoQuorum,
+      "this node is a member, but no leader is known: a majority of the cluster's voters must be running and reachable" +
+          (warning.empty() ? "" : "; " + warning)};
+}
+
+Status ClusterBootstrap::found_without_missing(Deadline deadline) {
+  return node_.standing() == Standing::kNew ? found_by_force(deadline)
+                                            : node_.found_without_missing(deadline);
+}
+
+Status ClusterBootstrap::begin_join() {
+  std::lock_guard lock(mutex_);
+  if (node_.standing() == Standing::kNew && databases_.has_data()) {
+    return {Code::kRefused, "the databases in " + databases_.paths().directory +
+                                " hold data of their own, which a join would lose: "
+                                "join with a node in an empty directory"};
+  }
+  joining_++;
+  return Status::ok();
+}
+
+}  // namespace dqlite::extension

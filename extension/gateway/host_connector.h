@@ -1,0 +1,31 @@
+// Opens a TCP connection to host:port. If the host has several addresses, the first one that accepts wins.
+//
+// A name may stand for an IPv4 and an IPv6 address, or for a machine that is gone. So the next address is
+// tried when one refuses, or has not answered for a moment; the earlier attempt goes on beside it (RFC 8305).
+// The time-out includes the lookup of the name, which may hang. Called on application threads.
+#pragma once
+
+#include <sys/socket.h>
+
+#include <chrono>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "codec/base/status.h"
+
+namespace dqlite::extension {
+
+// Called about ten times a second during a wait. A failure ends the wait.
+using Pause = std::function<Status()>;
+constexpr std::chrono::milliseconds kPauseInterval{100};
+
+// Returns a non-blocking socket, which the caller must close. kInvalid: there is no such host. kNoQuorum: no
+// address accepts. kTimeout: nobody had answered by the deadline.
+Result<int> connect_to(const std::string& address, Clock::time_point deadline, const Pause& pause);
+// Connects to the host `name` at one of `addresses`, of which there must be at least one.
+Result<int> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
+                           Clock::time_point deadline, const Pause& pause);
+
+}  // namespace dqlite::extension

@@ -1,0 +1,89 @@
+#include "extension/gateway/sql_text.h"
+
+#include <strings.h>
+
+#include <algorithm>
+#include <initializer_list>
+#include <string_view>
+
+#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/sqlite_api.h"
+
+namespace dqlite::extension {
+namespace {
+
+// Returns true if one of the words occurs anywhere, in any case, also within a literal or a longer word.
+bool mentions(const std::string& sql, std::initializer_list<std::string_view> words) {
+  const auto is_same = [](char a, char b) { return (a | 0x20) == (b | 0x20); };
+  return std::any_of(words.begin(), words.end(), [&](std::string_view word) {
+    return std::search(sql.begin(), sql.end(), word.begin(), word.end(), is_same) != sql.end();
+  });
+}
+
+// Returns the place of the next semicolon from `at` on that is outside literals, names and comments.
+size_t next_semicolon(std::string_view sql, size_t at) {
+  while (at < sql.size() && sql[at] != ';') {
+    const char c = sql[at];
+    if (c == '\'' || c == '"' || c == '`') {
+      at = sql.find(c, at + 1);
+    } else if (c == '[') {
+      at = sql.find(']', at);
+    } else if (sql.substr(at, 2) == "--") {
+      at = sql.find('\n', at);
+    } else if (sql.substr(at, 2) == "/*") {
+      at = sql.find("*/", at + 2);
+      if (at != std::string_view::npos) at++;
+    }
+    if (at == std::string_view::npos) return at;
+    at++;
+  }
+  return at < sql.size() ? at : std::string_view::npos;
+}
+
+// Semicolons within a trigger end no statement. If SQLite cannot tell (SQLITE_OMIT_COMPLETE), every one does.
+bool ends_statement(const std::string& sql, size_t semicolon) {
+  return vfs::lacks_complete() || sqlite3_complete(sql.substr(0, semicolon + 1).c_str()) != 0;
+}
+
+}  // namespace
+
+bool is_blank(std::string_view sql) {
+  constexpr std::string_view kSpaces = " \t\r\n\f\v;";
+  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";  // a space to SQLite
+  while (!sql.empty()) {
+    if (sql.starts_with("--") || sql.starts_with("/*")) {
+      const std::string_view closing = sql.front() == '-' ? "\n" : "*/";
+      const size_t end = sql.find(closing, 2);
+      if (end == std::string_view::npos) return true;
+      sql.remove_prefix(end + closing.size());
+    } else if (sql.starts_with(kByteOrderMark)) {
+      sql.remove_prefix(kByteOrderMark.size());
+    } else if (kSpaces.find(sql.front()) != std::string_view::npos) {
+      sql.remove_prefix(1);
+    } else {
+      return false;
+    }
+  }
+  return true;
+}
+
+bool may_write(const std::string& sql) {
+  if (has_several_statements(sql)) return true;
+  const std::string word = vfs::first_word(sql.c_str());
+  if (word == "WITH") return mentions(sql, {"insert", "replace", "update", "delete"});
+  return word != "SELECT" && word != "VALUES" && word != "EXPLAIN";
+}
+
+bool has_several_statements(const std::string& sql) {
+  size_t end = next_semicolon(sql, 0);
+  while (end != std::string::npos && !ends_statement(sql, end)) end = next_semicolon(sql, end + 1);
+  return end != std::string::npos && !is_blank(std::string_view(sql).substr(end));
+}
+
+bool may_leave_transaction(const std::string& sql) {
+  const std::string word = vfs::first_word(sql.c_str());
+  if (word.empty() || has_several_statements(sql)) return mentions(sql, {"begin", "savepoint"});
+  return word == "BEGIN" || word == "SAVEPOINT";
+}
+
+}  // namespace dqlite::extension

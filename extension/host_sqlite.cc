@@ -1,0 +1,36 @@
+#include "extension/host_sqlite.h"
+
+namespace dqlite::extension {
+namespace {
+
+// SQLite 3.35 is of 2021. The newest routine that the extension calls is sqlite3_txn_state (3.34).
+constexpr int kOldestSqlite = 3035000;
+
+struct Option {
+  const char* name;  // as sqlite3_compileoption_used() expects it
+  const char* consequence;
+};
+
+constexpr Option kUnusable[] = {
+    {"OMIT_WAL", "leaves out the write-ahead log that replicated databases need"},
+    // A connection in exclusive locking mode keeps its locks, and reads a WAL that nobody else can add to.
+    {"DEFAULT_LOCKING_MODE=1", "makes every connection lock its database for itself alone"},
+};
+
+}  // namespace
+
+std::string obstacle_in(const sqlite3_api_routines& api) {
+  if (api.libversion_number() < kOldestSqlite) {
+    return std::string("dqlite needs SQLite 3.35 or later, and this program has ") + api.libversion();
+  }
+  // SQLITE_OMIT_COMPILEOPTION_DIAGS removes this routine; nothing is known then.
+  if (api.compileoption_used == nullptr) return {};
+  for (const Option& option : kUnusable) {
+    if (api.compileoption_used(option.name) == 0) continue;
+    return std::string("the SQLite ") + api.libversion() + " of this program was built with SQLITE_" +
+           option.name + ", which " + option.consequence + ": use one without that option";
+  }
+  return {};
+}
+
+}  // namespace dqlite::extension

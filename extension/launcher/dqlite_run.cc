@@ -1,0 +1,140 @@
+// dqlite-run: starts a program, whose databases are then replicated without a change in it; or runs a node alone.
+//
+// It sets the variables of vfs/sqlite/environment.h, lets the dynamic linker load dqlite-preload.so into the program and its
+// children, and becomes the program.
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <iostream>
+#include <string>
+#include <vector>
+
+#include "extension/launcher/node_process.h"
+#include "extension/launcher/options.h"
+#include "extension/launcher/program_file.h"
+#include "vfs/sqlite/database_path.h"
+
+namespace {
+
+using namespace dqlite;
+
+constexpr int kUsage = 2;
+constexpr int kCannotRun = 126;
+constexpr int kNotFound = 127;
+
+constexpr const char* kHelp =
+    "usage: dqlite-run --database FILE [--listen HOST:PORT] [--join HOST:PORT,...] [--PARAMETER VALUE ...]\n"
+    "                  [-- PROGRAM [ARGUMENT...]]\n"
+    "\n"
+    "Runs the program; the database FILE is replicated when it opens it by its plain path. With a directory, DIR/,\n"
+    "every database in it is. Without a program only the node runs, until SIGTERM; a new one without\n"
+    "--join founds a cluster.\n"
+    "\n"
+    "Each URI parameter is an option: --timeout, --voters, --read and others (docs/reference.md). The environment does\n"
+    "the same: DQLITE_DATABASE, DQLITE_LISTEN, DQLITE_JOIN ...\n";
+
+// Finds a library beside this program, as in a build or a wheel, or where `cmake --install` puts it.
+std::string find_library(const char* name) {
+  std::error_code failure;
+  const std::filesystem::path here = std::filesystem::read_symlink("/proc/self/exe", failure).parent_path();
+  for (const std::filesystem::path& folder : {here, here / ".." / DQLITE_LIBRARY_FOLDER}) {
+    if (std::filesystem::exists(folder / name, failure)) return (folder / name).lexically_normal().string();
+  }
+  return "";
+}
+
+int fail(int code, const std::string& sentence) {
+  std::cerr << "dqlite-run: " << sentence << "\n";
+  return code;
+}
+
+std::string variable(const char* name) {
+  const char* value = std::getenv(name);
+  return value != nullptr ? value : "";
+}
+
+std::string joined(const std::string& first, const std::string& second) {
+  return first + (first.empty() || second.empty() ? "" : ":") + second;
+}
+
+// The library comes first, since another one that is preloaded may be an SQLite. LD_PRELOAD is split at spaces
+// and colons, and LD_LIBRARY_PATH at semicolons and colons; neither has an escape.
+Status preload(std::filesystem::path library) {
+  const std::string folder = library.parent_path().string();
+  if (folder.find_first_of(" :") != std::string::npos) {
+    if (folder.find_first_of(";:") != std::string::npos) {
+      return {Code::kInvalid,
+              "nothing can be preloaded from " + folder + ": install dqlite-run at a path without : and ;"};
+    }
+    ::setenv("LD_LIBRARY_PATH", joined(variable("LD_LIBRARY_PATH"), folder).c_str(), 1);
+    library = library.filename();
+  }
+  ::setenv("LD_PRELOAD", joined(library.string(), variable("LD_PRELOAD")).c_str(), 1);
+  return Status::ok();
+}
+
+// Says why the preloaded library will not reach the SQLite of a command; empty if its file shows no reason.
+std::string obstacle_in(const std::string& command, const std::string& extension) {
+  const std::string file = launcher::executable_of(command);
+  if (launcher::is_privileged(file)) {
+    return file +
+           " is set-uid or has other privileges, so nothing is replicated in it: gain them first, as in sudo dqlite-run ...";
+  }
+  if (!launcher::has_own_sqlite(file)) return "";
+  return file +
+         " has an SQLite of its own, which cannot be reached from outside: nothing is replicated unless the program loads " +
+         extension + " itself";
+}
+
+// Returns only if the program cannot be run.
+int become(const std::vector<std::string>& program) {
+  std::vector<char*> arguments;
+  arguments.reserve(program.size() + 1);
+  for (const std::string& argument : program) arguments.push_back(const_cast<char*>(argument.c_str()));
+  arguments.push_back(nullptr);
+  ::execvp(arguments[0], arguments.data());
+  const int code = errno == ENOENT ? kNotFound : kCannotRun;
+  return fail(code, program[0] + " cannot be run: " + std::strerror(errno));
+}
+
+int run(const std::vector<std::string>& words) {
+  const Result<launcher::Options> options = launcher::read_options(words, variable("DQLITE_DATABASE"));
+  if (!options) return fail(kUsage, options.status().sentence());
+  if (options->wants_help) return std::cout << kHelp, 0;
+  if (options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;
+
+  const std::string extension = find_library("dqlite.so");
+  const std::string preloaded = find_library("dqlite-preload.so");
+  if (extension.empty() || preloaded.empty()) {
+    return fail(1, "dqlite.so and dqlite-preload.so are not beside this program: install it with them");
+  }
+  for (const auto& [name, value] : options->variables) ::setenv(name.c_str(), value.c_str(), 1);
+  ::setenv("DQLITE_DATABASE", options->database.c_str(), 1);
+  ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
+  if (options->program.empty()) {
+    const Status ended = launcher::run_node(options->database, extension);
+    return ended ? 0 : fail(1, ended.sentence());
+  }
+
+  if (const Status set = preload(preloaded); !set) return fail(1, set.sentence());
+  if (const std::string obstacle = obstacle_in(options->program[0], extension); !obstacle.empty()) {
+    std::cerr << "dqlite-run: " << obstacle << "\n";
+  } else {
+    ::setenv("DQLITE_WATCHED", vfs::without_links(options->database).c_str(), 1);
+  }
+  return become(options->program);
+}
+
+}  // namespace
+
+int main(int count, char** words) {
+  try {
+    return run({words + 1, words + count});
+  } catch (const std::exception& error) {
+    return fail(1, error.what());
+  }
+}

@@ -1,0 +1,84 @@
+#include "extension/launcher/node_process.h"
+
+#include <dlfcn.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <csignal>
+#include <cstdlib>
+#include <iostream>
+#include <string_view>
+#include <thread>
+
+extern "C" {
+#include "extension/launcher/sqlite_library.h"
+}
+
+namespace dqlite::launcher {
+namespace {
+
+constexpr size_t kSentenceBytes = 1024;
+
+// The outcome of the open is static, since its thread may outlive run_node().
+char open_failure[kSentenceBytes];
+std::atomic<bool> has_failed{false};
+
+// Blocks the signals that end the node, so that sigwait() gets them. One that is ignored, as under nohup,
+// stays so.
+sigset_t block_ending_signals() {
+  sigset_t ends;
+  sigemptyset(&ends);
+  sigaddset(&ends, SIGTERM);
+  for (const int signal : {SIGINT, SIGHUP}) {
+    struct sigaction action {};
+    if (::sigaction(signal, nullptr, &action) == 0 && action.sa_handler != SIG_IGN) sigaddset(&ends, signal);
+  }
+  pthread_sigmask(SIG_BLOCK, &ends, nullptr);
+  return ends;
+}
+
+// A new node that joins nobody founds a cluster with its first write, and serves no client before. There is
+// no program to make that write. dqlite_found() would not ask whether another cluster misses this node.
+bool found_if_new(void* library, void* handle) {
+  char state[kSentenceBytes];
+  run_sql(library, handle, "SELECT value FROM dqlite_status WHERE name = 'state'", state, sizeof state);
+  const char* join = std::getenv("DQLITE_JOIN");
+  if (std::string_view(state) != "new" || (join != nullptr && *join != 0)) return true;
+  return run_sql(library, handle, "BEGIN IMMEDIATE; COMMIT", state, sizeof state) != 0;
+}
+
+// Starts the node. A failure goes to `open_failure`, and ends the wait for a signal.
+void open_database(void* library, const std::string& database) {
+  const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
+  void* handle = nullptr;
+  if (open(database.c_str(), &handle) != 0) {
+    ask_last_error(library, open_failure, sizeof open_failure);
+  } else if (!found_if_new(library, handle)) {
+    run_sql(library, handle, "SELECT dqlite_last_error()", open_failure, sizeof open_failure);
+  } else {
+    std::cerr << "dqlite-run: the node of " + database + " runs\n";
+    return;
+  }
+  has_failed = true;
+  ::kill(::getpid(), SIGTERM);
+}
+
+}  // namespace
+
+Status run_node(const std::string& database, const std::string& extension) {
+  void* library = ::dlopen("libsqlite3.so.0", RTLD_NOW);
+  if (library == nullptr) return {Code::kRefused, "SQLite is not installed here (Debian: libsqlite3-0)"};
+  char reason[kSentenceBytes];
+  if (load_into_sqlite(library, extension.c_str(), reason, sizeof reason) == 0)
+    return {Code::kRefused, reason};
+
+  // The open has its own thread: it may wait long for the other machines, and a signal must end that, too.
+  const sigset_t ends = block_ending_signals();
+  std::thread(open_database, library, database).detach();
+  int signal = 0;
+  sigwait(&ends, &signal);
+  if (!has_failed) return Status::ok();
+  return {Code::kRefused, *open_failure != 0 ? open_failure : database + " cannot be opened"};
+}
+
+}  // namespace dqlite::launcher

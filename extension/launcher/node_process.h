@@ -1,0 +1,13 @@
+// A process that only runs the node of a database, for clients and for the other machines.
+#pragma once
+
+#include <string>
+
+#include "codec/base/status.h"
+
+namespace dqlite::launcher {
+
+// Opens `database` through libsqlite3.so.0 and waits for SIGTERM, SIGINT or SIGHUP. The node ends in order with exit().
+Status run_node(const std::string& database, const std::string& extension);
+
+}  // namespace dqlite::launcher

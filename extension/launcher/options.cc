@@ -1,0 +1,94 @@
+#include "extension/launcher/options.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <system_error>
+
+#include "vfs/sqlite/database_path.h"
+#include "vfs/sqlite/parameter_names.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// `--commit-timeout` and `--commit_timeout` are the parameter commit_timeout.
+std::string parameter_of(std::string option) {
+  option.erase(0, 2);
+  std::replace(option.begin(), option.end(), '-', '_');
+  return option;
+}
+
+Status unknown(const std::string& option) {
+  std::string names = "--database";
+  for (const std::string_view name : vfs::kParameterNames) names += ", --" + std::string(name);
+  return {Code::kInvalid, "there is no option " + option + "; there are " + names};
+}
+
+Status add_option(const std::string& option, const std::string& value, Options& options) {
+  const auto [known, is_new] = options.variables.emplace(vfs::variable_of(parameter_of(option)), value);
+  if (is_new || known->second == value) return Status::ok();
+  return {Code::kInvalid, option + " is given twice, as '" + known->second + "' and as '" + value +
+                              "': keep one; the addresses of a list have commas between them"};
+}
+
+bool is_option(const std::string& option) {
+  if (!option.starts_with("--")) return false;
+  const std::string parameter = parameter_of(option);
+  return parameter == "database" || std::find(vfs::kParameterNames.begin(), vfs::kParameterNames.end(),
+                                              parameter) != vfs::kParameterNames.end();
+}
+
+Status set_database(const std::string& typed, Options& options) {
+  if (typed.empty()) {
+    return {
+        Code::kInvalid,
+        "say which database is replicated, before the program: dqlite-run --database /path/to/app.db -- PROGRAM"};
+  }
+  const Result<std::string> absolute = vfs::absolute_database_path(typed);
+  if (!absolute) return absolute.status().in("--database");
+  const std::filesystem::path path = vfs::without_links(*absolute);
+  const std::string directory = path.parent_path().string();
+  std::error_code failure;
+  if (!std::filesystem::is_directory(directory, failure)) {
+    if (failure == std::errc::no_such_file_or_directory) {
+      return {Code::kNotFound,
+              "the directory " + directory + " does not exist: make it first (mkdir -p " + directory + ")"};
+    }
+    return {Code::kInvalid, "the directory " + directory +
+                                " cannot be used: " + (failure ? failure.message() : "it is a file")};
+  }
+  if (options.program.empty() && !path.has_filename()) {
+    return {Code::kInvalid, "without a program name one file: --database " + path.string() + "app.db"};
+  }
+  options.database = *absolute;
+  return Status::ok();
+}
+
+}  // namespace
+
+Result<Options> read_options(const std::vector<std::string>& arguments, const std::string& database) {
+  Options options;
+  size_t at = 0;
+  while (at < arguments.size() && arguments[at].starts_with("-")) {
+    const std::string& argument = arguments[at++];
+    if (argument == "--") break;
+    options.wants_help = argument == "--help" || argument == "-h";
+    options.wants_version = argument == "--version";
+    if (options.wants_help || options.wants_version) return options;
+    const size_t equals = argument.find('=');
+    const std::string option = argument.substr(0, equals);
+    if (!is_option(option)) return unknown(option);
+    if (equals == std::string::npos && (at == arguments.size() || arguments[at].starts_with("--"))) {
+      return Status(Code::kInvalid, option + " needs a value behind it");
+    }
+    const std::string value = equals == std::string::npos ? arguments[at++] : argument.substr(equals + 1);
+    if (Status added = add_option(option, value, options); !added) return added;
+  }
+  options.program.assign(arguments.begin() + static_cast<ptrdiff_t>(at), arguments.end());
+  // An option comes before the environment, also where that has the parameter's other name.
+  if (options.variables.contains("DQLITE_TIMEOUT")) options.variables.emplace("DQLITE_COMMIT_TIMEOUT", "");
+  const auto given = options.variables.extract("DQLITE_DATABASE");
+  if (Status set = set_database(given ? given.mapped() : database, options); !set) return set;
+  return options;
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,100 @@
+#!/bin/bash
+# Makes all files of a release: a wheel, a .deb and a tarball each for x86-64 and arm64, and one npm package for both. It runs on
+# Debian 12, and installs the compilers that are missing.
+#
+#   packaging/build.sh [--native] [FOLDER]
+#
+#   --native   for this machine's processor alone; this also runs on Ubuntu and on later Debians
+#   FOLDER     build/packages; packages of an earlier run in it are replaced
+set -eu -o pipefail
+source "$(dirname "${BASH_SOURCE[0]}")/../tests/lib/setup.sh"
+source "$ROOT/packaging/debian/archive.sh"
+umask 022
+
+VERSION=$(sed -n 's/^project(dqlite VERSION \([0-9.]*\).*/\1/p' "$ROOT/CMakeLists.txt")
+NATIVE=$(uname -m)
+declare -A DEBIAN_NAME=([x86_64]=amd64 [aarch64]=arm64) NODE_NAME=([x86_64]=x64 [aarch64]=arm64)
+
+quietly() {
+  local output
+  output=$("$@" 2>&1) || fail "$1 failed: $output"
+}
+
+check_version() {
+  local tag
+  grep -qF "\"version\": \"$VERSION\"" "$ROOT/package.json" ||
+    fail "CMakeLists.txt has the version $VERSION and package.json another: write $VERSION there"
+  tag=$(git -C "$ROOT" describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null) || return 0
+  [ "$tag" = "v$VERSION" ] || fail "CMakeLists.txt has the version $VERSION and the tag is $tag: change one of them"
+}
+
+# configure_cross DIRECTORY PROCESSOR: the libraries are in a sysroot inside the directory, so dpkg gets no second architecture.
+configure_cross() {
+  local directory=$1 processor=$2 sysroot=$ROOT/$1/sysroot compiler=g++-${2/_/-}-linux-gnu
+  if [ "$(dpkg-query -W -f='${db:Status-Status}' gcc-multilib 2>/dev/null)" = installed ]; then
+    fail "Installing $compiler would remove gcc-multilib: remove that yourself, or use --native"
+  fi
+  install_missing "$compiler"
+  [ ! -f "$ROOT/$directory/build.ninja" ] || return 0
+  unpack_packages "$sysroot" bookworm "${DEBIAN_NAME[$processor]}" libuv1-dev liblz4-dev libxxhash-dev libsqlite3-dev ||
+    fail "apt reaches no archive of Debian 12 for $processor here: use --native"
+  configure "$directory" --toolchain "$ROOT/packaging/cross.cmake" -DCMAKE_SYSTEM_PROCESSOR="$processor" -DCMAKE_SYSROOT="$sysroot" \
+    -DCPACK_DEBIAN_PACKAGE_ARCHITECTURE="${DEBIAN_NAME[$processor]}" -DBUILD_TESTING=OFF
+}
+
+# tarball NAME PARENT FILE
+tarball() {
+  tar -C "$2" --sort=name --owner=0 --group=0 -czf "$stage/done/$1" "$3"
+}
+
+# packages_for PROCESSOR: its binaries stay in the stage, for the npm package.
+packages_for() {
+  local processor=$1 directory=build binaries=$stage/package/packaging/node/built/linux-${NODE_NAME[$1]}
+  if [ "$processor" != "$NATIVE" ]; then
+    directory=build-$processor
+    configure_cross "$directory" "$processor"
+  fi
+  build "$directory" dqlite dqlite_preload dqlite-run
+  if [[ $(readelf -d "$ROOT/$directory/dqlite.so") == *libuv* ]]; then
+    fail "$directory is configured with DQLITE_SHARED_LIBS or DQLITE_SANITIZE, which packages cannot have: delete that folder"
+  fi
+  rm -f "$ROOT/$directory/install_manifest.txt"  # cpack writes it, and after `sudo cmake --install` it is root's
+  quietly cmake --install "$ROOT/$directory" --component binaries --prefix "$binaries"
+  quietly cpack --config "$ROOT/$directory/CPackConfig.cmake" -B "$stage/deb"
+  mv "$stage"/deb/*.deb "$stage/done"
+  quietly "$PYTHON" "$ROOT/packaging/python/build_wheel.py" "$binaries" "$processor" "$stage/done"
+  tarball "sqlite-quorum-$VERSION-linux-$processor.tar.gz" "$binaries" dqlite.so
+}
+
+# npm_package: has the files that `npm pack` takes, but the binaries of each processor.
+npm_package() {
+  grep -v '"scripts"' "$ROOT/package.json" >"$stage/package/package.json"  # or npm asks users to approve a build
+  cp "$ROOT"/{LICENSE,README.md} "$stage/package"
+  cp "$ROOT/packaging/NOTICES" "$stage/package/packaging"
+  find "$ROOT/packaging/node" -maxdepth 1 -type f -exec cp -t "$stage/package/packaging/node" {} +
+  tarball "sqlite-quorum-$VERSION.tgz" "$stage" package
+}
+
+processors=(x86_64 aarch64)
+if [ "${1:-}" = --native ]; then
+  processors=("$NATIVE")
+  shift
+fi
+[[ $# -le 1 && ${1:-} != -* ]] || fail "usage: packaging/build.sh [--native] [FOLDER]"
+[ -n "${NODE_NAME[$NATIVE]:-}" ] || fail "Packages are made on x86-64 and arm64, and this is $NATIVE: use cmake --install"
+folder=${1:-$ROOT/build/packages}
+
+check_version
+install_missing "${BUILD_PACKAGES[@]}" dpkg-dev file
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+mkdir -p "$stage/done" "$folder"
+for processor in "${processors[@]}"; do
+  packages_for "$processor"
+done
+npm_package
+cat "$ROOT/LICENSE" "$ROOT/packaging/NOTICES" >"$stage/done/sqlite-quorum-$VERSION-licenses.txt"  # for the tarballs of one file
+
+rm -f "$folder"/sqlite[-_]quorum[-_][0-9]*{.whl,.deb,.tgz,.tar.gz,-licenses.txt}
+ls "$stage/done"
+mv "$stage"/done/* "$folder"

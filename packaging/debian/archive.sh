@@ -1,0 +1,37 @@
+# shellcheck shell=bash
+# Sourced after tests/lib/setup.sh: gets Debian's packages of any release and processor, from the archive that apt uses here.
+# Nothing is installed, and apt's own lists stay as they are.
+
+# debian_archive: prints the address of the archive; fails if apt has none of Debian 12.
+debian_archive() {
+  apt-get indextargets --no-release-info --format '$(REPO_URI) $(RELEASE) $(COMPONENT)' 'Created-By: Packages' 2>/dev/null |
+    awk '$2 == "bookworm" && $3 == "main" && !found { print $1; found = 1 } END { exit !found }'
+}
+
+# unpack_packages FOLDER RELEASE ARCHITECTURE PACKAGE...: unpacks them, with all that they depend on, into a sysroot. FOLDER is
+# absolute. Returns 1 if apt gets no list of packages.
+unpack_packages() {
+  local folder=$1 release=$2 architecture=$3 state=$1/apt archive file output
+  shift 3
+  archive=$(debian_archive) || return 1
+  mkdir -p "$state"/{lists,archives}/partial
+  touch "$state/status"
+  echo "deb [arch=$architecture target=Packages] $archive $release main" >"$state/sources.list"
+  cat >"$state/apt.conf" <<END
+#clear APT::Update;
+#clear APT::Architectures;
+APT { Architecture "$architecture"; Architectures { "$architecture"; }; Default-Release ""; Install-Recommends "false"; };
+Dir { State "$state"; State::status "$state/status"; Cache "$state"; };
+Dir::Etc { sourcelist "$state/sources.list"; sourceparts "-"; };
+END
+  output=$(apt-get -c "$state/apt.conf" update --error-on=any 2>&1) || { echo "$output" >&2 && return 1; }
+  output=$(apt-get -c "$state/apt.conf" install --download-only -y "$@" 2>&1) || fail "$output"
+  for file in "$state"/archives/*.deb; do
+    dpkg-deb --extract "$file" "$folder" || fail "$file cannot be unpacked"
+  done
+  rm -r "$state"
+  # Absolute links would lead to the files of this machine.
+  find "$folder" -type l -lname '/*' | while read -r file; do
+    ln -sfn "$folder$(readlink "$file")" "$file"
+  done
+}

@@ -1,0 +1,35 @@
+// Hands options to dqlite.so, which reads them from the C library's environment when it is loaded.
+'use strict';
+
+const fs = require('node:fs');
+const { isMainThread } = require('node:worker_threads');
+
+function isLoaded() {
+  return fs.existsSync('/proc/self/maps') && fs.readFileSync('/proc/self/maps', 'utf8').includes('/dqlite.so');
+}
+
+// Bun keeps process.env to itself, with what it has read from .env files.
+function exportFromBun() {
+  const variables = Object.entries(process.env).filter(([name]) => name.startsWith('DQLITE_'));
+  if (variables.length === 0) return;
+  const libc = require('bun:ffi').dlopen('libc.so.6', { setenv: { args: ['ptr', 'ptr', 'int'], returns: 'int' } });
+  for (const [name, value] of variables) libc.symbols.setenv(Buffer.from(`${name}\0`), Buffer.from(`${value}\0`), 1);
+  libc.close();
+}
+
+/** Sets DQLITE_LISTEN for ['listen', value]. Throws where the library might not see it, and so would not replicate. */
+function setOptions(options) {
+  const isInTime = isMainThread && !isLoaded();
+  for (const [name, value] of options) {
+    const variable = `DQLITE_${name.toUpperCase()}`;
+    if (process.env[variable] === value) continue;
+    if (!isInTime) {
+      throw new Error(`sqlite-quorum: the option '${name}' cannot be set here: give it to the first load() of the process, ` +
+        'on the main thread');
+    }
+    process.env[variable] = value;
+  }
+  if (isInTime && process.versions.bun) exportFromBun();
+}
+
+module.exports = { setOptions };

@@ -1,0 +1,42 @@
+# What `cmake --install` installs, and the Debian package that `cpack` makes of it.
+
+# Distributions strip the binaries themselves, and keep the symbols.
+if(NOT DQLITE_SHARED_LIBS AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
+  install(CODE "set(CMAKE_INSTALL_DO_STRIP ON)" ALL_COMPONENTS)
+endif()
+install(TARGETS dqlite dqlite_preload LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR})
+install(TARGETS dqlite-run RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+# `--component binaries` puts the three into one folder, as the wheel and the npm package have them.
+install(TARGETS dqlite dqlite_preload dqlite-run DESTINATION . COMPONENT binaries EXCLUDE_FROM_ALL)
+
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS packaging/dqlite-run.1)
+execute_process(COMMAND gzip -9n INPUT_FILE ${CMAKE_SOURCE_DIR}/packaging/dqlite-run.1
+  OUTPUT_FILE ${CMAKE_BINARY_DIR}/dqlite-run.1.gz COMMAND_ERROR_IS_FATAL ANY)
+install(FILES ${CMAKE_BINARY_DIR}/dqlite-run.1.gz DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
+
+set(documents ${CMAKE_INSTALL_DATADIR}/doc/sqlite-quorum)
+install(FILES LICENSE DESTINATION ${documents} RENAME copyright)
+install(FILES packaging/NOTICES README.md DESTINATION ${documents})
+install(DIRECTORY docs DESTINATION ${documents})
+install(FILES packaging/debian/app.service DESTINATION ${documents}/examples)
+
+set(CPACK_PACKAGE_NAME sqlite-quorum)
+set(CPACK_PACKAGE_VENDOR "sqlite-quorum")
+set(CPACK_PACKAGE_CONTACT "sqlite-quorum maintainers")
+set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "SQLite databases that are replicated to a majority of machines")
+set(CPACK_PACKAGE_DESCRIPTION "An extension of SQLite: COMMIT returns when the transaction is on the disks
+of a majority. dqlite-run starts an unchanged program with it.")
+set(CPACK_STRIP_FILES ON)
+set(CPACK_GENERATOR DEB)
+set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
+set(CPACK_DEBIAN_PACKAGE_SECTION database)
+# SQLite is opened with dlopen(), which dpkg-shlibdeps does not see.
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "libsqlite3-0 (>= 3.35)")
+if(DQLITE_OLD_GLIBC)
+  string(PREPEND CPACK_DEBIAN_PACKAGE_DEPENDS "libc6 (>= 2.31), ")
+else()
+  set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+endif()
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS sqlite3)
+set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
+include(CPack)

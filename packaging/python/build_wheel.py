@@ -1,0 +1,112 @@
+"""Builds the wheel of sqlite-quorum: what pip needs of PEP 517, without any requirement.
+
+The wheel holds dqlite.so, dqlite-run and a module that loads the library. It fits every Python 3 on this kind of processor.
+
+    build_wheel.py BINARIES PROCESSOR FOLDER      packs a folder of binaries as a wheel for other machines
+"""
+
+import base64
+import hashlib
+import pathlib
+import platform
+import re
+import subprocess
+import sys
+import tempfile
+import zipfile
+from typing import Dict, List, Optional
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+MODULE = ROOT / "packaging" / "python" / "sqlite_quorum"
+NAME = "sqlite_quorum"
+OLDEST_GLIBC_MINOR = 31
+
+
+def version() -> str:
+    found = re.search(r"project\(dqlite VERSION ([0-9.]+)", (ROOT / "CMakeLists.txt").read_text())
+    if found is None:
+        raise SystemExit("CMakeLists.txt does not say which version this is")
+    return found[1]
+
+
+def manylinux(binaries: pathlib.Path, processor: str) -> str:
+    """Returns the platform tag that names the glibc which the binaries need."""
+    versions = subprocess.check_output(["readelf", "--version-info", *map(str, binaries.iterdir())])
+    minor = max(OLDEST_GLIBC_MINOR, *map(int, re.findall(rb"GLIBC_2\.([0-9]+)", versions)))
+    return f"manylinux_2_{minor}_{processor}"
+
+
+def metadata() -> Dict[str, str]:
+    """The files of the dist-info folder, less WHEEL and RECORD."""
+    return {
+        "METADATA": f"Metadata-Version: 2.1\nName: sqlite-quorum\nVersion: {version()}\n"
+                    "Summary: SQLite databases that are replicated to a majority of machines before COMMIT returns\n"
+                    "License: Apache-2.0\nRequires-Python: >=3.6\n",
+        "entry_points.txt": f"[console_scripts]\ndqlite-run = {NAME}:run\n",
+    }
+
+
+class Wheel:
+    """A zip file that ends with a list of what is in it, each with its hash."""
+
+    def __init__(self, path: pathlib.Path) -> None:
+        self._zip = zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED)
+        self._record: List[str] = []
+
+    def add(self, name: str, content: bytes, mode: int = 0o644) -> None:
+        entry = zipfile.ZipInfo(name, date_time=(2020, 1, 1, 0, 0, 0))  # the same sources give the same wheel
+        entry.external_attr = (0o100000 | mode) << 16
+        entry.compress_type = zipfile.ZIP_DEFLATED
+        self._zip.writestr(entry, content)
+        digest = base64.urlsafe_b64encode(hashlib.sha256(content).digest()).rstrip(b"=").decode()
+        self._record.append(f"{name},sha256={digest},{len(content)}\n")
+
+    def close(self, info: str) -> None:
+        self.add(f"{info}/RECORD", ("".join(self._record) + f"{info}/RECORD,,\n").encode())
+        self._zip.close()
+
+
+def pack(binaries: pathlib.Path, platform_tag: str, folder: str) -> str:
+    """Writes the wheel into `folder`, and returns its name."""
+    info = f"{NAME}-{version()}.dist-info"
+    tag = f"py3-none-{platform_tag}"
+    name = f"{NAME}-{version()}-{tag}.whl"
+    wheel = Wheel(pathlib.Path(folder) / name)
+    for file in sorted(MODULE.iterdir()):
+        if file.is_file():
+            wheel.add(f"{NAME}/{file.name}", file.read_bytes())
+    for file in sorted(binaries.iterdir()):
+        wheel.add(f"{NAME}/{file.name}", file.read_bytes(), 0o755)
+    wheel.add(f"{info}/WHEEL", f"Wheel-Version: 1.0\nGenerator: {NAME}\nRoot-Is-Purelib: false\nTag: {tag}\n".encode())
+    wheel.add(f"{info}/LICENSE", (ROOT / "LICENSE").read_bytes())
+    wheel.add(f"{info}/NOTICES", (ROOT / "packaging" / "NOTICES").read_bytes())
+    for file_name, text in metadata().items():
+        wheel.add(f"{info}/{file_name}", text.encode())
+    wheel.close(info)
+    return name
+
+
+def build_wheel(folder: str, config_settings: Optional[Dict[str, str]] = None, metadata_directory: Optional[str] = None) -> str:
+    """Builds a wheel for this machine, whatever its C library is."""
+    with tempfile.TemporaryDirectory() as scratch:
+        binaries = pathlib.Path(scratch) / "binaries"
+        code = subprocess.call(["sh", str(ROOT / "packaging" / "from_source.sh"), f"{scratch}/build", str(binaries)])
+        if code != 0:
+            raise SystemExit(code)  # the script has said why
+        return pack(binaries, f"linux_{platform.machine()}", folder)
+
+
+def prepare_metadata_for_build_wheel(folder: str, config_settings: Optional[Dict[str, str]] = None) -> str:
+    info = pathlib.Path(folder) / f"{NAME}-{version()}.dist-info"
+    info.mkdir()
+    for file_name, text in metadata().items():
+        (info / file_name).write_text(text)
+    return info.name
+
+
+def main(binaries: str, processor: str, folder: str) -> None:
+    pack(pathlib.Path(binaries), manylinux(pathlib.Path(binaries), processor), folder)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,57 @@
+// The policy that decides which members vote. With it a leader keeps the wanted number of voters and standbys
+// alive.
+//
+// A pure function of what the leader knows. It names one change at most, and is asked again when that is
+// committed. A member is *silent* if it has not answered for the grace period, and *ready* if it answers and
+// has the log. The rules, in their order:
+//   1. no majority of the voters answers: no change
+//   2. fewer voters than wanted, silent ones not counted: the best ready standby becomes a voter. If no
+//      standby answers, the best spare becomes a standby first. If three are wanted, a second voter comes
+//      only when a third is ready, too: with two voters, the loss of either one stops the cluster [C1]
+//   3. enough voters without the silent ones: a silent one becomes a standby
+//   4. more voters than wanted: the worst one becomes a standby, but never the leader
+//   5. too many standbys: the worst one becomes a spare; too few: the best spare becomes a standby
+//
+// Best: from the failure domain with the fewest voters, then of the lowest weight, then of the lowest id.
+// Worst: a member that was silent not long ago, then the opposite of best. A role that was given by hand
+// (Member::pinned) stays, except by rule 3. No role changes only because a better member came back, so a
+// member that comes and goes causes no change but the first two. Every rule has its rows in
+// tests/raft/core/role_policy_test.cc.
+#pragma once
+
+#include <limits>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "raft/core/types.h"
+
+namespace dqlite::raft {
+
+struct RoleTargets {
+  size_t voters = 3;
+  size_t standbys = std::numeric_limits<size_t>::max();
+  uint64_t grace_ms = 10000;
+};
+
+struct MemberHealth {
+  Member member;
+  bool is_leader = false;
+  bool is_caught_up = false;
+  uint64_t silent_ms = 0;  // since its last answer
+  uint64_t steady_ms = 0;  // how long it has answered without a pause
+  bool answers = false;    // it has answered within an election time-out
+  std::string failure_domain{};
+  uint64_t weight = 0;
+};
+
+struct RoleChange {
+  NodeId id = 0;
+  MemberRole role = MemberRole::kVoter;
+  bool operator==(const RoleChange&) const = default;
+};
+
+std::optional<RoleChange> next_role_change(const std::vector<MemberHealth>& members,
+                                           const RoleTargets& targets);
+
+}  // namespace dqlite::raft

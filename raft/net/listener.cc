@@ -1,0 +1,133 @@
+#include "raft/net/listener.h"
+
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <chrono>
+#include <cstring>
+#include <thread>
+#include <utility>
+
+namespace dqlite::raft::net {
+
+namespace {
+
+constexpr int kBacklog = 128;
+constexpr int kAcceptedAtOnce = 64;  // the loop then goes on with its other work
+// The time that the node's previous process may take to end. It closes its files one after the other: the
+// lock on the directory first, the listening socket later.
+constexpr std::chrono::seconds kOthersEnd{2};
+constexpr std::chrono::milliseconds kPause{10};
+
+Status cannot_listen(const Address& address, int error) {
+  if (error == EADDRINUSE) {
+    return {Code::kBusy,
+            "cannot listen on " + address.text() +
+                ": address already in use; choose another listen= or stop the process that has it"};
+  }
+  return {Code::kInvalid, "cannot listen on " + address.text() + ": " + std::strerror(error)};
+}
+
+socklen_t size_of(const sockaddr_storage& address) {
+  return address.ss_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
+}
+
+uint16_t bound_port(int descriptor) {
+  sockaddr_storage name{};
+  socklen_t size = sizeof(name);
+  if (::getsockname(descriptor, reinterpret_cast<sockaddr*>(&name), &size) != 0) return 0;
+  return ntohs(name.ss_family == AF_INET6 ? reinterpret_cast<sockaddr_in6&>(name).sin6_port
+                                          : reinterpret_cast<sockaddr_in&>(name).sin_port);
+}
+
+bool has_run_out(int error) {
+  return error == EMFILE || error == ENFILE || error == ENOMEM || error == ENOBUFS;
+}
+
+}  // namespace
+
+Status Listener::open(const Address& address, const sockaddr_storage& socket_address, Address& bound) {
+  const auto deadline = std::chrono::steady_clock::now() + kOthersEnd;
+  Status status = bind_and_listen(address, socket_address);
+  while (status.code() == Code::kBusy && std::chrono::steady_clock::now() < deadline) {
+    std::this_thread::sleep_for(kPause);
+    status = bind_and_listen(address, socket_address);
+  }
+  if (status) status = begin_polling();
+  bound = address;
+  if (status) {
+    bound.port = bound_port(descriptor_);
+  } else {
+    close();  // the caller may try the name's next address
+  }
+  return status;
+}
+
+Status Listener::bind_and_listen(const Address& address, const sockaddr_storage& socket_address) {
+  const int descriptor = ::socket(socket_address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (descriptor < 0) return cannot_listen(address, errno);
+  const int on = 1;  // connections of an earlier process may linger at the port
+  const bool listens =
+      ::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
+      ::bind(descriptor, reinterpret_cast<const sockaddr*>(&socket_address), size_of(socket_address)) == 0 &&
+      ::listen(descriptor, kBacklog) == 0;
+  if (!listens) {
+    Status status = cannot_listen(address, errno);
+    ::close(descriptor);
+    return status;
+  }
+  descriptor_ = descriptor;
+  context_.descriptors.add(descriptor_);
+  return Status::ok();
+}
+
+Status Listener::begin_polling() {
+  auto* poll = new uv_poll_t;
+  const int code = uv_poll_init(context_.loop, poll, descriptor_);
+  if (code != 0) {
+    delete poll;
+    return {Code::kIo, std::string("the listening socket cannot be watched: ") + uv_strerror(code)};
+  }
+  poll->data = this;
+  poll_ = poll;
+  is_pausing_ = true;
+  tick();
+  return Status::ok();
+}
+
+void Listener::tick() {
+  if (poll_ == nullptr || !std::exchange(is_pausing_, false)) return;
+  uv_poll_start(poll_, UV_READABLE, [](uv_poll_t* handle, int /*status*/, int /*events*/) {
+    static_cast<Listener*>(handle->data)->accept_all();
+  });
+}
+
+void Listener::accept_all() {
+  for (int i = 0; i < kAcceptedAtOnce && poll_ != nullptr; i++) {
+    const int arrived = ::accept4(descriptor_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    if (arrived >= 0) {
+      arrived_(arrived);
+    } else if (has_run_out(errno)) {
+      uv_poll_stop(poll_);
+      is_pausing_ = true;
+      return;
+    } else if (errno == EAGAIN || errno == EWOULDBLOCK) {
+      return;
+    }
+    // Any other error concerns that connection alone.
+  }
+}
+
+void Listener::close() {
+  if (poll_ != nullptr) {
+    uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(poll_, nullptr)),
+             [](uv_handle_t* handle) { delete reinterpret_cast<uv_poll_t*>(handle); });
+  }
+  if (descriptor_ < 0) return;
+  context_.descriptors.remove(descriptor_);
+  ::close(std::exchange(descriptor_, -1));
+}
+
+}  // namespace dqlite::raft::net

@@ -1,0 +1,80 @@
+#include "raft/net/resolver.h"
+
+#include <pthread.h>
+
+#include <atomic>
+#include <csignal>
+#include <memory>
+#include <string>
+#include <system_error>
+#include <thread>
+#include <utility>
+
+#include "codec/base/thread.h"
+
+namespace dqlite::raft::net {
+
+namespace {
+
+struct Question {
+  uv_async_t answered{};
+  Address address;
+  Resolved resolved;
+  int code = 0;
+  addrinfo* found = nullptr;
+  // Hands `code` and `found` to the loop. libuv orders the accesses, too, but a thread sanitizer cannot see
+  // that.
+  std::atomic<bool> is_answered{false};
+};
+
+// Runs on the question's own thread.
+void look_up(Question* question) {
+  addrinfo hints{};
+  hints.ai_family = AF_UNSPEC;
+  hints.ai_socktype = SOCK_STREAM;
+  const Address& address = question->address;
+  question->code =
+      ::getaddrinfo(address.host.c_str(), std::to_string(address.port).c_str(), &hints, &question->found);
+  question->is_answered.store(true, std::memory_order_release);
+  uv_async_send(&question->answered);  // the last use of `question`: the loop frees it
+}
+
+void close(Question* question) {
+  uv_close(reinterpret_cast<uv_handle_t*>(&question->answered),
+           [](uv_handle_t* handle) { delete static_cast<Question*>(handle->data); });
+}
+
+void answer(uv_async_t* handle) {
+  auto* question = static_cast<Question*>(handle->data);
+  if (!question->is_answered.load(std::memory_order_acquire)) return;
+  Status failure;
+  if (question->code != 0 || question->found == nullptr) {
+    failure = {Code::kIo, "the host name in '" + question->address.text() + "' cannot be resolved: " +
+                              (question->code != 0 ? ::gai_strerror(question->code) : "no address")};
+  }
+  question->resolved(failure, question->found);
+  if (question->found != nullptr) ::freeaddrinfo(question->found);
+  close(question);
+}
+
+}  // namespace
+
+Status resolve(uv_loop_t* loop, const Address& address, Resolved resolved) {
+  auto owned = std::make_unique<Question>();
+  owned->address = address;
+  owned->resolved = std::move(resolved);
+  if (const int code = uv_async_init(loop, &owned->answered, answer); code != 0) {
+    return {Code::kIo, "cannot resolve '" + address.text() + "': " + uv_strerror(code)};
+  }
+  Question* question = owned.release();
+  question->answered.data = question;
+  try {
+    base::start_thread("dqlite-resolve", [question] { look_up(question); }).detach();
+  } catch (const std::system_error& error) {
+    close(question);
+    return {Code::kIo, "cannot resolve '" + address.text() + "', for want of a thread: " + error.what()};
+  }
+  return Status::ok();
+}
+
+}  // namespace dqlite::raft::net

@@ -1,0 +1,538 @@
+#include "raft/node/member_runtime.h"
+
+#include <algorithm>
+#include <limits>
+#include <tuple>
+#include <utility>
+#include <variant>
+
+#include "codec/base/clock.h"
+#include "raft/node.h"
+#include "raft/node/damaged_log.h"
+#include "raft/node/repair_marker.h"
+
+namespace dqlite::raft {
+
+namespace {
+
+// Largest command: one frame must hold it (net::kMaxFrameBody).
+constexpr size_t kMaxCommandBytes = 256 << 20;
+// Most bytes of entries that the applier gets with their payloads; it reads those that follow from the log.
+constexpr size_t kMaxApplierBacklog = 64 << 20;
+
+// Times for a member in doubt, in shortest election time-outs: how long it leaves it to others to lead, and
+// how often it tries to hand leadership over. No member can write during such an attempt.
+constexpr int kDoubtfulPatience = 20;
+constexpr int kDoubtfulRetry = 60;
+
+// Delay after which followers are told of a commit that no further entry follows, and after which they apply
+// it.
+constexpr int kLazyMs = 2;
+// Backlog at which a follower wakes its applier.
+constexpr size_t kApplyBatchBytes = 256 << 10;
+
+// Marks a proposal's id as a ticket of the node itself. The state machine counts its ids from 1, and gets
+// them back unchanged.
+constexpr ProposalId kTicketBit = 1ULL << 63;
+
+// One function for each type of a variant.
+template <typename... Each>
+struct Overloaded : Each... {
+  using Each::operator()...;
+};
+template <typename... Each>
+Overloaded(Each...) -> Overloaded<Each...>;
+
+CoreOptions core_options(const NodeOptions& options, const Identity& identity) {
+  CoreOptions result;
+  result.waits_to_tell_commit = true;
+  result.gathers_entries = true;
+  result.self = identity.node_id;
+  result.seed = identity.boot_nonce ^ identity.instance;
+  result.first_question = identity.boot_nonce;
+  result.skipped_terms = identity.boot_nonce % options.skipped_terms_below;
+  result.heartbeat_ticks = options.heartbeat_ticks;
+  result.election_ticks = options.election_ticks;
+  result.disk_patience_ticks = options.disk_patience_ticks;
+  result.max_voters = options.roles.voters;
+  result.avoids_two_voters = true;
+  result.hears_others_first = true;
+  return result;
+}
+
+}  // namespace
+
+MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& identity,
+                             std::string own_address, const MemberFiles& files)
+    : services_(services),
+      own_address_(std::move(own_address)),
+      log_(files.log),
+      core_(core_options(services.options, identity), files.recovered),
+      links_(core_, services.network, services.handshake, services.options.election_ticks),
+      sender_(core_, services.network, services.loop, services.reader, services.machine,
+              services.options.election_ticks, identity.boot_nonce),
+      receiver_(core_, services.network, services.loop, services.reader, services.applier, services.machine,
+                services.disk, files.log, services.options.directory,
+                {[this](const LogStart& start) { installed(start); }, services.poison}),
+      compactor_(
+          core_, services.loop, services.reader, services.machine, files.log, services.options.log_tail_bytes,
+          [this] { return sender_.pinned(); }, [this] { return has_followers(); }),
+      replacement_(core_, services.handshake,
+                   {services.look, [this](NodeId id) { return role_manager_.silent_ms(id); },
+                    [this](NodeId id) { return membership_handler_.check_majority_without(id); },
+                    services.options.roles.grace_ms, static_cast<uint64_t>(services.options.tick_ms)}),
+      handler_(core_, services.network, identity.cluster_id, &replacement_),
+      forwarder_(core_, services.network, services.loop,
+                 [this](uint64_t ticket, SharedBytes payload) {
+                   Proposal proposal;
+                   proposal.payload = std::move(payload);
+                   propose_as({0, ticket}, std::move(proposal));
+                 }),
+      membership_handler_(
+          core_, services.network,
+          [this](const net::MemberReply& reply) { member_client_.handle_reply(core_.self(), reply); }),
+      member_client_(core_, services.network, services.loop,
+                     [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); }),
+      role_manager_(core_, services.handshake, services.options),
+      quorum_probe_(core_, services.network, services.handshake, services.options.election_ticks),
+      state_queries_(identity.node_id, services.network, services.loop, services.machine,
+                     identity.boot_nonce),
+      space_(files.log, services.writer, services.options),
+      peer_records_({core_, services.network, services.loop, services.reader, services.disk,
+                     services.handshake, services.options.directory,
+                     [this](const RepairMarker& note) { set_back(note); }, services_.renumber},
+                    identity.cluster_id, files.recovered.commit) {
+  core_.applied(files.applied);
+  apply_sent_ = applied_told_ = std::max(files.applied, files.recovered.start.last.index);
+  caught_up_at_ = files.recovered.last_index;
+  damage_ = files.damage;
+  lost_ = files.lost;
+  held_ = files.held;
+  // A mute member does not know what it acknowledged, so it has not caught up before it is repaired.
+  if (core_.is_mute()) caught_up_at_ = std::numeric_limits<Index>::max();
+  services_.writer.begin(log_);
+  services_.applier.begin(log_, apply_sent_);
+  services_.shared.caught_up.store(false);
+  if (identity.removed) become_removed();
+  services_.shared.standing.store(Standing::kLeaderless);  // member of a cluster from the first moment on
+}
+
+// --- inputs ---
+
+void MemberRuntime::link_lost(NodeId peer) {
+  core_.peer_unreachable(peer);
+  forwarder_.handle_link_lost(peer);
+  member_client_.handle_link_lost(peer);
+}
+
+void MemberRuntime::handle_request(net::ConnectionId from, net::Request request) {
+  std::visit(Overloaded{
+                 [&](net::JoinRequest& join) { handler_.handle(from, join); },
+                 [&](net::ForwardRequest& forward) { forwarder_.handle_request(from, std::move(forward)); },
+                 [&](net::MemberRequest& change) { membership_handler_.handle(from, change); },
+                 [&](net::Inquiry& inquiry) { state_queries_.handle_inquiry(from, std::move(inquiry)); },
+             },
+             request);
+}
+
+void MemberRuntime::handle_reply(NodeId from, net::Reply reply) {
+  std::visit(Overloaded{
+                 [&](net::ForwardReply& forward) { forwarder_.handle_reply(from, forward); },
+                 [&](net::MemberReply& change) { member_client_.handle_reply(from, change); },
+                 [&](net::InquiryReply& inquiry) { state_queries_.handle_reply(from, std::move(inquiry)); },
+             },
+             reply);
+}
+
+void MemberRuntime::propose(Proposal proposal) {
+  const Origin origin{proposal.id, 0};
+  propose_as(origin, std::move(proposal));
+}
+
+void MemberRuntime::propose_as(Origin origin, Proposal proposal) {
+  const size_t size = proposal.payload ? proposal.payload->size() : 0;
+  if (size > kMaxCommandBytes) {
+    return services_.applier.dropped(
+        origin,
+        {Code::kInvalid, "a command of " + std::to_string(size) + " bytes is larger than one entry may be (" +
+                             std::to_string(kMaxCommandBytes) + " bytes)"});
+  }
+  // Proposals of term 0 are small and the cluster's own: they pass even if space is short.
+  if (proposal.term != 0 && core_.role() == Role::kLeader && (!unadmitted_.empty() || !space_.admit(size))) {
+    if (unadmitted_.empty()) compactor_.ask([this] { admit_waiting(); });
+    unadmitted_.emplace_back(origin, std::move(proposal));
+    return;
+  }
+  propose_to_core(origin, std::move(proposal));
+}
+
+// Called when the log has dropped what it can: there is space for the waiting proposals, or nobody can make
+// any here [B5].
+void MemberRuntime::admit_waiting() {
+  for (auto& [origin, proposal] : std::exchange(unadmitted_, {})) {
+    const size_t size = proposal.payload ? proposal.payload->size() : 0;
+    const Status room = core_.role() == Role::kLeader ? space_.admit(size) : Status::ok();
+    if (room) {
+      propose_to_core(origin, std::move(proposal));
+    } else {
+      services_.applier.dropped(origin, room);
+    }
+  }
+}
+
+void MemberRuntime::propose_to_core(Origin origin, Proposal proposal) {
+  proposal.id = origin.ticket != 0 ? kTicketBit | origin.ticket : origin.machine_id;
+  core_.propose(std::move(proposal));
+}
+
+void MemberRuntime::propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion) {
+  if (is_removed()) return completion->complete(refusal_of_removed());
+  forwarder_.begin(std::move(payload), deadline, std::move(completion));
+}
+
+void MemberRuntime::change_members(const MemberChange& change, Deadline deadline,
+                                   MemberCompletion completion) {
+  if (is_removed()) return completion->complete(refusal_of_removed());
+  member_client_.begin(change, deadline, std::move(completion));
+}
+
+void MemberRuntime::confirm_leadership(Term term, const StatusCompletion& completion) {
+  if (term == 0)
+    return completion->complete({Code::kNotLeader, "a node leads no term before its first election"});
+  const uint64_t id = next_read_++;
+  reads_[id] = [completion](const Status& status, Index) { completion->complete(status); };
+  core_.read(id, term);
+}
+
+void MemberRuntime::read_index(const IndexCompletion& completion) {
+  if (is_removed()) return completion->complete(refusal_of_removed());
+  const uint64_t id = next_read_++;
+  reads_[id] = [this, completion](const Status& status, Index index) {
+    if (status) waited_for_ = std::max(waited_for_, index);
+    completion->complete(status ? Result<Index>(index) : Result<Index>(status));
+  };
+  core_.read(id, 0);
+}
+
+void MemberRuntime::transfer_leadership(StatusCompletion completion) {
+  if (core_.role() != Role::kLeader || core_.configuration().voter_count() < 2) {
+    return completion->complete(Status::ok());
+  }
+  transfers_.push_back(std::move(completion));
+  core_.transfer(0);
+}
+
+void MemberRuntime::tick() {
+  core_.tick();
+  sender_.tick();
+  receiver_.tick();
+  compactor_.tick();
+  forwarder_.try_waiting();
+  member_client_.tick();
+  state_queries_.tick();
+  role_manager_.tick();
+  replacement_.tick();
+  quorum_probe_.tick();
+  peer_records_.tick();
+  look_for_removal();
+  if (space_.tick()) compactor_.ask();
+  give_way();
+  ticks_++;
+  links_.tick();
+  handler_.announce_moves(services_.handshake, own_address_);
+}
+
+void MemberRuntime::soon() {
+  core_.tell_commit();
+  is_late_ = true;
+}
+
+NewClusterPlan MemberRuntime::new_cluster_plan() const {
+  NewClusterPlan plan;
+  plan.self = Member{core_.self(), 0, own_address_};
+  plan.kept = std::max(core_.last().index, held_);
+  plan.committed = std::max(core_.commit_index(), held_);
+  plan.lost = lost_;
+  for (const Member& member : core_.configuration().members) {
+    if (member.id != core_.self()) plan.forgotten.push_back(member);
+  }
+  return plan;
+}
+
+Result<Index> MemberRuntime::force_new_cluster(const Identity& identity) {
+  for (NodeId peer : services_.network.peers()) link_lost(peer);
+  services_.network.keep_peers({});
+  // Members of the old cluster are refused on connections that exist already.
+  services_.network.refuse_members(
+      [this](const net::Hello& hello) { return services_.handshake.judge_greeting(hello); });
+  sender_.cancel_all();
+  log_->set_cluster_id(identity.cluster_id.high, identity.cluster_id.low);
+  handler_.set_cluster(identity.cluster_id);
+  peer_records_.change_cluster(identity.cluster_id);
+  return core_.force_new_cluster(identity.instance, own_address_);
+}
+
+// --- outputs ---
+
+void MemberRuntime::turn() {
+  tell_core_persisted();
+  tell_core_applied();
+  for (Output output = core_.take(); !output.empty(); output = core_.take()) {
+    if (output.poisoned) return services_.poison(*output.poisoned);
+    process(output);
+  }
+  // `process` has only queued the messages. The log writer is woken first: that is quicker than a send.
+  if (leads_others()) services_.writer.wake();
+  space_.turn_over();
+  handler_.answer_committed();
+  membership_handler_.answer_committed();
+  if (!removed_ && is_removed()) become_removed();
+  compactor_.maybe_begin();
+  update_shared_state();
+  // Followers learn of the commit soon. Mostly the next transaction carries it before.
+  if (core_.has_commit_to_tell()) services_.loop.call_soon(kLazyMs);
+}
+
+// True for a leader of several members: its loop takes in their answers while the log is written. The loop of
+// any other member has little to do before the sync, so its thread may write the log itself.
+bool MemberRuntime::leads_others() const {
+  return core_.role() == Role::kLeader && core_.configuration().members.size() > 1;
+}
+
+// Called when this turn's messages, for which other members wait, are on the wire. The log writer of a
+// leader that has followers was woken before that, by `turn`.
+void MemberRuntime::wake_threads() {
+  if (!leads_others()) services_.writer.wake_by(services_.loop);
+  const bool is_late = std::exchange(is_late_, false);
+  if (!has_entries_to_apply_) return;
+  // A leader applies at once, since COMMITs wait for it. On a follower only a read of the newest state waits;
+  // its processor is better used for the next entry, for which the leader waits. So a follower applies
+  // several entries at once.
+  const bool at_once = core_.role() == Role::kLeader || !services_.shared.caught_up.load() ||
+                       services_.shared.applied.load() < waited_for_ ||
+                       services_.applier.backlog_bytes() >= kApplyBatchBytes;
+  if (at_once || is_late) {
+    has_entries_to_apply_ = false;
+    // The loop may apply the log's last entry itself: it has nothing else to do until the next COMMIT, which
+    // mostly comes from the client that waits for this one.
+    if (core_.role() == Role::kLeader && apply_sent_ == core_.last().index) {
+      services_.applier.wake_by(services_.loop);
+    } else {
+      services_.applier.wake();
+    }
+  } else {
+    services_.loop.call_soon(kLazyMs);
+  }
+}
+
+void MemberRuntime::tell_core_persisted() {
+  const uint64_t durable = services_.writer.durable_token();
+  while (!outstanding_.empty() && outstanding_.front().token <= durable) {
+    core_.persisted(outstanding_.front().token);
+    for (const Message& message : outstanding_.front().after) services_.network.send(message);
+    outstanding_.pop_front();
+  }
+}
+
+void MemberRuntime::tell_core_applied() {
+  // The applier is ahead of what the core knows while a snapshot is being installed.
+  const Index applied = std::min(services_.shared.applied.load(), apply_sent_);
+  if (applied <= applied_told_) return;
+  applied_told_ = applied;
+  core_.applied(applied);
+}
+
+// Order that the state machine relies on [A1]: a loss of leadership comes before what the next leader
+// commits, and a proposal's entry is announced before it is cut off or applied.
+void MemberRuntime::process(Output& output) {
+  if (output.configuration_changed) process_configuration();
+  if (output.set_back) peer_records_.found_out(*output.set_back);
+  if (output.repaired) repaired();
+  for (const LeadershipEvent& event : output.leadership) process_leadership(event);
+  for (const ProposalOutcome& outcome : output.proposals) process_proposal(outcome);
+  for (Persist& persist : output.persist) process_persist(persist);
+  for (const Message& message : output.send) services_.network.send(message);
+  if (output.apply_to != 0) apply_to(output.apply_to);
+  for (const ReadOutcome& read : output.reads) {
+    const auto found = reads_.find(read.id);
+    if (found == reads_.end()) continue;
+    found->second(read.status, read.index);
+    reads_.erase(found);
+  }
+  if (output.transfer) {
+    services_.shared.standing.store(standing());  // before anybody is told that another member leads
+    for (const StatusCompletion& waiter : transfers_) waiter->complete(*output.transfer);
+    transfers_.clear();
+    membership_handler_.transfer_ended(*output.transfer);
+    // A refused transfer asked no member, and kept nobody from writing: the next attempt may come soon.
+    if (output.transfer->code() == Code::kRefused)
+      hands_over_at_ = std::min(hands_over_at_, ticks_ + services_.options.election_ticks);
+  }
+  for (const LogReadRequest& request : output.log_reads) read_log(request);
+  for (const SnapshotRequest& request : output.snapshots) sender_.begin(request.peer);
+  for (const Message& chunk : output.snapshot_chunks) receiver_.handle_chunk(chunk);
+  for (const Message& ack : output.snapshot_acks) sender_.handle_ack(ack);
+}
+
+void MemberRuntime::process_configuration() {
+  const Configuration& configuration = core_.configuration();
+  services_.handshake.set_configuration(configuration);
+  const Member* own = configuration.find(core_.self());
+  services_.shared.has_its_role.store(own != nullptr && (own->role == MemberRole::kVoter || !own->promote));
+  links_.configuration_changed();
+  if (!has_followers()) compactor_.ask();
+}
+
+// True if members other than this one get the log from whoever leads.
+bool MemberRuntime::has_followers() const {
+  const std::vector<Member>& members = core_.configuration().members;
+  return std::any_of(members.begin(), members.end(), [this](const Member& member) {
+    return member.id != core_.self() && member.role != MemberRole::kSpare;
+  });
+}
+
+void MemberRuntime::handle_boot_report(NodeId from, const net::BootReport& report) {
+  replacement_.note_alive(report);
+  const Status learned = links_.learn(from, report);
+  if (!learned) services_.poison(learned);
+}
+
+// Finds out whether this member was removed while it was away: any member that it greets says so. A member
+// without a vote greets nobody by itself, so it is made to.
+void MemberRuntime::look_for_removal() {
+  if (removed_) return;
+  leaderless_ticks_ = core_.leader() == 0 ? leaderless_ticks_ + 1 : 0;
+  // A member without a vote does not look for the next leader, which may look for it at an old address [C3].
+  silent_ticks_ = core_.role() == Role::kLeader ? 0 : silent_ticks_ + 1;
+  const auto is_due = [&](int ticks) { return ticks > 0 && ticks % services_.options.election_ticks == 0; };
+  const bool greets = is_due(leaderless_ticks_) || is_due(silent_ticks_);
+  for (const Member& member : core_.configuration().members) {
+    if (services_.network.link_failure(member.id).code() == Code::kNotFound) return become_removed();
+    if (greets) services_.network.wake(member.id);
+  }
+}
+
+// True if the leader was heard lately. A leader's name is not enough: a member that does not campaign
+// believes in its last leader, whatever comes.
+bool MemberRuntime::hears_leader() const {
+  for (const PeerStatus& peer : core_.peers()) {
+    if (peer.is_leader) return peer.ticks_since_contact < 2 * services_.options.election_ticks;
+  }
+  return false;
+}
+
+// Leaves it to others to lead while this member is in doubt, or has long been short of disk space. Its
+// entries are sound, as it cannot spread what it cannot read, so this is only about which member serves best.
+// A cluster whose voters are all in doubt goes on after a while [B9].
+void MemberRuntime::give_way() {
+  const bool has_others = core_.configuration().voter_count() > 1;
+  const bool gives_way = (!doubt_.empty() || space_.is_lasting()) && has_others;
+  unled_ticks_ = gives_way && !hears_leader() ? unled_ticks_ + 1 : 0;
+  const bool nobody_leads = unled_ticks_ > kDoubtfulPatience * services_.options.election_ticks;
+  core_.set_may_campaign(!removed_ && (!gives_way || nobody_leads));
+  if (!gives_way || core_.role() != Role::kLeader || ticks_ < hands_over_at_) return;
+  hands_over_at_ = ticks_ + kDoubtfulRetry * services_.options.election_ticks;
+  membership_handler_.hand_over();
+}
+
+void MemberRuntime::become_removed() {
+  removed_ = true;
+  core_.set_may_campaign(false);
+  member_client_.fail_all(refusal_of_removed());
+  services_.removed();
+}
+
+void MemberRuntime::process_leadership(const LeadershipEvent& event) {
+  noop_ = event.gained ? event.noop : 0;
+  if (event.gained) peer_records_.elected();
+  if (!event.gained) sender_.cancel_all();
+  services_.applier.change_leadership(event);
+}
+
+void MemberRuntime::process_persist(Persist& persist) {
+  if (persist.truncate_from != 0) {
+    services_.applier.truncated(persist.truncate_from);
+    // Entries that are overwritten now were never acknowledged as committed.
+    if (!core_.is_mute()) caught_up_at_ = std::min(caught_up_at_, persist.truncate_from - 1);
+  }
+  outstanding_.push_back({persist.token, std::move(persist.after)});
+  services_.writer.put(std::move(persist));
+}
+
+void MemberRuntime::process_proposal(const ProposalOutcome& outcome) {
+  const bool is_nodes_own = (outcome.id & kTicketBit) != 0;
+  const Origin origin = is_nodes_own ? Origin{0, outcome.id & ~kTicketBit} : Origin{outcome.id, 0};
+  if (outcome.status) {
+    services_.applier.appended(outcome.entry, origin);
+  } else {
+    services_.applier.dropped(origin, outcome.status);
+  }
+}
+
+// Hands committed entries to the applier. They are durable here, so the log has those that the core's cache
+// has not.
+void MemberRuntime::apply_to(Index to) {
+  if (to <= apply_sent_) return;
+  std::vector<Entry> entries;
+  if (services_.applier.backlog_bytes() < kMaxApplierBacklog) entries = core_.cached(apply_sent_ + 1, to);
+  if (!entries.empty() && entries.front().index == apply_sent_ + 1) {
+    apply_sent_ = entries.back().index;
+    services_.applier.apply(std::move(entries));
+    has_entries_to_apply_ = true;
+  }
+  if (apply_sent_ < to) services_.applier.apply_from_log(apply_sent_ + 1, to);
+  apply_sent_ = to;
+}
+
+void MemberRuntime::read_log(const LogReadRequest& request) {
+  services_.reader.post([this, request] {
+    Result<std::vector<Entry>> read = log_->read(request.from, request.to, request.max_bytes);
+    auto entries = std::make_shared<std::vector<Entry>>();
+    if (read) *entries = std::move(*read);
+    services_.loop.post(
+        [this, peer = request.peer, entries] { core_.entries_read(peer, std::move(*entries)); });
+  });
+}
+
+void MemberRuntime::installed(const LogStart& start) {
+  apply_sent_ = std::max(apply_sent_, start.last.index);
+  applied_told_ = std::max(applied_told_, start.last.index);
+  if (!core_.is_mute()) caught_up_at_ = std::min(caught_up_at_, start.last.index);
+  core_.snapshot_installed(start);
+}
+
+// Makes readers wait until this member has again what it had confirmed, unless they were let in before.
+void MemberRuntime::set_back(const RepairMarker& note) {
+  damage_ = being_repaired(note);
+  lost_ = note.damage;
+  caught_up_at_ = std::numeric_limits<Index>::max();
+}
+
+// Ends the repair. The marker goes last: if the process ends before that, the next start finds the member
+// mute, and repaired at once.
+void MemberRuntime::repaired() {
+  damage_.clear();
+  lost_.clear();
+  caught_up_at_ = core_.durable_index();
+  services_.reader.post([this] {
+    Status removed = remove_repair_marker(services_.disk, services_.options.directory);
+    if (!removed) services_.loop.post([this, removed] { services_.poison(removed); });
+  });
+}
+
+void MemberRuntime::fail_all(const Status& reason) {
+  forwarder_.fail_all(reason);
+  member_client_.fail_all(reason);
+  quorum_probe_.fail_all(reason);
+  state_queries_.fail_all(reason);
+  compactor_.fail_all(reason);
+  unadmitted_.clear();
+  for (const auto& [id, answer] : reads_) answer(reason, 0);
+  for (const StatusCompletion& waiter : transfers_) waiter->complete(reason);
+  for (const StatusCompletion& waiter : leading_waiters_) waiter->complete(reason);
+  reads_.clear();
+  transfers_.clear();
+  leading_waiters_.clear();
+}
+
+}  // namespace dqlite::raft

@@ -1,0 +1,209 @@
+// Runs the consensus of one member: carries the core's outputs to the disk, the network and the state
+// machine, and their results back to the core (the duties named at the head of raft/core/core.h).
+//
+// Created when this node becomes member of a cluster, and then lives as long as the node. Loop thread only. A
+// fatal failure goes to `MemberServices::poison`; from then on only `fail_all` and `fill` may be called.
+#pragma once
+
+#include <deque>
+#include <unordered_map>
+
+#include "codec/base/clock.h"
+#include "raft/net/requests.h"
+#include "raft/node.h"
+#include "raft/node/applier.h"
+#include "raft/node/compactor.h"
+#include "raft/node/disk_space_monitor.h"
+#include "raft/node/force_new_cluster.h"
+#include "raft/node/forwarder.h"
+#include "raft/node/handshake_policy.h"
+#include "raft/node/join_handler.h"
+#include "raft/node/log_writer.h"
+#include "raft/node/member_client.h"
+#include "raft/node/member_files.h"
+#include "raft/node/membership_handler.h"
+#include "raft/node/peer_links.h"
+#include "raft/node/peer_records.h"
+#include "raft/node/quorum_probe.h"
+#include "raft/node/role_manager.h"
+#include "raft/node/snapshot_receiver.h"
+#include "raft/node/snapshot_sender.h"
+#include "raft/node/state_queries.h"
+#include "raft/state_machine.h"
+
+namespace dqlite::raft {
+
+struct MemberServices {
+  const NodeOptions& options;
+  StateMachine& machine;
+  SharedNodeState& shared;
+  EventLoop& loop;
+  Worker& reader;
+  LogWriter& writer;
+  Applier& applier;
+  net::Network& network;
+  Disk& disk;
+  HandshakePolicy& handshake;
+  std::function<void(const Status&)> poison;
+  std::function<void()> removed;             // this node learned that the cluster removed it
+  std::function<void(uint64_t)> renumber{};  // gives this start of the node that number
+  std::function<void(const net::Address&, net::Probes::Done)> look{};  // see MemberReplacement
+};
+
+class MemberRuntime {
+ public:
+  MemberRuntime(const MemberServices& services, const Identity& identity, std::string own_address,
+                const MemberFiles& files);
+
+  // --- from the network ---
+  void step(const Message& message) {
+    silent_ticks_ = 0;
+    core_.step(message);
+  }
+  void heard_from(NodeId peer) { core_.heard_from(peer); }
+  void link_lost(NodeId peer);
+  void handle_request(net::ConnectionId from, net::Request request);
+  void handle_reply(NodeId from, net::Reply reply);
+  void handle_boot_report(NodeId from, const net::BootReport& report);
+
+  // --- from application threads ---
+  void propose(Proposal proposal);
+  [[nodiscard]] bool is_gathering() const { return core_.is_gathering(); }
+  void propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion);
+  void change_members(const MemberChange& change, Deadline deadline, MemberCompletion completion);
+  void inquire(NodeId member, SharedBytes question, Clock::duration silence, AnswerCompletion completion) {
+    state_queries_.ask(member, std::move(question), silence, std::move(completion));
+  }
+  void confirm_leadership(Term term, const StatusCompletion& completion);
+  // Completed with an index: a state machine that has applied it holds all that was committed anywhere before
+  // this call.
+  void read_index(const IndexCompletion& completion);
+  // Completed with ok if there is nothing to hand over.
+  void transfer_leadership(StatusCompletion completion);
+  // Completed when this node leads and the no-op of its term is applied.
+  void when_leading(StatusCompletion completion) { leading_waiters_.push_back(std::move(completion)); }
+  void durable_point_moved() { compactor_.ask(); }
+  void drop_prefix(BytesCompletion completion) { compactor_.ask(std::move(completion)); }
+  void set_doubt(const std::string& reason) { doubt_ = reason; }
+
+  // --- leaving a cluster that has lost its majority (raft/node/force_new_cluster.h) ---
+  // Finds out whether a majority answers. Ok: none does.
+  void probe_quorum(QuorumProbe::Done done) { quorum_probe_.begin(std::move(done)); }
+  [[nodiscard]] NewClusterPlan new_cluster_plan() const;
+  // False for a member that is mute or installs a snapshot: what its log lacks can only be settled when its
+  // files are opened again.
+  [[nodiscard]] bool can_force_new_cluster() const { return !core_.is_mute() && !core_.is_installing(); }
+  // Forgets the other members and makes this one a cluster of one, as its identity already says. Returns the
+  // index of the entry that does it.
+  Result<Index> force_new_cluster(const Identity& identity);
+
+  // --- from the other threads, by way of the loop ---
+  void ticket_decided(uint64_t ticket, const Result<Index>& outcome) { forwarder_.decided(ticket, outcome); }
+
+  void tick();
+  // Does what could wait for a moment (`EventLoop::call_soon`).
+  void soon();
+  // Carries out what follows from all that arrived in this turn.
+  void turn();
+  // Wakes the log writer and the applier for what the turn left to them. Called when the turn's messages are
+  // sent.
+  void wake_threads();
+  // Answers everybody who waits for this member: the node has failed, or stops.
+  void fail_all(const Status& reason);
+
+  // Called when every thread of the node has ended.
+  void close_log() { log_->close(); }
+
+  [[nodiscard]] Index commit_index() const { return core_.commit_index(); }
+  [[nodiscard]] const Core& core() const { return core_; }
+  // True if the cluster agreed to remove this node.
+  [[nodiscard]] bool is_removed() const { return removed_ || core_.was_removed(core_.self()); }
+  // True if the cluster agreed to remove that member.
+  [[nodiscard]] bool was_removed(NodeId id) const { return core_.was_removed(id); }
+  // State of the link to the member with that address: ok, or why one of the two refuses to talk to the
+  // other. Nothing: there is no such member.
+  [[nodiscard]] std::optional<Status> link_to(const std::string& address) const;
+  // Fills in the part of the status that only the loop knows.
+  void fill(NodeStatus& status) const;
+
+ private:
+  struct Outstanding {
+    uint64_t token = 0;
+    std::vector<Message> after;
+  };
+
+  void tell_core_persisted();
+  void tell_core_applied();
+  void process(Output& output);
+  void process_configuration();
+  void look_for_removal();
+  void give_way();
+  [[nodiscard]] bool hears_leader() const;
+  [[nodiscard]] bool is_spare() const;
+  [[nodiscard]] bool leads_others() const;
+  void become_removed();
+  void process_leadership(const LeadershipEvent& event);
+  void process_persist(Persist& persist);
+  void process_proposal(const ProposalOutcome& outcome);
+  void apply_to(Index to);
+  void read_log(const LogReadRequest& request);
+  void installed(const LogStart& start);
+  void repaired();
+  void set_back(const RepairMarker& note);
+  [[nodiscard]] std::string own_trouble() const;
+  [[nodiscard]] std::string problem_of(const Member& member) const;
+  void propose_as(Origin origin, Proposal proposal);
+  void admit_waiting();
+  void propose_to_core(Origin origin, Proposal proposal);
+  [[nodiscard]] bool has_followers() const;
+  void update_shared_state();
+  [[nodiscard]] Index report_at() const;
+  [[nodiscard]] Standing standing() const;
+
+  const MemberServices services_;
+  const std::string own_address_;
+  const std::shared_ptr<Log> log_;
+  Core core_;
+  PeerLinks links_;
+  SnapshotSender sender_;
+  SnapshotReceiver receiver_;
+  Compactor compactor_;
+  MemberReplacement replacement_;
+  JoinHandler handler_;
+  Forwarder forwarder_;
+  MembershipHandler membership_handler_;
+  MemberClient member_client_;
+  RoleManager role_manager_;
+  QuorumProbe quorum_probe_;
+  StateQueries state_queries_;
+  DiskSpaceMonitor space_;
+  PeerRecords peer_records_;
+
+  std::deque<Outstanding> outstanding_;  // handed to the log writer
+  // Proposals that wait for space in the log, which dropping its prefix may bring. Each may depend on the one
+  // before.
+  std::vector<std::pair<Origin, Proposal>> unadmitted_;
+  bool has_entries_to_apply_ = false;  // queued, but the applier was not woken for them
+  bool is_late_ = false;               // they have waited long enough
+  Index apply_sent_ = 0;               // last entry handed to the applier, or installed
+  Index applied_told_ = 0;             // last entry that the core knows to be applied
+  Index caught_up_at_ = 0;             // see Node::wait_caught_up
+  std::string damage_;                 // sentence on the damaged log, while this member is mute
+  std::string lost_;                   // sentence on the damage alone
+  Index held_ = 0;                     // newest entry that the state machine held at the start
+  std::string doubt_;                  // reason why the state machine doubts its state
+  int unled_ticks_ = 0;                // without a leader, while others should lead
+  int hands_over_at_ = 0;              // in `ticks_`: next attempt to let another member lead
+  bool removed_ = false;               // told by another member, or found in the log
+  int ticks_ = 0;
+  int leaderless_ticks_ = 0;
+  int silent_ticks_ = 0;  // since a message of any member
+  Index noop_ = 0;        // first entry of the term that this node leads
+  uint64_t next_read_ = 1;
+  std::unordered_map<uint64_t, std::function<void(const Status&, Index)>> reads_;
+  Index waited_for_ = 0;  // highest entry that a read waits for
+  std::vector<StatusCompletion> transfers_;
+  std::vector<StatusCompletion> leading_waiters_;
+};
+
+}  // namespace dqlite::raft

@@ -1,0 +1,120 @@
+// What a member shows of itself: its standing, for the threads of the application, and the rows of its status.
+
+#include <algorithm>
+#include <utility>
+
+#include "raft/node.h"
+#include "raft/node/member_runtime.h"
+
+namespace dqlite::raft {
+
+Standing MemberRuntime::standing() const {
+  if (is_removed() && core_.role() != Role::kLeader) return Standing::kRemoved;
+  if (core_.role() == Role::kLeader) return Standing::kLeader;
+  return core_.leader() != 0 ? Standing::kFollower : Standing::kLeaderless;
+}
+
+// True for a spare. A spare gets no log entries, so it counts as caught up with what it has.
+bool MemberRuntime::is_spare() const {
+  const Member* self = core_.committed_configuration().find(core_.self());
+  return self != nullptr && self->role == MemberRole::kSpare;
+}
+
+void MemberRuntime::update_shared_state() {
+  SharedNodeState& shared = services_.shared;
+  const Index commit = core_.commit_index();
+  const Index durable = std::min(commit, core_.durable_index());
+  shared.report_at.store(report_at());
+  // Readers must see at once what this node acknowledged before its restart, so that must be applied, too
+  // [A2].
+  const Index applied = shared.applied.load();
+  const bool caught_up = shared.caught_up.load() || removed_ || std::min(commit, applied) >= caught_up_at_ ||
+                         (is_spare() && applied >= commit);
+  shared.standing.store(standing());
+  shared.commit.store(commit);
+  shared.durable.store(durable);
+  shared.leader.store(removed_ ? 0 : core_.leader());
+  shared.caught_up.store(caught_up);
+  shared.changed();
+  const bool leads = noop_ != 0 && shared.applied.load() >= noop_;
+  if (!leads || leading_waiters_.empty()) return;
+  for (const StatusCompletion& waiter : leading_waiters_) waiter->complete(Status::ok());
+  leading_waiters_.clear();
+}
+
+// Index at which the applier wakes the loop. The loop needs to know at once when the node has caught up, and
+// when the no-op of its term is applied; anything else it learns with its next turn.
+Index MemberRuntime::report_at() const {
+  constexpr Index kUnreported = 64;
+  if (!services_.shared.caught_up.load()) return 0;
+  const Index later = applied_told_ + kUnreported;
+  return noop_ > applied_told_ ? std::min(noop_, later) : later;
+}
+
+std::optional<Status> MemberRuntime::link_to(const std::string& address) const {
+  for (const Member& member : core_.configuration().members) {
+    if (member.address == address) return services_.network.link_refusal(member.id);
+  }
+  return std::nullopt;
+}
+
+std::string MemberRuntime::own_trouble() const {
+  std::string all = damage_;
+  for (const std::string& trouble : {doubt_, space_.trouble(), peer_records_.trouble()}) {
+    if (!trouble.empty()) all += (all.empty() ? "" : "; ") + trouble;
+  }
+  return all;
+}
+
+std::string MemberRuntime::problem_of(const Member& member) const {
+  if (member.id == core_.self() && !own_trouble().empty()) return own_trouble();
+  const Status refused = services_.network.link_refusal(member.id);
+  if (!refused) return refused.sentence();
+  const Configuration& configuration = core_.configuration();
+  const bool is_second = configuration.members.size() == 2 && configuration.voter_count() == 1 &&
+                         services_.options.roles.voters > 2;
+  if (!is_second || member.role != MemberRole::kStandby || member.pinned || member.promote) return {};
+  return "has no vote until a third member has joined: of two voters either one would stop the cluster. "
+         "dqlite_role(" +
+         std::to_string(member.id) + ", 'voter') gives it one all the same";
+}
+
+void MemberRuntime::fill(NodeStatus& status) const {
+  status.term = core_.term();
+  status.leader = removed_ ? 0 : core_.leader();
+  status.last_index = core_.last().index;
+  status.log_start = log_->start().last.index;
+  status.log_bytes = log_->size_bytes();
+  status.log_bytes_dropped = log_->dropped_bytes();
+  status.sync_count = log_->sync_count();
+  const Member* leader = core_.configuration().find(status.leader);
+  status.leader_address = leader == nullptr ? "" : leader->address;
+  status.warning = own_trouble();
+  std::tie(status.snapshot_received, status.snapshot_size) = receiver_.progress();
+  status.members.clear();
+  for (const PeerStatus& peer : core_.peers()) {
+    MemberStatus member;
+    member.member = peer.member;
+    member.is_leader = peer.is_leader && !removed_;
+    member.is_self = peer.member.id == core_.self();
+    member.match_index = peer.match;
+    member.boot_counter = services_.handshake.boot_counter_of(peer.member.instance);
+    const int ticks = peer.ticks_since_contact;
+    if (ticks >= 0) member.last_contact_ms = static_cast<int64_t>(ticks) * services_.options.tick_ms;
+    if (const std::optional<Place> place = services_.handshake.place_of(peer.member.id)) {
+      member.failure_domain = place->failure_domain;
+      member.weight = place->weight;
+    }
+    member.problem = problem_of(peer.member);
+    if (!removed_ || !member.is_self) status.members.push_back(std::move(member));
+  }
+  if (!removed_) return;
+  MemberStatus self;
+  self.member.id = core_.self();
+  self.member.address = own_address_;
+  self.is_removed = self.is_self = true;
+  self.problem = refusal_of_removed().sentence();
+  status.members.push_back(std::move(self));
+}
+
+}  // namespace dqlite::raft

@@ -1,0 +1,51 @@
+#include "extension/host_sqlite.h"
+
+#include <CppUTest/TestHarness.h>
+
+#include <cstring>
+
+using dqlite::extension::obstacle_in;
+
+namespace {
+
+int version = 0;
+const char* option = nullptr;  // compile-time option with which this SQLite was built
+
+// Returns a table of routines as a host passes it, with those that the test needs.
+sqlite3_api_routines host() {
+  version = 3040001;
+  option = nullptr;
+  sqlite3_api_routines api{};
+  api.libversion_number = [] { return version; };
+  api.libversion = [] { return "3.x"; };
+  api.compileoption_used = [](const char* asked) {
+    return option != nullptr && std::strcmp(asked, option) == 0 ? 1 : 0;
+  };
+  return api;
+}
+
+}  // namespace
+
+TEST_GROUP(HostSqlite){};
+
+TEST(HostSqlite, AnOrdinaryOneWillDo) {
+  STRCMP_EQUAL("", obstacle_in(host()).c_str());
+  sqlite3_api_routines api = host();
+  option = "DEFAULT_LOCKING_MODE=0";
+  api.compileoption_used = nullptr;
+  STRCMP_EQUAL("", obstacle_in(api).c_str());
+}
+
+TEST(HostSqlite, AnOldOneIsNamed) {
+  const sqlite3_api_routines api = host();
+  version = 3034001;
+  STRCMP_CONTAINS("needs SQLite 3.35 or later, and this program has 3.x", obstacle_in(api).c_str());
+}
+
+TEST(HostSqlite, EachOptionThatIsInTheWayIsNamed) {
+  for (const char* name : {"OMIT_WAL", "DEFAULT_LOCKING_MODE=1"}) {
+    const sqlite3_api_routines api = host();
+    option = name;
+    STRCMP_CONTAINS(name, obstacle_in(api).c_str());
+  }
+}

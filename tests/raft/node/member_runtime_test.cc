@@ -1,0 +1,255 @@
+// A member whose log writer runs only when the test says so: what the member tells others, and when.
+#include "raft/node/member_runtime.h"
+
+#include "codec/base/clock.h"
+#include "tests/raft/core/cluster.h"
+#include "tests/raft/log/fault_disk.h"
+#include "tests/raft/node/manual_event_loop.h"
+#include "tests/raft/node/manual_executor.h"
+#include "tests/raft/node/test_node.h"
+
+using namespace dqlite;
+using namespace dqlite::raft;
+
+namespace {
+
+class NoMemory final : public BootMemory {
+ public:
+  [[nodiscard]] uint64_t peer_boot_counter(uint64_t) const override { return 0; }
+  Status remember_peer(uint64_t, uint64_t) override { return Status::ok(); }
+};
+
+Identity first_of_three() {
+  Identity identity;
+  identity.node_id = 1;
+  identity.instance = 1001;
+  return identity;
+}
+
+}  // namespace
+
+TEST_GROUP(MemberRuntime) {
+  NodeOptions options;
+  test::FaultDisk disk;
+  Checkpoint file;
+  FakeMachine machine{file};
+  SharedNodeState shared;
+  ManualEventLoop loop;
+  KeepingNetwork network;
+  ManualExecutor* writer_executor = new ManualExecutor;
+  ManualExecutor* applier_executor = new ManualExecutor;
+  ManualExecutor* reader_executor = new ManualExecutor;
+  Worker reader{std::unique_ptr<SerialExecutor>(reader_executor)};
+  LogWriter writer{std::unique_ptr<SerialExecutor>(writer_executor),
+                   {[] {}, [](const Status&) {}, [](const Status&) {}}};
+  Applier applier{std::unique_ptr<SerialExecutor>(applier_executor),
+                  machine,
+                  shared,
+                  {[] {}, [](const Status&) {}, [](uint64_t, const Result<Index>&) {}}};
+  NoMemory no_memory;
+  HandshakePolicy handshake{no_memory, reader};
+  Status failure;
+  std::shared_ptr<Log> log;
+  std::unique_ptr<MemberRuntime> member;
+
+  void setup() override {
+    options.directory = "node";
+    WORKS(disk.make_directory("node"));
+    WORKS(reader.start("reader", [](const Status&) {}));
+    WORKS(writer.start());
+    WORKS(applier.start());
+    start_member();
+  }
+  // Starts the member, or starts it again.
+  void start_member() {
+    LogOptions small;
+    small.segment_bytes = 1 << 16;
+    small.spare_segments = 0;
+    member.reset();
+    log.reset();
+    Result<std::unique_ptr<Log>> opened = Log::open(disk, "node/log", small);
+    WORKS(opened.status());
+    log = std::move(*opened);
+    MemberFiles files;
+    files.identity = first_of_three();
+    files.log = log;
+    files.recovered = log->recovered();
+    files.recovered.start.configuration = Cluster(3).first_configuration;
+    member = std::make_unique<MemberRuntime>(
+        MemberServices{options, machine, shared, loop, reader, writer, applier, network, disk, handshake,
+                       [this](const Status& reason) { failure = reason; }, [] {}},
+        files.identity, "here:1", files);
+    greet(2);
+    greet(3);
+  }
+  // Lets the member hear another one, before which it does not vote.
+  void greet(NodeId id) {
+    handshake.set_identity(first_of_three(), "here:1");
+    net::Hello hello;
+    hello.node_id = id;
+    hello.instance = 1000 + id;
+    WORKS(handshake.judge_greeting(hello));
+  }
+  void teardown() override {
+    WORKS(failure);
+  }
+  // Handles what has arrived, but writes nothing to the disk.
+  void turn() {
+    member->turn();
+    member->wake_threads();
+  }
+  // Handles what has arrived, and all that follows, on the disk as well.
+  void settle() {
+    do turn();
+    while (writer_executor->run());
+    applier_executor->run();
+  }
+  void lead(NodeId before, Term term) {
+    member->step({before, 1, term - 1, TimeoutNow{}});
+    settle();
+    member->step({3, 1, term, VoteResponse{.pre_vote = false, .granted = true}});
+    settle();
+  }
+  void propose(ProposalId id) {
+    Proposal proposal;
+    proposal.id = id;
+    proposal.payload = command("own");
+    member->propose(std::move(proposal));
+  }
+  template <typename T>
+  const T* last_sent() const {
+    return network.sent.empty() ? nullptr : std::get_if<T>(&network.sent.back().body);
+  }
+};
+
+TEST(MemberRuntime, E7_a_vote_leaves_when_the_log_writer_is_done_and_not_before) {
+  member->step({2, 1, 5, VoteRequest{.pre_vote = false, .transfer = false, .last = {}}});
+  turn();
+  CHECK(network.sent.empty());
+  LONGS_EQUAL(0, log->hard_state().term);
+  CHECK_TRUE(writer_executor->run());
+  LONGS_EQUAL(2, log->hard_state().vote);
+  turn();
+  CHECK(last_sent<VoteResponse>() != nullptr && last_sent<VoteResponse>()->granted);
+}
+
+// The leader sends nothing to a spare, so nobody tells it that its newest entries are committed.
+TEST(MemberRuntime, A2_a_spare_that_restarts_has_caught_up_with_what_it_knows_to_be_committed) {
+  Configuration changed = Cluster(3).first_configuration;
+  changed.members.front().role = MemberRole::kSpare;
+  const Entry change{2, 5, EntryKind::kConfiguration, std::make_shared<const Bytes>(encode(changed))};
+  Persist persist;
+  persist.hard_state = {5, 0};
+  persist.entries = {command_entry(1, 5), change, command_entry(3, 5)};
+  persist.commit = 2;
+  WORKS(log->append({persist}));
+  WORKS(log->append_commit(2));
+  start_member();
+  CHECK_FALSE(shared.caught_up);
+  for (int i = 0; i < 3; i++) settle();
+  LONGS_EQUAL(2, shared.applied);
+  CHECK(shared.caught_up);
+}
+
+TEST(MemberRuntime, an_acknowledgement_leaves_when_the_log_writer_is_done_and_not_before) {
+  member->step(append(2, 1, 5, {0, 0}, {command_entry(1, 5), command_entry(2, 5)}, 2));
+  turn();
+  CHECK(network.sent.empty());
+  LONGS_EQUAL(0, log->last_index());
+  applier_executor->run();
+  CHECK(machine.commands().empty());  // the leader has committed it, but it is not durable here
+  CHECK_TRUE(writer_executor->run());
+  LONGS_EQUAL(2, log->last_index());
+  turn();
+  CHECK(last_sent<AppendResponse>() != nullptr);
+  LONGS_EQUAL(2, last_sent<AppendResponse>()->match);
+  member->soon();
+  turn();
+  CHECK_TRUE(applier_executor->run());
+  LONGS_EQUAL(2, machine.commands().size());
+}
+
+TEST(MemberRuntime, the_loop_writes_the_log_itself_unless_others_answer_meanwhile) {
+  member->step(append(2, 1, 5, {0, 0}, {command_entry(1, 5)}, 0));
+  settle();
+  CHECK(loop.attended == std::set<const SerialExecutor*>{writer_executor});
+  lead(2, 6);
+  loop.attended.clear();
+  propose(1);
+  settle();
+  CHECK(loop.attended.empty());
+}
+
+TEST(MemberRuntime, the_loop_applies_the_last_entry_of_a_leader_itself) {
+  member->step(append(2, 1, 5, {0, 0}, {command_entry(1, 5)}, 0));
+  settle();
+  lead(2, 6);
+  propose(1);
+  propose(2);
+  settle();
+  loop.attended.clear();
+  const Index last = log->last_index();
+  member->step({2, 1, 6, AppendResponse{.match = last - 1}});
+  turn();
+  LONGS_EQUAL(last - 1, member->commit_index());
+  CHECK(loop.attended.empty());
+  member->step({2, 1, 6, AppendResponse{.match = last}});
+  turn();
+  LONGS_EQUAL(last, member->commit_index());
+  CHECK(loop.attended == std::set<const SerialExecutor*>{applier_executor});
+}
+
+TEST(MemberRuntime, C2_a_member_that_goes_on_alone_hears_and_tells_the_old_cluster_nothing_more) {
+  member->step(append(2, 1, 5, {0, 0}, {command_entry(1, 5)}, 0));
+  turn();
+  CHECK_TRUE(writer_executor->run());
+  turn();
+  Identity alone = first_of_three();
+  alone.cluster_id = {6, 6};
+  alone.former_clusters = {{5, 5}};
+  handshake.set_identity(alone, "here:1");
+  net::Hello old;
+  old.cluster_id = {5, 5};
+  old.node_id = 2;
+  network.greeted = {old};
+  const Result<Index> at = member->force_new_cluster(alone);
+  WORKS(at.status());
+  LONGS_EQUAL(2, *at);
+  CHECK(network.kept.has_value() && network.kept->empty());
+  CHECK(network.greeted.empty());
+  turn();
+  CHECK_TRUE(writer_executor->run());
+  LONGS_EQUAL(2, log->last_index());
+}
+
+TEST(MemberRuntime, who_waits_for_the_logs_prefix_to_go_is_told_when_the_member_ends) {
+  const auto waiting = std::make_shared<Completion<Result<uint64_t>>>();
+  const auto served = std::make_shared<Completion<Result<uint64_t>>>();
+  member->drop_prefix(served);
+  turn();
+  member->drop_prefix(waiting);
+  member->fail_all({Code::kPoisoned, "it has ended"});
+  for (const auto& each : {waiting, served}) {
+    const std::optional<Result<uint64_t>> told = each->wait(Clock::now());
+    CHECK(told.has_value() && told->status().code() == Code::kPoisoned);
+  }
+}
+
+TEST(MemberRuntime, A1_a_proposal_that_the_next_leader_cut_off_at_once_hides_none_of_a_later_term) {
+  member->step(append(2, 1, 5, {0, 0}, {command_entry(1, 5)}, 1));
+  settle();
+  lead(2, 6);                                           // appends entry 2
+  for (ProposalId id = 10; id < 14; id++) propose(id);  // appends entries 3 to 6
+  settle();
+  // Both happen in one turn of the loop.
+  propose(14);
+  member->step(append(3, 1, 7, {2, 6}, {command_entry(3, 7, "theirs")}, 2));
+  settle();
+  lead(3, 8);  // appends entry 4
+  propose(20);
+  settle();
+  member->step({3, 1, 8, AppendResponse{.match = 5, .last = 5}});
+  settle();
+  CHECK_TRUE(machine.has_event("applied theirs"));
+  CHECK_TRUE(machine.has_event("own 20"));
+}

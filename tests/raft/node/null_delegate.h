@@ -1,0 +1,21 @@
+// Delegate that accepts every greeting and ignores every message. A test overrides what it is about.
+#pragma once
+
+#include "raft/net/transport.h"
+
+namespace dqlite::raft {
+
+class NullDelegate : public net::TransportDelegate {
+ public:
+  net::Hello greeting(NodeId) override { return {}; }
+  Status judge_greeting(const net::Hello&) override { return Status::ok(); }
+  Status judge_answer(NodeId, const net::Hello&) override { return Status::ok(); }
+  void handle_message(Message) override {}
+  void handle_heard(NodeId) override {}
+  void handle_request(net::ConnectionId, net::Request) override {}
+  void handle_reply(NodeId, net::Reply) override {}
+  void handle_boot_report(NodeId, const net::BootReport&) override {}
+  void handle_link_lost(NodeId) override {}
+};
+
+}  // namespace dqlite::raft

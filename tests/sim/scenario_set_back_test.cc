@@ -1,0 +1,133 @@
+// Scenarios with disks that go back to an earlier state: what a member has forgotten then, and who remembers
+// it [A13].
+#include "tests/sim/scenario.h"
+
+// clang-format off
+TEST_GROUP_BASE(SimSetBack, SimScenario) {
+  // Makes the host forget everything that it confirmed in these writes.
+  void set_back_after(SimHost& host, int writes) {
+    host.take_snapshot();
+    CHECK(cluster.write(writes));
+    CHECK(cluster.settle());
+    host.set_back();
+  }
+  static bool is_told(const SimHost& host) {
+    return host.is_up() && host.process()->core().is_mute();
+  }
+};
+// clang-format on
+
+TEST(SimSetBack, A13_a_follower_is_told_gets_all_again_and_votes_again) {
+  cluster.form(3);
+  SimHost& host = cluster.follower();
+  set_back_after(host, 30);
+  host.start();
+  CHECK(cluster.run_until([&] { return is_told(host); }));
+  CHECK(cluster.write(10));
+  CHECK(cluster.run_until([&] { return !host.is_damaged(); }));
+  CHECK(cluster.settle());
+  // The host's vote and disk are needed while one of the others is down.
+  for (auto& [number, other] : cluster.hosts()) {
+    if (other.get() == &host) continue;
+    other->end(SimHost::End::kPowerLoss, false);
+    CHECK(cluster.write(5));
+    other->start();
+    CHECK(cluster.settle());
+  }
+  check_acked_writes();
+}
+
+TEST(SimSetBack, A13_a_leader_is_told_too) {
+  cluster.form(3);
+  SimHost& host = *cluster.leader();
+  set_back_after(host, 30);
+  host.start();
+  CHECK(cluster.run_until([&] { return is_told(host); }));
+  CHECK(cluster.write(10));
+  CHECK(cluster.settle());
+  check_acked_writes();
+}
+
+TEST(SimSetBack, A13_a_state_behind_which_the_log_was_cut_comes_back_by_a_snapshot) {
+  cluster.options.log_tail_bytes = 0;
+  cluster.form(3);
+  SimHost& host = cluster.follower();
+  host.take_snapshot();
+  CHECK(cluster.write(200, 2000));
+  CHECK(cluster.settle());
+  for (auto& [number, each] : cluster.hosts()) each->process()->make_checkpoint();
+  cluster.run_for(5 * kSecond);
+  CHECK(cluster.leader()->process()->log().start().last.index > 100);
+  host.set_back();
+  host.start();
+  CHECK(cluster.write(10));
+  CHECK(cluster.settle());
+  check_acked_writes();
+}
+
+// Host b was down while a and c confirmed writes, and c comes back without them. The votes of b and c must
+// not decide that they are lost.
+TEST(SimSetBack, A13_what_only_one_has_left_is_not_voted_away) {
+  for (uint64_t seed = 1; seed <= 40; seed++) {
+    SimCluster each(seed);
+    each.form(3);
+    SimHost& a = *each.leader();
+    std::vector<SimHost*> others;
+    for (auto& [number, host] : each.hosts()) {
+      if (host.get() != &a) others.push_back(host.get());
+    }
+    SimHost& b = *others[0];
+    SimHost& c = *others[1];
+    c.take_snapshot();
+    b.end(SimHost::End::kPowerLoss, false);
+    CHECK(each.write(20));
+    c.set_back();
+    // All start at once, so that any of them may be the first to campaign.
+    if (seed % 2 == 0) a.end(SimHost::End::kKill, false);
+    for (SimHost* host : {&b, &c, &a}) host->start();
+    CHECK(each.write(5));
+    CHECK(each.settle());
+    each.world.checker.check_acked_are_there(each.leader()->process()->machine().state().last.index);
+    STRCMP_EQUAL("", each.violation().c_str());
+  }
+}
+
+// Goes on where the test before ended: a, which alone has the writes, fails again as soon as the others know
+// of them.
+TEST(SimSetBack, A13_a_majority_that_ends_below_a_committed_entry_waits_for_who_has_it) {
+  cluster.form(3);
+  SimHost& a = *cluster.leader();
+  std::vector<SimHost*> others;
+  for (auto& [number, host] : cluster.hosts()) {
+    if (host.get() != &a) others.push_back(host.get());
+  }
+  SimHost& b = *others[0];
+  SimHost& c = *others[1];
+  c.take_snapshot();
+  b.end(SimHost::End::kPowerLoss, false);
+  CHECK(cluster.write(20));
+  const Index committed = a.process()->core().commit_index();
+  c.set_back();
+  // Host a no longer leads, and is not elected with a disk that hangs. So it reports what is committed, but
+  // sends no entry.
+  cluster.run_for(3 * kSecond);
+  a.hang_disk(600 * kSecond);
+  for (SimHost* host : {&b, &c}) host->start();
+  CHECK(cluster.run_until([&] { return b.process()->core().heard_commit().entry.index >= committed; }));
+  cluster.run_for(20 * kMillisecond);
+  a.end(SimHost::End::kPowerLoss, false);
+  CHECK(b.process()->core().last().index < committed);
+  for (int life = 0; life < 2; life++) {
+    CHECK_FALSE(cluster.write(1, 100, 30 * kSecond));
+    NodeStatus status;
+    b.process()->member()->fill(status);
+    STRCMP_CONTAINS("is known to be committed, and the log of this node ends at", status.warning.c_str());
+    cluster.restart(b);  // after a restart, too
+    cluster.restart(c);
+  }
+  a.hang_disk(0);
+  a.start();
+  CHECK(cluster.write(5));
+  CHECK(cluster.settle());
+  check_acked_writes();
+}

@@ -1,0 +1,315 @@
+// A copy that differs from the cluster's is not served, and is fetched again from another member.
+
+#include "vfs/replica/resync.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <filesystem>
+#include <fstream>
+#include <functional>
+#include <thread>
+
+#include "codec/checksum.h"
+#include "tests/vfs/bad_files.h"
+#include "tests/vfs/fixture.h"
+#include "vfs/replica/snapshot.h"
+#include "vfs/replica/state_export.h"
+#include "vfs/sqlite/error_codes.h"
+
+using namespace dqlite;
+using namespace dqlite::vfs;
+using namespace dqlite::vfs::test;
+
+TEST_GROUP(Resync) {
+  TemporaryDirectory directory;
+  TemporaryDirectory leader_directory;
+  std::unique_ptr<TestNode> node;    // gets the leader's log in `catch_up`
+  std::unique_ptr<TestNode> leader;  // writes that log
+
+  void setup() override {
+    std::vector<LogEntry> log;
+    {
+      TestNode first(directory.path());
+      Sql sql(first);
+      sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
+      for (int i = 0; i < 60; i++) sql.run("INSERT INTO t(x) VALUES(randomblob(3000))");
+      Sql second(first, "second.db");
+      second.run("CREATE TABLE t(x)");
+      first.checkpoint();
+      log = first.cluster().log();
+      std::filesystem::copy(directory.path(), leader_directory.path(),
+                            std::filesystem::copy_options::recursive);
+    }
+    TransactionLimits limits;
+    limits.fragment_bytes = 20000;
+    node = std::make_unique<TestNode>(directory.path(), log);
+    leader = std::make_unique<TestNode>(leader_directory.path(), log, limits);
+    node->cluster().set_other(&leader->databases());
+  }
+  void teardown() override {
+    node.reset();
+    leader.reset();
+  }
+
+  void spoil(uint32_t page_number) const {
+    int descriptor = ::open((node->directory() + "/app.db").c_str(), O_RDWR);
+    CHECK_EQUAL(3, ::pwrite(descriptor, "rot", 3, 4096L * (page_number - 1) + 200));
+    ::close(descriptor);
+  }
+  void catch_up() const {
+    node->cluster().follow(leader->cluster().log());
+  }
+  static bool comes_true(const std::function<bool()>& condition) {
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
+    while (!condition()) {
+      if (std::chrono::steady_clock::now() > deadline) return false;
+      std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    }
+    return true;
+  }
+  bool is_equal(const std::string& name = "app.db") const {
+    const CommitMark here = node->database(name).committed().mark;
+    const CommitMark there = leader->database(name).committed().mark;
+    return here.index == there.index && here.checksum == there.checksum;
+  }
+  bool was_told(const std::string& what) const {
+    const std::vector<std::string> doubts = node->cluster().doubts();
+    return std::any_of(doubts.begin(), doubts.end(),
+                       [&](const std::string& doubt) { return doubt.find(what) != std::string::npos; });
+  }
+  bool is_served() const {
+    return node->database().availability().is_ok() && node->cluster().doubt().empty();
+  }
+  void check_whole() const {
+    const CopyFinding finding = verify_copy(node->database(), [] { return Status::ok(); });
+    if (!finding.status) FAIL(finding.status.sentence().c_str());
+    Sql sql(*node);
+    STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
+    Sql original(*leader);
+    STRCMP_EQUAL(dump(original).c_str(), dump(sql).c_str());
+  }
+};
+
+TEST(Resync, B9_a_page_that_rotted_under_a_change_makes_the_copy_come_anew) {
+  spoil(11);
+  Sql writer(*leader);
+  writer.run("UPDATE t SET x = randomblob(3000)");
+  leader->checkpoint();  // no member has the old page any more
+  writer.run("INSERT INTO t(x) VALUES('after')");
+  catch_up();
+  CHECK(comes_true([this] { return is_equal() && is_served(); }));
+  check_whole();
+  CHECK(was_told("is not served here"));
+  STRCMP_EQUAL("", node->cluster().difference().c_str());
+  // The new copy follows the log.
+  writer.run("DELETE FROM t WHERE id < 30");
+  catch_up();
+  CHECK(comes_true([this] { return is_equal(); }));
+  check_whole();
+}
+
+TEST(Resync, A9_a_file_that_another_program_wrote_over_while_the_cluster_went_on) {
+  const std::string file = node->directory() + "/app.db";
+  Sql writer(*leader);
+  for (const bool is_cut : {false, true}) {
+    if (is_cut) {
+      std::filesystem::resize_file(file, 4096L * 10);
+    } else {
+      std::ofstream(file, std::ios::binary) << file_content(node->directory() + "/second.db");
+    }
+    for (int i = 0; i < 2; i++) {
+      writer.run("UPDATE t SET x = randomblob(3000) WHERE id < 30");
+      leader->checkpoint();  // no member has the old pages any more
+    }
+    const size_t told = node->cluster().doubts().size();
+    CHECK(comes_true([this, told] {
+      (void)node->database().keep_place();
+      return node->cluster().doubts().size() > told && was_told("another program wrote over");
+    }));
+    catch_up();
+    CHECK(comes_true([this] { return is_equal() && is_served() && node->database().keep_place().is_ok(); }));
+    check_whole();
+    STRCMP_EQUAL("", node->cluster().difference().c_str());
+  }
+}
+
+TEST(Resync, B9_until_then_the_others_go_on_and_this_one_says_why_it_does_not) {
+  std::unique_ptr<TestNode> late;
+  TemporaryDirectory late_directory;
+  late = std::make_unique<TestNode>(late_directory.path());
+  node->cluster().set_other(&late->databases());  // this node has no copy to export
+  Sql reader(*node);
+  reader.run("BEGIN");
+  reader.run("SELECT count(*) FROM t");
+  spoil(11);
+  Sql writer(*leader);
+  Sql second_writer(*leader, "second.db");
+  writer.run("UPDATE t SET x = randomblob(3000)");
+  second_writer.run("INSERT INTO t VALUES('goes on')");
+  catch_up();
+  CHECK(comes_true([this] { return is_equal("second.db"); }));
+  Sql sql(*node);
+  CHECK_EQUAL(kSnapshotLost, sql.attempt("SELECT count(*) FROM t"));
+  STRCMP_CONTAINS("is not served by this node until it has got it anew", sql.sentence().c_str());
+  Sql second(*node, "second.db");
+  STRCMP_EQUAL("goes on", second.value("SELECT x FROM t").c_str());
+  CHECK(SnapshotReader::open(node->databases()).status().code() == Code::kCorrupt);
+  // Older log entries are still needed until the copy is replaced.
+  CHECK(node->databases().durable_point().index < node->database().skipped_entry());
+  node->cluster().set_other(&leader->databases());
+  CHECK(comes_true([this] { return is_equal() && is_served(); }));
+  check_whole();
+  reader.attempt("COMMIT");
+  STRCMP_EQUAL("60", reader.value("SELECT count(*) FROM t").c_str());
+  node->cluster().set_other(nullptr);
+}
+
+TEST(Resync, B9_a_restarted_node_that_meets_it_in_its_log) {
+  Sql writer(*leader);
+  writer.run("UPDATE t SET x = randomblob(3000)");
+  leader->checkpoint();
+  node.reset();
+  BadFiles files;
+  files.make_unreadable(4096 * 10);
+  node = std::make_unique<TestNode>(directory.path(), leader->cluster().log(), TransactionLimits(), files);
+  node->cluster().set_other(&leader->databases());
+  node->cluster().lose_leadership(false);
+  CHECK(comes_true([this] { return is_equal() && is_served(); }));
+  check_whole();
+  node.reset();
+}
+
+TEST(Resync, B9_while_the_leader_writes_on) {
+  std::atomic<bool> done{false};
+  std::thread writing([&] {
+    Sql writer(*leader);
+    for (int i = 0; i < 300; i++) {
+      writer.run("UPDATE t SET x = randomblob(2900) WHERE id % 7 = " + std::to_string(i % 7));
+      if (i % 50 == 20) leader->checkpoint();
+    }
+    done = true;
+  });
+  int spoilt = 0;
+  while (!done) {
+    if (node->database().availability() && spoilt < 5) spoil(static_cast<uint32_t>(10 + spoilt++));
+    catch_up();
+    std::this_thread::sleep_for(std::chrono::milliseconds(5));
+  }
+  writing.join();
+  catch_up();
+  CHECK(comes_true([this] { return is_equal() && is_served(); }));
+  check_whole();
+}
+
+TEST(Resync, A3_a_page_that_rotted_under_a_transaction_in_parts) {
+  spoil(40);
+  Sql writer(*leader);
+  writer.run("UPDATE t SET x = randomblob(3000)");
+  CHECK(leader->cluster().log().size() > node->cluster().log().size() + 5);
+  catch_up();
+  CHECK(comes_true([this] { return is_equal() && is_served(); }));
+  check_whole();
+}
+
+TEST(Resync, A3_a_transaction_in_parts_that_is_given_up_leaves_nothing_to_wait_for) {
+  spoil(40);
+  Sql writer(*leader);
+  writer.run("UPDATE t SET x = randomblob(3000)");
+  std::vector<LogEntry> log = leader->cluster().log();
+  log.pop_back();  // without the closing entry
+  node->cluster().follow(log);
+  CHECK(comes_true([this] { return was_told("is not served here") && is_served(); }));
+  Sql sql(*node);
+  STRCMP_EQUAL("180000", sql.value("SELECT sum(length(x)) FROM t").c_str());
+  catch_up();
+  CHECK(comes_true([this] { return is_equal() && is_served(); }));
+  check_whole();
+}
+
+TEST(Resync, A6_a_copy_that_is_wrong_in_memory) {
+  Sql writer(*leader);
+  writer.run("UPDATE t SET x = randomblob(3000) WHERE id = 1");
+  catch_up();
+  CHECK(comes_true([this] { return is_equal(); }));
+  SharedPage newest = node->database().frame({}, node->database().committed().mark.sequence).bytes();
+  const_cast<Bytes&>(*newest)[100] ^= 1;
+  node->databases().verifier().suspect();
+  CHECK(comes_true([this] { return node->cluster().doubts().size() >= 2 && is_served(); }));
+  STRCMP_CONTAINS("so memory is not", node->cluster().doubts().front().c_str());
+  check_whole();
+}
+
+TEST(Resync, A6_a_leader_hands_over_first) {
+  Sql sql(*node);
+  sql.run("UPDATE t SET x = 1 WHERE id = 1");
+  Sql same(*leader);
+  same.run("UPDATE t SET x = 1 WHERE id = 1");
+  SharedPage newest = node->database().frame({}, node->database().committed().mark.sequence).bytes();
+  const_cast<Bytes&>(*newest)[100] ^= 1;
+  node->databases().verifier().suspect();
+  CHECK(comes_true([this] { return node->cluster().doubts().size() >= 2; }));
+  CHECK_FALSE(is_served());
+  CHECK_EQUAL(kSnapshotLost, sql.attempt("UPDATE t SET x = 2 WHERE id = 1"));
+  node->cluster().lose_leadership(false);
+  CHECK(comes_true([this] { return is_served(); }));
+  check_whole();
+}
+
+TEST(Resync, an_arrived_snapshot_ends_it_as_well) {
+  TemporaryDirectory late_directory;
+  TestNode late(late_directory.path());
+  node->cluster().set_other(&late.databases());
+  spoil(11);
+  Sql writer(*leader);
+  writer.run("UPDATE t SET x = randomblob(3000)");
+  leader->checkpoint();
+  catch_up();
+  CHECK(comes_true([this] { return !node->database().availability().is_ok(); }));
+  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(leader->databases());
+  CHECK(reader.is_ok());
+  Result<std::unique_ptr<SnapshotWriter>> arriving = SnapshotWriter::open(node->databases());
+  if (!arriving) FAIL(arriving.status().sentence().c_str());
+  CHECK((*arriving)->write(0, *(*reader)->read(0, (*reader)->size_bytes())).is_ok());
+  CHECK((*arriving)->install().is_ok());
+  CHECK(comes_true([this] { return is_served(); }));
+  check_whole();
+  node->cluster().set_other(nullptr);
+}
+
+TEST(Resync, a_lent_state_stays_as_it_was) {
+  Sql writer(*leader);
+  writer.run("UPDATE t SET x = randomblob(3000) WHERE id > 30");
+  Result<std::unique_ptr<StateExport>> exported = StateExport::open(leader->database(), 1);
+  if (!exported) FAIL(exported.status().sentence().c_str());
+  const StateSums& sums = (*exported)->sums();
+  CHECK(sums.is_whole());
+  writer.run("UPDATE t SET x = randomblob(3000)");
+  leader->checkpoint();
+  writer.run("DELETE FROM t");
+  writer.run("VACUUM");
+  leader->checkpoint();
+  for (uint32_t number = 1; number <= sums.state.page_count; number++) {
+    Result<Bytes> page = (*exported)->read({number});
+    if (!page) FAIL(page.status().sentence().c_str());
+    CHECK(codec::page_hash(number, *page) == sums.hashes[number - 1]);
+  }
+}
+
+TEST(Resync, a_state_that_is_not_there_yet_is_not_lent) {
+  const uint64_t newest = leader->database().committed().mark.index;
+  CHECK(StateExport::open(leader->database(), newest).is_ok());
+  CHECK(StateExport::open(leader->database(), newest + 1).status().code() == Code::kNotFound);
+}
+
+TEST(Resync, what_was_lent_is_checked) {
+  Result<std::unique_ptr<StateExport>> exported = StateExport::open(leader->database(), 1);
+  StateSums sums = (*exported)->sums();
+  uint64_t export_id = 0;
+  CHECK(decode_sums(encode_sums(7, sums), export_id).is_ok());
+  CHECK_EQUAL(7, export_id);
+  sums.hashes[3] ^= 1;
+  CHECK(decode_sums(encode_sums(7, sums), export_id).status().code() == Code::kCorrupt);
+}

@@ -1,0 +1,243 @@
+#include "vfs/commit/committer.h"
+
+#include <algorithm>
+#include <atomic>
+#include <new>
+
+#include "codec/base/clock.h"
+#include "codec/base/reserved_descriptors.h"
+#include "codec/command.h"
+
+namespace dqlite::vfs {
+
+Status base_is_lost() {
+  return {Code::kNotCommitted,
+          "this node lost its leadership while the transaction was open, or the cluster refused what the "
+          "transaction stands on: nothing of it was committed; do it again on the leader"};
+}
+
+uint64_t Committer::next_proposal_id() {
+  static std::atomic<uint64_t> next{1};
+  return next.fetch_add(1);
+}
+
+namespace {
+
+// Descriptors that a new database needs on the node that creates it: for its file and, for a moment, its
+// record. A node that has none left must not ask all others to create the database.
+constexpr int kDescriptorsOfNew = 2;
+
+// Passes the write turns on when it is destroyed.
+class HeldTurns {
+ public:
+  HeldTurns(const std::vector<DatabaseCommit>& parts, const std::vector<HeldTurn>& unchanged)
+      : parts_(parts), unchanged_(unchanged) {}
+  ~HeldTurns() {
+    for (const DatabaseCommit& part : parts_) part.database->turn().release(part.holder);
+    for (const HeldTurn& held : unchanged_) held.turn->release(held.holder);
+  }
+  HeldTurns(const HeldTurns&) = delete;
+  HeldTurns& operator=(const HeldTurns&) = delete;
+
+ private:
+  const std::vector<DatabaseCommit>& parts_;
+  const std::vector<HeldTurn>& unchanged_;
+};
+
+}  // namespace
+
+Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, uint64_t term,
+                                           Deadline deadline, const std::vector<HeldTurn>& unchanged) {
+  // Allocated before anything is proposed: after that, a lack of memory must not look like a refusal.
+  const auto pending = std::make_shared<Pending>();
+  After after;
+  for (const DatabaseCommit& part : parts) after[part.database] = {};
+  pending->parts = std::move(parts);
+  {
+    const HeldTurns turns(pending->parts, unchanged);
+    pending->counted.count(size_bytes_, pending->parts);
+    Status status = check_places(pending->parts, deadline);
+    if (status) status = create_missing(pending->parts, term, deadline);
+    if (status) status = check_page_sizes(pending->parts);
+    // A codec::Transaction has its changes in this order.
+    std::sort(
+        pending->parts.begin(), pending->parts.end(),
+        [](const DatabaseCommit& a, const DatabaseCommit& b) { return a.base.database < b.base.database; });
+    if (status) status = propose_changes(pending, term, deadline);
+    if (!status) return status;
+  }
+  if (Status status = wait(*pending, deadline); !status) return status;
+  for (size_t i = 0; i < pending->parts.size(); i++) {
+    after.find(pending->parts[i].database)->second = pending->marks[i];
+  }
+  return after;
+}
+
+void Committer::Counted::count(std::atomic<uint64_t>& total, const std::vector<DatabaseCommit>& parts) {
+  for (const DatabaseCommit& part : parts) bytes_ += part.frames.size() * part.frames.front().size();
+  total_ = &total;
+  total.fetch_add(bytes_);
+}
+
+// Checks that no database file was deleted or replaced. Waits half of the time at most for a deleted one to
+// be written anew: the rest is for the cluster, where a time-out leaves the outcome unknown.
+Status Committer::check_places(const std::vector<DatabaseCommit>& parts, Deadline deadline) {
+  const Deadline now = std::chrono::steady_clock::now();
+  const Deadline half = now + (deadline - now) / 2;
+  for (const DatabaseCommit& part : parts) {
+    if (Status placed = part.database->keep_place(half); !placed)
+      return {Code::kNotCommitted, placed.sentence()};
+  }
+  return Status::ok();
+}
+
+Status Committer::check_page_sizes(const std::vector<DatabaseCommit>& parts) {
+  for (const DatabaseCommit& part : parts) {
+    if (part.frames.front().size() == part.base.page_size) continue;
+    return {Code::kNotCommitted, part.database->name() + " has pages of " +
+                                     std::to_string(part.base.page_size) +
+                                     " bytes: open the connection again"};
+  }
+  return Status::ok();
+}
+
+Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t term, Deadline deadline) {
+  for (DatabaseCommit& part : parts) {
+    if (part.base.database != 0) continue;
+    if (!base::can_open(kDescriptorsOfNew)) {
+      return {Code::kFull,
+              "no file descriptor is left for the new database " + part.database->name() +
+                  ": close some, or raise the limit of this process (ulimit -n), and do it again"};
+    }
+    uint32_t page_size = static_cast<uint32_t>(part.frames.front().size());
+    ReplicatedProposal proposal;
+    proposal.id = next_proposal_id();
+    proposal.term = term;
+    proposal.payload = std::make_shared<const Bytes>(
+        codec::encode(codec::Command(codec::CreateDatabase{part.database->name(), page_size})));
+    const auto pending = std::make_shared<Pending>();
+    propose(pending, std::move(proposal));
+    Status status = wait(*pending, deadline);
+    // One more empty database is no effect that anybody sees.
+    if (status.code() == Code::kUnknown) return {Code::kNotCommitted, status.sentence()};
+    if (!status) return status;
+    DatabaseView created = part.database->committed();
+    if (created.database == 0 || created.page_size != page_size || created.mark.page_count != 0) {
+      return {Code::kNotCommitted,
+              "another node created " + part.database->name() + " at the same time: try again"};
+    }
+    part.base = created;
+  }
+  return Status::ok();
+}
+
+void Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
+  const uint64_t id = proposal.id;
+  try {
+    {
+      std::lock_guard lock(mutex_);
+      pending_[id] = pending;
+    }
+    replicator_.propose(std::move(proposal));
+  } catch (...) {
+    // Memory ran out before the consensus took the proposal.
+    std::lock_guard lock(mutex_);
+    pending_.erase(id);
+    throw;
+  }
+}
+
+Status Committer::wait(Pending& pending, Deadline deadline) {
+  if (pending.decided.wait_until(deadline)) return pending.status;
+  try {
+    return {Code::kUnknown,
+            "the transaction was proposed, but no majority confirmed it in time: it may still be committed. "
+            "Look on the leader within BEGIN IMMEDIATE before you repeat it"};
+  } catch (const std::bad_alloc&) {
+    return {Code::kUnknown, "no memory"};  // must not look like a refusal
+  }
+}
+
+Result<bool> Committer::settle(uint64_t id, uint64_t index, uint64_t term) {
+  std::unique_lock lock(mutex_);
+  auto found = pending_.find(id);
+  if (found == pending_.end()) return false;
+  Handle pending = found->second;
+  if (pending->parts.empty()) return false;
+  lock.unlock();
+  for (const DatabaseCommit& part : pending->parts) {
+    if (part.database->is_newest(part.base.mark)) continue;
+    return Status(Code::kCorrupt, "entry " + std::to_string(index) +
+                                      " of this node does not stand on entry " +
+                                      std::to_string(part.database->committed().mark.index) + " of " +
+                                      part.database->name() + ", which is published");
+  }
+  for (size_t i = 0; i < pending->parts.size(); i++) {
+    CommitMark& mark = pending->marks[i];
+    mark.index = index;
+    mark.term = term;
+    pending->parts[i].database->commit(pending->parts[i].frames, mark);
+  }
+  committed_count_.fetch_add(1);
+  lock.lock();
+  pending_.erase(id);
+  sets_.erase(pending->closed_set);
+  lock.unlock();
+  pending->decided.wake();
+  return true;
+}
+
+void Committer::settled_elsewhere(uint64_t id) {
+  std::lock_guard lock(mutex_);
+  auto found = pending_.find(id);
+  if (found == pending_.end()) return;
+  Handle pending = found->second;
+  pending_.erase(found);
+  if (pending->aborted_set != 0) sets_.erase(pending->aborted_set);
+  finish(pending, Status::ok());
+}
+
+void Committer::drop(uint64_t id, const Status& reason) {
+  std::unique_lock lock(mutex_);
+  auto found = pending_.find(id);
+  if (found == pending_.end()) return;
+  Handle pending = found->second;
+  pending_.erase(found);
+  lock.unlock();
+  withdraw(*pending, id);
+  lock.lock();
+  // A snapshot may have replaced the state before this node learnt the outcome: then nobody may be told that
+  // the transaction certainly had no effect.
+  finish(pending, fate(*pending, reason.code() == Code::kUnknown, reason));
+  lock.unlock();
+  if (pending->closed_set != 0) give_up(pending->closed_set);
+}
+
+Status Committer::fate(const Pending& pending, bool unknown, const Status& reason) {
+  if (unknown && !pending.is_of_set) {
+    return {Code::kUnknown, "the outcome of the transaction is unknown: " + reason.sentence()};
+  }
+  const bool full = reason.code() == Code::kFull;
+  return {full ? Code::kFull : Code::kNotCommitted,
+          "the transaction was not committed: " + reason.sentence()};
+}
+
+void Committer::drop_all(const Status& reason) {
+  std::map<uint64_t, Handle> all;
+  std::lock_guard lock(mutex_);
+  all.swap(pending_);
+  for (auto& [id, pending] : all) finish(pending, fate(*pending, true, reason));
+}
+
+void Committer::withdraw(const Pending& pending, uint64_t proposal) {
+  for (const DatabaseCommit& part : pending.parts) part.database->withdraw(proposal);
+}
+
+void Committer::finish(const Handle& pending, Status status) {
+  const auto set = sets_.find(pending->aborted_set);
+  if (set != sets_.end()) set->second.aborting = false;
+  pending->status = std::move(status);
+  pending->decided.wake();
+}
+
+}  // namespace dqlite::vfs

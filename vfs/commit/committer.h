@@ -1,0 +1,156 @@
+// The commit path: takes a transaction from its sealed frames to a published commit.
+//
+// The committing thread encodes the changes of all databases into one log entry [B14], puts them on the
+// databases' tips, proposes the entry, passes the write turns on, and waits for the outcome. So the next
+// transaction stands on one that is not committed yet, and many share a message and a sync.
+//
+// Proposals of one database reach the cluster in the order of its write turns, and each names the one before:
+// if one is refused, so are all that stand on it [A1]. The applier thread publishes an entry before it wakes
+// the committing thread [B4]. If a COMMIT times out, its proposal stays on the tip until it is committed or
+// withdrawn.
+//
+// A transaction that is too large for one entry goes out in fragments, a few at a time, when all that it
+// stands on is committed. The last entry closes the set of fragments and is the commit, so that only its
+// outcome can be unknown [B13]. Nothing is proposed before SQLite has decided to commit. If a fragment fails,
+// an abort ends the set; an abort that is refused is proposed again with every entry that is applied. The
+// first entry of a higher term ends the set, too.
+//
+// `mutex_` guards the table of pending commits. It is taken before a database's mutex.
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "codec/base/wakeup.h"
+#include "vfs/commit/change_codec.h"
+#include "vfs/commit/replicator.h"
+#include "vfs/commit/transaction_limits.h"
+#include "vfs/database/database.h"
+
+namespace dqlite::vfs {
+
+// What one connection brings to a COMMIT for one database.
+struct DatabaseCommit {
+  Database* database = nullptr;
+  WriteTurn::Owner holder = nullptr;  // of the database's write turn
+  DatabaseView base;                  // the state that the frames stand on: the tip
+  std::vector<PageImage> frames;
+  uint32_t page_count = 0;
+};
+
+// A write turn that the transaction holds on a database which it did not change. It is passed on with the
+// others.
+struct HeldTurn {
+  WriteTurn* turn = nullptr;
+  WriteTurn::Owner holder = nullptr;
+};
+
+// The error of a transaction that cannot be committed any more, whatever it does.
+Status base_is_lost();
+
+class Committer {
+ public:
+  // `write_term`: the term in which this node may write, or 0. Whoever changes it withdraws the proposals on
+  // the tips afterwards.
+  Committer(Replicator& replicator, const std::atomic<uint64_t>& write_term,
+            const TransactionLimits& limits = {})
+      : replicator_(replicator), write_term_(write_term), limits_(limits) {}
+
+  // Returns an id that is unique in this process, also if several nodes run in it.
+  static uint64_t next_proposal_id();
+
+  // The state of each database right after the transaction.
+  using After = std::map<Database*, CommitMark>;
+
+  // Commits a transaction, and passes on the write turns of all parts, whatever the outcome.
+  //
+  // kNotCommitted and kFull: certainly without effect. kUnknown: may or may not be committed. Other codes say
+  // why the pages could not be read. With fragments, the time until `deadline` counts from the last progress.
+  Result<After> commit(std::vector<DatabaseCommit> parts, uint64_t term, Deadline deadline,
+                       const std::vector<HeldTurn>& unchanged = {});
+
+  // --- the applier thread ---
+  // Called when the proposal `id` of this node is committed as the entry (index, term). True: it was a
+  // transaction of this committer, and is published. False: it is to be applied like any other entry.
+  // kCorrupt: it does not stand on what is published here.
+  Result<bool> settle(uint64_t id, uint64_t index, uint64_t term);
+  // Wakes the waiter of a proposal that was applied like any other entry, as a CREATE is.
+  void settled_elsewhere(uint64_t id);
+  // Ends a proposal that is certainly without effect, unless `reason` is kUnknown.
+  void drop(uint64_t id, const Status& reason);
+  void drop_all(const Status& reason);
+  // Bytes of the pages in commits whose outcome is open. Any thread.
+  [[nodiscard]] uint64_t size_bytes() const { return size_bytes_.load(); }
+  // Number of this node's own transactions that were committed since it started. Any thread.
+  [[nodiscard]] uint64_t committed_count() const { return committed_count_.load(); }
+  // Proposes another abort for each set of this node that was given up and is still open. `write_term`: this
+  // node's, or 0.
+  void retry_aborts(uint64_t write_term);
+
+ private:
+  // Counts the pages of a commit as long as somebody may publish them.
+  class Counted {
+   public:
+    Counted() = default;
+    ~Counted() {
+      if (total_ != nullptr) total_->fetch_sub(bytes_);
+    }
+    Counted(const Counted&) = delete;
+    Counted& operator=(const Counted&) = delete;
+    void count(std::atomic<uint64_t>& total, const std::vector<DatabaseCommit>& parts);
+
+   private:
+    std::atomic<uint64_t>* total_ = nullptr;
+    uint64_t bytes_ = 0;
+  };
+  struct Pending {
+    std::vector<DatabaseCommit> parts;  // empty for a CREATE, a fragment and an abort
+    std::vector<CommitMark> marks;      // one for each part; `settle` fills in entry and sequence
+    Counted counted;
+    bool is_of_set = false;  // a fragment or an abort: without effect, whatever becomes of it
+    uint64_t aborted_set = 0;
+    uint64_t closed_set = 0;
+    Status status;  // the waiter reads it, and `marks`, after `decided`
+    base::Wakeup decided;
+  };
+  using Handle = std::shared_ptr<Pending>;
+
+  // A set of fragments that this node has proposed, until it is closed or has ended.
+  struct OpenSet {
+    uint64_t term = 0;
+    bool given_up = false;
+    bool aborting = false;  // an abort was proposed, and its outcome is open
+  };
+  class FragmentSender;
+
+  Status create_missing(std::vector<DatabaseCommit>& parts, uint64_t term, Deadline deadline);
+  static Status check_places(const std::vector<DatabaseCommit>& parts, Deadline deadline);
+  static Status check_page_sizes(const std::vector<DatabaseCommit>& parts);
+  // Proposes a transaction of any size (committer_proposals.cc), after which the turns may be passed on. Moves
+  // `deadline` when fragments make progress.
+  Status propose_changes(const Handle& pending, uint64_t term, Deadline& deadline);
+  static Status wait_for_bases(const std::vector<DatabaseCommit>& parts, Deadline deadline);
+  Status propose_on_tips(const Handle& pending, ReplicatedProposal proposal);
+  void propose(const Handle& pending, ReplicatedProposal proposal);  // its id is set
+  static Status wait(Pending& pending, Deadline deadline);
+  void give_up(uint64_t set);
+  void propose_abort(uint64_t set);
+  static void withdraw(const Pending& pending, uint64_t proposal);
+  static Status fate(const Pending& pending, bool unknown, const Status& reason);
+  void finish(const Handle& pending, Status status);  // call with mutex_ held
+
+  Replicator& replicator_;
+  const std::atomic<uint64_t>& write_term_;
+  const TransactionLimits limits_;
+  std::atomic<uint64_t> size_bytes_{0};
+  std::atomic<uint64_t> committed_count_{0};
+  std::mutex mutex_;  // guards pending_ and sets_
+  std::map<uint64_t, Handle> pending_;
+  std::map<uint64_t, OpenSet> sets_;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,225 @@
+// What a COMMIT puts into the log: one entry or, for a large transaction, fragments and an entry that closes
+// their set.
+#include <algorithm>
+#include <deque>
+#include <new>
+
+#include "codec/base/clock.h"
+#include "codec/command.h"
+#include "vfs/commit/committer.h"
+
+namespace dqlite::vfs {
+
+using std::chrono::steady_clock;
+
+// Proposes the fragments of one set, with a limited number of them in flight.
+class Committer::FragmentSender {
+ public:
+  FragmentSender(Committer& committer, uint64_t term, steady_clock::duration patience)
+      : committer_(committer), term_(term), patience_(patience) {}
+  // Gives the set up, unless it was closed.
+  ~FragmentSender() {
+    if (set_ != 0) committer_.give_up(set_);
+  }
+  FragmentSender(const FragmentSender&) = delete;
+  FragmentSender& operator=(const FragmentSender&) = delete;
+
+  [[nodiscard]] bool has_begun() const { return set_ != 0; }
+  [[nodiscard]] uint64_t set() const { return set_; }
+  [[nodiscard]] uint32_t count() const { return count_; }
+
+  Status send(EncodedChange piece) {
+    if (piece.change.pages.empty()) return Status::ok();
+    if (!has_begun()) begin();
+    while (in_flight_.size() >= committer_.limits_.fragments_in_flight) {
+      if (Status status = wait_for_oldest(); !status) return status;
+    }
+    ReplicatedProposal proposal;
+    proposal.id = next_proposal_id();
+    proposal.term = term_;
+    codec::TransactionFragment fragment{set_, ++count_, std::move(piece.change)};
+    proposal.payload = std::make_shared<const Bytes>(codec::encode(codec::Command(std::move(fragment))));
+    auto pending = std::make_shared<Pending>();
+    pending->is_of_set = true;
+    in_flight_.push_back(pending);
+    committer_.propose(pending, std::move(proposal));
+    return Status::ok();
+  }
+
+  // Waits until all fragments are applied here: only then may the closing entry be proposed.
+  Status finish() {
+    while (!in_flight_.empty()) {
+      if (Status status = wait_for_oldest(); !status) return status;
+    }
+    return Status::ok();
+  }
+
+  // Called when the closing entry is proposed, whose outcome is that of the set.
+  void closed() { set_ = 0; }
+
+ private:
+  void begin() {
+    const uint64_t set = next_proposal_id();
+    std::lock_guard lock(committer_.mutex_);
+    committer_.sets_[set].term = term_;
+    set_ = set;
+  }
+
+  Status wait_for_oldest() {
+    Pending& oldest = *in_flight_.front();
+    if (!oldest.decided.wait_until(steady_clock::now() + patience_)) {
+      return {Code::kNotCommitted,
+              "the transaction was not committed: no majority confirmed a part of it in time"};
+    }
+    Status status = oldest.status;
+    in_flight_.pop_front();
+    return status;
+  }
+
+  Committer& committer_;
+  const uint64_t term_;
+  const steady_clock::duration patience_;
+  uint64_t set_ = 0;
+  uint32_t count_ = 0;
+  std::deque<Handle> in_flight_;
+};
+
+Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline& deadline) {
+  const auto patience = deadline - steady_clock::now();
+  FragmentSender sender(*this, term, patience);
+  codec::Transaction transaction;
+  std::vector<EncodedChange> held;  // may still go into one entry; one for each database
+  size_t held_bytes = 0;
+  ReplicatedProposal proposal;
+  proposal.term = term;
+  for (const DatabaseCommit& part : pending->parts) {
+    ChangeEncoder encoder(*part.database, part.base, part.frames, part.page_count);
+    do {
+      Result<EncodedChange> piece = encoder.next(std::max<size_t>(limits_.fragment_bytes, 1));
+      if (!piece) return piece.status();
+      held_bytes += piece->bytes.size();
+      held.push_back(std::move(*piece));
+      if (!sender.has_begun()) {
+        if (encoder.is_done() && held_bytes < limits_.fragment_bytes) break;
+        if (Status status = wait_for_bases(pending->parts, deadline); !status) return status;
+      }
+      for (EncodedChange& each : held) {
+        if (Status status = sender.send(std::move(each)); !status) return status;
+      }
+      held.clear();
+    } while (!encoder.is_done());
+    Result<codec::DatabaseChange> whole = encoder.close();
+    if (!whole) return whole.status();
+    const CommitMark& base = part.base.mark;
+    pending->marks.push_back({.sequence = 0,
+                              .index = CommitMark::kProposed,
+                              .term = term,
+                              .page_count = part.page_count,
+                              .checksum = whole->checksum_after,
+                              .changes_schema = encoder.changes_schema()});
+    proposal.bases.push_back(
+        {part.base.database, base.index, base.term, base.is_proposed() ? base.proposal : 0});
+    transaction.changes.push_back(std::move(*whole));
+  }
+  for (size_t i = 0; i < held.size(); i++) transaction.changes[i].pages = std::move(held[i].change.pages);
+  proposal.id = next_proposal_id();
+  if (sender.has_begun()) {
+    if (Status status = sender.finish(); !status) return status;
+    transaction.set = proposal.id = pending->closed_set = sender.set();
+    transaction.fragment_count = sender.count();
+    deadline = steady_clock::now() + patience;
+  }
+  proposal.payload = std::make_shared<const Bytes>(codec::encode(codec::Command(std::move(transaction))));
+  Status status = propose_on_tips(pending, std::move(proposal));
+  if (status) sender.closed();
+  return status;
+}
+
+// Waits until all that the transaction stands on is committed. A fragment names no base, and every node
+// decodes it where it stands in the log: on a proposal that was refused it would fit no copy.
+Status Committer::wait_for_bases(const std::vector<DatabaseCommit>& parts, Deadline deadline) {
+  for (const DatabaseCommit& part : parts) {
+    // Nobody else proposes meanwhile, since this transaction has the write turn.
+    if (part.database->wait_drained(deadline) && part.database->is_newest(part.base.mark)) continue;
+    return {Code::kNotCommitted,
+            "the transaction was not committed: what it stands on was not either, or not in time"};
+  }
+  return Status::ok();
+}
+
+// Puts the transaction on the tips of all its databases, or of none, and proposes it.
+Status Committer::propose_on_tips(const Handle& pending, ReplicatedProposal proposal) {
+  const uint64_t id = proposal.id;
+  try {
+    for (size_t i = 0; i < pending->parts.size(); i++) {
+      const DatabaseCommit& part = pending->parts[i];
+      pending->marks[i].proposal = id;
+      if (part.database->put_on_tip(part.base.mark, part.frames, pending->marks[i], write_term_)) continue;
+      withdraw(*pending, id);
+      return base_is_lost();
+    }
+    propose(pending, std::move(proposal));
+  } catch (...) {
+    withdraw(*pending, id);
+    throw;
+  }
+  return Status::ok();
+}
+
+// --- sets that are given up ---
+
+// Called from a destructor, also when memory has run out.
+void Committer::give_up(uint64_t set) {
+  uint64_t term = 0;
+  {
+    std::lock_guard lock(mutex_);
+    const auto open = sets_.find(set);
+    if (open == sets_.end()) return;
+    open->second.given_up = true;
+    term = open->second.term;
+  }
+  retry_aborts(term);
+}
+
+void Committer::retry_aborts(uint64_t write_term) {
+  std::unique_lock lock(mutex_);
+  // Sets of earlier terms are ended by the first entry of the next one. A set may also be of a newer term
+  // than `write_term`, if another one was given up late.
+  std::erase_if(sets_, [&](const auto& set) {
+    return set.second.given_up && (write_term == 0 || set.second.term < write_term);
+  });
+  for (uint64_t after = 0;;) {
+    const auto due = std::find_if(sets_.upper_bound(after), sets_.end(), [](const auto& set) {
+      return set.second.given_up && !set.second.aborting;
+    });
+    if (due == sets_.end()) return;
+    due->second.aborting = true;
+    after = due->first;
+    lock.unlock();
+    bool is_proposed = false;
+    try {
+      propose_abort(after);
+      is_proposed = true;
+    } catch (const std::bad_alloc&) {
+      // The next entry that is applied causes another attempt.
+    }
+    lock.lock();
+    if (const auto set = sets_.find(after); set != sets_.end() && !is_proposed) set->second.aborting = false;
+  }
+}
+
+// Proposes with term 0, so that the check for disk space lets the abort pass: an open set keeps the log from
+// being compacted, and a full log would never recover. In a later term the abort does no harm: no other set
+// of this process has that id, and no other node has a set open while this one leads.
+void Committer::propose_abort(uint64_t set) {
+  ReplicatedProposal proposal;
+  proposal.id = next_proposal_id();
+  proposal.payload =
+      std::make_shared<const Bytes>(codec::encode(codec::Command(codec::TransactionAbort{set})));
+  auto pending = std::make_shared<Pending>();
+  pending->is_of_set = true;
+  pending->aborted_set = set;
+  propose(pending, std::move(proposal));
+}
+
+}  // namespace dqlite::vfs

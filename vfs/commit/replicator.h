@@ -1,0 +1,89 @@
+// What the databases of a node need of the consensus.
+//
+// The extension implements this over raft::Node, and tests have fakes. `vfs` and `raft` do not include each
+// other, so indexes and terms are plain numbers here. Any thread; the applier thread calls only what never
+// waits. The other direction (entries, changes of role, outcomes of proposals) arrives at vfs::DatabaseSet on
+// the applier thread.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "codec/base/status.h"
+#include "codec/bytes.h"
+
+namespace dqlite::vfs {
+
+// The log entry that a transaction's pages stand on [A1].
+struct ProposalBase {
+  uint64_t database = 0;
+  uint64_t index = 0;
+  uint64_t term = 0;
+  // If not 0: the proposal of this node that becomes the entry, which has no index yet.
+  uint64_t proposal = 0;
+};
+
+struct ReplicatedProposal {
+  uint64_t id = 0;    // unique in this process
+  uint64_t term = 0;  // in which this node led when it computed the pages; 0: they depend on nothing
+  std::vector<ProposalBase> bases;
+  SharedBytes payload;  // an encoded codec::Command
+};
+
+enum class Standing : uint8_t {
+  kNew,         // member of no cluster: the first write creates one
+  kJoining,     // a join has begun: no write may create a cluster
+  kLeader,      // ordered events tell the DatabaseSet whether this node may write
+  kFollower,    // another node leads
+  kLeaderless,  // no leader is known
+  kRemoved,     // the cluster goes on without this node
+  kFailed,      // the node stopped acknowledging
+};
+
+class Replicator {
+ public:
+  virtual ~Replicator() = default;
+
+  [[nodiscard]] virtual Standing standing() = 0;  // cheap
+  // Makes a new node a cluster of one. `adopted`: an existing database file becomes its first state [B8].
+  virtual Status bootstrap(bool adopted, Deadline deadline) = 0;
+  // Proposes an entry and does not wait; the outcome arrives at the DatabaseSet. If it throws, nothing was
+  // proposed.
+  virtual void propose(ReplicatedProposal proposal) = 0;
+  // Confirms that this node led `term` at a moment after the call began: a read barrier [A7].
+  virtual Status confirm_leadership(uint64_t term, Deadline deadline) = 0;
+  // Returns when this node has applied all that was committed anywhere before the call.
+  virtual Status read_barrier(Deadline deadline) = 0;
+  // Entries up to this one are committed, and durable on this node. No checkpoint passes it.
+  [[nodiscard]] virtual uint64_t durable_index() = 0;
+  // False after a restart until this node knows that all it had acknowledged is committed [A2].
+  [[nodiscard]] virtual bool is_caught_up() = 0;
+  virtual Status wait_caught_up(Deadline deadline) = 0;
+  // True while this node joins a cluster whose state it has not got yet: an empty database says nothing then.
+  virtual bool awaits_first_state() { return false; }
+  // Waits until a leader is known, which may be this node, or until it is clear that there is none to wait
+  // for.
+  virtual Status wait_leader(Deadline deadline) = 0;
+  // Asks the leader for a checkpoint of the cluster. Returns the index of its entry, which is committed.
+  virtual Result<uint64_t> request_checkpoint(Deadline deadline) = 0;
+  // Called when a checkpoint is durable: the log may be compacted.
+  virtual void checkpoint_done() = 0;
+  // Called when a copy of this node has rotten pages, which are being repaired, and with an empty sentence
+  // when it has none any more. Such a node should not lead [B9]. Never waits.
+  virtual void copy_in_doubt(const std::string& reason) = 0;
+  // Stops the node: one of its copies is not what it should be, and nobody knows where, or its disk does not
+  // keep what is written. Never waits.
+  virtual void copy_differs(const Status& reason) = 0;
+  // Asks the other members a question of vfs/replica/verification.h, and returns the first answer that is no
+  // failure. kRefused: there is no other member.
+  virtual Result<Bytes> ask_others(const Bytes& question, Deadline deadline) = 0;
+  // Texts for messages: the reason for kFailed, kRemoved or kJoining, if there is more to say than that, and
+  // who leads.
+  [[nodiscard]] virtual std::string fault() = 0;
+  [[nodiscard]] virtual std::string leader_address() = 0;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,30 @@
+// Writes one committed state of a database to a plain SQLite file, while the node goes on.
+//
+//   <path>.part     while it is written
+//   <path>          when it is complete and synced, also after a crash; never replaces another file
+//
+// The file is byte for byte what a checkpoint of the same state leaves: format versions for a rollback
+// journal, and the stamp of its log index. Its pages are hashed on the way, and it gets its name only if they
+// give the database's rolling checksum. So no rotten page gets into a backup.
+//
+// Called on the application's thread; commits and checkpoints go on (vfs/database/state_scan.h).
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "vfs/database/database.h"
+#include "vfs/os/files.h"
+
+namespace dqlite::vfs {
+
+// Returns the log index of the state that was written; 0: the database is not created yet, and the file is
+// empty. `pause` is called every so many pages, and ends the backup if it fails. After a failure nothing is
+// left over, except for a .part that another call writes.
+//
+// kFull: no disk space. kBusy: see StateScan::run. kCorrupt: this node's copy is damaged. kRefused: `path`
+// cannot be written, and the sentence says why.
+Result<uint64_t> write_backup(Files& files, Database& database, const std::string& path,
+                              const std::function<Status()>& pause);
+
+}  // namespace dqlite::vfs

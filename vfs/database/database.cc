@@ -1,0 +1,294 @@
+#include "vfs/database/database.h"
+
+#include <algorithm>
+#include <new>
+
+#include "codec/base/log_queue.h"
+#include "codec/checksum.h"
+
+namespace dqlite::vfs {
+namespace {
+
+CommitMark mark_of(const CheckpointRecord& record, uint64_t sequence) {
+  return {sequence, record.index, record.term, record.page_count, record.checksum};
+}
+
+}  // namespace
+
+Database::Database(std::string name, std::unique_ptr<DatabaseFile> file)
+    : name_(std::move(name)), versions_(std::move(file)) {
+  // Sequences begin at 1, with everything in the file: so frame number 1 of a connection means "all is in the
+  // file".
+  wal_.reset(mark_of(versions_.file().record(), 1));
+  changed();
+}
+
+uint64_t Database::id() {
+  std::lock_guard lock(mutex_);
+  return versions_.current()->record().database;
+}
+
+DatabaseView Database::view(const CommitMark& mark) const {
+  DatabaseView view;
+  view.epoch = epoch_;
+  view.mark = mark;
+  view.committed = wal_.newest().sequence;
+  view.backfill = wal_.checkpointed();
+  view.file = versions_.current();
+  view.database = view.file->record().database;
+  view.page_size = view.file->record().page_size;
+  return view;
+}
+
+DatabaseView Database::committed() {
+  std::lock_guard lock(mutex_);
+  return view(wal_.newest());
+}
+
+DatabaseView Database::committed_changes(std::vector<PageImage>& changes) {
+  std::lock_guard lock(mutex_);
+  changes = wal_.changes_until(wal_.newest());
+  return view(wal_.newest());
+}
+
+Result<SharedPage> Database::newest_page(uint32_t page_number) {
+  return page_at(&MemoryWal::newest, page_number);
+}
+
+Result<SharedPage> Database::tip_page(uint32_t page_number) {
+  return page_at(&MemoryWal::tip, page_number);
+}
+
+Result<SharedPage> Database::page_at(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_number) {
+  PinnedVersion version;
+  MemoryWal::Found found;
+  {
+    std::lock_guard lock(mutex_);
+    found = wal_.find(page_number, (wal_.*mark)());
+    version = versions_.current();
+  }
+  if (found.place != MemoryWal::Place::kFile) return found.page.load();
+  auto page = std::make_shared<Bytes>(version->record().page_size);
+  // No checkpoint changes the page meanwhile: it has no frame, and gets none while the caller has the
+  // write turn or is the applier. Other callers may read a newer page: a connection that opens needs only the
+  // header, and `find_page` compares the hash.
+  if (Status status = versions_.read(*version, page_number, *page); !status) return status;
+  return SharedPage(std::move(page));
+}
+
+Result<Bytes> Database::find_page(uint32_t page_number, uint64_t hash) {
+  Result<SharedPage> newest = newest_page(page_number);
+  if (newest && *newest != nullptr && codec::page_hash(page_number, **newest) == hash) return Bytes(**newest);
+  const PinnedVersion version = versions_.current();
+  Bytes page(version->record().page_size);
+  Status read = versions_.file().read(page_number, page);
+  if (read && codec::page_hash(page_number, page) == hash) return page;
+  return Status(Code::kNotFound,
+                "page " + std::to_string(page_number) + " of " + name_ + " has another content here by now");
+}
+
+Status Database::check_page(uint32_t page_number) {
+  std::lock_guard work(file_work_);
+  DatabaseFile& file = versions_.file();
+  // Whatever is read after a failure may come from the kernel's cache, and not from the disk.
+  if (!file.failure()) return {Code::kPoisoned, file.failure().sentence()};
+  Bytes page(file.record().page_size);
+  return file.read(page_number, page);
+}
+
+Status Database::repair(uint32_t page_number, ByteView page) {
+  std::lock_guard work(file_work_);
+  return versions_.file().repair(page_number, page);
+}
+
+Status Database::create(uint64_t id, uint32_t page_size, uint64_t index, uint64_t term) {
+  std::lock_guard work(file_work_);
+  CheckpointRecord record{id, name_, page_size, 0, index, term, 0};
+  if (Status status = versions_.file().establish(record); !status) return status;
+  std::lock_guard lock(mutex_);
+  versions_.record_changed();
+  wal_.reset(mark_of(record, wal_.newest().sequence));
+  changed();
+  return Status::ok();
+}
+
+Status Database::adopt(uint64_t id, uint64_t term) {
+  std::lock_guard work(file_work_);
+  const FoundFile& found = versions_.file().found();
+  Result<uint64_t> checksum = versions_.file().compute_checksum();
+  if (!checksum) return checksum.status();
+  CheckpointRecord record{id, name_, found.page_size, found.page_count, id, term, *checksum};
+  if (Status status = versions_.file().establish(record); !status) return status;
+  std::lock_guard lock(mutex_);
+  versions_.record_changed();
+  epoch_++;
+  wal_.reset(mark_of(record, wal_.newest().sequence));
+  changed();
+  return Status::ok();
+}
+
+Status Database::keep_place(std::chrono::steady_clock::time_point deadline) {
+  constexpr std::chrono::steady_clock::duration kBetweenLooks = std::chrono::seconds(1);
+  const int64_t now = std::chrono::steady_clock::now().time_since_epoch().count();
+  int64_t next = next_look_.load(std::memory_order_relaxed);
+  const bool looks = now >= next && next_look_.compare_exchange_strong(next, now + kBetweenLooks.count());
+  if (looks && id() != 0 && (is_displaced_ || !versions_.file().has_place())) {
+    const std::unique_lock work(file_work_, std::try_to_lock);
+    Status lost = versions_.file().look_at_place();
+    if (lost && work.owns_lock()) return keep_place_now();  // quick, since the file has its name
+    // Another thread is at work with the file, and may just have given it its name back.
+    if (!work.owns_lock() && lost.code() != Code::kNotFound) {
+      lost = Status(Code::kBusy, name_ + " is being written: try again");
+    }
+    {
+      std::lock_guard lock(mutex_);
+      const bool is_taken = lost.code() == Code::kRefused;
+      if (work.owns_lock() || !is_displaced_) set_displaced(std::move(lost), !is_taken);
+    }
+    place_watcher_();
+  }
+  if (!is_displaced_.load(std::memory_order_acquire)) return Status::ok();
+  std::unique_lock lock(mutex_);
+  returned_.wait_until(lock, deadline, [this] { return !is_returning_; });
+  return displaced_;
+}
+
+bool Database::is_overwritten() {
+  std::lock_guard lock(mutex_);
+  return displaced_.code() == Code::kCorrupt;
+}
+
+void Database::bring_back() {
+  if (!is_displaced_) return;
+  std::lock_guard work(file_work_);
+  (void)keep_place_now();
+}
+
+void Database::set_displaced(Status reason, bool is_returning) {
+  if (!reason && reason.sentence() != displaced_.sentence()) base::queue_log(reason.sentence());
+  displaced_ = std::move(reason);
+  is_displaced_ = !displaced_;
+  is_returning_ = is_returning;
+  if (!is_returning) returned_.notify_all();
+}
+
+Status Database::keep_place_at_end() {
+  std::unique_lock work(file_work_, std::try_to_lock);
+  if (!work.owns_lock() && !is_displaced_) return Status::ok();  // a checkpoint does the same
+  if (!work.owns_lock()) work.lock();
+  return keep_place_now();
+}
+
+Status Database::keep_place_now() {
+  if (id() == 0) return Status::ok();
+  const Result<bool> kept = versions_.file().keep_place();
+  if (kept && *kept) {
+    base::queue_log(versions_.file().path() +
+                    " was deleted while the node runs: it was written anew, with all that it held");
+  }
+  std::lock_guard lock(mutex_);
+  set_displaced(kept.status(), false);
+  return displaced_;
+}
+
+void Database::publish(const std::vector<PageImage>& frames, const CommitMark& mark) {
+  std::lock_guard lock(mutex_);
+  append(frames, mark);
+  changed();
+  thin_out();
+}
+
+void Database::append(const std::vector<PageImage>& frames, const CommitMark& mark) {
+  try {
+    wal_.append(frames, mark);
+  } catch (const std::bad_alloc&) {
+    epoch_++;  // it may have forgotten when a page was changed last, on which `changes_since` relies
+    throw;
+  }
+}
+
+Status Database::replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source,
+                         std::chrono::steady_clock::time_point deadline) {
+  std::lock_guard work(file_work_);
+  if (Status placed = keep_place_now(); placed.code() == Code::kRefused)
+    return {Code::kBusy, placed.sentence()};
+  if (is_overwritten()) {
+    if (Status status = versions_.file().begin_replacing(); !status) return status;
+  }
+  Result<CheckpointCost> cost = versions_.replace(record, source, deadline);
+  if (!cost) return cost.status();
+  replaced_by(record);
+  return Status::ok();
+}
+
+Status Database::take(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes,
+                      std::chrono::steady_clock::time_point deadline) {
+  std::lock_guard work(file_work_);
+  if (Status placed = keep_place_now(); placed.code() == Code::kRefused)
+    return {Code::kBusy, placed.sentence()};
+  if (Status taken = versions_.take(record, path, std::move(hashes), deadline); !taken) return taken;
+  replaced_by(record);
+  return Status::ok();
+}
+
+Status Database::replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
+                               std::chrono::steady_clock::time_point deadline) {
+  std::lock_guard work(file_work_);
+  if (Status placed = keep_place_now(); placed.code() == Code::kRefused)
+    return {Code::kBusy, placed.sentence()};
+  DatabaseFile& file = versions_.file();
+  if (is_overwritten()) {
+    if (Status status = file.begin_replacing(); !status) return status;
+  }
+  if (record.index != file.record().index) {
+    Result<CheckpointCost> cost = versions_.replace_pages(record, pages, deadline);
+    if (!cost) return cost.status();
+  } else if (!pages.empty()) {  // else only the frames in memory were wrong
+    if (Status status = file.repair(pages); !status) return status;
+  }
+  replaced_by(record);
+  (void)keep_place_now();  // so that commits need not wait for the next look
+  return Status::ok();
+}
+
+// Changes file version and mark in one step: nobody may see the new file with the old mark.
+void Database::replaced_by(const CheckpointRecord& record) {
+  std::lock_guard lock(mutex_);
+  versions_.record_changed();
+  epoch_++;
+  wal_.reset(mark_of(record, wal_.tip().sequence + 1));
+  for (ReadSnapshot* reader : readers_) reader->valid = std::min(reader->valid, reader->backfill);
+  changed();
+  release_frames();
+  is_quarantined_ = false;
+  quarantine_reason_.clear();
+  skipped_entry_ = 0;
+}
+
+void Database::quarantine(const std::string& reason) {
+  std::lock_guard lock(mutex_);
+  if (is_quarantined_) return;
+  quarantine_reason_ = reason;
+  is_quarantined_ = true;
+}
+
+Status Database::availability() {
+  if (!is_quarantined_.load(std::memory_order_acquire)) return Status::ok();
+  std::lock_guard lock(mutex_);
+  if (!is_quarantined_) return Status::ok();
+  return {Code::kCorrupt, name_ +
+                              " is not served by this node until it has got it anew from another member: " +
+                              quarantine_reason_};
+}
+
+uint64_t Database::skipped_entry() {
+  std::lock_guard lock(mutex_);
+  return skipped_entry_;
+}
+
+void Database::skip_entry(uint64_t index) {
+  std::lock_guard lock(mutex_);
+  skipped_entry_ = index;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,352 @@
+// One replicated database of a node: its file, the frames above it, its readers, and the write turn.
+//
+// A connection sees committed states only, unless it has the write turn. On a leader there may be proposals
+// above the newest commit, and the next transaction stands on the last of them, the tip
+// (vfs/pages/memory_wal.h). A transaction that is being written is not here but in its connection
+// (vfs/sqlite/connection.h), until COMMIT proposes it.
+//
+// Threads: connections read and propose on the application's threads, the applier thread publishes commits,
+// and the checkpoint thread moves frames to the file.
+//
+// Locks: `mutex_` guards the memory WAL, the readers and the identity. It is held for short steps, and never
+// over a disk call. `file_work_` lets one thread at a time change the file. It is held over disk calls, and
+// taken before `mutex_`.
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "codec/base/mutex.h"
+#include "vfs/database/write_predictor.h"
+#include "vfs/database/write_turn.h"
+#include "vfs/file/file_versions.h"
+#include "vfs/pages/memory_wal.h"
+#include "vfs/pages/page_set.h"
+
+namespace dqlite::vfs {
+
+// What a connection is shown: the newest commit at one moment, or the tip.
+struct DatabaseView {
+  // Raised when frames or the file were replaced, or proposals withdrawn: whatever was cached in another
+  // epoch is invalid [B11].
+  uint64_t epoch = 0;
+  CommitMark mark;         // the newest commit, or a proposal
+  uint64_t committed = 0;  // frames at or below are committed
+  uint64_t backfill = 0;   // frames at or below are in `file`
+  PinnedVersion file;
+  uint64_t database = 0;   // id; 0: not created yet, and empty
+  uint32_t page_size = 0;  // 0: not known yet
+};
+
+// The result of one checkpoint.
+struct DatabaseCheckpoint {
+  CheckpointCost cost;
+  uint64_t index = 0;  // of the last log entry that is in the file
+};
+
+// What one connection holds while it reads. Lives in the connection, and is registered as long as that lives.
+// Other threads look at it under the database's mutex. The connection's thread changes it under that, too,
+// except for `active` and `idle_file`.
+struct ReadSnapshot {
+  std::atomic<bool> active{false};
+  bool of_file = false;   // read for another node, which gets the file: no checkpoint waits for it [B2]
+  uint64_t backfill = 0;  // frames above this one are needed
+  uint64_t sequence = 0;  // the state that is read ends with this frame
+  // Frames above this one are gone: withdrawn, or replaced with the whole copy. A reader that needs them can
+  // only end its transaction.
+  uint64_t valid = UINT64_MAX;
+  // True if the connection has, or had, the write turn: frames after `sequence` may be its own.
+  std::atomic<bool> writes{false};
+  // Since when checkpoints have kept old pages for this reader; 0: they have not.
+  std::chrono::steady_clock::time_point in_the_way_since;
+  // The database's ReadState::state when the snapshot was taken. While that is the same, the next snapshot
+  // is, too. 0: it was not the newest commit.
+  uint64_t state = 0;
+  // The file's version in that state. While the reader is not active, whoever changes the state releases it.
+  PinnedVersion idle_file;
+};
+
+class Database {
+ public:
+  Database(std::string name, std::unique_ptr<DatabaseFile> file);
+
+  [[nodiscard]] const std::string& name() const { return name_; }
+  [[nodiscard]] uint64_t id();
+  [[nodiscard]] WriteTurn& turn() { return turn_; }
+  [[nodiscard]] WritePredictor& write_predictor() { return write_predictor_; }
+  [[nodiscard]] FileVersions& versions() { return versions_; }
+
+  // --- readers (database_readers.cc) ---
+  void add_reader(ReadSnapshot& reader);
+  void remove_reader(ReadSnapshot& reader);
+  // Returns the newest committed state, and lets `reader` hold it until `end_read`.
+  DatabaseView begin_read(ReadSnapshot& reader);
+  // Lets `reader` hold a state that it was shown before, with the present file. Nothing: a checkpoint has
+  // passed it, or frames of it were freed.
+  std::optional<DatabaseView> begin_read_again(ReadSnapshot& reader, const DatabaseView& shown);
+  // Returns the file's version if the newest committed state is still the one that `reader` was shown last,
+  // else null. Takes no lock for that: threads that only read would pass its cache line from processor to
+  // processor.
+  PinnedVersion begin_same_read(ReadSnapshot& reader);
+  // Ends a read. `file`: the version that was read.
+  void end_read(ReadSnapshot& reader, PinnedVersion file);
+  // Pins the file alone, between two checkpoints, to send it to another node. If there are frames above it,
+  // (index, term) is lowered to the entry that the file holds.
+  PinnedVersion begin_file_read(ReadSnapshot& reader, uint64_t& index, uint64_t& term);
+  void end_file_read(ReadSnapshot& reader);
+  DatabaseView committed();
+  // Returns the newest committed state after a COMMIT of `reader`, which holds `mark` from then on: a
+  // statement of its connection may read on.
+  DatabaseView committed_by(ReadSnapshot& reader, const CommitMark& mark);
+  // Returns the newest committed state and, ascending, the pages that are newer than the file's.
+  DatabaseView committed_changes(std::vector<PageImage>& changes);
+  // Returns a frame that the snapshot of `reader` covers. An image of page 0 if the frame was withdrawn
+  // meanwhile, or the whole copy replaced.
+  PageImage frame(const ReadSnapshot& reader, uint64_t sequence);
+  // Fills `out` with the page numbers of the frames in (from, to]. False if they are gone, for the same
+  // reasons.
+  bool page_numbers(const ReadSnapshot& reader, uint64_t from, uint64_t to, std::vector<uint32_t>& out);
+  // Reads a page as of `version` of the file.
+  Status read_file(const FileVersion& version, uint32_t page_number, std::span<uint8_t> out) {
+    return versions_.read(version, page_number, out);
+  }
+  // Reads consecutive pages, as many as `out` has room for.
+  Status read_file_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out) {
+    return versions_.read_run(version, first_page, out);
+  }
+
+  // Returns the newest committed content of a page, for differences and hashes [A4]. Null: it has none, since
+  // it is zeros or out of range.
+  Result<SharedPage> newest_page(uint32_t page_number);
+  // Returns the content of a page at the tip, for the connection that has the write turn.
+  Result<SharedPage> tip_page(uint32_t page_number);
+
+  // Returns the content of a page that has this hash, if it is the newest one or the file's. Any thread.
+  Result<Bytes> find_page(uint32_t page_number, uint64_t hash);
+  // Compares the file's page with what the last checkpoint wrote. kPoisoned: the file has failed. This call
+  // and `repair` wait for a running checkpoint. Any thread but the applier's.
+  Status check_page(uint32_t page_number);
+  // Rewrites a rotten page of the file. kInvalid: `page` is not the content that it had.
+  Status repair(uint32_t page_number, ByteView page);
+
+  // --- the tip (database_tip.cc) ---
+  // Returns the tip, and lets `reader` hold it, for a connection that has the write turn and is about to
+  // write.
+  //
+  // Waits for a proposed change of the schema, and returns the newest commit if that change is not committed
+  // by `deadline`. SQLite keeps a schema that it has read as long as the database names the same schema
+  // version; after a withdrawn change, the next one gets the same version [B11].
+  DatabaseView begin_write(ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline);
+  // Returns the tip for a connection that has the write turn and reads first. It calls `wait_frame` before it
+  // shows a page to anybody. Page 1, and with it the schema and the size, is committed on return. Nothing: it
+  // was not by `deadline`.
+  std::optional<DatabaseView> begin_read_ahead(ReadSnapshot& reader,
+                                               std::chrono::steady_clock::time_point deadline);
+  // Waits until a frame that `reader` was shown is committed, or until `deadline`. Returns the sequence up to
+  // which its frames are committed. `is_lost`: this one was withdrawn.
+  uint64_t wait_frame(const ReadSnapshot& reader, uint64_t sequence,
+                      std::chrono::steady_clock::time_point deadline, bool& is_lost);
+  // Moves `reader`, which was given no uncommitted page, to the newest commit among what it was shown.
+  // Returns the last frame of that.
+  uint64_t fall_back(ReadSnapshot& reader);
+  [[nodiscard]] bool is_tip(const CommitMark& mark);
+  // What others have changed between `shown` and the tip, among the pages that a connection knows. Asked for
+  // by the connection that has the write turn.
+  struct Changes {
+    uint64_t epoch = 0;
+    uint64_t until = 0;
+    bool are_many = false;        // too many to list, or not known
+    std::vector<uint32_t> pages;  // of those that are known
+  };
+  Changes changes_since(const DatabaseView& shown, const PageSet& known);
+  // Moves `reader` from an older state to the tip. Nothing: the tip is not the one of `changes` any more.
+  std::optional<DatabaseView> move_to_tip(ReadSnapshot& reader, const Changes& changes);
+  // Returns the newest frame of a page up to `until`, for a reader that looks for pages by number. An image
+  // of page 0: the page is in the file. Nothing: what the reader was shown was withdrawn, or the whole copy
+  // replaced.
+  std::optional<PageImage> newest_frame(const ReadSnapshot& reader, uint32_t page_number, uint64_t until);
+  // Puts the state that `frames` make of `base` on the tip. The caller proposes it next, and passes the write
+  // turn on only after that. False, and nothing has changed: `base` is not the tip, or `write_term` shows
+  // that this node does not lead `mark.term` any more [A1].
+  bool put_on_tip(const CommitMark& base, const std::vector<PageImage>& frames, const CommitMark& mark,
+                  const std::atomic<uint64_t>& write_term);
+  // Removes a proposal that was refused, overwritten or never sent, and all that stand on it. Does nothing if
+  // it is not there.
+  void withdraw(uint64_t proposal);
+  // Removes all proposals, since this node does not lead any more: what becomes of them is unknown here.
+  void withdraw_all();
+  // True if `mark` is the newest commit.
+  [[nodiscard]] bool is_newest(const CommitMark& mark);
+  // Commits the proposal of `mark`, whose base is the newest commit, as the log entry that `mark` names;
+  // fills in the sequence of its last frame. `frames` are needed if the proposal was withdrawn.
+  void commit(const std::vector<PageImage>& frames, CommitMark& mark);
+  [[nodiscard]] bool has_proposed();
+  // Waits until what `reader` was shown is committed. False: it was withdrawn, or is not committed by
+  // `deadline`.
+  bool wait_committed(const ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline);
+  // Waits until the newest commit is the tip. False: it is not by `deadline`.
+  bool wait_drained(std::chrono::steady_clock::time_point deadline);
+
+  // Ok if the database file has its name, else why not (DatabaseFile::keep_place): nothing may be committed
+  // then. Looks once a second at most. A deleted file is written anew by another thread, since it may be
+  // large; this call waits for that until `deadline`. Any thread.
+  Status keep_place(std::chrono::steady_clock::time_point deadline = {});
+  // Sets who is told, on any thread, to call `bring_back`. Called before the first connection.
+  void watch_place(std::function<void()> watcher) { place_watcher_ = std::move(watcher); }
+  void bring_back();
+  // Gives the file its name back when the process ends: what is only in a deleted file would be lost. Takes
+  // as long as writing the file anew. Waits for no running checkpoint, which does the same, unless the name
+  // is known to be lost.
+  Status keep_place_at_end();
+  // True if the last look found that another program wrote over the file.
+  [[nodiscard]] bool is_overwritten();
+
+  // --- quarantine: a copy that differs from the cluster's (vfs/replica/resync.h); any thread ---
+  // Stops reads, writes and checkpoints until another copy has taken the place of this one. Keeps the first
+  // reason only.
+  void quarantine(const std::string& reason);
+  // Ok, or why the copy is quarantined.
+  [[nodiscard]] Status availability();
+  // The newest log entry that was skipped because the copy was quarantined; 0: none.
+  [[nodiscard]] uint64_t skipped_entry();
+
+  // --- the applier thread ---
+  // Gives the file its first checkpoint record. Called when CREATE is committed, or when a copy arrives that
+  // is newer than `index`.
+  Status create(uint64_t id, uint32_t page_size, uint64_t index, uint64_t term);
+  // Publishes an entry that was decoded from the log: another node's, or this node's from before a restart.
+  // There must be no proposals here; `commit` publishes those.
+  void publish(const std::vector<PageImage>& frames, const CommitMark& mark);
+  // Replaces the whole database by another copy, from a snapshot (vfs/replica/snapshot.h).
+  Status replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source,
+                 std::chrono::steady_clock::time_point deadline);
+  // Replaces a database that has no page yet by the file at `path`: see DatabaseFile::take.
+  Status take(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes,
+              std::chrono::steady_clock::time_point deadline);
+  // Replaces the whole database by another copy, of which only `pages` differ from the file.
+  Status replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
+                       std::chrono::steady_clock::time_point deadline);
+  void skip_entry(uint64_t index);
+  // Makes the file, as it was found, the first state of a new cluster [B8].
+  Status adopt(uint64_t id, uint64_t term);
+
+  // --- the checkpoint thread ---
+  // How long a checkpoint that replaces many pages waits for readers of these, before it keeps them on the
+  // disk. Tests lower it.
+  static std::atomic<int> reader_patience_ms;
+  // Moves the commits up to `durable_index` to the file, or fewer: after a checkpoint that had to wait for
+  // readers, the next ones go no further than that one, or with steady commits some reader would always be
+  // older. kBusy: not possible now, and the sentence says why.
+  Result<DatabaseCheckpoint> checkpoint(uint64_t durable_index,
+                                        std::chrono::steady_clock::time_point deadline);
+  // Says what has kept a checkpoint waiting, or old pages in memory, for long; empty: nothing.
+  [[nodiscard]] std::string long_wait(std::chrono::steady_clock::time_point now);
+  [[nodiscard]] uint64_t wal_frames();
+  [[nodiscard]] uint64_t wal_bytes();      // in memory and in spill files, also what only a long reader needs
+  [[nodiscard]] uint64_t pending_bytes();  // of frames that wait for a checkpoint
+  // Disk space that the next checkpoint may take: for the journal, the growth of the file, and old pages that
+  // somebody still reads and that do not fit in memory.
+  [[nodiscard]] uint64_t checkpoint_space();
+  // Returns the newest log index all of whose effects on this database are in the file, if entries up to
+  // `applied` are published. Sets `term` only if the file is behind `applied`.
+  [[nodiscard]] uint64_t durable_point(uint64_t applied, uint64_t* term);
+
+ private:
+  // The next nine are called with mutex_ held.
+  [[nodiscard]] DatabaseView view(const CommitMark& mark) const;
+  void append(const std::vector<PageImage>& frames, const CommitMark& mark);
+  void hold(ReadSnapshot& reader, const DatabaseView& shown);
+  // Called after whatever changes the newest committed state, or the place of its pages.
+  void changed();
+  void release_frames();
+  void thin_out();
+  void forget_withdrawn();
+  void tell_decided();
+  // Waits until `condition` holds, which commits and withdrawals may change. False: it does not by
+  // `deadline`.
+  template <typename Condition>
+  bool wait_decided(std::unique_lock<std::mutex>& lock, std::chrono::steady_clock::time_point deadline,
+                    Condition condition);
+  // `mark`: MemoryWal::newest or MemoryWal::tip.
+  Result<SharedPage> page_at(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_number);
+  // True if the file holds everything that is published. Call with mutex_ held.
+  [[nodiscard]] bool is_all_in_file() const;
+  // Called when the file was replaced by another copy, at `record`.
+  void replaced_by(const CheckpointRecord& record);
+
+  // Call with file_work_ held.
+  Status keep_place_now();
+  void set_displaced(Status reason, bool is_returning);  // call with mutex_ held
+
+  // What a checkpoint up to `durable_index` moves now, and who reads older states. Found with mutex_ held.
+  struct CheckpointPlan {
+    CommitMark target;
+    bool is_last = true;  // covers all commits up to `durable_index`
+    // True if somebody reads a state before the target.
+    bool older_pinned = false;
+    bool older_connection = false;  // one of these readers is a connection, and not another node
+    bool present_pinned = false;    // one of them reads the file as it is now
+    bool is_possible = true;        // false: frames that it would need were thinned out
+  };
+  CheckpointPlan plan_checkpoint(uint64_t durable_index, const CheckpointRecord& record);
+  std::vector<PageImage> copy_changes(MemoryWal::Excerpt& excerpt);
+  Result<CheckpointCost> carry_out(const CheckpointPlan& plan, CheckpointRecord record,
+                                   MemoryWal::Excerpt& excerpt,
+                                   std::chrono::steady_clock::time_point deadline);
+  // True while the checkpoint should wait for readers that need many old pages.
+  [[nodiscard]] bool has_patience();
+  // Postpones the checkpoint for these readers; returns kBusy.
+  Status refuse_checkpoint(const CommitMark& target);
+  void note_outcome(const Status& outcome);  // call with mutex_ held
+  void spill_frames();
+
+  // Smaller WALs are not worth a search.
+  static constexpr uint64_t kThinOutFrom = 16 << 20;
+
+  // What readers check without the mutex, apart from what changes with every lock. A reader first says that
+  // it is active, and then compares; whoever changes the state does that first, and then looks at the
+  // readers. So one of the two sees the other.
+  struct alignas(64) ReadState {
+    std::atomic<uint64_t> state{1};         // another number after each change
+    std::atomic<uint64_t> checkpointed{0};  // frames at or below are in the file
+  };
+
+  const std::string name_;
+  ReadState read_state_;
+  FileVersions versions_;
+  WriteTurn turn_;
+  WritePredictor write_predictor_;
+  std::mutex file_work_;
+  std::mutex mutex_;
+  MemoryWal wal_;
+  uint64_t epoch_ = 1;
+  std::atomic<bool> is_quarantined_{false};  // read without the mutex for speed, changed under it
+  std::string quarantine_reason_;
+  uint64_t skipped_entry_ = 0;
+  std::atomic<int64_t> next_look_{0};  // at the file's name: a time of the steady clock
+  std::atomic<bool> is_displaced_{false};
+  Status displaced_;                  // guarded by mutex_, as are changes of is_displaced_
+  bool is_returning_ = false;         // the file may have its name back soon
+  std::condition_variable returned_;  // it has, or cannot get it
+  std::function<void()> place_watcher_ = [] {};
+  std::vector<ReadSnapshot*> readers_;
+  std::condition_variable checkpoint_ended_;
+  std::condition_variable decided_;  // a proposal was committed or withdrawn; signalled if somebody waits
+  uint32_t waiting_for_decisions_ = 0;
+  uint64_t checkpoint_target_ = 0;  // a running checkpoint overwrites pages up to this sequence
+  uint64_t refused_index_ = 0;      // log index of the commit up to which a checkpoint waits for readers
+  // Since when checkpoints have waited for readers; 0: none has since the last one that succeeded.
+  std::chrono::steady_clock::time_point refused_since_;
+  // Since when checkpoints have failed; 0: the last one did not.
+  std::chrono::steady_clock::time_point blocked_since_;
+  std::string blocked_by_;
+  uint64_t thin_out_at_ = kThinOutFrom;  // bytes of frames in memory
+};
+
+}  // namespace dqlite::vfs

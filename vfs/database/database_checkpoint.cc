@@ -1,0 +1,231 @@
+// Checkpoints of a database, and what is kept while none can be made, or while somebody reads what it
+// replaces.
+#include <algorithm>
+#include <new>
+
+#include "vfs/database/database.h"
+
+namespace dqlite::vfs {
+namespace {
+
+using std::chrono::steady_clock;
+using Time = steady_clock::time_point;
+
+// Memory for frames that wait for a checkpoint which cannot be made now. More go to a spill file.
+constexpr uint64_t kFramesInMemory = 64 << 20;
+// How long something may be in the way before `long_wait` mentions it.
+constexpr std::chrono::seconds kLongWait{10};
+
+// Returns how many bytes of the file, which is at `record`, a checkpoint at `next` replaces.
+uint64_t replaced_bytes(const CheckpointRecord& record, const CommitMark& next,
+                        const std::vector<PageImage>& pages) {
+  const auto new_pages =
+      std::upper_bound(pages.begin(), pages.end(), record.page_count,
+                       [](uint32_t count, const PageImage& page) { return count < page.number; });
+  uint64_t replaced = static_cast<uint64_t>(new_pages - pages.begin());
+  if (record.page_count > next.page_count) replaced += record.page_count - next.page_count;
+  return replaced * record.page_size;
+}
+
+}  // namespace
+
+std::atomic<int> Database::reader_patience_ms{10000};
+
+// Compares log indexes: a commit that left all pages as they were has no frames on a node that decoded it.
+bool Database::is_all_in_file() const {
+  return wal_.newest().index == versions_.current()->record().index && skipped_entry_ == 0;
+}
+
+Database::CheckpointPlan Database::plan_checkpoint(uint64_t durable_index, const CheckpointRecord& record) {
+  if (refused_index_ <= record.index || wal_.newest_at(refused_index_).sequence < wal_.whole_since()) {
+    refused_index_ = 0;
+  }
+  const uint64_t bound = refused_index_ == 0 ? durable_index : std::min(durable_index, refused_index_);
+  CheckpointPlan plan;
+  plan.target = wal_.newest_at(bound);
+  plan.is_last = wal_.newest_at(durable_index).index == plan.target.index;
+  plan.is_possible = plan.target.index == record.index || plan.target.sequence >= wal_.whole_since();
+  for (ReadSnapshot* reader : readers_) {
+    // A reader whose frames were withdrawn goes on with the state before them.
+    if (!reader->active || std::min(reader->sequence, reader->valid) >= plan.target.sequence) continue;
+    plan.older_pinned = true;
+    plan.present_pinned |= (reader->of_file ? reader->sequence : reader->backfill) >= wal_.checkpointed();
+    if (reader->of_file) continue;
+    plan.older_connection = true;
+    if (reader->in_the_way_since == Time{}) reader->in_the_way_since = steady_clock::now();
+  }
+  return plan;
+}
+
+// Copies the frames some at a time, with the mutex held only meanwhile: a large transaction has many.
+std::vector<PageImage> Database::copy_changes(MemoryWal::Excerpt& excerpt) {
+  constexpr size_t kFramesAtOnce = 4096;
+  for (bool is_more = true; is_more;) {
+    std::lock_guard lock(mutex_);
+    is_more = excerpt.copy_more(wal_, kFramesAtOnce);
+  }
+  return excerpt.changes();
+}
+
+bool Database::has_patience() {
+  std::lock_guard lock(mutex_);
+  if (refused_since_ == Time{}) refused_since_ = steady_clock::now();
+  return steady_clock::now() < refused_since_ + std::chrono::milliseconds(reader_patience_ms.load());
+}
+
+Status Database::refuse_checkpoint(const CommitMark& target) {
+  std::lock_guard lock(mutex_);
+  refused_index_ = target.index;
+  return {Code::kBusy, "the checkpoint of " + name_ +
+                           " waits for a read transaction of this process that began "
+                           "long ago and needs the old pages: end it"};
+}
+
+Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time deadline) {
+  std::lock_guard work(file_work_);
+  if (Status served = availability(); !served) return Status(Code::kBusy, served.sentence());
+  if (Status placed = keep_place_now(); !placed) {
+    return Status(placed.code() == Code::kCorrupt ? Code::kCorrupt : Code::kBusy, placed.sentence());
+  }
+  CheckpointPlan plan;
+  const CheckpointRecord record = versions_.file().record();
+  std::optional<MemoryWal::Excerpt> excerpt;
+  {
+    std::lock_guard lock(mutex_);
+    plan = plan_checkpoint(durable_index, record);
+    if (!plan.is_possible) return DatabaseCheckpoint{{}, record.index};
+    // Compares log indexes, as in `is_all_in_file`: nodes that checkpoint one commit write the same stamp.
+    if (plan.target.index == record.index) return DatabaseCheckpoint{{}, durable_index};
+    excerpt.emplace(wal_, plan.target);
+    checkpoint_target_ = plan.target.sequence;
+  }
+  Result<CheckpointCost> cost = CheckpointCost{};
+  try {
+    cost = carry_out(plan, record, *excerpt, deadline);
+  } catch (const std::bad_alloc&) {
+    cost = Status(Code::kFull, "out of memory");  // needs no allocation itself
+  }
+  // The file must have its name before the log may drop what is in it.
+  if (cost) (void)keep_place_now();
+  {
+    std::lock_guard lock(mutex_);
+    checkpoint_target_ = 0;
+    checkpoint_ended_.notify_all();
+    note_outcome(cost.status());
+    if (cost) {
+      // Changes file version and mark in one step: a reader with the new file and the old mark would lose
+      // pages to the next checkpoint.
+      versions_.record_changed();
+      wal_.checkpointed_at(plan.target);
+      changed();
+      release_frames();
+      thin_out_at_ = std::min(thin_out_at_, std::max(kThinOutFrom, 2 * wal_.memory_bytes()));
+      return DatabaseCheckpoint{*cost, plan.is_last ? durable_index : plan.target.index};
+    }
+  }
+  spill_frames();
+  return cost.status();
+}
+
+// Moves the pages of a plan to the file.
+Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, CheckpointRecord record,
+                                           MemoryWal::Excerpt& excerpt, Time deadline) {
+  const CommitMark& target = plan.target;
+  const std::vector<PageImage> pages = copy_changes(excerpt);
+  // Beyond this limit old pages go to the disk. If their readers end soon, waiting saves that.
+  if (plan.older_connection && replaced_bytes(record, target, pages) > FileVersions::kMemoryLimit &&
+      has_patience()) {
+    return refuse_checkpoint(target);
+  }
+  record.page_count = target.page_count;
+  record.index = target.index;
+  record.term = target.term;
+  record.checksum = target.checksum;
+  return versions_.advance(record, pages, plan.older_pinned, deadline, plan.present_pinned);
+}
+
+void Database::note_outcome(const Status& outcome) {
+  if (outcome) {
+    refused_since_ = {};
+    blocked_since_ = {};
+    return;
+  }
+  if (blocked_since_ == Time{}) blocked_since_ = steady_clock::now();
+  blocked_by_ = outcome.sentence();
+}
+
+// Moves frames that take too much memory to a spill file, while no checkpoint can be made. They stay in
+// memory if the disk is full.
+void Database::spill_frames() {
+  std::vector<MemoryWal::Numbered> pages;
+  {
+    std::lock_guard lock(mutex_);
+    if (wal_.memory_bytes() <= kFramesInMemory) return;
+    pages = wal_.oldest_in_memory(wal_.memory_bytes() - kFramesInMemory / 2);
+  }
+  FrameList list = versions_.file().page_list(0);
+  for (const MemoryWal::Numbered& page : pages) {
+    if (!list.append(page.image.number, Bytes(*page.image.bytes()))) return;
+  }
+  const std::vector<PageImage> spilled = list.take();
+  for (size_t i = 0; i < pages.size(); i++) pages[i].image = spilled[i];
+  std::lock_guard lock(mutex_);
+  wal_.replace(pages);
+}
+
+std::string Database::long_wait(Time now) {
+  const auto seconds_since = [now](Time since) {
+    return since == Time{} ? 0 : std::chrono::duration_cast<std::chrono::seconds>(now - since).count();
+  };
+  std::lock_guard lock(mutex_);
+  int64_t longest = 0;
+  for (const ReadSnapshot* reader : readers_) {
+    if (reader->active) longest = std::max(longest, seconds_since(reader->in_the_way_since));
+  }
+  if (longest >= kLongWait.count()) {
+    const uint64_t kept = versions_.kept_bytes() + wal_.size_bytes() - wal_.pending_bytes();
+    return "a read transaction of this process has been open for more than " + std::to_string(longest) +
+           " s: for it the node keeps old pages of " + name_ + ", " + std::to_string(kept >> 20) +
+           " MB of them in memory; end it";
+  }
+  if (const int64_t blocked = seconds_since(blocked_since_); blocked >= kLongWait.count()) {
+    return "no checkpoint of " + name_ + " could be made for " + std::to_string(blocked) +
+           " s: " + blocked_by_;
+  }
+  return "";
+}
+
+uint64_t Database::wal_frames() {
+  std::lock_guard lock(mutex_);
+  return wal_.frame_count();
+}
+
+uint64_t Database::wal_bytes() {
+  std::lock_guard lock(mutex_);
+  return wal_.size_bytes();
+}
+
+uint64_t Database::pending_bytes() {
+  std::lock_guard lock(mutex_);
+  return wal_.pending_bytes();
+}
+
+uint64_t Database::checkpoint_space() {
+  std::lock_guard lock(mutex_);
+  const uint64_t pending = wal_.pending_bytes();
+  const uint64_t in_memory =
+      FileVersions::kMemoryLimit - std::min(FileVersions::kMemoryLimit, versions_.kept_bytes());
+  const bool is_read = std::any_of(readers_.begin(), readers_.end(),
+                                   [](const ReadSnapshot* reader) { return reader->active.load(); });
+  return 2 * pending + (is_read && pending > in_memory ? pending - in_memory : 0);
+}
+
+uint64_t Database::durable_point(uint64_t applied, uint64_t* term) {
+  std::lock_guard lock(mutex_);
+  const CheckpointRecord& record = versions_.current()->record();
+  if (is_all_in_file()) return applied;
+  *term = record.term;
+  return record.index;
+}
+
+}  // namespace dqlite::vfs

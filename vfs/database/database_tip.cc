@@ -1,0 +1,171 @@
+// The tip, on which the next transaction stands: the newest commit, or the last of the proposals above it.
+#include <algorithm>
+
+#include "codec/base/mutex.h"
+#include "vfs/database/database.h"
+
+namespace dqlite::vfs {
+namespace {
+
+bool is_same_commit(const CommitMark& a, const CommitMark& b) {
+  // One of them may have been seen when its proposal had no log index yet.
+  if (a.proposal != 0 || b.proposal != 0) return a.proposal == b.proposal;
+  return a.index == b.index && a.term == b.term;
+}
+
+}  // namespace
+
+template <typename Condition>
+bool Database::wait_decided(std::unique_lock<std::mutex>& lock,
+                            std::chrono::steady_clock::time_point deadline, Condition condition) {
+  waiting_for_decisions_++;
+  const bool holds = decided_.wait_until(lock, deadline, condition);
+  waiting_for_decisions_--;
+  return holds;
+}
+
+DatabaseView Database::begin_write(ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline) {
+  std::unique_lock lock(mutex_);
+  const bool is_known = wait_decided(lock, deadline, [this] { return !wal_.has_proposed_schema(); });
+  DatabaseView now = view(is_known ? wal_.tip() : wal_.newest());
+  hold(reader, now);
+  return now;
+}
+
+std::optional<DatabaseView> Database::begin_read_ahead(ReadSnapshot& reader,
+                                                       std::chrono::steady_clock::time_point deadline) {
+  std::unique_lock lock(mutex_);
+  if (!wait_decided(lock, deadline, [this] { return !wal_.is_proposed(1); })) return std::nullopt;
+  DatabaseView now = view(wal_.tip());
+  hold(reader, now);
+  return now;
+}
+
+uint64_t Database::wait_frame(const ReadSnapshot& reader, uint64_t sequence,
+                              std::chrono::steady_clock::time_point deadline, bool& is_lost) {
+  std::unique_lock lock(mutex_);
+  wait_decided(lock, deadline, [&] { return reader.valid < sequence || wal_.newest().sequence >= sequence; });
+  is_lost = reader.valid < sequence;
+  return std::min(reader.valid, wal_.newest().sequence);
+}
+
+uint64_t Database::fall_back(ReadSnapshot& reader) {
+  std::lock_guard lock(mutex_);
+  reader.sequence = std::min({reader.sequence, reader.valid, wal_.newest().sequence});
+  return reader.sequence;
+}
+
+Database::Changes Database::changes_since(const DatabaseView& shown, const PageSet& known) {
+  constexpr size_t kAtOnce = 1024;  // pages, with the mutex held
+  constexpr size_t kFew = 8;
+  const std::vector<uint32_t>& pages = known.pages();
+  Changes changes;
+  changes.are_many = known.is_all();
+  for (size_t done = 0; done < pages.size() && !changes.are_many;) {
+    std::lock_guard lock(mutex_);
+    if (done == 0) changes.until = wal_.tip().sequence;
+    changes.epoch = epoch_;
+    if (shown.epoch != epoch_ || wal_.tip().sequence != changes.until) changes.are_many = true;
+    for (const size_t end = std::min(pages.size(), done + kAtOnce); done < end; done++) {
+      if (wal_.last_change(pages[done]) > shown.mark.sequence) changes.pages.push_back(pages[done]);
+    }
+    changes.are_many |= changes.pages.size() > kFew;
+  }
+  return changes;
+}
+
+// The tip cannot grow meanwhile, except through another leader, if this node does not lead any more.
+std::optional<DatabaseView> Database::move_to_tip(ReadSnapshot& reader, const Changes& changes) {
+  std::lock_guard lock(mutex_);
+  if (changes.epoch != epoch_ || changes.until != wal_.tip().sequence || is_quarantined_) return std::nullopt;
+  DatabaseView now = view(wal_.tip());
+  reader.backfill = now.backfill;
+  reader.sequence = now.mark.sequence;
+  return now;
+}
+
+std::optional<PageImage> Database::newest_frame(const ReadSnapshot& reader, uint32_t page_number,
+                                                uint64_t until) {
+  std::lock_guard lock(mutex_);
+  if (is_quarantined_ || until > reader.valid) return std::nullopt;
+  return wal_.newest_between(page_number, reader.backfill, until);
+}
+
+bool Database::is_tip(const CommitMark& mark) {
+  std::lock_guard lock(mutex_);
+  return is_same_commit(mark, wal_.tip());
+}
+
+bool Database::put_on_tip(const CommitMark& base, const std::vector<PageImage>& frames,
+                          const CommitMark& mark, const std::atomic<uint64_t>& write_term) {
+  std::lock_guard lock(mutex_);
+  // Compared under the mutex: whoever ends the leadership changes the term first, and then withdraws what is
+  // here.
+  if (write_term.load() != mark.term || !is_same_commit(base, wal_.tip())) return false;
+  append(frames, mark);
+  return true;
+}
+
+void Database::withdraw(uint64_t proposal) {
+  std::lock_guard lock(mutex_);
+  if (wal_.withdraw(proposal)) forget_withdrawn();
+}
+
+void Database::withdraw_all() {
+  std::lock_guard lock(mutex_);
+  if (wal_.has_proposed() && wal_.withdraw(wal_.oldest_proposed().proposal)) forget_withdrawn();
+}
+
+// Begins a new epoch, since the same sequences will come again with other frames [B11]. Readers that still
+// hold withdrawn frames read none of them any more.
+void Database::forget_withdrawn() {
+  epoch_++;
+  changed();
+  const uint64_t last = wal_.tip().sequence;
+  for (ReadSnapshot* reader : readers_) {
+    if (reader->active && reader->sequence > last) reader->valid = std::min(reader->valid, last);
+  }
+  tell_decided();
+}
+
+bool Database::is_newest(const CommitMark& mark) {
+  std::lock_guard lock(mutex_);
+  return is_same_commit(mark, wal_.newest());
+}
+
+void Database::commit(const std::vector<PageImage>& frames, CommitMark& mark) {
+  std::lock_guard lock(mutex_);
+  if (wal_.has_proposed()) {
+    wal_.commit_oldest(mark.index, mark.term);
+  } else {
+    // The proposal was withdrawn when this node lost its leadership, and the next leader had the entry.
+    append(frames, mark);
+  }
+  changed();
+  mark.sequence = wal_.newest().sequence;
+  thin_out();
+  tell_decided();
+}
+
+void Database::tell_decided() {
+  if (waiting_for_decisions_ != 0) decided_.notify_all();
+}
+
+bool Database::has_proposed() {
+  std::lock_guard lock(mutex_);
+  return wal_.has_proposed();
+}
+
+bool Database::wait_committed(const ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline) {
+  std::unique_lock lock(mutex_);
+  const auto is_gone = [&reader] { return reader.valid < reader.sequence; };
+  const auto is_decided = [&] { return is_gone() || wal_.newest().sequence >= reader.sequence; };
+  return wait_decided(lock, deadline, is_decided) && !is_gone();
+}
+
+bool Database::wait_drained(std::chrono::steady_clock::time_point deadline) {
+  std::unique_lock lock(mutex_);
+  return wait_decided(lock, deadline, [this] { return !wal_.has_proposed(); });
+}
+
+}  // namespace dqlite::vfs

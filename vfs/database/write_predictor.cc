@@ -1,0 +1,72 @@
+#include "vfs/database/write_predictor.h"
+
+#include <algorithm>
+#include <cctype>
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr size_t kTextThatCounts = 2000;  // bytes
+
+constexpr int kAll = 65535;
+constexpr int kManyRefused = kAll / 5;
+
+}  // namespace
+
+std::atomic<uint32_t> WritePredictor::short_thought_us{500};
+
+size_t WritePredictor::opening(const char* sql) {
+  if (sql == nullptr) return 0;
+  uint32_t hash = 2166136261;  // FNV-1a
+  bool in_literal = false;
+  for (size_t i = 0; i < kTextThatCounts && sql[i] != '\0'; i++) {
+    const auto byte = static_cast<unsigned char>(sql[i]);
+    if (byte == '\'') {
+      in_literal = !in_literal;
+    } else if (!in_literal && std::isdigit(byte) == 0 && std::isspace(byte) == 0 && byte != ';') {
+      hash = (hash ^ byte) * 16777619;
+    }
+  }
+  return 1 + hash % (std::tuple_size_v<decltype(habits_)> - 1);
+}
+
+std::chrono::milliseconds WritePredictor::time_to_write(size_t opening) const {
+  return std::min(kLongestThought, std::chrono::milliseconds(2 * habits_[opening].thought_us / 1000));
+}
+
+// Updates by two threads at once may count as one, here and below: an estimate is enough.
+void WritePredictor::wrote(size_t opening, std::chrono::steady_clock::duration thought) {
+  Habit& habit = habits_[opening];
+  habit.patience = kPatience;
+  const auto time = std::chrono::duration_cast<std::chrono::microseconds>(thought);
+  constexpr std::chrono::microseconds kLongest = kLongestThought;
+  const auto now = static_cast<uint32_t>(std::clamp(time, std::chrono::microseconds(0), kLongest).count());
+  const uint32_t before = habit.thought_us;
+  habit.thought_us = now > before ? now : before - (before - now) / 8;
+  habit.usual_us = (7 * habit.usual_us + now) / 8;
+}
+
+bool WritePredictor::wants_turn(size_t opening) const {
+  const Habit& habit = habits_[opening];
+  const uint32_t usual = habit.usual_us;
+  constexpr std::chrono::microseconds kLong = kLongThought;
+  return usual < short_thought_us || (habit.refused > kManyRefused && usual < kLong.count());
+}
+
+void WritePredictor::went_without(size_t opening, bool was_refused) {
+  const int share = habits_[opening].refused;
+  habits_[opening].refused = static_cast<uint16_t>(share + ((was_refused ? kAll : 0) - share) / 32);
+}
+
+// Forgets slowly: only a transaction that tries without the turn shows whether they still conflict.
+void WritePredictor::had_turn(size_t opening) {
+  const int share = habits_[opening].refused;
+  habits_[opening].refused = static_cast<uint16_t>(share - share / 128);
+}
+
+void WritePredictor::only_read(size_t opening) {
+  const uint8_t left = habits_[opening].patience;
+  if (left != 0) habits_[opening].patience = static_cast<uint8_t>(left - 1);
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,95 @@
+#include "vfs/file/backup_file.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr uint64_t kBytesBetweenSyncs = 16 << 20;
+
+std::string directory_of(const std::string& path) {
+  const size_t slash = path.rfind('/');
+  if (slash == std::string::npos) return ".";
+  return slash == 0 ? "/" : path.substr(0, slash);
+}
+
+Status not_written(const std::string& path, const Status& reason) {
+  if (reason.code() == Code::kFull) {
+    return {Code::kFull, "there is no space for the backup " + path + ": " + reason.sentence()};
+  }
+  return {Code::kRefused, "the backup " + path + " cannot be written: " + reason.sentence()};
+}
+
+}  // namespace
+
+BackupFile::BackupFile(Files& files, std::string path)
+    : files_(files), path_(std::move(path)), part_(path_ + ".part") {}
+
+BackupFile::~BackupFile() {
+  if (written_to_.empty()) return;
+  file_.reset();
+  (void)files_.remove(written_to_);
+}
+
+Status BackupFile::begin() {
+  if (Status status = check_names(); !status) return status;
+  Result<std::shared_ptr<DataFile>> created = files_.create_new(part_);
+  if (!created) return not_written(path_, created.status());
+  file_ = std::move(*created);
+  written_to_ = part_;
+  return Status::ok();
+}
+
+Status BackupFile::write(uint64_t offset, ByteView bytes) {
+  unsynced_ += bytes.size();
+  Status status = file_->write(offset, bytes);
+  return status ? status : not_written(path_, status);
+}
+
+Status BackupFile::maybe_sync() {
+  if (unsynced_ < kBytesBetweenSyncs) return Status::ok();
+  unsynced_ = 0;
+  Status status = file_->sync();
+  return status ? status : not_written(path_, status);
+}
+
+Status BackupFile::finish(uint64_t size) {
+  Status status = file_->truncate(size);  // pages of zeros at the end were not written
+  if (status) status = file_->sync();
+  // Closed before others can find it: closing a file drops the locks that this process has on it [V-C6].
+  file_.reset();
+  if (status) status = files_.rename_new(part_, path_);
+  if (status) written_to_ = path_;
+  if (status) status = sync_directory();
+  if (!status) return not_written(path_, status);
+  written_to_.clear();
+  return Status::ok();
+}
+
+// Some file systems cannot sync a directory, and some directories may be written to but not opened. That is
+// no failure: the file itself is complete and synced.
+Status BackupFile::sync_directory() {
+  Status status = files_.sync_directory(directory_of(path_));
+  const bool cannot = status.code() == Code::kUnsupported || status.code() == Code::kRefused;
+  return cannot ? Status::ok() : status;
+}
+
+// A journal or WAL beside the new file would belong to it: stock SQLite would roll the journal back into it.
+Status BackupFile::check_names() {
+  for (const char* suffix : {"", "-journal", "-wal"}) {
+    Result<bool> is_there = files_.exists(path_ + suffix);
+    if (!is_there) return not_written(path_, is_there.status());
+    if (*is_there) {
+      return {Code::kRefused, path_ + suffix +
+                                  " is there already, and a backup replaces nothing: choose another name, or "
+                                  "remove it first"};
+    }
+  }
+  Result<bool> is_there = files_.exists(part_);
+  if (!is_there) return not_written(path_, is_there.status());
+  if (!*is_there) return Status::ok();
+  return {Code::kRefused,
+          part_ +
+              " is there already: another backup of this name is being written, or was cut off; "
+              "then remove it"};
+}
+
+}  // namespace dqlite::vfs

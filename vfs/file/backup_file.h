@@ -1,0 +1,43 @@
+// A backup on its way to the disk: a plain SQLite file that gets its name when it is complete and synced, and
+// never replaces another file.
+//
+//   <path>.part     while it is written
+//
+// One thread. If `finish` is not reached, nothing is left over. Every failure names the file; a fault of the
+// disk that it goes to does not count as a fault of the node.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "vfs/os/files.h"
+
+namespace dqlite::vfs {
+
+class BackupFile {
+ public:
+  BackupFile(Files& files, std::string path);
+  ~BackupFile();
+  BackupFile(const BackupFile&) = delete;
+  BackupFile& operator=(const BackupFile&) = delete;
+
+  // Creates <path>.part. kRefused if <path>, a journal or WAL beside it, or the .part is there already.
+  Status begin();
+  Status write(uint64_t offset, ByteView bytes);
+  // Syncs now and then, so that a Raft log on the same disk never waits behind a lot of data.
+  Status maybe_sync();
+  Status finish(uint64_t size);
+
+ private:
+  Status sync_directory();
+  Status check_names();
+
+  Files& files_;
+  const std::string path_;
+  const std::string part_;
+  std::string written_to_;  // to be removed by the destructor; empty: nothing
+  std::shared_ptr<DataFile> file_;
+  uint64_t unsynced_ = 0;
+};
+
+}  // namespace dqlite::vfs

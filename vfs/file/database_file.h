@@ -1,0 +1,180 @@
+// The file of one database on disk: exactly the state of one checkpoint, replaced as a whole by the next.
+//
+//   <directory>/app.db                       the plain SQLite file
+//   <directory>/app.db-journal               during a checkpoint: a rollback journal with the old pages [A9]
+//   <directory>/dqlite-node/db-<id>.<a|b>    the checkpoint record of the file; during a checkpoint, two
+//
+// A checkpoint has these steps, and all but the last are durable before the next one begins:
+//
+//   1. the old pages go to the journal
+//   2. the new record is written beside the old one
+//   3. the new pages are written in place
+//   4. the journal is deleted: the new checkpoint counts
+//   5. the old record is deleted
+//
+// After a crash anywhere the file is at the new checkpoint, or whoever opens it first, this class or stock
+// SQLite, rolls it back to the old one. The stamp in its header tells which record is true.
+//
+// While the file is open it is guarded against stock SQLite by open-file-description locks on SQLite's lock
+// bytes: RESERVED always, EXCLUSIVE while pages are copied. The process opens one descriptor per inode and
+// never closes it, since closing any descriptor drops the host's own POSIX locks on the file [V-C6].
+//
+// Threads: `read` may be called by any thread at any time. All else is called by one thread at a time, unless
+// a comment says more. The caller makes sure that no reader still needs a page that a checkpoint overwrites.
+//
+// A checkpoint that fails is undone if no page was overwritten yet, if disk space or memory ran out, or if a
+// new page could not be read. Any other failure leaves the object failed: `read` then works only for pages
+// that were not touched yet. The next open recovers the file.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "vfs/os/files.h"
+#include "vfs/pages/frame_list.h"
+#include "vfs/pages/page.h"
+
+namespace dqlite::vfs {
+
+// The state that a database file holds. Its format on disk is in checkpoint_record.h.
+struct CheckpointRecord {
+  uint64_t database = 0;  // log index of its CREATE entry
+  std::string name;       // of the file
+  uint32_t page_size = 0;
+  uint32_t page_count = 0;  // 0: the file is empty
+  uint64_t index = 0;       // of the newest log entry of this database that is in the file
+  uint64_t term = 0;
+  uint64_t checksum = 0;  // rolling: XOR of codec::page_hash over all pages
+};
+
+// The content of a file without a checkpoint record.
+struct FoundFile {
+  bool empty = true;  // missing or of size 0
+  uint32_t page_size = 0;
+  uint32_t page_count = 0;
+};
+
+struct CheckpointCost {
+  uint32_t pages = 0;  // written in place
+  uint64_t bytes = 0;  // to the journal and to the file
+};
+
+class DatabaseFile {
+ public:
+  // Returns the ids of all databases that have a record in `node_directory`.
+  static Result<std::vector<uint64_t>> list(Files& files, const std::string& node_directory);
+
+  // Opens a database that has a record: takes RESERVED, recovers from an interrupted checkpoint, and checks
+  // that the file is the record's (stamp, size, inode and ctime; no -journal or -wal of another program
+  // [A9 iii, V-C8]). kRefused: another program changed the file, and the sentence says what to do. kCorrupt:
+  // the file cannot be restored here.
+  static Result<std::unique_ptr<DatabaseFile>> open(Files& files, const std::string& directory,
+                                                    const std::string& node_directory, uint64_t database);
+
+  // Opens a file without a record: takes RESERVED, and finds out what the file holds. `create`: a missing
+  // file is created, empty. kRefused, with a sentence: it is no SQLite database, or transactions wait in a
+  // -journal or -wal beside it. The content is not changed.
+  static Result<std::unique_ptr<DatabaseFile>> open_unrecorded(Files& files, const std::string& directory,
+                                                               const std::string& node_directory,
+                                                               const std::string& name, bool create);
+  [[nodiscard]] const FoundFile& found() const;
+
+  // Computes the rolling checksum of a file without a record, for adoption [B8]. Reads the whole file once.
+  Result<uint64_t> compute_checksum();
+
+  // Writes the first record, of a new database or of an adopted file (then page_count > 0). An adopted file
+  // also gets the header of a checkpoint, with its stamp and format versions, protected by a journal. Durable
+  // on return.
+  Status establish(const CheckpointRecord& record);
+
+  // Called for every page that a read finds rotten: it is not what the last checkpoint wrote (kCorrupt), or
+  // cannot be read from the disk (kIo). Runs on the reading thread; must neither block nor throw. Set before
+  // the first read.
+  using RotWatcher = std::function<void(uint32_t page_number, const Status& fault)>;
+  void watch_rot(RotWatcher watcher);
+
+  // Reads one page as of the last checkpoint, in canonical form; zeros above the end. `out` is one page long.
+  Status read(uint32_t page_number, std::span<uint8_t> out);
+  // Reads like `read`, for connections, which ask for the same pages again: perhaps from the memory of this
+  // process (vfs/file/page_cache.h).
+  Status read_cached(uint32_t page_number, std::span<uint8_t> out);
+  // Reads consecutive pages with one system call. False if any of them needs a closer look, since a
+  // checkpoint is writing it, for instance, or it is rotten: `read` them one by one then.
+  bool read_run(uint32_t first_page, std::span<uint8_t> out);
+
+  // Drops the file from the kernel's page cache, so that the next reads come from the disk. Best effort. Any
+  // thread.
+  void forget_cached();
+
+  // Moves the file to `next`, which has the same id and name. `pages` are canonical and ascending, none above
+  // next.page_count; those in a spill file are read one by one. Pages in range that are neither in `pages`
+  // nor in the file become zeros. `before_copy` is called before the first page is overwritten. kBusy: stock
+  // SQLite still read the file at `deadline`; the sentence says which process, if that is known, and nothing
+  // has changed.
+  Result<CheckpointCost> checkpoint(
+      const CheckpointRecord& next, const std::vector<PageImage>& pages,
+      std::chrono::steady_clock::time_point deadline, const std::function<void()>& before_copy = [] {});
+
+  // Replaces the whole content by another copy of the same database, such as a snapshot. Has the steps and
+  // guarantees of a checkpoint, takes bounded memory, and leaves equal pages alone. `source` returns each
+  // page from 1 to next.page_count in canonical form, and may be asked twice.
+  using PageSource = std::function<Status(uint32_t page_number, std::span<uint8_t> out)>;
+  Result<CheckpointCost> replace(
+      const CheckpointRecord& next, const PageSource& source, std::chrono::steady_clock::time_point deadline,
+      const std::function<void()>& before_copy = [] {});
+
+  // Replaces a file that has no page yet by the one at `path`, without copying. That is a plain, synced file
+  // which begins with the pages of `next`; `hashes` are theirs, from page 1. Nobody may have it open, since
+  // this object never closes its descriptor of it [V-C6]. kUnsupported, and nothing has changed: the database
+  // has pages, or another program has its old file open and would never see the new one.
+  Status take(
+      const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes,
+      std::chrono::steady_clock::time_point deadline, const std::function<void()>& before_copy = [] {});
+
+  // False if the file was deleted, truncated or overwritten, or if another file has its name. Any thread.
+  bool has_place();
+  // Looks only whether the file has its name, and not at the content. kNotFound: it was deleted or moved.
+  // kRefused: another file has the name, or this one has just got it back. Any thread.
+  Status look_at_place();
+  // Gives the database its name back if need be: true if the file was deleted, and has been written anew.
+  // kRefused: another file has the name, and is left alone, or the directory is gone. kCorrupt: another
+  // program wrote into the file. The sentence says what to do.
+  Result<bool> keep_place();
+
+  // Rewrites a rotten page in place, synced. `page` must be what the last checkpoint wrote there, else
+  // kInvalid. After a crash on the way the page is no worse than before, and the file opens as before,
+  // whatever else is rotten in it (checkpoint_record.h). A failed sync leaves the object failed, as in a
+  // checkpoint.
+  Status repair(uint32_t page_number, ByteView page);
+  // Repairs many pages with one sync.
+  Status repair(const std::vector<PageImage>& pages);
+  // Prepares a file that another program wrote over for being replaced by a checkpoint: gives it its size,
+  // and sets the repair mark, so that it can be opened after a crash on the way.
+  Status begin_replacing();
+  // Returns the hash of a page as of the last checkpoint; 0 for zeros, and above the end.
+  [[nodiscard]] uint64_t expected_hash(uint32_t page_number) const;
+
+  // The failure that left the file between two checkpoints. Ok if there was none, or if it was undone.
+  [[nodiscard]] const Status& failure() const;
+
+  [[nodiscard]] const CheckpointRecord& record() const;
+  [[nodiscard]] bool has_record() const { return record().database != 0; }
+  [[nodiscard]] const std::string& path() const;
+  // Returns an empty list for pages of this file. What exceeds `memory_bytes` goes to a spill file of the
+  // node.
+  [[nodiscard]] FrameList page_list(size_t memory_bytes) const;
+
+  ~DatabaseFile();
+
+ private:
+  struct State;
+  explicit DatabaseFile(std::unique_ptr<State> state);
+  std::unique_ptr<State> state_;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,86 @@
+// The first checkpoint record of a database file, new or adopted.
+#include "codec/base/clock.h"
+#include "codec/checksum.h"
+#include "codec/page.h"
+#include "vfs/file/database_file_state.h"
+
+namespace dqlite::vfs {
+namespace {}  // namespace
+
+// Writes the first record. An adopted file gets the header of a checkpoint before, protected by a journal:
+// until the record is durable it is a plain file like any other, with the content that it had.
+Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
+  if (record.database != 0 || first.database == 0 || (first.index == 0 && !found.empty) ||
+      !codec::is_page_size(first.page_size) || first.page_count != found.page_count ||
+      (!found.empty && first.page_size != found.page_size)) {
+    return {Code::kInvalid, "the first record of " + path + " (database " + std::to_string(first.database) +
+                                ", index " + std::to_string(first.index) + ") speaks of " +
+                                std::to_string(first.page_count) + " pages of " +
+                                std::to_string(first.page_size) + " bytes, found " +
+                                std::to_string(found.page_count) + " of " + std::to_string(found.page_size)};
+  }
+  if (Status status = reopen_if_deleted(); !status) return status;
+  // A stock connection in WAL mode holds SHARED all its life, and never asks for RESERVED: so EXCLUSIVE.
+  if (Status status = lock->take_exclusive(Clock::now() + kOpenPatience); !status) return status;
+  if (Status status = check_adopted(first); !status) {
+    Status released = lock->back_to_reserved();
+    return released ? status : released;
+  }
+  if (Status status = remove_empty_wal(); !status) return status;
+  if (first.page_count != 0) {
+    JournalMark mark{first.database, 0, first.index, first.page_size, first.page_count, 1};
+    uint64_t bytes = 0;
+    if (Status status = write_journal(mark, {1}, bytes); !status) return status;
+    if (Status status = write_page1(*file, path, codec::stamp_of(first.index), first.page_size); !status)
+      return status;
+    if (Status status = file->sync(); !status) return status;
+  }
+  if (Status status = remove_journal(); !status) return status;
+  records.emplace(files, node_directory, first.database);
+  if (Status status = records->write(RecordSlot::kA, first); !status) return status;
+  // A record in the other slot is from before plain SQLite wrote to the file. If its removal is lost, it is
+  // found to be the older one.
+  (void)records->remove(RecordSlot::kB);
+  slot = RecordSlot::kA;
+  record = first;
+  end_copy(first.page_size, first.page_count, sums);
+  write_hints(nullptr);
+  return lock->back_to_reserved();
+}
+
+// Creates the file again if it was deleted since it was found empty: nothing was lost but the name.
+Status DatabaseFile::State::reopen_if_deleted() {
+  if (!found.empty || is_in_place(*file)) return Status::ok();
+  if (Status status = open_file(path.substr(directory.size() + 1), true); !status) return status;
+  if (Status status = read_found(); !status) return status;
+  if (found.empty) return Status::ok();
+  return {Code::kRefused, "another file was put at " + path +
+                              " while this node was about to create the database there: "
+                              "move it away"};
+}
+
+// Checks, under EXCLUSIVE, that the file is still what was found and summed up.
+Status DatabaseFile::State::check_adopted(const CheckpointRecord& first) {
+  auto wal = wal_holds_something();
+  if (!wal) return wal.status();
+  auto info = file->info();
+  if (!info) return info.status();
+  if (*wal || info->size_bytes != uint64_t{found.page_count} * found.page_size ||
+      (summed_at && !(*summed_at == *info))) {
+    return {Code::kBusy,
+            "another program changed " + path + " while it was being adopted: close it there and try again"};
+  }
+  if (!summed_at) {
+    auto summed = sum_pages(first.page_size, first.page_count);
+    if (!summed) return summed.status();
+    end_copy(first.page_size, first.page_count, std::move(*summed));
+  }
+  if (uint64_t total = sums.total(); total != first.checksum) {
+    return {Code::kInvalid, "the first record of " + path + " has the checksum " +
+                                std::to_string(first.checksum) + ", its pages add up to " +
+                                std::to_string(total)};
+  }
+  return Status::ok();
+}
+
+}  // namespace dqlite::vfs

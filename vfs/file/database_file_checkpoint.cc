@@ -1,0 +1,453 @@
+// Moves a database file to its next checkpoint, and repairs its pages.
+#include <algorithm>
+#include <cstring>
+#include <mutex>
+#include <new>
+
+#include "codec/base/clock.h"
+#include "codec/checksum.h"
+#include "codec/page.h"
+#include "vfs/file/database_file_state.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// Returns the pages whose old content has to be kept: those that are overwritten or truncated, and page 1 for
+// its stamp.
+std::vector<uint32_t> pages_to_journal(const CheckpointRecord& base, const CheckpointRecord& next,
+                                       const std::vector<uint32_t>& overwritten) {
+  std::vector<uint32_t> numbers;
+  if (base.page_count == 0) return numbers;
+  const uint32_t lock_page = lock_byte_page(base.page_size);
+  numbers.push_back(1);
+  for (uint32_t number : overwritten) {
+    if (number > 1 && number <= base.page_count) numbers.push_back(number);
+  }
+  // Overwritten pages are at or below next.page_count, so this stays ascending.
+  for (uint64_t number = std::max<uint64_t>(2, uint64_t{next.page_count} + 1); number <= base.page_count;
+       number++) {
+    if (number != lock_page) numbers.push_back(static_cast<uint32_t>(number));
+  }
+  return numbers;
+}
+
+// Returns the pages whose content is undefined during the copy, ascending.
+std::vector<uint32_t> pages_in_motion(const CheckpointRecord& base, const CheckpointRecord& next,
+                                      std::vector<uint32_t> overwritten) {
+  for (uint64_t number = uint64_t{next.page_count} + 1; number <= base.page_count; number++) {
+    overwritten.push_back(static_cast<uint32_t>(number));
+  }
+  return overwritten;
+}
+
+}  // namespace
+
+Result<CheckpointCost> DatabaseFile::checkpoint(const CheckpointRecord& next,
+                                                const std::vector<PageImage>& pages,
+                                                std::chrono::steady_clock::time_point deadline,
+                                                const std::function<void()>& before_copy) {
+  State& state = *state_;
+  if (!state.failure) return state.failure;
+  if (Status status = state.check_next(next); !status) return status;
+  if (Status status = state.check_pages(next, pages); !status) return status;
+  NewPages changed;
+  changed.before_copy = before_copy;
+  changed.sums_after = state.sums;
+  changed.sums_after.resize(next.page_count);
+  changed.numbers.reserve(pages.size());
+  const uint32_t lock_page = lock_byte_page(next.page_size);
+  for (const PageImage& page : pages) {
+    if (page.number == lock_page) continue;
+    changed.numbers.push_back(page.number);
+    changed.sums_after.set(page.number, page.hash());
+  }
+  // Pages are asked for in order, so the search goes on where it stopped.
+  auto position = pages.begin();
+  changed.source = [&pages, position](uint32_t number, std::span<uint8_t> out) mutable {
+    if (position == pages.end() || position->number > number) position = pages.begin();
+    while (position->number != number) ++position;
+    return position->read(out);
+  };
+  return state.move_to(next, std::move(changed), deadline);
+}
+
+Result<CheckpointCost> DatabaseFile::replace(const CheckpointRecord& next, const PageSource& source,
+                                             std::chrono::steady_clock::time_point deadline,
+                                             const std::function<void()>& before_copy) {
+  State& state = *state_;
+  if (!state.failure) return state.failure;
+  if (Status status = state.check_next(next); !status) return status;
+  auto changed = state.compare_all(next, source);
+  if (!changed) return changed.status();
+  changed->before_copy = before_copy;
+  return state.move_to(next, std::move(*changed), deadline);
+}
+
+Status DatabaseFile::State::check_next(const CheckpointRecord& next) const {
+  if (record.database == 0)
+    return {Code::kInvalid, path + " has no checkpoint record yet: establish the first one"};
+  if (next.database != record.database || next.name != record.name || next.index <= record.index) {
+    return {Code::kInvalid, "a checkpoint of " + path + " (database " + std::to_string(record.database) +
+                                " at index " + std::to_string(record.index) + ") cannot lead to database " +
+                                std::to_string(next.database) + ", \"" + next.name + "\", at index " +
+                                std::to_string(next.index)};
+  }
+  if (!codec::is_page_size(next.page_size) ||
+      (record.page_count != 0 && next.page_size != record.page_size)) {
+    return {Code::kInvalid, "a checkpoint of " + path + " cannot change the page size from " +
+                                std::to_string(record.page_size) + " to " + std::to_string(next.page_size)};
+  }
+  return Status::ok();
+}
+
+Status DatabaseFile::State::check_pages(const CheckpointRecord& next,
+                                        const std::vector<PageImage>& pages) const {
+  uint32_t last = 0;
+  for (const PageImage& page : pages) {
+    if (page.number <= last || page.number > next.page_count ||
+        (!page.is_zeros() && page.size() != next.page_size)) {
+      return {Code::kInvalid, "page " + std::to_string(page.number) + " of a checkpoint of " + path + " to " +
+                                  std::to_string(next.page_count) +
+                                  " pages is out of order, out of range or not " +
+                                  std::to_string(next.page_size) + " bytes long (the one before it is " +
+                                  std::to_string(last) + ")"};
+    }
+    last = page.number;
+  }
+  if (record.page_count == 0 && next.page_count != 0 && (pages.empty() || pages.front().number != 1)) {
+    return {Code::kInvalid, "the first pages of " + path + " do not begin with page 1"};
+  }
+  return Status::ok();
+}
+
+uint64_t DatabaseFile::expected_hash(uint32_t page_number) const {
+  std::shared_lock<std::shared_mutex> guard(state_->reads);
+  return page_number == 0 ? 0 : state_->sums.of(page_number);
+}
+
+Status DatabaseFile::repair(uint32_t page_number, ByteView page) {
+  return repair({PageImage(page_number, std::make_shared<const Bytes>(page.begin(), page.end()))});
+}
+
+Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
+  State& state = *state_;
+  if (!state.failure) return state.failure;
+  const CheckpointRecord& record = state.record;
+  for (const PageImage& page : pages) {
+    const bool is_it = page.number >= 1 && page.number <= record.page_count &&
+                       (page.is_zeros() || page.size() == record.page_size) &&
+                       (page.is_zeros() ? 0 : page.hash()) == expected_hash(page.number);
+    if (is_it) continue;
+    return {Code::kInvalid, "what was to repair page " + std::to_string(page.number) + " of " + state.path +
+                                " is not what the last checkpoint wrote there"};
+  }
+  if (Status status = state.begin_repair(); !status) return status;
+  Bytes bytes(record.page_size);
+  for (const PageImage& page : pages) {
+    if (page.number == lock_byte_page(record.page_size)) continue;
+    if (Status status = page.read(bytes); !status) return status;
+    if (page.number == 1) codec::stamp_page1(bytes, codec::stamp_of(record.index));
+    Status status = state.file->write(uint64_t{page.number - 1} * record.page_size, bytes);
+    if (!status) return status;
+  }
+  Status status = state.file->sync();
+  // After a failed sync nobody knows what the disk holds, whatever the kernel's cache returns [A12].
+  if (!status) return state.failure = status;
+  auto info = state.file->info();
+  if (info) (void)state.records->write_end(state.slot, record, *info);
+  return Status::ok();
+}
+
+Status DatabaseFile::begin_replacing() {
+  State& state = *state_;
+  if (!state.failure) return state.failure;
+  if (Status status = state.begin_repair(); !status) return status;
+  return state.set_size(uint64_t{state.record.page_count} * state.record.page_size);
+}
+
+// Sets the repair mark. It makes the next open believe the page sums, so these are synced first; a repair
+// does not change them.
+Status DatabaseFile::State::begin_repair() {
+  auto table = files.open(records->sums_path(), false);
+  if (table.status().code() == Code::kNotFound) {
+    if (Status saved = sums.save(files, records->sums_path()); !saved) return saved;
+    table = files.open(records->sums_path(), false);
+  }
+  if (!table) return table.status();
+  if (Status status = (*table)->sync(); !status) return status;
+  return records->mark_repair(slot, record);
+}
+
+// Compares the bytes and not the page sums: a page that is rotten here is replaced as well.
+Result<NewPages> DatabaseFile::State::compare_all(const CheckpointRecord& next, const PageSource& source) {
+  NewPages changed;
+  changed.source = source;
+  changed.sums_after.resize(next.page_count);
+  const uint32_t lock_page = lock_byte_page(next.page_size);
+  Bytes theirs(next.page_size), ours(next.page_size);
+  for (uint64_t i = 1; i <= next.page_count; i++) {
+    const uint32_t number = static_cast<uint32_t>(i);
+    if (number == lock_page) continue;
+    if (Status status = source(number, theirs); !status) return status;
+    changed.sums_after.set(number, codec::page_hash(number, theirs));
+    size_t size = 0;
+    if (number <= record.page_count) {
+      auto got = file->read((i - 1) * next.page_size, ours);
+      if (!got && got.status().code() != Code::kIo) return got.status();
+      size = got ? *got : 0;  // a page that cannot be read is written anew
+      if (number == 1) codec::make_canonical_page1(ours);
+    }
+    if (size != ours.size() || ours != theirs) changed.numbers.push_back(number);
+  }
+  return changed;
+}
+
+// Compares the checksum that the caller expects with the sum of all pages: a page that was left out is found
+// here, before anything is written.
+Status DatabaseFile::State::check_sums(const CheckpointRecord& next, const PageSums& after) const {
+  if (uint64_t total = after.total(); total != next.checksum) {
+    return {Code::kCorrupt, "the pages for the checkpoint of " + path + " at index " +
+                                std::to_string(next.index) + " add up to " + std::to_string(total) +
+                                ", expected " + std::to_string(next.checksum) + "; nothing was written"};
+  }
+  return Status::ok();
+}
+
+Result<CheckpointCost> DatabaseFile::State::move_to(const CheckpointRecord& next, NewPages pages,
+                                                    Deadline deadline) {
+  if (Status status = check_sums(next, pages.sums_after); !status) return status;
+  if (Status status = check_page1(); !status) return status;
+  if (Status status = check_beside(); !status) return status;
+  if (Status status = lock->take_exclusive(deadline); !status) return status;
+  CheckpointCost cost;
+  try {
+    if (Status status = carry_out(next, pages, cost); !status) return status;
+  } catch (const std::bad_alloc&) {
+    return give_up({Code::kIo, "out of memory"});
+  }
+  if (Status status = lock->back_to_reserved(); !status) {
+    failure = status;
+    return status;
+  }
+  return cost;
+}
+
+// Page 1 changes with every checkpoint, for its stamp, and tells stock SQLite what the file is. If it cannot
+// be read, it must be repaired first, while the file is whole.
+Status DatabaseFile::State::check_page1() {
+  if (record.page_count == 0) return Status::ok();
+  Bytes page1(record.page_size);
+  const Status read_page = read(1, page1);
+  return read_page.code() == Code::kIo ? read_page : Status::ok();
+}
+
+// A journal or WAL of another program must not be overwritten, and stock SQLite would read the file through
+// it.
+Status DatabaseFile::State::check_beside() {
+  auto journal = inspect_journal(files, journal_path);
+  if (!journal) return journal.status();
+  auto has_wal = wal_holds_something();
+  if (!has_wal) return has_wal.status();
+  if (journal->state != JournalState::kForeign && !*has_wal) return Status::ok();
+  return {Code::kBusy, (*has_wal ? wal_path : journal_path) +
+                           " is no file of this node, and would become a part of " + path +
+                           ": the checkpoint waits until it is moved away"};
+}
+
+// Called with EXCLUSIVE held. A failure is undone, and the file stays as it was, if no page was overwritten
+// yet, or if the reason is a lack of disk space or memory, or the source of the pages.
+Status DatabaseFile::State::carry_out(const CheckpointRecord& next, NewPages& pages, CheckpointCost& cost) {
+  const std::vector<uint32_t> journalled = pages_to_journal(record, next, pages.numbers);
+  JournalMark mark;
+  mark.database = record.database;
+  mark.base_index = record.index;
+  mark.next_index = next.index;
+  mark.page_size = record.page_count != 0 ? record.page_size : next.page_size;
+  mark.base_page_count = record.page_count;
+  mark.record_count = static_cast<uint32_t>(journalled.size());
+
+  bool copied = false;
+  Status done;
+  try {
+    done = write_journal(mark, journalled, cost.bytes);
+    if (done) done = records->write(other(slot), next);
+    if (done) {
+      if (pages.before_copy) pages.before_copy();
+      begin_copy(pages_in_motion(record, next, pages.numbers));
+      copied = true;
+      done = copy_pages(next, pages, cost);
+    }
+  } catch (const std::bad_alloc&) {
+    done = Status(Code::kFull, "out of memory");
+  }
+  if (!done && (!copied || done.code() == Code::kFull || pages.source_failed)) {
+    if (Status undone = undo(mark, copied); undone) return done;
+  }
+  if (done) done = remove_journal();
+  if (!done) return give_up(done);
+  moved_to(next, std::move(pages.sums_after), &pages.numbers);
+  return Status::ok();
+}
+
+// Keeps EXCLUSIVE, so that nobody reads a mixture of old and new pages. It ends with this object, and the
+// next reader finds the journal.
+Status DatabaseFile::State::give_up(const Status& reason) {
+  failure = reason;
+  std::unique_lock<std::shared_mutex> guard(reads);
+  copy_failure = reason;
+  return reason;
+}
+
+// Called when the file is at `next`, whose record is beside the old one. `changed`: the pages that differ
+// from before; null: all may.
+void DatabaseFile::State::moved_to(const CheckpointRecord& next, PageSums sums_after,
+                                   const std::vector<uint32_t>* changed) {
+  const RecordSlot old_slot = slot;
+  slot = other(slot);
+  record = next;
+  found = {next.page_count == 0, next.page_size, next.page_count};
+  end_copy(next.page_size, next.page_count, std::move(sums_after));
+  // If the removal is lost, the stamp shows that this record is old, and the next checkpoint overwrites it.
+  (void)records->remove(old_slot);
+  write_hints(changed);
+}
+
+Status DatabaseFile::State::write_journal(const JournalMark& mark, const std::vector<uint32_t>& page_numbers,
+                                          uint64_t& bytes) {
+  auto journal = JournalWriter::create(files, journal_path, mark);
+  if (!journal) return journal.status();
+  const size_t pages_in_run = std::max<size_t>(1, kRunBytes / mark.page_size);
+  Bytes run(std::min(pages_in_run, std::max<size_t>(1, page_numbers.size())) * mark.page_size);
+  for (size_t i = 0; i < page_numbers.size();) {
+    size_t count = 1;
+    while (count < pages_in_run && i + count < page_numbers.size() &&
+           page_numbers[i + count] == page_numbers[i] + count) {
+      count++;
+    }
+    std::span<uint8_t> old = std::span(run).first(count * mark.page_size);
+    const uint64_t offset = uint64_t{page_numbers[i] - 1} * mark.page_size;
+    auto got = read_old(offset, old, mark.page_size);
+    if (!got) return got.status();
+    if (*got != old.size()) {
+      return {Code::kCorrupt, path + " ends at byte " + std::to_string(offset + *got) + ", expected " +
+                                  std::to_string(uint64_t{mark.base_page_count} * mark.page_size)};
+    }
+    for (size_t k = 0; k < count; k++) {
+      Status added = journal->add(page_numbers[i + k], old.subspan(k * mark.page_size, mark.page_size));
+      if (!added) return added;
+    }
+    i += count;
+  }
+  if (Status status = journal->finish(); !status) return status;
+  bytes += journal->size_bytes();
+  // The journal must be found after a power loss before the first page is overwritten [B12].
+  return files.sync_directory(directory);
+}
+
+// Returns zeros for a page that cannot be read. Where they are put back, the page is as rotten as before;
+// where the checkpoint overwrites it, it is healed.
+Result<size_t> DatabaseFile::State::read_old(uint64_t offset, std::span<uint8_t> out, size_t size) {
+  auto got = file->read(offset, out);
+  if (got.status().code() != Code::kIo) return got;
+  if (out.size() == size) {
+    std::fill(out.begin(), out.end(), uint8_t{0});
+    return size;
+  }
+  size_t total = 0;
+  for (size_t done = 0; done < out.size() && total == done; done += size) {
+    auto page = read_old(offset + done, out.subspan(done, size), size);
+    if (!page) return page;
+    total += *page;
+  }
+  return total;
+}
+
+// Writes the pages and the stamp in place, adjacent pages in one call. Synced on return.
+Status DatabaseFile::State::copy_pages(const CheckpointRecord& next, NewPages& pages, CheckpointCost& cost) {
+  const size_t size = next.page_size;
+  const uint32_t stamp = codec::stamp_of(next.index);
+  const size_t pages_in_run = kRunBytes / size;
+  Bytes buffer(std::min(pages_in_run, std::max<size_t>(1, pages.numbers.size())) * size);
+  for (size_t i = 0; i < pages.numbers.size();) {
+    const uint32_t first = pages.numbers[i];
+    size_t count = 0;
+    while (count < pages_in_run && i + count < pages.numbers.size() &&
+           pages.numbers[i + count] == first + count) {
+      std::span<uint8_t> page = std::span(buffer).subspan(count * size, size);
+      const uint32_t number = pages.numbers[i + count];
+      Status given = pages.source(number, page);
+      pages.source_failed = !given || codec::page_hash(number, page) != pages.sums_after.of(number);
+      if (!given) return given;
+      if (pages.source_failed) {
+        return {Code::kCorrupt, "page " + std::to_string(number) + " for the checkpoint of " + path +
+                                    " at index " + std::to_string(next.index) +
+                                    " changed while it was copied"};
+      }
+      if (number == 1) codec::stamp_page1(page, stamp);
+      count++;
+    }
+    if (Status status = file->write(uint64_t{first - 1} * size, ByteView(buffer).first(count * size));
+        !status) {
+      return status;
+    }
+    cost.pages += static_cast<uint32_t>(count);
+    if ((cost.bytes + count * size) / DataFile::kWriteBackBytes != cost.bytes / DataFile::kWriteBackBytes) {
+      file->begin_write_back();
+    }
+    cost.bytes += count * size;
+    i += count;
+  }
+  if (next.page_count != 0 && (pages.numbers.empty() || pages.numbers.front() != 1)) {
+    if (Status status = write_page1(*file, path, stamp, next.page_size); !status) return status;
+    cost.pages++;
+    cost.bytes += size;
+  }
+  if (Status status = set_size(uint64_t{next.page_count} * size); !status) return status;
+  return file->sync();
+}
+
+Status DatabaseFile::State::write_page1(DataFile& target, const std::string& name, uint32_t stamp,
+                                        uint32_t size) {
+  Bytes page(size);
+  auto got = target.read(0, page);
+  if (!got) return got.status();
+  if (*got != page.size())
+    return {Code::kCorrupt, name + " ends at byte " + std::to_string(*got) + ", in page 1"};
+  codec::make_canonical_page1(page);
+  codec::stamp_page1(page, stamp);
+  return target.write(0, page);
+}
+
+Status DatabaseFile::State::set_size(uint64_t size) {
+  auto info = file->info();
+  if (!info) return info.status();
+  return info->size_bytes == size ? Status::ok() : file->truncate(size);
+}
+
+Status DatabaseFile::State::remove_journal() {
+  if (Status status = files.remove(journal_path); !status) return status;
+  return files.sync_directory(directory);
+}
+
+// Restores the last checkpoint. The journal goes last: until then it leads there, too.
+Status DatabaseFile::State::undo(const JournalMark& mark, bool copied) {
+  if (copied) {
+    if (Status status = roll_back(files, journal_path, mark, *file); !status) return status;
+  }
+  if (Status status = records->remove(other(slot)); !status) return status;
+  if (Status status = remove_journal(); !status) return status;
+  begin_copy({});
+  write_hints(nullptr);
+  return lock->back_to_reserved();
+}
+
+// Writes what spares the next open from reading the whole file: the hint in the record, and the page sums.
+// Nothing else needs them, so a failure here does not fail the checkpoint.
+void DatabaseFile::State::write_hints(const std::vector<uint32_t>* changed) {
+  Status written = changed != nullptr ? sums.save_changed(files, records->sums_path(), *changed)
+                                      : sums.save(files, records->sums_path());
+  auto info = file->info();
+  if (written && info) (void)records->write_end(slot, record, *info);
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,180 @@
+// Keeps a database file under its name. People and frameworks delete the file, or move another one over it,
+// while the node runs. The descriptor goes on working then, but all that was written through it ends with the
+// process.
+//
+//   dqlite-node/db-<id>.file        a copy of the database as of its checkpoint, on its way back to the name;
+//                                   stays here while another file has that
+//   dqlite-node/db-<id>.file.new    the copy while it is written; ignored
+//
+// The copy is synced, renamed to db-<id>.file, and then renamed to the name of the database, which must be
+// free; directories are synced after each step. A start that finds such a copy and no database file does the
+// last step.
+#include <algorithm>
+#include <mutex>
+
+#include "codec/base/clock.h"
+#include "codec/page.h"
+#include "vfs/file/database_file_state.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// `cp` and editors write into the file itself, whatever locks are held. A valid header with another stamp is
+// the work of a program: rotten bytes do not make one.
+bool is_overwritten(const FileHeader& header, uint64_t size, uint32_t stamp) {
+  const bool is_other = header.is_sqlite && header.stamp == header.stamp_twin && header.stamp != stamp;
+  return size != 0 && (header.file_size < size || is_other);
+}
+
+}  // namespace
+
+bool DatabaseFile::has_place() {
+  State& state = *state_;
+  std::shared_ptr<DataFile> file;
+  uint64_t size = 0;
+  uint32_t stamp = 0;
+  {
+    std::shared_lock<std::shared_mutex> guard(state.reads);
+    if (!state.copying.empty()) return true;  // the checkpoint looks for itself
+    file = state.file;
+    size = uint64_t{state.page_count} * state.page_size;
+    stamp = state.header_stamp;
+  }
+  if (!state.is_in_place(*file)) return false;
+  const Result<FileHeader> header = read_file_header(*file);
+  return !header || !is_overwritten(*header, size, stamp);
+}
+
+Status DatabaseFile::look_at_place() {
+  const State& state = *state_;
+  std::shared_ptr<DataFile> file;
+  {
+    std::shared_lock<std::shared_mutex> guard(state.reads);
+    file = state.file;
+  }
+  if (state.is_in_place(*file)) return Status::ok();
+  const Result<FileInfo> there = state.files.look(state.path);
+  if (there && there->size_bytes != 0) return state.taken_by_another();
+  return {Code::kNotFound,
+          state.path + " was deleted while the node runs, and is being written anew: try again"};
+}
+
+Result<bool> DatabaseFile::keep_place() {
+  return state_->keep_place();
+}
+
+// True also where the system cannot tell.
+bool DatabaseFile::State::is_in_place(DataFile& opened) const {
+  const Result<FileInfo> there = files.look(path);
+  if (!there) return there.status().code() != Code::kNotFound;
+  const Result<FileInfo> own = opened.info();
+  return !own || own->inode == there->inode;  // as SQLite compares them (os_unix.c, fileHasMoved)
+}
+
+Result<bool> DatabaseFile::State::keep_place() {
+  if (is_in_place(*file)) {
+    if (has_copy) (void)files.remove(records->copy_path());  // if it stays, the next start removes it
+    has_copy = false;
+    Status kept = check_kept();
+    return kept ? Result<bool>(false) : kept;
+  }
+  if (Status saved = has_copy ? Status::ok() : save_copy(); !saved) {
+    return Status(Code::kRefused,
+                  path + " was deleted or moved away while the node runs, and cannot be written anew (" +
+                      saved.sentence() + "). If its directory was moved, put it back");
+  }
+  has_copy = true;
+  if (Status put = put_copy_back(); !put) return put;
+  return true;
+}
+
+// Checks that no other program wrote into the file: a checkpoint would mix its pages with ours. After a
+// checkpoint that failed on the way the header has the new stamp beside the old record. No other program did
+// that, and the failure itself is reported elsewhere.
+Status DatabaseFile::State::check_kept() {
+  if (!failure) return Status::ok();
+  const Result<FileHeader> header = read_file_header(*file);
+  const uint64_t size = uint64_t{record.page_count} * record.page_size;
+  if (!header || !is_overwritten(*header, size, codec::stamp_of(record.index))) return Status::ok();
+  Status fault(
+      Code::kCorrupt,
+      "another program wrote over " + path +
+          " while the node runs, and what the node had there is gone. Nothing is committed here until it has the "
+          "pages again, from other members; if there are none, end the process and put the file back");
+  rot_watcher(1, fault);  // so that all pages are read and fetched again
+  return fault;
+}
+
+// Copies the file as of its checkpoint through the open descriptor. Whoever reads a page later, here or
+// there, compares it with its sum.
+Status DatabaseFile::State::save_copy() {
+  if (!failure) return failure;  // it may hold a mixture
+  const std::string unfinished = records->copy_path() + ".new";
+  auto copy = files.open(unfinished, true);
+  if (!copy) return copy.status();
+  if (Status status = file->copy_owner_to(unfinished); !status) return status;
+  const uint64_t size = uint64_t{record.page_count} * record.page_size;
+  Bytes run(std::min<uint64_t>(size, std::max<size_t>(kRunBytes, record.page_size)));
+  for (uint64_t offset = 0; offset < size; offset += run.size()) {
+    const std::span<uint8_t> part = std::span(run).first(std::min<uint64_t>(run.size(), size - offset));
+    auto got = read_old(offset, part, record.page_size);
+    if (!got) return got.status();
+    if (*got != part.size()) return {Code::kCorrupt, "it ends at byte " + std::to_string(offset + *got)};
+    if (Status status = (*copy)->write(offset, part); !status) return status;
+    (*copy)->begin_write_back();
+  }
+  if (Status status = (*copy)->sync(); !status) return status;
+  copy->reset();
+  if (Status status = files.rename(unfinished, records->copy_path()); !status) return status;
+  return files.sync_directory(node_directory);
+}
+
+Status DatabaseFile::State::put_copy_back() {
+  auto anew = files.open_database(records->copy_path(), false);
+  if (!anew) return anew.status();
+  auto anew_lock = std::make_unique<FileLock>(*anew);
+  if (Status status = anew_lock->take_reserved(Clock::now() + kOpenPatience); !status) return status;
+  if (Status status = remove_if_empty(); !status) return status;
+  if (Status status = files.rename_new(records->copy_path(), path); !status) {
+    return files.look(path) ? taken_by_another() : status;
+  }
+  has_copy = false;
+  former_files.push_back(file);
+  {
+    std::unique_lock<std::shared_mutex> guard(reads);
+    file = std::move(*anew);
+  }
+  lock = std::move(anew_lock);
+  auto info = file->info();
+  if (info) (void)records->write_end(slot, record, *info);
+  failure = files.sync_directory(directory);
+  if (failure) failure = files.sync_directory(node_directory);
+  return failure;
+}
+
+// Stock SQLite creates an empty file where it is asked to open a missing one. Nothing is lost with it.
+Status DatabaseFile::State::remove_if_empty() {
+  const Result<FileInfo> there = files.look(path);
+  if (!there || there->size_bytes != 0) return Status::ok();
+  const Result<std::shared_ptr<DataFile>> empty = files.open_database(path, false);
+  if (!empty || (*empty)->is_open_elsewhere()) return Status::ok();
+  return files.remove(path);
+}
+
+Status DatabaseFile::State::taken_by_another() const {
+  return {Code::kRefused,
+          "another file lies at " + path +
+              ", in the place of this node's database. It is left alone. Move it away: the node then writes "
+              "its own there again (until then it is in " +
+              records->copy_path() +
+              "). What the other file holds can be loaded through the node, as with .restore"};
+}
+
+// Finishes, at a start, the way back of a copy that the end of the process cut off.
+Status DatabaseFile::State::finish_return() {
+  if (Status status = files.rename_new(records->copy_path(), path); !status) return status;
+  if (Status status = files.sync_directory(directory); !status) return status;
+  return files.sync_directory(node_directory);
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,144 @@
+// The state of a DatabaseFile, and the steps that its sources share. Private to database_file*.cc.
+#pragma once
+
+#include <atomic>
+#include <optional>
+#include <shared_mutex>
+#include <string>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "vfs/file/checkpoint_record.h"
+#include "vfs/file/checkpoint_recovery.h"
+#include "vfs/file/database_file.h"
+#include "vfs/file/file_header.h"
+#include "vfs/file/file_lock.h"
+#include "vfs/file/page_cache.h"
+#include "vfs/file/page_sums.h"
+#include "vfs/file/rollback_journal.h"
+
+namespace dqlite::vfs {
+
+// How long an open or an adoption waits for other programs to release the file: enough for a rollback that a
+// stock connection has begun. A program that keeps the file longer is named in the sentence.
+constexpr auto kOpenPatience = std::chrono::milliseconds(500);
+// Adjacent pages are read and written in runs of up to this many bytes.
+constexpr size_t kRunBytes = 256 * 1024;
+
+// The pages that a checkpoint writes: their numbers, ascending, and where their content comes from.
+struct NewPages {
+  std::vector<uint32_t> numbers;
+  DatabaseFile::PageSource source;
+  PageSums sums_after;
+  std::function<void()> before_copy;  // called before the first page is overwritten
+  bool source_failed = false;         // the copy ended because of `source`, not of the disk
+};
+
+struct DatabaseFile::State {
+  static inline std::atomic<uint64_t> next_cache_number{1};
+
+  State(Files& files_in, std::string directory_in, std::string node_directory_in)
+      : files(files_in), directory(std::move(directory_in)), node_directory(std::move(node_directory_in)) {}
+  ~State() { page_cache.forget(cache_number); }
+  State(const State&) = delete;
+  State& operator=(const State&) = delete;
+
+  // Opening (database_file_open.cc).
+  Status open_recorded(uint64_t database);
+  Status open_unrecorded(const std::string& name, bool create);
+  Status open_file(const std::string& name, bool create);
+  Status recover(const FoundRecords& records_found);
+  Status verify(const StoredRecord& kept, Recovery recovery);
+  Status clean_up(const StoredRecord& kept, const FoundRecords& records_found, bool journal_there);
+  Status undo_adoption();
+  Status read_found();
+  Result<bool> wal_holds_something();
+  Status remove_empty_wal();
+  // Reads the whole file and returns the sums of its pages.
+  Result<PageSums> sum_pages(uint32_t page_size, uint32_t page_count);
+
+  // Checkpoint (database_file_checkpoint.cc).
+  Status check_next(const CheckpointRecord& next) const;
+  Status check_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages) const;
+  Status check_page1();
+  Status check_beside();
+  Result<size_t> read_old(uint64_t offset, std::span<uint8_t> out, size_t size);
+  Result<NewPages> compare_all(const CheckpointRecord& next, const PageSource& source);
+  Status check_sums(const CheckpointRecord& next, const PageSums& after) const;
+  Result<CheckpointCost> move_to(const CheckpointRecord& next, NewPages pages, Deadline deadline);
+  Status carry_out(const CheckpointRecord& next, NewPages& pages, CheckpointCost& cost);
+  Status write_journal(const JournalMark& mark, const std::vector<uint32_t>& page_numbers, uint64_t& bytes);
+  Status copy_pages(const CheckpointRecord& next, NewPages& pages, CheckpointCost& cost);
+  static Status write_page1(DataFile& target, const std::string& name, uint32_t stamp, uint32_t size);
+  Status set_size(uint64_t size);
+  Status remove_journal();
+  Status undo(const JournalMark& mark, bool copied);
+  Status give_up(const Status& reason);
+  void moved_to(const CheckpointRecord& next, PageSums sums_after, const std::vector<uint32_t>* changed);
+  void write_hints(const std::vector<uint32_t>* changed);
+  Status begin_repair();
+
+  // Restoring the name of a file that others deleted or replaced (database_file_place.cc).
+  bool is_in_place(DataFile& opened) const;
+  Result<bool> keep_place();
+  Status check_kept();
+  Status remove_if_empty();
+  Status save_copy();
+  Status put_copy_back();
+  [[nodiscard]] Status taken_by_another() const;
+  Status finish_return();
+
+  // Replacing an empty file by another one (database_file_take.cc).
+  Status prepare(DataFile& arrived, const std::string& arrived_path, const CheckpointRecord& next);
+  Status change_places(const CheckpointRecord& next, const std::string& arrived_path,
+                       const std::function<void()>& before_copy);
+
+  // The first record (database_file_adopt.cc).
+  Status adopt(const CheckpointRecord& first);
+  Status reopen_if_deleted();
+  Status check_adopted(const CheckpointRecord& first);
+
+  // Reads (database_file.cc).
+  void begin_copy(std::vector<uint32_t> page_numbers);
+  void end_copy(uint32_t page_size, uint32_t page_count, PageSums new_sums);
+  Status read(uint32_t page_number, std::span<uint8_t> out, PageCache* cache = nullptr);
+  bool read_run(uint32_t first_page, std::span<uint8_t> out);
+
+  DatabaseFile::RotWatcher rot_watcher = [](uint32_t, const Status&) {};
+  // Taken here, so that the cache exists before the destructor needs it: there, a lack of memory could not be
+  // handled.
+  PageCache& page_cache = PageCache::shared();
+  const uint64_t cache_number = next_cache_number++;
+  Files& files;
+  const std::string directory;
+  const std::string node_directory;
+  std::string path;
+  std::string journal_path;
+  std::string wal_path;
+
+  std::shared_ptr<DataFile> file;
+  std::unique_ptr<FileLock> lock;
+  std::optional<RecordStore> records;
+  CheckpointRecord record;
+  RecordSlot slot = RecordSlot::kA;
+  FoundFile found;
+  std::optional<FileInfo> summed_at;  // of the file when compute_checksum read it
+  Status failure;                     // of a checkpoint that was neither finished nor undone
+  bool has_copy = false;              // a copy as of `record` waits for the database's name
+  // Files that lost their name. Threads may still be reading from them, and find the same pages there.
+  std::vector<std::shared_ptr<DataFile>> former_files;
+
+  // What reads need; a checkpoint changes it in two steps. Guarded by `reads`, under which no disk call is
+  // made.
+  mutable std::shared_mutex reads;
+  uint32_t page_size = 0;
+  uint32_t page_count = 0;
+  uint32_t header_stamp = 0;
+  PageSums sums;
+  bool has_sums = false;
+  std::vector<uint32_t> copying;  // pages that a checkpoint is writing, ascending
+  Status copy_failure;            // why these pages were left half written; ok: they were not
+  uint64_t generation = 0;        // raised with each change of the above
+};
+
+}  // namespace dqlite::vfs

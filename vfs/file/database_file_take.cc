@@ -1,0 +1,79 @@
+// Replaces a database file that has no page yet by a file that arrived: there is nothing to protect, and
+// nothing to copy. The steps:
+//
+//   1. the arrived file gets the form of a checkpoint's file and is synced; RESERVED is held on it
+//   2. the new record is written beside the old one
+//   3. the arrived file is renamed over the old one, and the directory is synced
+//   4. the old record is deleted
+//
+// After a crash the header of the file tells which record is true, as after a checkpoint. There is no state
+// in between, so no journal is needed.
+#include <mutex>
+
+#include "codec/page.h"
+#include "vfs/file/database_file_state.h"
+
+namespace dqlite::vfs {
+namespace {
+
+Status cannot_take(const std::string& path, const std::string& why) {
+  return {Code::kUnsupported, "no other file can take the place of " + path + ": " + why};
+}
+
+}  // namespace
+
+Status DatabaseFile::take(const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes,
+                          std::chrono::steady_clock::time_point deadline,
+                          const std::function<void()>& before_copy) {
+  State& state = *state_;
+  if (!state.failure) return state.failure;
+  if (Status status = state.check_next(next); !status) return status;
+  if (state.record.page_count != 0) return cannot_take(state.path, "it has pages");
+  if (state.file->is_open_elsewhere()) return cannot_take(state.path, "somebody has it open");
+  PageSums sums(std::move(hashes));
+  if (Status status = state.check_sums(next, sums); !status) return status;
+  if (Status status = state.files.copy_owner(state.path, path); !status)
+    return cannot_take(state.path, status.sentence());
+  auto arrived = state.files.open_database(path, false);
+  if (!arrived) return arrived.status();
+  auto arrived_lock = std::make_unique<FileLock>(*arrived);
+  if (Status status = arrived_lock->take_reserved(deadline); !status) return status;
+  if (Status status = state.prepare(**arrived, path, next); !status) return status;
+  if (Status status = state.lock->take_exclusive(deadline); !status) return status;
+  if (Status status = state.change_places(next, path, before_copy); !status) return status;
+  {
+    std::unique_lock<std::shared_mutex> guard(state.reads);
+    state.file = std::move(*arrived);
+  }
+  state.lock = std::move(arrived_lock);
+  state.moved_to(next, std::move(sums), nullptr);
+  return Status::ok();
+}
+
+// Gives the arrived file the size and the stamp of a checkpoint's file.
+Status DatabaseFile::State::prepare(DataFile& arrived, const std::string& arrived_path,
+                                    const CheckpointRecord& next) {
+  if (Status status = arrived.truncate(uint64_t{next.page_count} * next.page_size); !status) return status;
+  Status stamped = write_page1(arrived, arrived_path, codec::stamp_of(next.index), next.page_size);
+  return stamped ? arrived.sync() : stamped;
+}
+
+// Called with EXCLUSIVE on the old file. After a failure all is as it was, or the object has failed.
+Status DatabaseFile::State::change_places(const CheckpointRecord& next, const std::string& arrived_path,
+                                          const std::function<void()>& before_copy) {
+  Status done = records->write(other(slot), next);
+  if (done && file->is_open_elsewhere()) done = cannot_take(path, "somebody has opened it just now");
+  if (done) {
+    before_copy();
+    if (Status renamed = files.rename(arrived_path, path); !renamed)
+      done = cannot_take(path, renamed.sentence());
+  }
+  if (!done) {
+    Status undone = records->remove(other(slot));
+    if (undone) undone = lock->back_to_reserved();
+    return undone ? done : failure = undone;
+  }
+  return failure = files.sync_directory(directory);
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,26 @@
+// The first bytes of a database file, as far as checkpoints need them. Used in this folder only.
+#pragma once
+
+#include <cstdint>
+
+#include "codec/base/status.h"
+#include "vfs/os/files.h"
+
+namespace dqlite::vfs {
+
+struct FileHeader {
+  uint64_t file_size = 0;
+  bool is_sqlite = false;     // "SQLite format 3\0" and a valid page size
+  bool is_blank = false;      // only zeros, or empty
+  uint8_t write_version = 0;  // offset 18: 1 with a rollback journal, 2 with a WAL
+  uint8_t read_version = 0;   // offset 19
+  uint32_t page_size = 0;     // 0 unless is_sqlite
+  uint32_t stamp = 0;         // offset 24: the change counter
+  uint32_t stamp_twin = 0;    // offset 92: equal to it in a valid header
+};
+
+constexpr size_t kFileHeaderSize = 100;
+
+Result<FileHeader> read_file_header(DataFile& file);
+
+}  // namespace dqlite::vfs

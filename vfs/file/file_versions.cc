@@ -1,0 +1,276 @@
+#include "vfs/file/file_versions.h"
+
+#include <algorithm>
+
+namespace dqlite::vfs {
+
+FileVersions::FileVersions(std::unique_ptr<DatabaseFile> file)
+    : file_(std::move(file)), current_(std::make_shared<FileVersion>(kept_total_)) {
+  current_->record_ = file_->record();
+}
+
+PinnedVersion FileVersions::current() const {
+  std::lock_guard lock(mutex_);
+  return current_;
+}
+
+std::optional<PageImage> FileVersions::find_kept(const FileVersion& version, uint32_t page_number) const {
+  for (const FileVersion* v = &version; v != nullptr; v = v->next_.get()) {
+    auto found = v->kept_.find(page_number);
+    if (found != v->kept_.end()) return found->second;
+  }
+  return std::nullopt;
+}
+
+bool FileVersions::is_lost(const FileVersion& version) {
+  for (const FileVersion* v = &version; v != nullptr; v = v->next_.get()) {
+    if (v->lost_) return true;
+  }
+  return false;
+}
+
+Status FileVersions::read(const FileVersion& version, uint32_t page_number, std::span<uint8_t> out) {
+  Status status = file_->read_cached(page_number, out);
+  // Reads the page first and the flag second: whoever overwrites the page sets the flag first.
+  std::atomic_thread_fence(std::memory_order_acquire);
+  if (!version.is_replaced_.load(std::memory_order_relaxed)) return status;
+  // A page is kept before it is overwritten, so a page that is not kept after the read was read untouched.
+  std::unique_lock lock(mutex_);
+  if (const std::optional<PageImage> kept = find_kept(version, page_number)) {
+    lock.unlock();
+    return kept->read(out);
+  }
+  if (is_lost(version)) {
+    return {Code::kBusy, "the copy of " + file_->path() +
+                             " that this read transaction began on was replaced by a "
+                             "newer one: end the transaction and read again"};
+  }
+  return status;
+}
+
+Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out) {
+  const size_t page_size = version.record().page_size;
+  const bool is_there = file_->read_run(first_page, out);
+  std::atomic_thread_fence(std::memory_order_acquire);  // as in `read`
+  if (is_there && (!version.is_replaced_.load(std::memory_order_relaxed) ||
+                   were_in_place(version, first_page, out.size() / page_size))) {
+    return Status::ok();
+  }
+  for (; !out.empty(); out = out.subspan(page_size)) {
+    if (Status status = read(version, first_page++, out.first(page_size)); !status) return status;
+  }
+  return Status::ok();
+}
+
+bool FileVersions::were_in_place(const FileVersion& version, uint32_t first_page, size_t count) const {
+  std::lock_guard lock(mutex_);
+  bool is_kept = false;
+  for (size_t i = 0; i < count && !is_kept; i++) {
+    is_kept = find_kept(version, static_cast<uint32_t>(first_page + i)).has_value();
+  }
+  return !is_kept && !is_lost(version);
+}
+
+namespace {
+
+using PageUse = std::function<Status(uint32_t page_number)>;
+
+// Calls `use` for every page that a checkpoint takes away: those it overwrites and those it truncates.
+Status for_each_replaced(const CheckpointRecord& present, const CheckpointRecord& next,
+                         const std::vector<PageImage>& pages, const PageUse& use) {
+  for (const PageImage& image : pages) {
+    if (Status status = use(image.number); !status) return status;
+  }
+  for (uint64_t number = uint64_t{next.page_count} + 1; number <= present.page_count; number++) {
+    if (Status status = use(static_cast<uint32_t>(number)); !status) return status;
+  }
+  return Status::ok();
+}
+
+}  // namespace
+
+Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages,
+                                    bool is_present_pinned) {
+  std::shared_ptr<const FileVersion> before;
+  {
+    std::lock_guard lock(mutex_);
+    merge_unpinned();
+    if (!is_present_pinned && !older_.empty()) before = older_.back().lock();
+  }
+  FrameList list = file_->page_list(kMemoryLimit - std::min(kMemoryLimit, kept_bytes()));
+  const CheckpointRecord& present = file_->record();
+  Status kept = for_each_replaced(present, next, pages, [&](uint32_t number) -> Status {
+    if (number > present.page_count) return Status::ok();  // a new page has no old content
+    // Only this thread changes what a version has kept, so this needs no mutex.
+    if (before != nullptr && before->kept_.contains(number)) return Status::ok();
+    Bytes page(present.page_size);
+    Status status = file_->read(number, page);
+    return status ? list.append(number, std::move(page)) : status;
+  });
+  if (!kept) return kept;
+  uint64_t in_memory = 0;
+  std::unordered_map<uint32_t, PageImage> old_pages;
+  for (PageImage& page : list.take()) {
+    if (!page.is_spilled()) in_memory += page.size();
+    old_pages.emplace(page.number, std::move(page));
+  }
+  std::lock_guard lock(mutex_);
+  current_->forget_kept();
+  kept_total_->fetch_add(in_memory);
+  current_->kept_in_memory_ = in_memory;
+  current_->kept_ = std::move(old_pages);
+  return Status::ok();
+}
+
+void FileVersions::give_to_keepers(const CheckpointRecord& next, const std::vector<PageImage>& pages) {
+  std::lock_guard lock(keeping_);
+  if (keepers_.empty()) return;
+  const CheckpointRecord& present = file_->record();
+  Bytes page(present.page_size);
+  // A page that cannot be read ends its keeper's work, not the checkpoint.
+  (void)for_each_replaced(present, next, pages, [&](uint32_t number) {
+    std::optional<Status> read;
+    for (PageKeeper* keeper : keepers_) {
+      if (!keeper->needs(number)) continue;
+      if (!read) read = file_->read(number, page);
+      keeper->keep(number, page, *read);
+    }
+    return Status::ok();
+  });
+}
+
+bool FileVersions::add_keeper(PageKeeper& keeper) {
+  std::lock_guard keeping(keeping_);
+  std::lock_guard lock(mutex_);
+  if (current_->lost_) return false;
+  keepers_.push_back(&keeper);
+  return true;
+}
+
+void FileVersions::remove_keeper(PageKeeper& keeper) {
+  std::lock_guard keeping(keeping_);
+  std::erase(keepers_, &keeper);
+}
+
+Result<CheckpointCost> FileVersions::advance(const CheckpointRecord& next,
+                                             const std::vector<PageImage>& pages, bool older_pinned,
+                                             std::chrono::steady_clock::time_point deadline,
+                                             bool is_present_pinned) {
+  prepare_next(next);
+  if (older_pinned) {
+    if (Status status = keep_old_pages(next, pages, is_present_pinned); !status) return status;
+  }
+  give_to_keepers(next, pages);
+  // Set only when the copy begins: before, the checkpoint may have to wait for other programs, or fail.
+  const auto before_copy = [this] { current_->is_replaced_ = true; };
+  Result<CheckpointCost> cost = file_->checkpoint(next, pages, deadline, before_copy);
+  std::lock_guard lock(mutex_);
+  // Kept pages stay if the file may have changed: they are right in any case.
+  if (!cost && is_untouched()) current_->forget_kept();
+  return cost;
+}
+
+Result<CheckpointCost> FileVersions::replace(const CheckpointRecord& next, const PageReader& source,
+                                             std::chrono::steady_clock::time_point deadline) {
+  return lose_present([&](const std::function<void()>& before_copy) {
+    return file_->replace(next, source, deadline, before_copy);
+  });
+}
+
+Status FileVersions::take(const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes,
+                          std::chrono::steady_clock::time_point deadline) {
+  return lose_present([&](const std::function<void()>& before_copy) -> Result<CheckpointCost> {
+           Status taken = file_->take(next, path, std::move(hashes), deadline, before_copy);
+           if (!taken) return taken;
+           return CheckpointCost{};
+         })
+      .status();
+}
+
+Result<CheckpointCost> FileVersions::replace_pages(const CheckpointRecord& next,
+                                                   const std::vector<PageImage>& pages,
+                                                   std::chrono::steady_clock::time_point deadline) {
+  return lose_present([&](const std::function<void()>& before_copy) {
+    return file_->checkpoint(next, pages, deadline, before_copy);
+  });
+}
+
+Result<CheckpointCost> FileVersions::lose_present(const Replace& replace) {
+  Result<CheckpointCost> cost = replace([this] {
+    std::lock_guard keeping(keeping_);
+    for (PageKeeper* keeper : keepers_) keeper->lose();
+    std::lock_guard lock(mutex_);
+    current_->is_replaced_ = true;
+    current_->lost_ = true;
+  });
+  std::lock_guard lock(mutex_);
+  if (!cost && is_untouched()) current_->lost_ = false;
+  return cost;
+}
+
+// Frees the chain in a loop: recursion could overflow a small stack. Each shared_ptr finds out by itself
+// whether it is the last one, since a look at its use count would not see what other threads did before they
+// released theirs.
+FileVersion::~FileVersion() {
+  forget_kept();
+  // Where a destructor that the loop below causes leaves its successor.
+  thread_local std::shared_ptr<FileVersion>* successor = nullptr;
+  if (successor != nullptr) {
+    *successor = std::move(next_);
+    return;
+  }
+  std::shared_ptr<FileVersion> left;
+  successor = &left;
+  for (std::shared_ptr<FileVersion> next = std::move(next_); next != nullptr; next = std::move(left)) {
+    left.reset();
+    next.reset();
+  }
+  successor = nullptr;
+}
+
+void FileVersion::absorb(FileVersion& next) {
+  kept_.reserve(kept_.size() + next.kept_.size());
+  uint64_t taken = 0;
+  for (const auto& [number, page] : next.kept_) {
+    if (!page.is_spilled() && !kept_.contains(number)) taken += page.size();
+  }
+  kept_.merge(next.kept_);  // a page that both have stays here: it is the older one
+  kept_in_memory_ += taken;
+  next.kept_in_memory_ -= taken;
+  lost_ |= next.lost_;
+  next_ = std::move(next.next_);
+}
+
+void FileVersions::merge_unpinned() {
+  for (const std::weak_ptr<FileVersion>& older : older_) {
+    const std::shared_ptr<FileVersion> version = older.lock();
+    // The next version, if only the chain refers to it, can be pinned by nobody without the mutex.
+    while (version != nullptr && version->next_ != nullptr && version->next_.use_count() == 1) {
+      const std::shared_ptr<FileVersion> next = version->next_;
+      version->absorb(*next);
+    }
+  }
+  std::erase_if(older_, [](const std::weak_ptr<FileVersion>& version) { return version.expired(); });
+}
+
+void FileVersions::prepare_next(const CheckpointRecord& next) {
+  auto version = std::make_shared<FileVersion>(kept_total_);
+  version->record_ = next;  // so that the name needs no memory later
+  std::lock_guard lock(mutex_);
+  older_.reserve(older_.size() + 1);
+  prepared_ = std::move(version);
+}
+
+void FileVersions::record_changed() {
+  std::lock_guard lock(mutex_);
+  // A version never changes once it can be pinned: readers look at its record without a lock.
+  std::shared_ptr<FileVersion> version = std::move(prepared_);
+  if (version == nullptr) version = std::make_shared<FileVersion>(kept_total_);
+  version->record_ = file_->record();
+  older_.push_back(current_);
+  current_->is_replaced_ = true;
+  current_->next_ = version;
+  current_ = std::move(version);
+}
+
+}  // namespace dqlite::vfs

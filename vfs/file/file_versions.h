@@ -1,0 +1,171 @@
+// The states that a database file had at its checkpoints, for readers that began before the last one.
+//
+// A checkpoint overwrites pages in place. A reader whose snapshot is older still needs their old content
+// [V-A2]. So readers pin the FileVersion that they began on, and before a page is overwritten, its content is
+// kept with the pinned version: in memory, or beyond a limit in a spill file.
+//
+//   pinned version ──next_──▶ version ──next_──▶ current version
+//   old pages                 old pages          the file itself
+//
+// A page as of a version is the first one that is found along this chain, else that of the file. A pin keeps
+// the rest of the chain alive, and the last one to go frees it. Versions that nobody has pinned are merged
+// into the one before, so that each page is kept only once for a long reader.
+//
+// Scans that take long, as a backup does, pin nothing. They are PageKeepers, to which a checkpoint hands the
+// pages that they still need. No checkpoint waits for them, and they may take as long as they like.
+//
+// Threads: any thread calls `read`; one thread at a time calls `advance` and `replace`. The locks here come
+// last in the order of docs/architecture.md, but for `keeping_`, which is held while keepers are called.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "vfs/file/database_file.h"
+
+namespace dqlite::vfs {
+
+class FileVersion {
+ public:
+  using Total = std::shared_ptr<std::atomic<uint64_t>>;
+
+  explicit FileVersion(Total kept_total) : kept_total_(std::move(kept_total)) {}
+  ~FileVersion();
+  FileVersion(const FileVersion&) = delete;
+  FileVersion& operator=(const FileVersion&) = delete;
+
+  [[nodiscard]] const CheckpointRecord& record() const { return record_; }
+
+ private:
+  friend class FileVersions;
+  void forget_kept() {
+    kept_total_->fetch_sub(kept_in_memory_);
+    kept_in_memory_ = 0;
+    kept_.clear();
+  }
+  // Takes over the pages that `next` has kept, except those that are kept here, too: these are older. Called
+  // when nobody has pinned `next`. After an exception nothing has changed.
+  void absorb(FileVersion& next);
+
+  Total kept_total_;  // bytes of memory kept by all versions of one file
+  CheckpointRecord record_;
+  std::atomic<bool> is_replaced_{false};  // the file has left this version, or is about to
+  std::shared_ptr<FileVersion> next_;
+  std::unordered_map<uint32_t, PageImage> kept_;  // old content of pages that `next_` overwrote
+  uint64_t kept_in_memory_ = 0;                   // the part that is in memory
+  bool lost_ = false;  // the file was replaced as a whole, and its pages were not kept
+};
+
+using PinnedVersion = std::shared_ptr<const FileVersion>;
+
+// Somebody who reads the file as it is now, and takes the pages that he still needs before they are
+// overwritten. Called by the thread that changes the file, which must not be kept waiting.
+class PageKeeper {
+ public:
+  virtual ~PageKeeper() = default;
+  [[nodiscard]] virtual bool needs(uint32_t page_number) = 0;
+  // `page` is in canonical form. `fault`: why it is not what it should be, or ok.
+  virtual void keep(uint32_t page_number, ByteView page, const Status& fault) = 0;
+  // Called when another copy of the database replaces the file: the pages are gone.
+  virtual void lose() = 0;
+};
+
+class FileVersions {
+ public:
+  // Memory for the old pages that pinned versions need.
+  static constexpr uint64_t kMemoryLimit = 64 << 20;
+
+  explicit FileVersions(std::unique_ptr<DatabaseFile> file);
+
+  [[nodiscard]] PinnedVersion current() const;
+  // The file itself. `read` is what readers use: it knows about pages that are being overwritten.
+  [[nodiscard]] DatabaseFile& file() { return *file_; }
+  // Makes the state that the file's record describes the current version. Called after every change of the
+  // record, with the database's mutex held, in one step with the mark up to which frames are in the file: a
+  // reader's hold tells from the two together which old pages it needs.
+  void record_changed();
+
+  // Reads one page as of `version`, in canonical form. kBusy: another copy of the database replaced the file.
+  Status read(const FileVersion& version, uint32_t page_number, std::span<uint8_t> out);
+  // Reads consecutive pages, as many as `out` has room for; faster than one by one.
+  Status read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out);
+
+  // Runs DatabaseFile::checkpoint and keeps the old pages that pinned versions need.
+  //
+  // `older_pinned`: somebody may read, as of the present version or an older one, a snapshot from before this
+  // checkpoint; decided under the database's mutex. `is_present_pinned`: false if all of these pin an older
+  // version; then a page that was kept for them before need not be kept again.
+  //
+  // The present version stays the current one until `record_changed`, which needs no memory after this call.
+  Result<CheckpointCost> advance(const CheckpointRecord& next, const std::vector<PageImage>& pages,
+                                 bool older_pinned, std::chrono::steady_clock::time_point deadline,
+                                 bool is_present_pinned = true);
+
+  // Runs DatabaseFile::replace, with another copy of the database. Pinned versions are lost from the first
+  // overwritten page on. The present version stays the current one until `record_changed`.
+  using PageReader = std::function<Status(uint32_t page_number, std::span<uint8_t> out)>;
+  Result<CheckpointCost> replace(const CheckpointRecord& next, const PageReader& source,
+                                 std::chrono::steady_clock::time_point deadline);
+  // Replaces the file through DatabaseFile::take, with the same effect on versions.
+  Status take(const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes,
+              std::chrono::steady_clock::time_point deadline);
+  // Replaces only `pages`, in which the other copy differs from the file.
+  Result<CheckpointCost> replace_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages,
+                                       std::chrono::steady_clock::time_point deadline);
+
+  // Registers a keeper: it is asked about every page before a checkpoint overwrites it. False if another copy
+  // of the database is replacing the file at this moment.
+  bool add_keeper(PageKeeper& keeper);
+  // Returns when no call of the keeper is under way any more.
+  void remove_keeper(PageKeeper& keeper);
+
+  // Memory that old pages take.
+  [[nodiscard]] uint64_t kept_bytes() const { return kept_total_->load(); }
+
+ private:
+  // Returns the old content of a page, from `version` or the next later one that has it. Nothing: it was not
+  // overwritten.
+  [[nodiscard]] std::optional<PageImage> find_kept(const FileVersion& version, uint32_t page_number) const;
+
+  // True if the file was replaced as a whole since `version`.
+  [[nodiscard]] static bool is_lost(const FileVersion& version);
+  // True if none of these pages had been overwritten when they were read just before. Takes the mutex, which
+  // the two functions above need.
+  [[nodiscard]] bool were_in_place(const FileVersion& version, uint32_t first_page, size_t count) const;
+
+  // Merges versions that nobody has pinned into the one before: that keeps a page only once, however often it
+  // was overwritten since. Call with the mutex held.
+  void merge_unpinned();
+  // Keeps, with the current version, the old content of the pages that `next` overwrites or truncates.
+  Status keep_old_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages,
+                        bool is_present_pinned);
+  void give_to_keepers(const CheckpointRecord& next, const std::vector<PageImage>& pages);
+
+  // A function that moves the file, and calls `before_copy` before it overwrites anything.
+  using Replace = std::function<Result<CheckpointCost>(const std::function<void()>& before_copy)>;
+  Result<CheckpointCost> lose_present(const Replace& replace);
+
+  // True if a failed call left the file as it was.
+  [[nodiscard]] bool is_untouched() const { return file_->failure().is_ok(); }
+
+  // Allocates what `record_changed` needs: once the file is written, nothing may fail any more.
+  void prepare_next(const CheckpointRecord& next);
+
+  std::unique_ptr<DatabaseFile> file_;
+  FileVersion::Total kept_total_ = std::make_shared<std::atomic<uint64_t>>(0);
+  mutable std::mutex mutex_;  // guards the chain: current_, and next_, kept_ and lost_ of each version
+  std::shared_ptr<FileVersion> current_;
+  std::shared_ptr<FileVersion> prepared_;  // allocated for the next `record_changed`
+  // Versions before current_, ascending, as far as somebody has pinned them or one before them.
+  std::vector<std::weak_ptr<FileVersion>> older_;
+  std::mutex keeping_;  // guards keepers_, also while they are called; taken before mutex_
+  std::vector<PageKeeper*> keepers_;
+};
+
+}  // namespace dqlite::vfs

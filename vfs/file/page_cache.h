@@ -1,0 +1,62 @@
+// A cache of database pages in memory, for all connections of the process: a page that the cache of one
+// SQLite connection has no room for costs a copy, instead of a system call and a checksum.
+//
+// An entry is found by page number and hash. So a page that a checkpoint replaced is never found again, and
+// nothing needs to be invalidated. Each page has one slot, which it takes from another page only if it is
+// missed twice in a row: a scan of a large file changes nothing. Any thread.
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <mutex>
+#include <span>
+#include <vector>
+
+#include "codec/bytes.h"
+
+namespace dqlite::vfs {
+
+class PageCache {
+ public:
+  static constexpr size_t kMaxBytes = 16 << 20;  // of pages
+
+  // The cache of this process.
+  static PageCache& shared();
+
+  // False if the page is not there. `file`: a number that no other file of the process ever has.
+  bool read(uint64_t file, uint32_t page_number, uint64_t hash, std::span<uint8_t> out);
+  // Called with a page that `read` did not find. `hash` is its codec::page_hash.
+  void missed(uint64_t file, uint32_t page_number, uint64_t hash, ByteView page);
+  // Drops the pages of a file that is closed.
+  void forget(uint64_t file);
+  [[nodiscard]] size_t size_bytes() const { return size_bytes_; }
+
+ private:
+  static constexpr size_t kPlaces = kMaxBytes / 4096;
+  static constexpr size_t kLocks = 64;
+
+  struct Key {
+    uint64_t file = 0;
+    uint32_t page_number = 0;
+    bool operator==(const Key&) const = default;
+  };
+  struct Place {
+    Key held;
+    uint64_t hash = 0;
+    std::vector<uint8_t> page;
+    Key missed;  // the last one
+  };
+  struct alignas(64) Lock {
+    std::mutex mutex;  // guards every kLocks-th place
+  };
+
+  // Neighbours in a file have different slots.
+  static size_t place_of(const Key& key) { return (key.file * 1021 + key.page_number) % kPlaces; }
+
+  std::vector<Place> places_{kPlaces};
+  std::array<Lock, kLocks> locks_;
+  std::atomic<size_t> size_bytes_{0};
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,94 @@
+// The files of a node, as its databases use them: an interface over the operating system, behind which tests
+// inject faults.
+//
+// raft/log/disk.h is the counterpart for the Raft log. The two are separate because `vfs` and `raft` do not
+// include each other, and because databases need what SQLite's locking asks for: open-file-description locks,
+// and one descriptor per inode that stays open as long as the process runs [V-C6].
+//
+// All calls block. Several threads may read a file at once.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "codec/bytes.h"
+
+namespace dqlite::vfs {
+
+// Identity, size and time of the last change of a file: tells without reading it whether it is as it was.
+struct FileInfo {
+  uint64_t device = 0;
+  uint64_t inode = 0;
+  uint64_t size_bytes = 0;
+  int64_t changed_ns = 0;  // ctime
+  bool operator==(const FileInfo&) const = default;
+};
+
+enum class LockKind : uint8_t { kNone, kRead, kWrite };
+
+class DataFile {
+ public:
+  virtual ~DataFile() = default;
+  // Returns fewer bytes than asked for only at the end of the file.
+  virtual Result<size_t> read(uint64_t offset, std::span<uint8_t> out) = 0;
+  virtual Status write(uint64_t offset, ByteView bytes) = 0;
+  virtual Status truncate(uint64_t size) = 0;
+  // Syncs data and size. A failure is final: the kernel may have dropped the pages, so every later call
+  // fails, too.
+  virtual Status sync() = 0;
+  // Write-back ahead of `sync`: `begin_write_back` starts writing dirty pages to the disk, and waits for
+  // those of the call before. Callers that write much call it every kWriteBackBytes. Then the final `sync` is
+  // short, and the small writes of the Raft log do not queue behind a lot of data. Best effort: a failure
+  // shows in the next `sync`.
+  static constexpr uint64_t kWriteBackBytes = 256 << 10;
+  virtual void begin_write_back() {}
+  virtual Result<FileInfo> info() = 0;
+  // Drops the file from the page cache, so that the next reads come from the disk. Best effort.
+  virtual void forget_cached() {}
+  // True if this process or another one has the file open apart from this object, and where the system cannot
+  // tell.
+  virtual bool is_open_elsewhere() = 0;
+  // Sets this descriptor's lock on a byte range without waiting: kBusy if a conflicting lock is in the way.
+  // The lock survives when other descriptors of the file are closed.
+  virtual Status lock(uint64_t offset, uint64_t length, LockKind kind) = 0;
+  // Gives the file at `path` the owner and the permissions of this one, which may have been unlinked.
+  virtual Status copy_owner_to(const std::string& path) = 0;
+};
+
+class Files {
+ public:
+  virtual ~Files() = default;
+  // Opens a database file: returns the same object for the same inode, and never closes its descriptor
+  // [V-C6].
+  virtual Result<std::shared_ptr<DataFile>> open_database(const std::string& path, bool create) = 0;
+  // Opens any other file of the node, whose descriptor is closed with the object. `create` truncates an
+  // existing file.
+  virtual Result<std::shared_ptr<DataFile>> open(const std::string& path, bool create) = 0;
+  // Creates a file, or returns kRefused if it exists. kFull also means that descriptors or kernel memory have
+  // run out: like disk space, they may be there again later.
+  virtual Result<std::shared_ptr<DataFile>> create_new(const std::string& path) = 0;
+  virtual Result<bool> exists(const std::string& path) = 0;
+  // Describes a file without opening it; kNotFound if there is none.
+  virtual Result<FileInfo> look(const std::string& path) = 0;
+  virtual Result<std::vector<std::string>> list(const std::string& directory) = 0;
+  virtual Status make_directory(const std::string& path) = 0;
+  virtual Status rename(const std::string& from, const std::string& to) = 0;
+  // Gives `to` the owner and the permissions of `from`.
+  virtual Status copy_owner(const std::string& from, const std::string& to) = 0;
+  // Renames like `rename`, but returns kRefused if `to` exists, and leaves that file alone.
+  virtual Status rename_new(const std::string& from, const std::string& to) = 0;
+  virtual Status remove(const std::string& path) = 0;  // ok if there is no such file
+  // kUnsupported: the file system cannot sync directories; kRefused: the directory may not be read.
+  virtual Status sync_directory(const std::string& path) = 0;
+  // Returns how much more this process may store on the file system of `path`; a quota may allow less.
+  virtual Result<uint64_t> free_bytes(const std::string& path) = 0;
+  // Closes every descriptor that this object still holds. Called in a forked child.
+  virtual void close_after_fork() = 0;
+};
+
+Files& posix_files();
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,204 @@
+// The write-ahead log of one database, in memory: all frames that are newer than the database file. Only the
+// pages of large transactions are in spill files (vfs/pages/page.h). Guarded by the database's mutex.
+//
+// The newest frames may belong to proposals: transactions that were proposed to the cluster and are not
+// committed yet. The tip is the state after the last of them. Proposals are committed one by one, the oldest
+// first. If one is withdrawn, so are all after it.
+//
+//   1 2 3 | 4 5 | 6 7 8 | 9      frames; those from 6 on belong to two proposals
+//       ^     ^           ^
+//     file  newest       tip      frames up to 3 are in the file
+//
+// Frames are numbered by a sequence that goes on as long as the process runs; only the numbers of withdrawn
+// frames are used again. Each connection counts its own frames from 1: the sequence minus an offset.
+//
+// Frames that no reader can see are freed, also between others that stay. So a long read transaction, or a
+// checkpoint that cannot be made, takes memory for the pages that differ, and not for everything that is
+// written.
+//
+// The content of a page at the newest commit is defined here alone, for encoding, decoding, hashing and
+// checkpoints [A4]: a commit that leaves N pages removes all versions of the pages above N, and a page that
+// comes back into range is zeros and has no previous version until it is written.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <vector>
+
+#include "vfs/pages/newest_frames.h"
+#include "vfs/pages/page.h"
+
+namespace dqlite::vfs {
+
+// The state of a database right after a log entry or a proposal.
+struct CommitMark {
+  // The `index` of a proposal that is not known to be a log entry yet.
+  static constexpr uint64_t kProposed = UINT64_MAX;
+
+  uint64_t sequence = 0;  // of its last frame
+  uint64_t index = 0;     // of the log entry
+  uint64_t term = 0;
+  uint32_t page_count = 0;
+  uint64_t checksum = 0;  // rolling
+  // Id of the proposal of this process that became the entry, or may become it; 0: the entry is another
+  // node's.
+  uint64_t proposal = 0;
+  bool changes_schema = false;  // known only for proposals
+
+  [[nodiscard]] bool is_proposed() const { return index == kProposed; }
+};
+
+class MemoryWal {
+ public:
+  enum class Place : uint8_t {
+    kFrame,  // in `page`
+    kZeros,  // in range, and not written since it came into range
+    kFile,   // in the file, as of the last checkpoint
+    kNone,   // above the end of the database
+  };
+  struct Found {
+    Place place = Place::kNone;
+    PageImage page;
+  };
+
+  // Drops all frames. `base` is the state of the file; frames up to its sequence count as being in the file.
+  void reset(const CommitMark& base);
+
+  // Adds the frames of one transaction in the order in which SQLite wrote them. A page may come twice: the
+  // later frame counts. A transaction that changes the size of the database has a frame of page 1, where the
+  // size is stored. `mark.index` tells a proposal from a commit; a commit may follow only commits. After an
+  // exception the frames are as before, but `last_change` may have forgotten changes whose frames are not
+  // held.
+  void append(const std::vector<PageImage>& frames, CommitMark mark);
+  // Turns the oldest proposal into a commit, as this log entry.
+  void commit_oldest(uint64_t index, uint64_t term);
+  // Removes a proposal and all after it. False if it is not there.
+  bool withdraw(uint64_t proposal);
+
+  // The newest commit; proposals may follow it.
+  [[nodiscard]] const CommitMark& newest() const { return marks_[marks_.size() - 1 - proposed_]; }
+  [[nodiscard]] const CommitMark& tip() const { return marks_.back(); }
+  [[nodiscard]] const CommitMark& oldest_proposed() const { return marks_[marks_.size() - proposed_]; }
+  [[nodiscard]] bool has_proposed() const { return proposed_ != 0; }
+  [[nodiscard]] bool has_proposed_schema() const;
+  // True if a proposal changed the page.
+  [[nodiscard]] bool is_proposed(uint32_t page_number) const {
+    return newest_frames_.of(page_number) > newest().sequence;
+  }
+  // Sequence of the frame that changed the page last, whether that frame is still held or not; 0: the page
+  // has not changed since any state that is still read.
+  [[nodiscard]] uint64_t last_change(uint32_t page_number) const { return newest_frames_.of(page_number); }
+  // The newest frame of a page in (after, until], where `until` is a state that is still read. An image of
+  // page 0 if there is none.
+  [[nodiscard]] PageImage newest_between(uint32_t page_number, uint64_t after, uint64_t until) const;
+  // The newest commit whose log entry is at or below `index`; the state of the file if there is none.
+  [[nodiscard]] const CommitMark& newest_at(uint64_t index) const;
+  // Frames at or below this sequence are in the file.
+  [[nodiscard]] uint64_t checkpointed() const { return marks_.front().sequence; }
+  [[nodiscard]] uint64_t frame_count() const {
+    return position(newest().sequence + 1) - position(checkpointed() + 1);
+  }
+  // Bytes of all frames, in memory and in spill files.
+  [[nodiscard]] uint64_t size_bytes() const { return frame_bytes_; }
+  [[nodiscard]] uint64_t memory_bytes() const { return memory_bytes_; }
+  // Bytes of the frames that no checkpoint has moved to the file yet.
+  [[nodiscard]] uint64_t pending_bytes() const {
+    return frames_.empty() ? 0 : frame_count() * frames_.back().image.size();
+  }
+
+  // False for frames that were released, thinned out or withdrawn, or dropped by `reset`.
+  [[nodiscard]] bool holds(uint64_t sequence) const {
+    const size_t at = position(sequence);
+    return at < frames_.size() && frames_[at].sequence == sequence;
+  }
+  [[nodiscard]] const PageImage& frame(uint64_t sequence) const { return frames_[position(sequence)].image; }
+  // Fills `out` with the page numbers of the frames in (from, to], where `to` is a state that is still read;
+  // 0 for frames that were thinned out. There are none if `to` is below `from`, which was a tip that has been
+  // withdrawn. False if frames were released, or dropped by `reset`.
+  bool page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) const;
+  // Finds the content of a page as of `mark`, which is the newest commit or newer.
+  [[nodiscard]] Found find(uint32_t page_number, const CommitMark& mark) const;
+  // The pages that a checkpoint at `mark` writes, ascending: those that may differ from the file's. Spilled
+  // pages are not read.
+  [[nodiscard]] std::vector<PageImage> changes_until(const CommitMark& mark) const;
+
+  // Computes `changes_until` for a large WAL without holding the mutex for long: frames are copied some at a
+  // time, and sorted without the mutex. No checkpoint may end before all are copied.
+  class Excerpt;
+
+  // Notes that the file is at `mark`. Frames stay readable until `release`.
+  void checkpointed_at(const CommitMark& mark);
+  // Frees frames at or below `sequence`, which nobody reads any more, but none that is not in the file yet.
+  void release(uint64_t sequence);
+
+  // What one reader sees: the newest frame of each page in (from, to], and the file for all other pages.
+  struct Sight {
+    uint64_t from = 0;
+    uint64_t to = 0;
+  };
+  // Frees frames that neither these readers see, nor anybody who begins to read later. Frames after
+  // `all_after` stay.
+  void thin_out(const std::vector<Sight>& sights, uint64_t all_after);
+  // Commits below this sequence may lack frames: no reader may begin there, and no checkpoint may end there.
+  [[nodiscard]] uint64_t whole_since() const { return whole_since_; }
+
+  // Moving frames to a spill file: `oldest_in_memory` returns the oldest ones, about `bytes` in total, and
+  // `replace` puts their spilled copies in their place, as far as they are still held.
+  struct Numbered {
+    uint64_t sequence = 0;
+    PageImage image;
+  };
+  [[nodiscard]] std::vector<Numbered> oldest_in_memory(uint64_t bytes) const;
+  void replace(const std::vector<Numbered>& spilled);
+
+ private:
+  static constexpr uint64_t kNever = UINT64_MAX;
+
+  struct Frame {
+    PageImage image;
+    uint64_t sequence = 0;
+    uint64_t replaced = kNever;  // by the frame of this sequence, of the same page
+    // True if the transaction itself ended with fewer pages: SQLite wrote the page early and truncated the
+    // database later. Such a frame is no version of the page.
+    bool above_end = false;
+  };
+
+  // Index in frames_ of the first frame at or above `sequence`.
+  [[nodiscard]] size_t position(uint64_t sequence) const;
+  void append_frame(const PageImage& image, uint64_t sequence, bool above_end);
+  void forget_size(const PageImage& image);
+  void cut_frames(uint64_t last);
+  [[nodiscard]] uint64_t newest_frame(uint32_t page_number, uint64_t until) const;
+  // True if a commit up to `until` cut the page off after it was written at `sequence`.
+  [[nodiscard]] static bool cut_off(const std::vector<CommitMark>& shrinks, uint32_t page_number,
+                                    uint64_t sequence, uint64_t until);
+
+  std::deque<Frame> frames_;  // ascending, without gaps but for frames that were thinned out
+  uint64_t first_ = 1;        // all below were released
+  uint64_t whole_since_ = 0;
+  uint64_t frame_bytes_ = 0;
+  uint64_t memory_bytes_ = 0;     // the part of frame_bytes_ that is in memory
+  std::deque<CommitMark> marks_;  // marks_.front() is the file's state
+  size_t proposed_ = 0;           // number of proposals at the end of marks_
+  NewestFrames newest_frames_;
+  // Commits and proposals after the checkpoint that made the database smaller.
+  std::vector<CommitMark> shrinks_;
+};
+
+class MemoryWal::Excerpt {
+ public:
+  Excerpt(const MemoryWal& wal, const CommitMark& mark);
+  // Copies up to `most` more frames. False if those were the last ones.
+  bool copy_more(const MemoryWal& wal, size_t most);
+  // The result of `changes_until`.
+  [[nodiscard]] std::vector<PageImage> changes() const;
+
+ private:
+  const CommitMark mark_;
+  const uint64_t checkpointed_;
+  const uint32_t pages_in_file_;
+  const std::vector<CommitMark> shrinks_;
+  std::vector<Frame> frames_;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,46 @@
+// A temporary file for pages that are too many for memory: frames of a large transaction on their way from
+// SQLite or the Raft log to the database file, and old pages that readers need after a large checkpoint.
+//
+//   dqlite-node/spill-<n>     the page of slot i at i times the page size, no header
+//
+// The file is unlinked before the first page is written, so the kernel frees it when the last PageImage that
+// refers to it is gone, or the process ends. `sweep` removes a name that a crash left in between.
+//
+// The file is never synced: after a crash its pages come again from the Raft log. The hash of each page is
+// kept in memory, so a rotten page is found when it is read, and is never served.
+//
+// One thread creates and writes a file; afterwards any thread may read it.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "vfs/os/files.h"
+
+namespace dqlite::vfs {
+
+class SpillFile {
+ public:
+  // `directory`: the node's.
+  static Result<std::shared_ptr<SpillFile>> create(Files& files, const std::string& directory,
+                                                   uint32_t page_size);
+  // Removes files that a crash left behind. Called when a node starts.
+  static Status sweep(Files& files, const std::string& directory);
+
+  // Replaces what the slot holds, if anything. kFull: there is no disk space.
+  Status write(uint32_t slot, uint32_t page_number, ByteView page);
+  Status read(uint32_t slot, uint32_t page_number, std::span<uint8_t> out) const;
+  [[nodiscard]] uint64_t hash(uint32_t slot) const { return hashes_[slot]; }
+  [[nodiscard]] uint32_t page_size() const { return page_size_; }
+
+ private:
+  SpillFile(std::shared_ptr<DataFile> file, uint32_t page_size)
+      : file_(std::move(file)), page_size_(page_size) {}
+
+  const std::shared_ptr<DataFile> file_;
+  const uint32_t page_size_;
+  std::vector<uint64_t> hashes_;  // by slot
+};
+
+}  // namespace dqlite::vfs

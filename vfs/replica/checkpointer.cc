@@ -1,0 +1,276 @@
+#include "vfs/replica/checkpointer.h"
+
+#include <algorithm>
+#include <new>
+
+#include "codec/base/clock.h"
+#include "codec/base/large_blocks.h"
+#include "codec/base/log_queue.h"
+#include "codec/base/patient_memory.h"
+#include "codec/base/thread.h"
+#include "codec/command.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::vfs {
+
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+
+namespace {
+
+// How long one attempt waits until stock SQLite does not read the file any more.
+constexpr milliseconds kLockWait{500};
+// Pause before the next attempt. A request may be applied before `Replicator::durable_index` shows its entry.
+constexpr milliseconds kDurableWait{2};
+// A proposal that got lost is made again after this time.
+constexpr std::chrono::seconds kProposalLife{5};
+// Under load a checkpoint is due every second. Memory that is kept for the next one is freed when there was
+// none for this time.
+constexpr std::chrono::seconds kMemoryIsKept{3};
+
+PendingFrames pending_frames(DatabaseSet& databases) {
+  PendingFrames sum;
+  for (Database* database : databases.databases()) {
+    sum.frames += database->wal_frames();
+    sum.bytes += database->pending_bytes();
+  }
+  return sum;
+}
+
+}  // namespace
+
+Checkpointer::Checkpointer(DatabaseSet& databases, Replicator& replicator)
+    : databases_(databases), replicator_(replicator) {
+  thread_ = base::start_thread("dqlite-ckpt", [this] { run(); });
+}
+
+Checkpointer::~Checkpointer() {
+  stop();
+}
+
+void Checkpointer::end() {
+  std::lock_guard lock(mutex_);
+  stopping_ = true;
+  wake_.notify_all();
+  done_.notify_all();
+}
+
+void Checkpointer::stop() {
+  end();
+  if (thread_.joinable()) thread_.join();
+}
+
+void Checkpointer::request(uint64_t index) {
+  std::lock_guard lock(mutex_);
+  requested_ = std::max(requested_, index);
+  wake_.notify_all();
+}
+
+void Checkpointer::frames_published(uint64_t frames, uint64_t bytes) {
+  bool first = frames > 0 && !armed_;
+  bool due = CheckpointSchedule::are_many({frames, bytes}) && !due_known_;
+  if (!first && !due) return;
+  std::lock_guard lock(mutex_);
+  if (first) arm(steady_clock::now());
+  if (due) due_known_ = true;
+  wake_.notify_all();
+}
+
+void Checkpointer::arm(Time now) {
+  if (armed_) return;
+  armed_ = true;
+  schedule_.frames_wait_since(now);
+}
+
+void Checkpointer::file_lost() {
+  std::lock_guard lock(mutex_);
+  is_file_lost_ = true;
+  wake_.notify_all();
+}
+
+void Checkpointer::leadership_gained() {
+  std::lock_guard lock(mutex_);
+  proposed_ = false;
+  wake_.notify_all();
+}
+
+Checkpointer::Time Checkpointer::next_wake(Time now) const {
+  if (requested_ > report_.index) return retry_at_;
+  if (!armed_ || databases_.write_term() == 0) return Time::max();
+  if (proposed_) return proposed_at_ + kProposalLife;
+  return schedule_.next_look(due_known_, now);
+}
+
+void Checkpointer::propose_if_due(Time now) {
+  {
+    std::lock_guard lock(mutex_);
+    if (!armed_ || databases_.write_term() == 0) return;
+    if (proposed_ && now < proposed_at_ + kProposalLife) return;
+  }
+  PendingFrames pending = pending_frames(databases_);
+  const uint64_t newest = databases_.applied_point().index;
+  const Result<uint64_t> free = databases_.files().free_bytes(databases_.paths().directory);
+  {
+    std::lock_guard lock(mutex_);
+    if (free) schedule_.set_free_bytes(*free);
+    schedule_.look(newest, now);
+    if (!schedule_.is_due(pending, now)) {
+      // The frames that made it due were checkpointed meanwhile. Without this the thread would look again at
+      // once.
+      if (!CheckpointSchedule::are_many(pending)) due_known_ = false;
+      return;
+    }
+    proposed_ = true;
+    proposed_at_ = now;
+    schedule_.proposed(now);
+  }
+  ReplicatedProposal proposal;
+  proposal.id = Committer::next_proposal_id();
+  proposal.payload = std::make_shared<const Bytes>(codec::encode(codec::Command(codec::Checkpoint{})));
+  replicator_.propose(std::move(proposal));
+}
+
+Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
+  Time begin = steady_clock::now();
+  CheckpointReport report;
+  // Entries that are durable but not applied yet are in no frame, so a later request for them must not count
+  // as done. A request arrives while its own entry, which changes nothing, is being applied: so that one
+  // counts as applied.
+  uint64_t applied = std::max(databases_.applied_point().index, requested);
+  const uint64_t durable = std::min(replicator_.durable_index(), applied);
+  report.index = durable;
+  Status failure;
+  for (Database* database : databases_.databases()) {
+    Result<DatabaseCheckpoint> done = database->checkpoint(durable, steady_clock::now() + kLockWait);
+    if (!done) {
+      if (failure.is_ok()) failure = done.status();
+      continue;
+    }
+    report.index = std::min(report.index, done->index);
+    report.pages += done->cost.pages;
+    report.bytes += done->cost.bytes;
+  }
+  report.duration_us =
+      std::chrono::duration_cast<std::chrono::microseconds>(steady_clock::now() - begin).count();
+  if (report.pages > 0) replicator_.checkpoint_done();
+  if (!failure) return failure;
+  return report;
+}
+
+void Checkpointer::run() {
+  base::wait_for_memory();
+  while (true) {
+    try {
+      return work();
+    } catch (const std::bad_alloc&) {
+      // The request is still there, and is tried again.
+      std::unique_lock lock(mutex_);
+      retry_at_ = steady_clock::now() + kRetryInterval;
+      if (wake_.wait_for(lock, kRetryInterval, [this] { return stopping_; })) return;
+    }
+  }
+}
+
+void Checkpointer::work() {
+  Time last_attempt{};
+  std::unique_lock lock(mutex_);
+  while (!stopping_) {
+    if (is_file_lost_) {
+      is_file_lost_ = false;
+      lock.unlock();
+      for (Database* database : databases_.databases()) database->bring_back();
+      lock.lock();
+      continue;
+    }
+    Time now = steady_clock::now();
+    if (requested_ > report_.index && now >= retry_at_) {
+      uint64_t requested = requested_;
+      // Frames that are published from here on are reported again.
+      armed_ = false;
+      due_known_ = false;
+      begun_++;
+      lock.unlock();
+      Result<CheckpointReport> result = attempt(requested);
+      PendingFrames left = pending_frames(databases_);
+      lock.lock();
+      ended_ = begun_;
+      last_attempt = now = steady_clock::now();
+      if (left.frames > 0) arm(now);
+      if (CheckpointSchedule::are_many(left)) due_known_ = true;
+      if (result) {
+        if (!reached_) {
+          // The durable index was below the request, or readers were in the way: both attempts together carry
+          // it out.
+          result->pages += report_.pages;
+          result->bytes += report_.bytes;
+          result->duration_us += report_.duration_us;
+        }
+        report_ = *result;
+        reached_ = report_.index >= requested;
+        if (reached_) completed_++;
+        waiting_for_.clear();
+        proposed_ = false;
+        retry_at_ = now + kDurableWait;
+      } else {
+        // The verifier finds out whether the copy is rotten, and where. It is asked once for each failure.
+        const bool is_rotten = result.status().code() == Code::kCorrupt;
+        if (is_rotten && waiting_for_ != result.status().sentence()) databases_.verifier().suspect();
+        waiting_for_ = result.status().sentence();
+        base::queue_log(waiting_for_);
+        retry_at_ = now + kRetryInterval;
+      }
+      done_.notify_all();
+      continue;
+    }
+    lock.unlock();
+    propose_if_due(now);
+    if (now >= last_attempt + kMemoryIsKept) base::give_back_kept_blocks();
+    lock.lock();
+    if (stopping_) return;
+    if (is_file_lost_) continue;
+    Time wake = next_wake(now);
+    if (base::kept_block_bytes() > 0) wake = std::min(wake, now + kMemoryIsKept);
+    if (wake == Time::max()) {
+      wake_.wait(lock);
+    } else {
+      wake_.wait_until(lock, wake);
+    }
+  }
+}
+
+Result<CheckpointReport> Checkpointer::wait(uint64_t index, Deadline deadline) {
+  std::unique_lock lock(mutex_);
+  done_.wait_until(lock, deadline, [&] { return report_.index >= index || stopping_; });
+  if (report_.index >= index) return report_;
+  if (stopping_)
+    return Status(Code::kBusy, "the checkpoint is not carried out on this node: it is being ended");
+  return Status(Code::kTimeout, "the checkpoint is not carried out yet on this node" +
+                                    (waiting_for_.empty() ? std::string() : ": " + waiting_for_));
+}
+
+void Checkpointer::try_all(uint64_t index, Deadline deadline) {
+  std::unique_lock lock(mutex_);
+  requested_ = std::max(requested_, index);
+  retry_at_ = {};
+  const uint64_t next = begun_ + 1;
+  wake_.notify_all();
+  done_.wait_until(lock, deadline, [&] { return ended_ >= next || report_.index >= index || stopping_; });
+}
+
+std::string Checkpointer::waiting_for() {
+  std::lock_guard lock(mutex_);
+  return waiting_for_;
+}
+
+void Checkpointer::set_quiet(Time::duration quiet) {
+  std::lock_guard lock(mutex_);
+  schedule_.set_quiet(quiet);
+  wake_.notify_all();
+}
+
+uint64_t Checkpointer::completed() {
+  std::lock_guard lock(mutex_);
+  return completed_;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,99 @@
+// Finds out when checkpoints are due, and carries them out on a thread of its own.
+//
+// On the leader it proposes a checkpoint when one is due (checkpoint_schedule.h). On every node it carries
+// out those that committed entries ask for, while commits, reads and the applier go on. A checkpoint that has
+// to wait for a reader or for stock SQLite is tried again every second, and `waiting_for` says why.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <condition_variable>
+#include <mutex>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "codec/base/status.h"
+#include "vfs/commit/replicator.h"
+#include "vfs/replica/checkpoint_schedule.h"
+
+namespace dqlite::vfs {
+
+class Database;
+class DatabaseSet;
+
+struct CheckpointReport {
+  uint64_t index = 0;  // every database file holds its entries up to here
+  uint64_t pages = 0;  // written
+  uint64_t bytes = 0;  // to journals and files
+  int64_t duration_us = 0;
+};
+
+class Checkpointer {
+ public:
+  using Time = CheckpointSchedule::Time;
+
+  static constexpr std::chrono::seconds kRetryInterval{1};
+
+  Checkpointer(DatabaseSet& databases, Replicator& replicator);
+
+  // Ends the thread after the step that it is in, and waits for that. Called before destruction.
+  void stop();
+  // Ends the thread without waiting for it, where the object has to stay.
+  void end();
+  ~Checkpointer();
+
+  // --- the applier thread ---
+  void request(uint64_t index);
+  void frames_published(uint64_t frames, uint64_t bytes);
+  void leadership_gained();  // this node proposes checkpoints from then on
+
+  // --- any thread ---
+  // Called when a database file was deleted: this thread writes it anew.
+  void file_lost();
+  // Waits until every database file holds its entries up to `index`. kTimeout: the sentence says what is in
+  // the way. kBusy: the node is ending, and another wait would be in vain.
+  Result<CheckpointReport> wait(uint64_t index, Deadline deadline);
+  // Tries a checkpoint of every database once, also if one of them is known not to reach `index`.
+  void try_all(uint64_t index, Deadline deadline);
+  // Says what the newest attempt had to wait for; empty: nothing.
+  [[nodiscard]] std::string waiting_for();
+  [[nodiscard]] uint64_t completed();  // checkpoints since the start
+  // See CheckpointSchedule::set_quiet.
+  void set_quiet(Time::duration quiet);
+
+ private:
+  void run();
+  void work();  // returns when it is stopped, throws when memory runs out
+  // Tries a checkpoint of every database once. Returns the index that all have reached.
+  Result<CheckpointReport> attempt(uint64_t requested);
+  void arm(Time now);  // call with mutex_ held
+  void propose_if_due(Time now);
+  [[nodiscard]] Time next_wake(Time now) const;  // call with mutex_ held
+
+  DatabaseSet& databases_;
+  Replicator& replicator_;
+  // Read without the mutex for speed, changed under it.
+  std::atomic<bool> armed_{false};      // frames wait for a checkpoint, and the thread knows
+  std::atomic<bool> due_known_{false};  // there are many of them, and the thread knows
+  std::mutex mutex_;                    // guards everything below
+  std::condition_variable wake_;
+  std::condition_variable done_;
+  uint64_t requested_ = 0;
+  CheckpointReport report_;
+  bool reached_ = true;  // report_ covers what was requested then
+  std::string waiting_for_;
+  uint64_t completed_ = 0;
+  bool is_file_lost_ = false;
+  uint64_t begun_ = 0;  // attempts
+  uint64_t ended_ = 0;
+  Time retry_at_{};
+  CheckpointSchedule schedule_;
+  Time proposed_at_{};
+  bool proposed_ = false;  // a checkpoint was proposed, and is not carried out yet
+  bool stopping_ = false;
+  std::thread thread_;
+};
+
+}  // namespace dqlite::vfs

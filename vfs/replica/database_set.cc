@@ -1,0 +1,467 @@
+#include "vfs/replica/database_set.h"
+
+#include <algorithm>
+
+#include "codec/base/clock.h"
+#include "codec/command.h"
+#include "vfs/commit/change_codec.h"
+#include "vfs/pages/spill_file.h"
+#include "vfs/replica/snapshot.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// Attempts to create a database whose file another program has locked; each waits for half a second.
+constexpr int kCreateAttempts = 60;
+// How often a write that waits for a leader looks whether another node leads.
+constexpr std::chrono::milliseconds kWatch{100};
+// How long a call waits here before it waits in the host's busy handler.
+constexpr std::chrono::milliseconds kMomentHere{5};
+// How long the replacement of a file waits until stock SQLite does not read it any more.
+constexpr std::chrono::seconds kInstallPatience{5};
+
+// True if a change could not be decoded because of this node's copy: it is not the one that the change stands
+// on, or a page of it cannot be read.
+bool is_about_the_copy(const Status& status) {
+  return status.code() == Code::kCorrupt || status.code() == Code::kIo;
+}
+
+// Returns when the first caller began to wait, which is `now` if none did before.
+Deadline first_of(std::atomic<Deadline>& waiting_since, Deadline now) {
+  Deadline first = Deadline::min();
+  return waiting_since.compare_exchange_strong(first, now) ? now : first;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths paths) {
+  std::unique_ptr<DatabaseSet> set(new DatabaseSet(files, std::move(paths)));
+  if (Status status = SpillFile::sweep(files, set->paths_.node_directory); !status) return status;
+  Result<std::vector<uint64_t>> ids = DatabaseFile::list(files, set->paths_.node_directory);
+  if (!ids) return ids.status();
+  for (uint64_t id : *ids) {
+    Result<std::unique_ptr<DatabaseFile>> file =
+        DatabaseFile::open(files, set->paths_.directory, set->paths_.node_directory, id);
+    if (!file) return file.status();
+    std::string name = (*file)->record().name;
+    if (set->databases_.contains(name)) {
+      return Status(Code::kCorrupt,
+                    "two checkpoint records in " + set->paths_.node_directory + " speak of " + name);
+    }
+    set->databases_[name] = std::make_unique<Database>(name, std::move(*file));
+  }
+  if (Status status = finish_installation(*set); !status) return status;
+  return set;
+}
+
+void DatabaseSet::attach(Replicator& replicator) {
+  replicator_ = &replicator;
+  committer_ = std::make_unique<Committer>(replicator, write_term_, limits_);
+  for (Database* database : databases()) watch(*database);
+  checkpointer_ = std::make_unique<Checkpointer>(*this, replicator);
+}
+
+bool DatabaseSet::waited_in_vain(std::chrono::milliseconds patience) {
+  if (replicator_->is_caught_up()) return false;
+  const Deadline now = Clock::now();
+  const Deadline first = first_of(first_wait_, now);
+  const Standing standing = replicator_->standing();
+  const bool is_led = standing == Standing::kLeader || standing == Standing::kFollower;
+  const Deadline deadline = (is_led ? now : first) + patience;
+  return deadline > now && !replicator_->wait_caught_up(deadline);
+}
+
+Status DatabaseSet::has_state(Database& database) {
+  if (database.committed().mark.page_count != 0 || !replicator_->awaits_first_state()) return Status::ok();
+  const std::string in_the_way = replicator_->standing() == Standing::kJoining ? replicator_->fault() : "";
+  return {Code::kBusy, "this node joins a cluster and has not got its data yet" +
+                           (in_the_way.empty() ? "" : ": " + in_the_way)};
+}
+
+bool DatabaseSet::may_lead_soon() {
+  const Standing standing = replicator_->standing();
+  return write_term() == 0 && (standing == Standing::kLeaderless || standing == Standing::kLeader);
+}
+
+void DatabaseSet::wait_for_leader(std::chrono::milliseconds patience, const HostPatience& host) {
+  if (!may_lead_soon()) return leaderless_.store(Deadline::min());
+  const Deadline now = Clock::now();
+  const Deadline deadline = first_of(leaderless_, now) + patience;
+  await_leader(std::min(deadline, now + kMomentHere));
+  while (may_lead_soon() && Clock::now() < deadline && host()) {
+  }
+  await_leader(deadline);
+}
+
+void DatabaseSet::await_leader(Deadline deadline) {
+  while (may_lead_soon() && Clock::now() < deadline) {
+    if (!replicator_->wait_leader(deadline)) return;
+    // If this node is the leader, it may write when the first entry of its term is applied, unless another
+    // one takes over before.
+    std::unique_lock lock(leading_);
+    led_.wait_until(lock, std::min(deadline, Clock::now() + kWatch), [this] { return !may_lead_soon(); });
+  }
+}
+
+// Rotten pages are found by whoever reads them: a connection, the applier, a checkpoint, a snapshot, a backup
+// or a verification.
+void DatabaseSet::watch(Database& database) {
+  database.versions().file().watch_rot([this, &database](uint32_t page_number, const Status& fault) {
+    repairer_.begin(database, page_number, fault);
+  });
+  database.watch_place([this] { checkpointer_->file_lost(); });
+}
+
+Database* DatabaseSet::find_name(const std::string& name) {
+  std::lock_guard lock(mutex_);
+  auto found = databases_.find(name);
+  return found == databases_.end() ? nullptr : found->second.get();
+}
+
+Database* DatabaseSet::find_id(uint64_t id) {
+  for (Database* database : databases()) {
+    if (database->id() == id) return database;
+  }
+  return nullptr;
+}
+
+std::vector<Database*> DatabaseSet::databases() {
+  std::lock_guard lock(mutex_);
+  std::vector<Database*> all;
+  for (auto& [name, database] : databases_) all.push_back(database.get());
+  return all;
+}
+
+bool DatabaseSet::knows(const std::string& name) {
+  return find_name(name) != nullptr;
+}
+
+Result<Database*> DatabaseSet::open_database(const std::string& name, bool create) {
+  if (Database* known = find_name(name)) return known;
+  // Opened one at a time: two objects of one file would share its locks, and the first to be destroyed would
+  // drop them.
+  std::lock_guard opening(opening_);
+  if (Database* known = find_name(name)) return known;
+  Result<std::unique_ptr<DatabaseFile>> file =
+      DatabaseFile::open_unrecorded(files_, paths_.directory, paths_.node_directory, name, create);
+  if (!file) return file.status();
+  auto database = std::make_unique<Database>(name, std::move(*file));
+  watch(*database);
+  std::lock_guard lock(mutex_);
+  return databases_.try_emplace(name, std::move(database)).first->second.get();
+}
+
+Status DatabaseSet::adopt(const std::string& name) {
+  Database* database = find_name(name);
+  if (database == nullptr) return {Code::kNotFound, "no database " + name + " in " + paths_.directory};
+  return database->adopt(1, 1);
+}
+
+bool DatabaseSet::has_data() {
+  for (Database* database : databases()) {
+    if (database->id() != 0 || !database->versions().file().found().empty) return true;
+  }
+  return false;
+}
+
+Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
+                          std::optional<uint64_t> own_proposal) {
+  std::lock_guard applying(applying_);
+  stage_.enter_term(term);
+  if (own_proposal) {
+    Result<bool> settled = committer_->settle(*own_proposal, index, term);
+    if (!settled) return settled.status();
+    if (*settled) {
+      if (!stage_.empty()) {
+        Result<codec::Command> own = codec::decode(payload);
+        if (!own) return own.status();
+        if (const auto* transaction = std::get_if<codec::Transaction>(&*own)) end_sets(*transaction);
+      }
+      note_published();
+      return Status::ok();
+    }
+  }
+  Result<codec::Command> command = codec::decode(payload);
+  if (!command) return command.status().in("entry " + std::to_string(index));
+  Status status;
+  if (const auto* create = std::get_if<codec::CreateDatabase>(&*command)) {
+    status = apply_create(index, term, *create);
+  } else if (const auto* transaction = std::get_if<codec::Transaction>(&*command)) {
+    status = apply_transaction(index, term, *transaction);
+  } else if (std::holds_alternative<codec::Checkpoint>(*command)) {
+    checkpointer_->request(index);
+  } else if (const auto* fragment = std::get_if<codec::TransactionFragment>(&*command)) {
+    status = apply_fragment(index, term, *fragment, own_proposal.has_value());
+  } else if (const auto* abort = std::get_if<codec::TransactionAbort>(&*command)) {
+    stage_.end(abort->set);
+  }
+  if (status && own_proposal) committer_->settled_elsewhere(*own_proposal);
+  return status;
+}
+
+Status DatabaseSet::apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command) {
+  if (find_id(index) != nullptr) return Status::ok();  // in its record already
+  // A second CREATE was proposed by somebody who had no answer to the first one in time, or by another
+  // leader. The first one counts.
+  Database* known = find_name(command.name);
+  if (known != nullptr && known->id() != 0 && known->id() < index) return Status::ok();
+  Status status;
+  for (int i = 0; i < kCreateAttempts; i++) {
+    status = stage_.wait_for_space([&] { return create(index, command, {index, term}); });
+    if (status.code() != Code::kBusy) break;  // another program looks at the file; each attempt waits for it
+  }
+  return status;
+}
+
+Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Point content) {
+  Result<Database*> database = open_database(command.name, true);
+  if (!database) return database.status();
+  if ((*database)->id() != 0) {
+    return {Code::kCorrupt, "entry " + std::to_string(id) + " creates " + command.name + ", which entry " +
+                                std::to_string((*database)->id()) + " created before"};
+  }
+  if (!(*database)->versions().file().found().empty) {
+    return {Code::kRefused, "the cluster created the database " + command.name +
+                                ", but a file of that name with other "
+                                "content lies in " +
+                                paths_.directory + ": move it away and start again"};
+  }
+  return (*database)->create(id, command.page_size, content.index, content.term);
+}
+
+Status DatabaseSet::apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command) {
+  struct Decoded {
+    Database* database;
+    DecodedChange change;
+  };
+  std::vector<Decoded> decoded;
+  for (const codec::DatabaseChange& change : command.changes) {
+    Database* database = find_id(change.database);
+    if (database == nullptr) {
+      return {Code::kCorrupt, "entry " + std::to_string(index) + " changes database " +
+                                  std::to_string(change.database) + ", which this node does not have"};
+    }
+    if (index <= database->committed().mark.index) continue;  // in the file already [A5]
+    if (database->has_proposed()) {
+      return {Code::kCorrupt, "entry " + std::to_string(index) +
+                                  " is another node's, and proposals of this " + "one stand on " +
+                                  database->name()};
+    }
+    Result<DecodedChange> result = decode(*database, command, change, {index, term});
+    if (is_about_the_copy(result.status())) {
+      quarantine(*database, result.status());
+      database->skip_entry(index);
+      continue;
+    }
+    if (!result) return result.status();
+    decoded.push_back({database, std::move(*result)});
+  }
+  for (Decoded& part : decoded) part.database->publish(part.change.frames, part.change.mark);
+  end_sets(command);
+  note_published();
+  return Status::ok();
+}
+
+// Fails for a quarantined copy: its entries are skipped.
+Result<DecodedChange> DatabaseSet::decode(Database& database, const codec::Transaction& command,
+                                          const codec::DatabaseChange& change, Point entry) {
+  if (Status served = database.availability(); !served) return served;
+  return command.set != 0 ? stage_.close(database, command, change, entry.index, entry.term)
+                          : stage_.decode(database, change, entry.index, entry.term);
+}
+
+void DatabaseSet::quarantine(Database& database, const Status& reason) {
+  database.quarantine(reason.sentence());
+  repairer_.resync(database, reason);
+}
+
+Status DatabaseSet::apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
+                                   bool is_own) {
+  Database* database = find_id(command.change.database);
+  if (database == nullptr) {
+    return {Code::kCorrupt, "entry " + std::to_string(index) + " has pages of database " +
+                                std::to_string(command.change.database) + ", which this node does not have"};
+  }
+  const bool is_needed = !is_own && index > database->committed().mark.index && database->availability();
+  Status added = stage_.add(command, index, term, applied_point(), is_needed ? database : nullptr);
+  if (!is_about_the_copy(added)) return added;
+  stage_.end(command.set);
+  quarantine(*database, added);
+  return Status::ok();
+}
+
+// Called after a transaction took effect. Ends its own set, and those of others that it makes impossible.
+void DatabaseSet::end_sets(const codec::Transaction& command) {
+  stage_.end(command.set);
+  for (const codec::DatabaseChange& change : command.changes) stage_.end_sets_of(change.database);
+}
+
+void DatabaseSet::note_published() {
+  uint64_t frames = 0;
+  uint64_t bytes = 0;
+  std::lock_guard lock(mutex_);
+  for (auto& [name, database] : databases_) {
+    frames += database->wal_frames();
+    bytes += database->pending_bytes();
+  }
+  checkpointer_->frames_published(frames, bytes);
+}
+
+uint64_t DatabaseSet::checkpoint_space() {
+  constexpr uint64_t kRecords = 1 << 20;  // records and page sums
+  uint64_t bytes = kRecords + 2 * (stage_.size_bytes() + committer_->size_bytes());
+  for (Database* database : databases()) bytes += database->checkpoint_space();
+  return bytes;
+}
+
+void DatabaseSet::applied(uint64_t index, uint64_t term) {
+  stage_.enter_term(term);
+  if (!stage_.empty()) committer_->retry_aborts(write_term());
+  if (leaderless_.load() != Deadline::min()) leaderless_.store(Deadline::min());  // somebody leads, or did
+  std::lock_guard lock(mutex_);
+  applied_ = {index, term};
+}
+
+void DatabaseSet::leadership_gained(uint64_t term) {
+  {
+    std::lock_guard lock(leading_);
+    write_term_.store(term);
+    leaderless_.store(Deadline::min());
+  }
+  led_.notify_all();
+  checkpointer_->leadership_gained();
+}
+
+void DatabaseSet::leadership_lost() {
+  write_term_.store(0);  // first: see Database::put_on_tip
+  for (Database* database : databases()) {
+    database->withdraw_all();
+    database->turn().end_term();
+  }
+}
+
+void DatabaseSet::failed(const Status& reason) {
+  leadership_lost();
+  committer_->drop_all(reason);
+}
+
+DatabaseSet::Point DatabaseSet::applied_point() {
+  std::lock_guard lock(mutex_);
+  return applied_;
+}
+
+// Reads the applied point first. If a set was open then, and is closed when the floor is read, its frames are
+// published, and not in a file yet.
+DatabaseSet::Point DatabaseSet::settled_point() {
+  const Point applied = applied_point();
+  const std::optional<LogPoint> floor = stage_.floor();
+  return floor && floor->index < applied.index ? *floor : applied;
+}
+
+DatabaseSet::Point DatabaseSet::durable_point() {
+  Point applied = settled_point();
+  Point point = applied;
+  for (Database* database : databases()) {
+    if (database->id() == 0) continue;
+    uint64_t term = applied.term;
+    uint64_t index = database->durable_point(applied.index, &term);
+    if (index < point.index) point = {index, term};
+  }
+  return point;
+}
+
+DatabaseSet::Point DatabaseSet::newest_checkpoint() {
+  Point newest;
+  for (Database* database : databases()) {
+    if (database->id() == 0) continue;
+    const DatabaseView view = database->committed();
+    const CheckpointRecord& record = view.file->record();
+    if (record.index > newest.index) newest = {record.index, record.term};
+  }
+  return newest;
+}
+
+Result<Database*> DatabaseSet::find_or_create(const CheckpointRecord& record) {
+  if (Database* known = find_id(record.database)) return known;
+  // The database is unknown here. Its record gets an index below its CREATE, so that the copy counts as
+  // newer, also that of an adopted file, which is as old as its CREATE.
+  Status created = create(record.database, {record.name, record.page_size}, {record.database - 1, 0});
+  if (!created) return created;
+  return find_id(record.database);
+}
+
+Result<bool> DatabaseSet::install(const CheckpointRecord& record, const DatabaseFile::PageSource& source) {
+  std::lock_guard applying(applying_);
+  Result<Database*> database = find_or_create(record);
+  if (!database) return database.status();
+  // Compares with the file, and not with what is published: the log that could rebuild the rest goes with the
+  // old state.
+  if (record.index <= (*database)->committed().file->record().index) return false;
+  Status replaced = (*database)->replace(record, source, Clock::now() + kInstallPatience);
+  if (!replaced) return replaced;
+  return true;
+}
+
+Status DatabaseSet::install_file(const CheckpointRecord& record, const std::string& path,
+                                 std::vector<uint64_t> hashes) {
+  std::lock_guard applying(applying_);
+  Result<Database*> database = find_or_create(record);
+  if (!database) return database.status();
+  return (*database)->take(record, path, std::move(hashes), Clock::now() + kInstallPatience);
+}
+
+void DatabaseSet::installed(Point last) {
+  stage_.clear();
+  applied(last.index, last.term);
+}
+
+Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline, const HostPatience& host) {
+  if (replicator_->standing() == Standing::kNew) return CheckpointReport{};  // nothing was written yet
+  Result<uint64_t> index = replicator_->request_checkpoint(deadline);
+  if (!index) return index.status();
+  if (!host) return checkpointer_->wait(*index, deadline);
+  Result<CheckpointReport> report =
+      checkpointer_->wait(*index, std::min(deadline, Clock::now() + kMomentHere));
+  bool has_patience = true;
+  while (report.status().code() == Code::kTimeout && Clock::now() < deadline) {
+    has_patience = has_patience && host();
+    // A reader in the way may be of this process, and need what the host keeps locked during this call.
+    if (!has_patience && !checkpointer_->waiting_for().empty()) break;
+    report =
+        checkpointer_->wait(*index, has_patience ? Clock::now() : std::min(deadline, Clock::now() + kWatch));
+  }
+  return report;
+}
+
+Status DatabaseSet::checkpoint_locally(Deadline deadline) {
+  // Checks the names of the files first: there may be nothing to checkpoint, which would check them as well.
+  Status displaced;
+  for (Database* database : databases()) {
+    Status placed = database->keep_place_at_end();
+    if (displaced) displaced = std::move(placed);
+  }
+  uint64_t bound = checkpoint_bound();
+  if (!displaced) {
+    checkpointer_->try_all(bound, deadline);
+    return displaced;
+  }
+  checkpointer_->request(bound);
+  return checkpointer_->wait(bound, deadline).status();
+}
+
+uint64_t DatabaseSet::checkpoint_bound() {
+  return std::min(replicator_->durable_index(), applied_point().index);
+}
+
+std::vector<DatabaseStatus> DatabaseSet::status() {
+  std::vector<DatabaseStatus> all;
+  for (Database* database : databases()) {
+    DatabaseView view = database->committed();
+    all.push_back({database->name(), view.database, view.file->record().index, database->wal_frames(),
+                   database->wal_bytes(), view.page_size, view.mark.page_count, view.mark.checksum,
+                   database->turn().waiting()});
+  }
+  return all;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,202 @@
+// All databases of one node. Committed entries, changes of role and outcomes of proposals arrive here, in one
+// order.
+//
+// The extension calls a set on the node's applier thread; connections find their database here. A set lives
+// as long as the process, since it is leaked with its node.
+//
+// Lock order: see docs/architecture.md.
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "vfs/commit/committer.h"
+#include "vfs/commit/replicator.h"
+#include "vfs/commit/transaction_limits.h"
+#include "vfs/commit/transaction_stage.h"
+#include "vfs/database/database.h"
+#include "vfs/os/host_threads.h"
+#include "vfs/replica/checkpointer.h"
+#include "vfs/replica/repairer.h"
+#include "vfs/replica/verifier.h"
+
+namespace dqlite::vfs {
+
+struct NodePaths {
+  std::string directory;       // of the databases
+  std::string node_directory;  // <directory>/dqlite-node
+};
+
+struct DatabaseStatus {
+  std::string name;
+  uint64_t id = 0;
+  uint64_t checkpoint_index = 0;
+  uint64_t wal_frames = 0;
+  uint64_t wal_bytes = 0;
+  uint32_t page_size = 0;
+  uint32_t page_count = 0;
+  uint64_t checksum = 0;
+  uint64_t writers_waiting = 0;
+};
+
+class DatabaseSet {
+ public:
+  // Opens every database that has a checkpoint record, and completes an installation that a crash
+  // interrupted.
+  static Result<std::unique_ptr<DatabaseSet>> open(Files& files, NodePaths paths);
+
+  ~DatabaseSet() { stop_reading(); }
+  // Lets other members ask about the copies. Called when the consensus is there to stay.
+  void begin_reading() { verifier_.begin_answering(); }
+  // Ends the threads that read and repair copies. Called before the consensus is destroyed, which they ask.
+  void stop_reading() {
+    repairer_.stop();
+    verifier_.stop();
+  }
+
+  // Connects the consensus. It starts after the set, since it replays into it; connections come after both.
+  void attach(Replicator& replicator);
+  [[nodiscard]] Replicator& replicator() { return *replicator_; }
+  [[nodiscard]] Committer& committer() { return *committer_; }
+  [[nodiscard]] Checkpointer& checkpointer() { return *checkpointer_; }
+  [[nodiscard]] HostThreads& host_threads() { return host_threads_; }
+  [[nodiscard]] Verifier& verifier() { return verifier_; }
+  [[nodiscard]] Repairer& repairer() { return repairer_; }
+  [[nodiscard]] const NodePaths& paths() const { return paths_; }
+  [[nodiscard]] Files& files() { return files_; }
+  [[nodiscard]] TransactionLimits& limits() { return limits_; }
+
+  // --- connections ---
+  // Returns the database of that name. An unknown one is opened as a file without a record: kNotFound if the
+  // file is missing and not to be created, kRefused if it is no file that a node could replicate. If it has
+  // content and a cluster exists already, NodeProvider::database_opened refuses it [B8].
+  Result<Database*> open_database(const std::string& name, bool create);
+  [[nodiscard]] bool knows(const std::string& name);
+  // Makes the file of `name`, which has content and no record, the first state of a new cluster. It becomes
+  // entry (1, 1), which is in no log, so that every new member gets a snapshot [B8]. To be followed by
+  // Replicator::bootstrap(adopted).
+  Status adopt(const std::string& name);
+  // True if any file here has content or a record: such a node cannot join another cluster.
+  [[nodiscard]] bool has_data();
+  // The term in which this node may write, or 0.
+  [[nodiscard]] uint64_t write_term() const { return write_term_.load(std::memory_order_acquire); }
+  // Lets the application's busy handler wait for a moment. False: there is none, or it has no patience left.
+  using HostPatience = std::function<bool()>;
+  // Lets a write wait while no leader is known, as after a restart or a failure: in its busy handler, and
+  // without one here. The time counts from the first write that waited, so those that come later learn at
+  // once that nobody leads.
+  void wait_for_leader(std::chrono::milliseconds patience, const HostPatience& host);
+  // Waits until this node may write, or another one leads.
+  void await_leader(Deadline deadline);
+
+  // --- the applier thread, in log order ---
+  Status apply(uint64_t index, uint64_t term, ByteView payload, std::optional<uint64_t> own_proposal);
+  void applied(uint64_t index, uint64_t term);  // any entry, also those without a command
+  void leadership_gained(uint64_t term);
+  void leadership_lost();
+  void proposal_dropped(uint64_t id, const Status& reason) { committer_->drop(id, reason); }
+  void failed(const Status& reason);
+
+  // Mutex that is held while an entry or a snapshot is applied.
+  [[nodiscard]] std::mutex& applying() { return applying_; }
+  // Stops serving a copy that differs from the cluster's, and has it fetched again. Any thread.
+  void quarantine(Database& database, const Status& reason);
+
+  // --- any thread ---
+  // Asks for a checkpoint of the whole cluster, and waits until this node has carried it out. With `host` it
+  // waits in the busy handler; once that has no patience left, it does not wait for readers any more.
+  Result<CheckpointReport> checkpoint_cluster(Deadline deadline, const HostPatience& host = {});
+  // Moves what this node has applied and holds durably into its own files, without asking the cluster: for an
+  // orderly end, after which stock SQLite finds it there. A database file that has lost its name does not
+  // keep the others from that; the failure is returned.
+  Status checkpoint_locally(Deadline deadline);
+  // Waits after a restart until this node knows as much as it had acknowledged before, for at most `patience`
+  // [A2]. While nobody leads, that time is granted once and not to every caller, since SQLite repeats a
+  // refused statement as long as its busy handler likes. True if there was something to wait for, in vain.
+  bool waited_in_vain(std::chrono::milliseconds patience);
+  // Returns kBusy while this node joins a cluster and has not got the data of `database` yet.
+  [[nodiscard]] Status has_state(Database& database);
+  // Disk space that the next checkpoint may take at most, for its journal and the growth of the files.
+  // Includes transactions that are on their way here: when they are published, the log may have taken the
+  // space.
+  [[nodiscard]] uint64_t checkpoint_space();
+  // Returns how far a checkpoint may go: entries up to here are published, and durable on this node.
+  uint64_t checkpoint_bound();
+  // The newest entry whose effects on every database are in the files.
+  using Point = LogPoint;
+  Point durable_point();
+  // The newest checkpoint of any database: that one would skip an entry at or below it [A5].
+  Point newest_checkpoint();
+  [[nodiscard]] Point applied_point();
+  // The applied point, but never within a transaction whose fragments are still arriving: whoever has the
+  // effects up to here needs the log from here on [A3].
+  [[nodiscard]] Point settled_point();
+  [[nodiscard]] std::vector<DatabaseStatus> status();
+  // Says why the applier waits; empty if it does not.
+  [[nodiscard]] std::string apply_waits_for() const { return stage_.waiting_for(); }
+  [[nodiscard]] std::vector<Database*> databases();
+
+  // Moves one database to the state of a copy that arrived (vfs/replica/snapshot.h). Called on the applier
+  // thread. False if its file has that state already.
+  Result<bool> install(const CheckpointRecord& record, const DatabaseFile::PageSource& source);
+  // Gives the file at `path` to a database that has no page here: see DatabaseFile::take.
+  Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);
+  // Called when all databases have moved. The log goes on after `last`, which is before the first fragment of
+  // any open set.
+  void installed(Point last);
+
+ private:
+  DatabaseSet(Files& files, NodePaths paths)
+      : files_(files), paths_(std::move(paths)), stage_(files_, paths_.node_directory, limits_, [this] {
+          return replicator_->standing() != Standing::kFailed;
+        }) {}
+
+  Status apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command);
+  Status create(uint64_t id, const codec::CreateDatabase& command, Point content);
+  Status apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command);
+  Status apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
+                        bool is_own);
+  Result<DecodedChange> decode(Database& database, const codec::Transaction& command,
+                               const codec::DatabaseChange& change, Point entry);
+  void end_sets(const codec::Transaction& command);
+  Database* find_id(uint64_t id);
+  Result<Database*> find_or_create(const CheckpointRecord& record);
+  void note_published();
+  // True if nobody leads, or if this node does and may not write yet.
+  [[nodiscard]] bool may_lead_soon();
+  void watch(Database& database);
+  Database* find_name(const std::string& name);
+
+  Files& files_;
+  const NodePaths paths_;
+  TransactionLimits limits_;
+  TransactionStage stage_;
+  Replicator* replicator_ = nullptr;
+  HostThreads host_threads_;
+  std::unique_ptr<Committer> committer_;
+  std::unique_ptr<Checkpointer> checkpointer_;
+  std::atomic<uint64_t> write_term_{0};
+  std::mutex leading_;  // for led_ only
+  std::condition_variable led_;
+  // Since when writes have waited for a leader; min: none does.
+  std::atomic<Deadline> leaderless_{Deadline::min()};
+  std::atomic<Deadline> first_wait_{Deadline::min()};  // when waited_in_vain() first had to wait; min: never
+  std::mutex applying_;                                // taken before the others here
+  std::mutex opening_;  // held while a file is opened that is not in databases_ yet; before mutex_
+  std::mutex mutex_;    // guards databases_ and applied_
+  std::map<std::string, std::unique_ptr<Database>> databases_;
+  Point applied_;
+  // Last members: their threads use the others, and the verifier's uses the repairer.
+  Repairer repairer_{*this};
+  Verifier verifier_{*this};
+};
+
+}  // namespace dqlite::vfs

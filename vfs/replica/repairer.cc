@@ -1,0 +1,225 @@
+#include "vfs/replica/repairer.h"
+
+#include <algorithm>
+#include <new>
+#include <system_error>
+#include <utility>
+
+#include "codec/base/clock.h"
+#include "codec/base/log_queue.h"
+#include "codec/base/patient_memory.h"
+#include "codec/base/thread.h"
+#include "vfs/replica/database_set.h"
+#include "vfs/replica/resync.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr std::chrono::seconds kAnswerTime{10};
+
+}  // namespace
+
+void Repairer::begin(Database& database, uint32_t page_number, const Status& fault) noexcept {
+  try {
+    if (!add({&database, page_number})) return;
+    base::queue_log(fault.sentence());
+    databases_.verifier().suspect();
+  } catch (const std::bad_alloc&) {
+    // Pages that are known already are repaired all the same.
+  }
+}
+
+bool Repairer::add(const Page& page) {
+  std::lock_guard lock(mutex_);
+  if (stopping_ || !pages_.insert(page).second) return false;
+  start_thread();
+  if (pages_.size() > 1) return false;
+  is_in_doubt_ = true;
+  tell_doubt();
+  return true;
+}
+
+void Repairer::start_thread() {
+  has_news_ = true;
+  wake_.notify_all();
+  if (thread_.joinable()) return;
+  try {
+    thread_ = base::start_thread("dqlite-repair", [this] { run(); });
+  } catch (const std::system_error&) {
+    // The next report tries again.
+  }
+}
+
+void Repairer::resync(Database& database, const Status& reason) {
+  if (add_difference(database, reason)) base::queue_log(reason.sentence());
+}
+
+bool Repairer::add_difference(Database& database, const Status& reason) {
+  std::lock_guard lock(mutex_);
+  if (stopping_) return false;
+  const bool is_new = differences_.try_emplace(&database, Difference{reason, Deadline::max()}).second;
+  if (!is_new) return false;
+  start_thread();
+  is_in_doubt_ = true;
+  tell_doubt();
+  return true;
+}
+
+void Repairer::tell_doubt() {
+  if (!differences_.empty()) {
+    const auto& [database, difference] = *differences_.begin();
+    databases_.replicator().copy_in_doubt(
+        database->versions().file().path() +
+        " is not served here, and is being got anew from another member: " + difference.reason.sentence());
+    return;
+  }
+  if (pages_.empty()) {
+    databases_.replicator().copy_in_doubt("");
+    is_in_doubt_ = false;
+    return;
+  }
+  const auto& [database, number] = *pages_.begin();
+  const size_t others = pages_.size() - 1;
+  databases_.replicator().copy_in_doubt(
+      "page " + std::to_string(number) + " of " + database->versions().file().path() +
+      " is not what the last checkpoint wrote, or cannot be read" +
+      (others == 0 ? "" : ", and so are " + std::to_string(others) + " more pages") +
+      "; it is being fetched from other members");
+}
+
+void Repairer::stop() {
+  {
+    std::lock_guard lock(mutex_);
+    stopping_ = true;
+    wake_.notify_all();
+  }
+  if (thread_.joinable()) thread_.join();
+}
+
+void Repairer::run() {
+  base::wait_for_memory();
+  while (wait_for_work()) {
+    try {
+      repair_all();
+    } catch (const std::bad_alloc&) {
+      // Tried again after kRetryInterval.
+    }
+  }
+}
+
+bool Repairer::wait_for_work() {
+  std::unique_lock lock(mutex_);
+  const auto is_called = [this] { return stopping_ || has_news_; };
+  if (!is_in_doubt_) {
+    wake_.wait(lock, is_called);
+  } else {
+    wake_.wait_for(lock, kRetryInterval, is_called);
+  }
+  has_news_ = false;
+  return !stopping_;
+}
+
+void Repairer::repair_all() {
+  for (std::optional<Page> page = next_after({}); page; page = next_after(page)) {
+    if (repair_page(*page->first, page->second)) forget(*page);
+  }
+  resync_all();
+  std::lock_guard lock(mutex_);
+  if (!stopping_ && is_in_doubt_) tell_doubt();
+}
+
+void Repairer::resync_all() {
+  std::map<Database*, Difference> differences;
+  {
+    std::lock_guard lock(mutex_);
+    differences = differences_;
+  }
+  for (auto& [database, difference] : differences) {
+    const bool is_renewed = resync_copy(*database, difference);
+    std::lock_guard lock(mutex_);
+    if (is_renewed) {
+      differences_.erase(database);
+    } else {
+      differences_[database] = difference;
+    }
+  }
+}
+
+bool Repairer::resync_copy(Database& database, Difference& difference) {
+  const std::string& path = database.versions().file().path();
+  // A snapshot may have replaced the copy meanwhile.
+  if (database.availability()) return true;
+  const auto goes_on = [this] {
+    std::lock_guard lock(mutex_);
+    return !stopping_;
+  };
+  const Status resynced = Resync(databases_, database, goes_on).run();
+  if (resynced) {
+    base::queue_log(path + " was got anew from another member, and is served again");
+    return true;
+  }
+  const auto now = std::chrono::steady_clock::now();
+  difference.leads_since =
+      databases_.write_term() == 0 ? Deadline::max() : std::min(difference.leads_since, now);
+  const bool is_hopeless = resynced.code() == Code::kRefused || !database.versions().file().failure() ||
+                           now - kLeadingPatience >= difference.leads_since;
+  if (is_hopeless) {
+    const Status reason(Code::kCorrupt,
+                        difference.reason.sentence() + "; it cannot be got anew: " + resynced.sentence());
+    databases_.replicator().copy_differs(reason);
+  }
+  return false;
+}
+
+std::optional<Repairer::Page> Repairer::next_after(const std::optional<Page>& page) {
+  std::lock_guard lock(mutex_);
+  const auto next = page ? pages_.upper_bound(*page) : pages_.begin();
+  if (stopping_ || next == pages_.end()) return std::nullopt;
+  return *next;
+}
+
+void Repairer::forget(const Page& page) {
+  std::lock_guard lock(mutex_);
+  pages_.erase(page);
+}
+
+// Leaves the file as it is if no other member answers.
+void Repairer::resync_overwritten(Database& database, const Status& reason) {
+  if (!database.availability()) return;
+  const uint64_t hash = database.versions().file().expected_hash(1);
+  const Result<Bytes> answer = databases_.replicator().ask_others(
+      encode_page_question({database.id(), 1, hash}), std::chrono::steady_clock::now() + kAnswerTime);
+  if (answer || answer.status().code() == Code::kNotFound) databases_.quarantine(database, reason);
+}
+
+bool Repairer::repair_page(Database& database, uint32_t page_number) {
+  DatabaseFile& file = database.versions().file();
+  if (const Status placed = database.keep_place(); placed.code() == Code::kCorrupt) {
+    resync_overwritten(database, placed);
+    return false;
+  }
+  // A checkpoint may have replaced the page meanwhile.
+  const Status present = database.check_page(page_number);
+  if (present) return true;
+  if (present.code() == Code::kPoisoned) {
+    databases_.replicator().copy_differs(present.in(file.path() + " cannot be repaired"));
+    return false;
+  }
+  Bytes page(database.versions().current()->record().page_size);
+  const uint64_t hash = file.expected_hash(page_number);
+  if (hash == 0) {
+    page.assign(page.size(), 0);
+  } else {
+    Result<Bytes> found =
+        databases_.replicator().ask_others(encode_page_question({database.id(), page_number, hash}),
+                                           std::chrono::steady_clock::now() + kAnswerTime);
+    if (!found) return false;
+    page = std::move(*found);
+  }
+  if (!database.repair(page_number, page)) return false;
+  base::queue_log("page " + std::to_string(page_number) + " of " + file.path() +
+                  " was repaired with the content that another member has");
+  return true;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,86 @@
+// Repairs this node's copies with the help of other members: single pages that are rotten, and whole copies
+// that differ. Has a thread of its own, since it waits for others.
+//
+// A rotten page is asked for by its hash (vfs/replica/verification.h). So any member will do that still has
+// this version, at whatever log index it is, and nothing but the right bytes is ever written. From the first
+// read that meets a rotten page until all are repaired, or replaced by a checkpoint, the node is in doubt and
+// should not lead [B9]. Reads of a rotten page fail; all others are served, since each page is checked when
+// it is read.
+//
+// A copy that differs, and nobody can tell where, is quarantined until another one has taken its place
+// (vfs/replica/resync.h). If there is no other member, the node stops. A file that another program wrote over
+// is treated in the same way, once another member has answered: page by page would take long, and nobody may
+// have the old ones any more.
+#pragma once
+
+#include <chrono>
+#include <condition_variable>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <thread>
+#include <utility>
+
+#include "vfs/replica/verification.h"
+
+namespace dqlite::vfs {
+
+class DatabaseSet;
+
+class Repairer {
+ public:
+  // How long to wait before failed repairs are tried again, and the doubt is reported again, since the first
+  // report may have been lost.
+  static constexpr std::chrono::seconds kRetryInterval{1};
+  // How long a leader whose copy differs waits for another member to take over. After that the node stops.
+  static constexpr std::chrono::seconds kLeadingPatience{15};
+
+  explicit Repairer(DatabaseSet& databases) : databases_(databases) {}
+  ~Repairer() { stop(); }
+  Repairer(const Repairer&) = delete;
+  Repairer& operator=(const Repairer&) = delete;
+
+  // Called when a read meets a rotten page of the file. Any thread, also one that holds locks; never waits.
+  // Without memory nothing is done: the next read of the page reports it again.
+  void begin(Database& database, uint32_t page_number, const Status& fault) noexcept;
+  // Has the copy of `database`, which is quarantined, fetched again. Any thread; never waits.
+  void resync(Database& database, const Status& reason);
+  void stop();
+
+ private:
+  // Why a database is quarantined.
+  struct Difference {
+    Status reason;
+    // Since when this node has led nevertheless; max: it does not lead.
+    std::chrono::steady_clock::time_point leads_since;
+  };
+  using Page = std::pair<Database*, uint32_t>;
+
+  // True if no other page was known to be rotten.
+  bool add(const Page& page);
+  void run();
+  bool wait_for_work();
+  void repair_all();
+  std::optional<Page> next_after(const std::optional<Page>& page);
+  bool repair_page(Database& database, uint32_t page_number);
+  void resync_overwritten(Database& database, const Status& reason);
+  void forget(const Page& page);
+  bool add_difference(Database& database, const Status& reason);
+  void start_thread();  // call with mutex_ held
+  void resync_all();
+  bool resync_copy(Database& database, Difference& difference);
+  void tell_doubt();  // call with mutex_ held
+
+  DatabaseSet& databases_;
+  std::mutex mutex_;  // guards what follows; taken last, but for the replicator's own
+  std::condition_variable wake_;
+  std::set<Page> pages_;
+  std::map<Database*, Difference> differences_;
+  bool is_in_doubt_ = false;  // as the replicator knows, or is about to learn
+  bool has_news_ = false;
+  bool stopping_ = false;
+  std::thread thread_;
+};
+
+}  // namespace dqlite::vfs

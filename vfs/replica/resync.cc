@@ -1,0 +1,147 @@
+#include "vfs/replica/resync.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "codec/checksum.h"
+#include "vfs/pages/frame_list.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::vfs {
+namespace {
+
+using std::chrono::steady_clock;
+
+constexpr int kAttemptsBesideApplier = 3;
+constexpr size_t kFetchBytes = 1 << 20;
+constexpr std::chrono::seconds kExportTime{10};
+// How long the replacement waits until stock SQLite does not read the file any more.
+constexpr std::chrono::seconds kResyncLockWait{5};
+
+}  // namespace
+
+Status Resync::run() {
+  for (int attempt = 0;; attempt++) {
+    std::unique_lock applying(databases_.applying(), std::defer_lock);
+    if (attempt == kAttemptsBesideApplier) applying.lock();
+    Status status = ask_for_export();
+    // A leader may have commits of its own under way. It is in doubt, so another member will take the lead.
+    if (status && databases_.write_term() != 0) return {Code::kBusy, "this node leads"};
+    if (status && rotten_.empty()) status = find_rotten();
+    if (status) status = fetch_missing();
+    if (!status) return status;
+    if (!applying.owns_lock()) applying.lock();
+    if (sums_.state.index >= needed_index()) return install();
+  }
+}
+
+// Entries that were published here count as well: the other member may be behind.
+uint64_t Resync::needed_index() const {
+  return std::max(database_.skipped_entry(), database_.committed().mark.index);
+}
+
+Status Resync::ask_for_export() {
+  Result<Bytes> answer = databases_.replicator().ask_others(
+      encode_state_question({database_.id(), needed_index()}), steady_clock::now() + kExportTime);
+  if (!answer) return answer.status();
+  Result<StateSums> sums = decode_sums(*answer, export_id_);
+  if (!sums) return sums.status();
+  const uint32_t page_size = database_.committed().page_size;
+  if (sums->state.page_size != page_size) {
+    return {Code::kCorrupt, "a member lent " + database_.name() + " with pages of " +
+                                std::to_string(sums->state.page_size) + " bytes, expected " +
+                                std::to_string(page_size)};
+  }
+  sums_ = std::move(*sums);
+  sums_.state.database = database_.id();
+  sums_.state.name = database_.name();
+  return Status::ok();
+}
+
+// Finds pages that are not in the file as their hashes say. Another program may have written over it, and no
+// member may have the old pages any more.
+Status Resync::find_rotten() {
+  const DatabaseView view = database_.committed();
+  const CheckpointRecord& record = view.file->record();
+  DatabaseFile& file = database_.versions().file();
+  std::vector<bool> rotten(uint64_t{record.page_count} + 1);
+  const size_t size = record.page_size;
+  const uint64_t pages_at_once = std::max<uint64_t>(1, kFetchBytes / std::max<size_t>(1, size));
+  Bytes run(pages_at_once * size);
+  for (uint64_t first = 1; first <= record.page_count; first += pages_at_once) {
+    if (!goes_on_()) return {Code::kBusy, "the node is being ended"};
+    const uint64_t count = std::min(pages_at_once, record.page_count - first + 1);
+    if (file.read_run(static_cast<uint32_t>(first), std::span(run).first(count * size))) continue;
+    for (uint64_t number = first; number < first + count; number++) {
+      rotten[number] = !file.read_run(static_cast<uint32_t>(number), std::span(run).first(size));
+    }
+  }
+  rotten_ = std::move(rotten);
+  return Status::ok();
+}
+
+bool Resync::has(uint32_t page_number, uint64_t hash) const {
+  const auto fetched = fetched_.find(page_number);
+  if (fetched == fetched_.end() && page_number < rotten_.size() && rotten_[page_number]) return false;
+  const uint64_t here = fetched != fetched_.end() ? (fetched->second.is_zeros() ? 0 : fetched->second.hash())
+                                                  : database_.versions().file().expected_hash(page_number);
+  return here == hash;
+}
+
+Status Resync::fetch_missing() {
+  const size_t pages_at_once = std::max<size_t>(1, kFetchBytes / sums_.state.page_size);
+  fetched_.erase(fetched_.upper_bound(sums_.state.page_count), fetched_.end());
+  FrameList list = database_.versions().file().page_list(databases_.limits().memory_bytes);
+  std::vector<uint32_t> missing;
+  for (uint32_t number = 1; number <= sums_.state.page_count; number++) {
+    const uint64_t hash = sums_.hashes[number - 1];
+    if (has(number, hash)) continue;
+    if (hash == 0) {
+      fetched_[number] = PageImage(number, nullptr);
+      continue;
+    }
+    missing.push_back(number);
+    if (missing.size() < pages_at_once) continue;
+    if (Status status = fetch(missing, list); !status) return status;
+    missing.clear();
+  }
+  if (!missing.empty()) {
+    if (Status status = fetch(missing, list); !status) return status;
+  }
+  for (PageImage& image : list.take()) fetched_[image.number] = std::move(image);
+  return Status::ok();
+}
+
+Status Resync::fetch(const std::vector<uint32_t>& page_numbers, FrameList& list) {
+  if (!goes_on_()) return {Code::kBusy, "the node is being ended"};
+  Result<Bytes> pages = databases_.replicator().ask_others(
+      encode_exported_pages_question({export_id_, page_numbers}), steady_clock::now() + kExportTime);
+  if (!pages) return pages.status();
+  const size_t size = sums_.state.page_size;
+  if (pages->size() != page_numbers.size() * size) {
+    return {Code::kCorrupt, "a member sent " + std::to_string(pages->size()) + " bytes for " +
+                                std::to_string(page_numbers.size()) + " pages of " + database_.name()};
+  }
+  for (size_t i = 0; i < page_numbers.size(); i++) {
+    const ByteView page = ByteView(*pages).subspan(i * size, size);
+    if (codec::page_hash(page_numbers[i], page) != sums_.hashes[page_numbers[i] - 1]) {
+      return {Code::kCorrupt, "page " + std::to_string(page_numbers[i]) + " of " + database_.name() +
+                                  " did not arrive as it was lent"};
+    }
+    if (Status status = list.append(page_numbers[i], Bytes(page.begin(), page.end())); !status) return status;
+  }
+  return Status::ok();
+}
+
+Status Resync::install() {
+  std::vector<PageImage> pages;
+  pages.reserve(fetched_.size());
+  for (const auto& [number, image] : fetched_) pages.push_back(image);
+  // Commits of this node whose outcome is open may be in the new state, or not.
+  databases_.committer().drop_all(
+      {Code::kUnknown,
+       "the copy of " + database_.name() + " was replaced before the entry's fate was known here"});
+  return database_.replace_state(sums_.state, pages, steady_clock::now() + kResyncLockWait);
+}
+
+}  // namespace dqlite::vfs

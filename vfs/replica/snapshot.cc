@@ -1,0 +1,242 @@
+#include "vfs/replica/snapshot.h"
+
+#include <algorithm>
+#include <cstring>
+#include <optional>
+
+#include "codec/checksum.h"
+#include "vfs/replica/incoming_stream.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr size_t kCopyBytes = 1 << 20;
+
+const std::string& directory_of(const DatabaseSet& databases) {
+  return databases.paths().node_directory;
+}
+
+// True if this node has no page of the database that would have to be protected.
+bool is_empty_here(DatabaseSet& databases, const CheckpointRecord& record) {
+  for (Database* database : databases.databases()) {
+    if (database->id() == record.database) return database->committed().file->record().page_count == 0;
+  }
+  return true;
+}
+
+// Finds the database whose pages come first in the arrived file, if the file can become its own.
+std::optional<size_t> find_heir(DatabaseSet& databases, const SnapshotHeader& header) {
+  for (size_t i = 0; i < header.databases.size(); i++) {
+    if (header.databases[i].page_count == 0) continue;
+    return is_empty_here(databases, header.databases[i]) ? std::optional(i) : std::nullopt;
+  }
+  return std::nullopt;
+}
+
+// Moves every database to a stream that is complete and durable, and removes the stream. `moved`: how many
+// have moved.
+Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream, size_t& moved) {
+  const Result<SnapshotHeader> header = stream->header();
+  if (!header) return header.status();
+  const auto copy = [&](size_t i) {
+    Result<bool> installed = databases.install(header->databases[i], stream->pages_of(i));
+    if (installed && *installed) moved++;
+    return installed.status();
+  };
+  const std::optional<size_t> heir = find_heir(databases, *header);
+  for (size_t i = 0; i < header->databases.size(); i++) {
+    if (i == heir) continue;  // last, since the pages of the others go with the file
+    if (Status status = copy(i); !status) return status;
+  }
+  if (heir) {
+    const std::string& directory = directory_of(databases);
+    Result<std::vector<uint64_t>> hashes = stream->hashes_of(*heir);
+    if (!hashes) return hashes.status();
+    // The descriptor of a database file may never be closed [V-C6]. Here it still can be, before the file
+    // becomes one.
+    stream.reset();
+    Status taken = databases.install_file(header->databases[*heir], IncomingStream::pages_path(directory),
+                                          std::move(*hashes));
+    if (taken) moved++;
+    if (taken.code() == Code::kUnsupported) {
+      Result<std::unique_ptr<IncomingStream>> again =
+          IncomingStream::open_complete(databases.files(), directory);
+      if (!again) return again.status();
+      stream = std::move(*again);
+      taken = copy(*heir);
+    }
+    if (!taken) return taken;
+  }
+  databases.installed(header->last);
+  return IncomingStream::remove_complete(databases.files(), directory_of(databases));
+}
+
+}  // namespace
+
+Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databases) {
+  std::unique_ptr<SnapshotReader> reader(new SnapshotReader);
+  // Read first: entries that are applied afterwards only make the files newer than this says.
+  DatabaseSet::Point last = databases.settled_point();
+  for (Database* database : databases.databases()) {
+    if (database->id() == 0) continue;
+    if (Status served = database->availability(); !served) return served;
+    auto part = std::make_unique<Part>();
+    part->database = database;
+    reader->parts_.push_back(std::move(part));
+    Part& added = *reader->parts_.back();  // in parts_ already, so the destructor ends the read
+    added.file = database->begin_file_read(added.reader, last.index, last.term);
+    reader->header_.databases.push_back(added.file->record());
+  }
+  reader->header_.last = last;
+  reader->encoded_header_ = encode(reader->header_);
+  reader->size_bytes_ = reader->encoded_header_.size();
+  for (auto& part : reader->parts_) {
+    part->begin = reader->size_bytes_;
+    reader->size_bytes_ += pages_bytes(part->file->record());
+  }
+  return reader;
+}
+
+SnapshotReader::~SnapshotReader() {
+  for (auto& part : parts_) part->database->end_file_read(part->reader);
+}
+
+Status SnapshotReader::read_pages(const Part& part, uint64_t offset, std::span<uint8_t> out) {
+  const uint32_t page_size = part.file->record().page_size;
+  while (!out.empty()) {
+    auto number = static_cast<uint32_t>(offset / page_size + 1);
+    const size_t within = offset % page_size;
+    size_t size = within == 0 ? out.size() / page_size * page_size : 0;  // whole pages
+    if (size > 0) {
+      if (Status status = part.database->read_file_run(*part.file, number, out.first(size)); !status)
+        return status;
+    } else {
+      size = std::min<size_t>(out.size(), page_size - within);
+      if (Status status = read_split(part, number); !status) return status;
+      std::memcpy(out.data(), split_.bytes.data() + within, size);
+    }
+    out = out.subspan(size);
+    offset += size;
+  }
+  return Status::ok();
+}
+
+Status SnapshotReader::read_split(const Part& part, uint32_t page_number) {
+  if (split_.part == &part && split_.number == page_number) return Status::ok();
+  split_ = {nullptr, page_number, Bytes(part.file->record().page_size)};
+  Status status = part.database->read_file(*part.file, page_number, split_.bytes);
+  if (status) split_.part = &part;
+  return status;
+}
+
+Result<Bytes> SnapshotReader::read(uint64_t offset, size_t size) {
+  if (offset >= size_bytes_) return Bytes{};
+  Bytes bytes(std::min<uint64_t>(size, size_bytes_ - offset));
+  std::span<uint8_t> rest(bytes);
+  if (offset < encoded_header_.size()) {
+    size_t part = std::min<size_t>(rest.size(), encoded_header_.size() - offset);
+    std::memcpy(rest.data(), encoded_header_.data() + offset, part);
+    rest = rest.subspan(part);
+    offset += part;
+  }
+  for (const auto& part : parts_) {
+    uint64_t end = part->begin + pages_bytes(part->file->record());
+    if (rest.empty() || offset >= end) continue;
+    size_t here = std::min<uint64_t>(rest.size(), end - offset);
+    if (Status status = read_pages(*part, offset - part->begin, rest.first(here)); !status) return status;
+    rest = rest.subspan(here);
+    offset += here;
+  }
+  return bytes;
+}
+
+SnapshotWriter::SnapshotWriter(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream)
+    : databases_(databases), stream_(std::move(stream)) {}
+
+Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::open(DatabaseSet& databases) {
+  Result<std::unique_ptr<IncomingStream>> stream =
+      IncomingStream::open(databases.files(), directory_of(databases));
+  if (!stream) return stream.status();
+  std::unique_ptr<SnapshotWriter> writer(new SnapshotWriter(databases, std::move(*stream)));
+  if (!writer->stream_->is_empty()) return writer;
+  if (Status status = writer->copy_own_state(); !status) return status;
+  return writer;
+}
+
+Status SnapshotWriter::copy_own_state() {
+  Result<std::unique_ptr<SnapshotReader>> own = SnapshotReader::open(databases_);
+  // Nothing is taken from a copy that differs from the cluster's.
+  if (own.status().code() == Code::kCorrupt) return Status::ok();
+  if (!own) return own.status();
+  if ((*own)->is_empty()) return Status::ok();
+  for (uint64_t offset = 0; offset < (*own)->size_bytes(); offset += kCopyBytes) {
+    Result<Bytes> bytes = (*own)->read(offset, kCopyBytes);
+    // A page that is rotten here comes from the sender.
+    if (!bytes) return bytes.status().code() == Code::kCorrupt ? Status::ok() : bytes.status();
+    if (Status status = stream_->write(offset, *bytes); !status) return status;
+  }
+  return Status::ok();
+}
+
+Result<std::vector<uint64_t>> SnapshotWriter::held(size_t piece_bytes) {
+  std::vector<uint64_t> checksums;
+  Bytes piece(piece_bytes);
+  for (uint64_t offset = 0;; offset += piece_bytes) {
+    Result<size_t> got = stream_->read(offset, piece);
+    if (!got) return got.status();
+    if (*got > 0) checksums.push_back(codec::checksum(ByteView(piece).first(*got)));
+    if (*got < piece_bytes) return checksums;
+  }
+}
+
+bool is_temporary(const Status& status) {
+  return failure_class(status.code()) == FailureClass::kTemporary;
+}
+
+SnapshotWriter::~SnapshotWriter() {
+  stream_.reset();
+  if (stays_) return;
+  (void)discard_kept_stream(databases_);  // if it stays, the next stream replaces it
+}
+
+Status SnapshotWriter::write(uint64_t offset, ByteView bytes) {
+  return stream_->write(offset, bytes);
+}
+
+Status SnapshotWriter::install() {
+  Result<SnapshotHeader> header = stream_->header();
+  if (!header) return header.status();
+  for (size_t i = 0; i < header->databases.size(); i++) {
+    if (Status sound = stream_->hashes_of(i).status(); !sound) return sound;
+  }
+  Status status = stream_->complete();
+  stays_ = stream_->is_complete();
+  if (!status) return status;
+  size_t moved = 0;
+  status = install_complete(databases_, std::move(stream_), moved);
+  if (!is_temporary(status)) return status;
+  // After a temporary failure the node goes on from its log as if nothing had happened. So if no database has
+  // moved, the stream goes, and the next start does not find it. If one has, only a new start can complete
+  // the rest.
+  if (moved == 0) {
+    Status removed = IncomingStream::remove_complete(databases_.files(), directory_of(databases_));
+    if (removed) return status;
+  }
+  return {Code::kPoisoned, status.sentence() + "; the installation goes on when the process starts again"};
+}
+
+Status discard_kept_stream(DatabaseSet& databases) {
+  return IncomingStream::discard(databases.files(), directory_of(databases));
+}
+
+Status finish_installation(DatabaseSet& databases) {
+  Files& files = databases.files();
+  Result<std::unique_ptr<IncomingStream>> stream =
+      IncomingStream::open_complete(files, directory_of(databases));
+  if (!stream) return stream.status();
+  if (*stream == nullptr) return IncomingStream::sweep(files, directory_of(databases));
+  size_t moved = 0;
+  return install_complete(databases, std::move(*stream), moved);
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,95 @@
+#include "vfs/replica/snapshot_header.h"
+
+#include "codec/checksum.h"
+#include "codec/command.h"
+#include "codec/page.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr uint32_t kMagic = 0x4e535144;  // "DQSN"
+constexpr uint16_t kVersion = 1;
+constexpr uint32_t kLongest = 16 << 20;
+constexpr size_t kUnit = 4096;
+
+Status read_databases(codec::Reader& reader, SnapshotHeader& header) {
+  const uint32_t count = reader.u32();
+  for (uint32_t i = 0; i < count && !reader.failed(); i++) {
+    CheckpointRecord record;
+    record.database = reader.u64();
+    record.name = reader.text();
+    record.page_size = reader.u32();
+    record.page_count = reader.u32();
+    record.index = reader.u64();
+    record.term = reader.u64();
+    record.checksum = reader.u64();
+    if (!codec::is_page_size(record.page_size) || !codec::is_database_name(record.name)) {
+      return unusable_snapshot("it names a database '" + record.name + "' with pages of " +
+                               std::to_string(record.page_size));
+    }
+    header.databases.push_back(std::move(record));
+  }
+  return reader.failed() ? unusable_snapshot("its header ends too early") : Status::ok();
+}
+
+}  // namespace
+
+Status unusable_snapshot(const std::string& what) {
+  return {Code::kCorrupt, "the arrived snapshot cannot be used: " + what};
+}
+
+Bytes encode(const SnapshotHeader& header) {
+  Bytes bytes;
+  codec::Writer writer(bytes);
+  writer.u32(kMagic);
+  writer.u16(kVersion);
+  writer.u32(0);
+  writer.u64(header.last.index);
+  writer.u64(header.last.term);
+  writer.u32(static_cast<uint32_t>(header.databases.size()));
+  for (const CheckpointRecord& record : header.databases) {
+    writer.u64(record.database);
+    writer.text(record.name);
+    writer.u32(record.page_size);
+    writer.u32(record.page_count);
+    writer.u64(record.index);
+    writer.u64(record.term);
+    writer.u64(record.checksum);
+  }
+  bytes.resize((bytes.size() + 8 + kUnit - 1) / kUnit * kUnit - 8);
+  writer.patch_u32(6, static_cast<uint32_t>(bytes.size() + 8));
+  writer.u64(codec::checksum(bytes));
+  return bytes;
+}
+
+size_t snapshot_header_size(ByteView stream) {
+  if (stream.size() < kSnapshotPrefixBytes) return 0;
+  codec::Reader reader(stream);
+  const bool is_it = reader.u32() == kMagic;
+  reader.u16();  // the version is for `decode_snapshot_header` to judge
+  const uint32_t size = reader.u32();
+  return is_it && size > kSnapshotPrefixBytes + 8 && size <= kLongest ? size : 0;
+}
+
+Result<SnapshotHeader> decode_snapshot_header(ByteView bytes) {
+  const size_t size = snapshot_header_size(bytes);
+  if (size == 0) return unusable_snapshot("it does not begin as one");
+  const uint16_t version = codec::Reader(bytes.subspan(4)).u16();
+  if (version != kVersion) {
+    return Status(Code::kUnsupported, "the arrived snapshot is of version " + std::to_string(version) +
+                                          ", this build knows version 1: update this node");
+  }
+  if (bytes.size() != size) return unusable_snapshot("its header is cut off");
+  const ByteView checked = bytes.first(size - 8);
+  if (codec::Reader(bytes.last(8)).u64() != codec::checksum(checked)) {
+    return unusable_snapshot("its header does not have its checksum");
+  }
+  codec::Reader reader(checked.subspan(kSnapshotPrefixBytes));
+  SnapshotHeader header;
+  header.last.index = reader.u64();
+  header.last.term = reader.u64();
+  if (Status status = read_databases(reader, header); !status) return status;
+  return header;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,100 @@
+// Checks whether this node's copy of a database is what the cluster agreed on, and defines what members ask
+// each other about their copies.
+//
+// The log entry of every transaction carries the rolling checksum of the whole database after it, and a node
+// applies the entry only if its own is equal (vfs/commit/change_codec.h). So the checksum that a node has at
+// a log index is the cluster's. What is left to find out is whether the pages still give it: `verify_copy`
+// reads all of them again, those of the file from the disk. Each member does so at an index of its own, while
+// writes go on. `compare_copies` also compares members that were at the same index.
+//
+// A question to a member (raft's Node::inquire) is u16 version (1), u8 kind, and what the kind needs. All
+// integers are little-endian.
+//
+//   kind 1   verify all copies
+//   answer   u16 version (1), u32 count, then per database u64 id, text name, u64 index, u64 term,
+//            u32 pages, u64 expected checksum, u64 found, u32 pages that are wrong, u8 code, text sentence
+//   kind 2   one page: u64 database, u32 page number, u64 hash
+//   answer   the page that has this hash, canonical, or kNotFound
+//   kind 3   export a state (state_export.h): u64 database, u64 the index that it must have reached
+//   answer   u16 version (1), u64 export id, u64 index, u64 term, u32 page size, u64 rolling checksum,
+//            u32 pages, then per page u64 hash
+//   kind 4   pages of an export: u64 export id, u32 count, then for each u32 page number
+//   answer   the pages, canonical, or kNotFound
+//
+// Example: the question for page 3 of database 7 is
+//   01 00 | 02 | 07 00 00 00 00 00 00 00 | 03 00 00 00 | hash
+#pragma once
+
+#include <functional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "vfs/database/database.h"
+
+namespace dqlite::vfs {
+
+struct CopyFinding {
+  uint64_t database = 0;  // id
+  std::string name;
+  uint64_t index = 0;  // newest entry of the database in the state that was read
+  uint64_t term = 0;
+  uint32_t pages = 0;
+  uint64_t expected = 0;
+  uint64_t found = 0;
+  uint32_t wrong_pages = 0;  // in the file, as far as that can be told
+  // kCorrupt: the copy is wrong, and the sentence says where. Other failures: it could not be read to the
+  // end.
+  Status status;
+};
+
+// Reads a whole copy again. `pause` is called every so many pages, and ends the reading if it fails.
+CopyFinding verify_copy(Database& database, const std::function<Status()>& pause);
+
+// Compares the findings of several members. Where two of them have different checksums at the same index,
+// those that are not the majority's become kCorrupt; all of them if there is no majority.
+void compare_copies(const std::vector<CopyFinding*>& findings);
+
+// A version of a page, named by its hash: any member that has it can answer.
+struct PageName {
+  uint64_t database = 0;
+  uint32_t page_number = 0;
+  uint64_t hash = 0;
+};
+
+// The newest state of a database, which must have reached the log index `at_least`.
+struct StateName {
+  uint64_t database = 0;
+  uint64_t at_least = 0;
+};
+
+struct ExportedPages {
+  uint64_t export_id = 0;
+  std::vector<uint32_t> page_numbers;
+};
+
+// The hashes of all pages of one state.
+struct StateSums {
+  CheckpointRecord state;  // without id and name if it comes from another member
+  std::vector<uint64_t> hashes;
+
+  // True if the hashes give the checksum that the cluster agreed on.
+  [[nodiscard]] bool is_whole() const;
+};
+
+struct VerifyAll {};
+using Question = std::variant<VerifyAll, PageName, StateName, ExportedPages>;
+
+Bytes encode_verify_question();
+Bytes encode_page_question(const PageName& page);
+Bytes encode_state_question(const StateName& state);
+Bytes encode_exported_pages_question(const ExportedPages& pages);
+// kUnsupported: this build does not know the version or the kind.
+Result<Question> decode_question(ByteView question);
+Bytes encode_findings(const std::vector<CopyFinding>& findings);
+Result<std::vector<CopyFinding>> decode_findings(ByteView answer);
+Bytes encode_sums(uint64_t export_id, const StateSums& sums);
+// `export_id`: names the state in questions for its pages. kCorrupt: the hashes do not give the checksum.
+Result<StateSums> decode_sums(ByteView answer, uint64_t& export_id);
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,84 @@
+// Thread on which a node reads its copies again when a member asks, and answers the other questions of
+// members (vfs/replica/verification.h).
+//
+// It runs at the lowest priority, rests as long as it works, and keeps nobody waiting: neither the applier
+// nor checkpoints, nor a member that asks for a page meanwhile. A member that asks for a reading during one
+// gets the answer of the next.
+//
+// Rotten pages go to the repairer one by one, as with every reader. A copy that is wrong, and nobody can tell
+// where, is quarantined and fetched again, like one that differs when an entry is applied. The thread also
+// exports states to members that have to replace their copy (vfs/replica/state_export.h).
+//
+// `ask` and `suspect` are called on any thread.
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include "vfs/replica/state_export.h"
+#include "vfs/replica/verification.h"
+
+namespace dqlite::vfs {
+
+class DatabaseSet;
+
+class Verifier {
+ public:
+  // Shortest time between two readings that nobody asked for: each takes time of the disk and room in the
+  // kernel's cache.
+  static constexpr std::chrono::minutes kCalm{10};
+
+  using Answer = std::function<void(Result<Bytes>)>;
+
+  explicit Verifier(DatabaseSet& databases) : databases_(databases) {}
+  ~Verifier() { stop(); }
+  Verifier(const Verifier&) = delete;
+  Verifier& operator=(const Verifier&) = delete;
+
+  // Lets questions in, which are refused before. Whoever asks must outlive the thread, and a node that does
+  // not get through its log is destroyed while its databases are still there.
+  void begin_answering();
+  // Takes a question and never waits. `answer` is called by the thread, or at once for a question that is
+  // refused; not at all if the verifier stops before, and never after `stop` has returned.
+  void ask(ByteView question, Answer answer);
+  // Called when somebody met a rotten page: where there is one there may be more. Causes a reading that
+  // nobody asked for, unless one is under way or was begun not long ago.
+  void suspect();
+  // Ends the thread after the step that it is in, and waits for that.
+  void stop();
+
+ private:
+  // A question that is answered at once, also between two pages of a reading.
+  struct ShortQuestion {
+    Question question;
+    Answer answer;
+  };
+
+  void add_work(const std::function<void()>& add, const Answer& answer);
+  [[nodiscard]] Status refusal();
+  void run();
+  Result<Bytes> read_all();
+  void answer_short();
+  Result<Bytes> find_answer(const Question& question);
+  Result<Database*> find_database(uint64_t id);
+  Status rest();
+
+  DatabaseSet& databases_;
+  std::mutex mutex_;  // guards what follows, except for what only the thread uses
+  std::condition_variable wake_;
+  std::vector<Answer> waiting_;
+  std::vector<ShortQuestion> short_questions_;
+  bool answers_ = false;
+  bool is_suspicious_ = false;
+  bool is_reading_ = false;
+  std::chrono::steady_clock::time_point calm_until_;  // no reading that nobody asked for before this time
+  bool stopping_ = false;
+  std::thread thread_;
+  std::chrono::steady_clock::time_point rested_at_;  // used by the thread only, as are the exports
+  StateExports exports_;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,262 @@
+#include "vfs/sqlite/connection.h"
+
+#include <algorithm>
+#include <cstring>
+#include <new>
+
+#include "codec/base/clock.h"
+#include "codec/page.h"
+#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/error_codes.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// SQLite's lock numbers (wal.c: WAL_WRITE_LOCK, WAL_CKPT_LOCK, WAL_READ_LOCK).
+constexpr int kWriteLock = 0;
+constexpr int kCheckpointLock = 1;
+constexpr int kFirstReadLock = 3;
+
+constexpr uint32_t kDefaultPageSize = 4096;
+
+// Size of a database whose data the node has not got yet (connection_joining.cc): more than one page,
+// whatever their size.
+constexpr sqlite3_int64 kSizeWithoutState = 2 * codec::kMaxPageSize;
+
+}  // namespace
+
+Connection::Connection(DatabaseSet& databases, Database& database, const ConnectionOptions& options)
+    : databases_(databases),
+      database_(database),
+      options_(options),
+      last_thread_(std::this_thread::get_id()),
+      pending_(databases.files(), databases.paths().node_directory, databases.limits().memory_bytes) {
+  database_.add_reader(reader_);
+  try {
+    ConnectionRegistry::add(this);
+  } catch (const std::bad_alloc&) {
+    database_.remove_reader(reader_);
+    throw;
+  }
+}
+
+Connection::~Connection() {
+  ConnectionRegistry::remove(this);
+  database_.turn().release(this);
+  database_.remove_reader(reader_);
+}
+
+// The end of an operation that begins now and may take the time-out of the URI.
+Deadline Connection::deadline() const {
+  return std::chrono::steady_clock::now() + std::chrono::milliseconds(options_.timeout_ms);
+}
+
+// The page size of the database; before its first page is written, the one that it will have.
+uint32_t Connection::page_size() const {
+  if (shown_.view.page_size != 0) return shown_.view.page_size;
+  if (pending_page_size_ != 0) return pending_page_size_;
+  uint32_t known = database_.committed().page_size;
+  if (known != 0) return known;
+  return options_.page_size != 0 ? options_.page_size : kDefaultPageSize;
+}
+
+// Keeps `sentence` for dqlite_last_error(), and returns `code`.
+int Connection::fail(int code, const std::string& sentence) {
+  report_error(handle(), code, sentence);
+  return code;
+}
+
+int Connection::read(void* out, int amount, sqlite3_int64 offset) {
+  const std::span<uint8_t> bytes(static_cast<uint8_t*>(out), static_cast<size_t>(amount));
+  size_t done = 0;
+  // Without a read lock SQLite reads only the database header, when it opens the file. It gets the newest
+  // one.
+  int rc = SQLITE_OK;
+  if (read_held_) {
+    rc = read_page(shown_.view, bytes, offset, done);
+  } else {
+    rc = read_page(database_.committed(), bytes, offset, done);
+  }
+  if (rc != SQLITE_OK || done == bytes.size()) return rc;
+  std::fill(bytes.begin() + static_cast<ptrdiff_t>(done), bytes.end(), uint8_t{0});
+  if (schema_.cookie != 0 && read_held_) return read_without_state(bytes, offset);
+  const uint32_t known = database_.committed().page_size;
+  const uint32_t wanted = known != 0 ? known : options_.page_size;
+  if (done == 0 && offset == 0 && wanted != 0 && amount >= 18) {
+    // sqlite3BtreeOpen (btree.c) reads the page size from here, and creates a new database with it.
+    bytes[16] = static_cast<uint8_t>(wanted >> 8);
+    bytes[17] = static_cast<uint8_t>(wanted >> 16);
+  }
+  return SQLITE_IOERR_SHORT_READ;
+}
+
+// Reads a part of one page as of `view`. `done`: the number of bytes read; 0 if there is no such page.
+int Connection::read_page(const DatabaseView& view, std::span<uint8_t> out, sqlite3_int64 offset,
+                          size_t& done) {
+  if (view.page_size == 0 || view.mark.page_count == 0) return SQLITE_OK;
+  auto page_number = static_cast<uint32_t>(offset / view.page_size + 1);
+  size_t within = static_cast<size_t>(offset % view.page_size);
+  const std::span<uint8_t> part = out.first(std::min<size_t>(out.size(), view.page_size - within));
+  int rc = SQLITE_OK;
+  if (!read_held_) {
+    Result<SharedPage> page = database_.newest_page(page_number);
+    if (!page) return fail(SQLITE_IOERR_READ, page.status().sentence());
+    if (*page == nullptr) return SQLITE_OK;
+    std::memcpy(part.data(), (*page)->data() + within, part.size());
+  } else if (shown_.cached_pages.add(page_number); read_first_.by_number_until != 0) {
+    rc = read_by_number(page_number, within, part);
+  } else {
+    if (page_number > view.file->record().page_count) return SQLITE_OK;
+    rc = read_file(view, page_number, within, part);
+  }
+  if (rc == SQLITE_OK) done = part.size();
+  return rc;
+}
+
+// Reads a part of a page that the file of `view` has. The file is read in whole pages, so that each can be
+// compared with its hash.
+int Connection::read_file(const DatabaseView& view, uint32_t page_number, size_t within,
+                          std::span<uint8_t> out) {
+  Status status;
+  if (out.size() == view.page_size) {
+    status = database_.read_file(*view.file, page_number, out);
+  } else {
+    Bytes page(view.page_size);
+    status = database_.read_file(*view.file, page_number, page);
+    std::memcpy(out.data(), page.data() + within, out.size());
+  }
+  if (status) return SQLITE_OK;
+  return fail(status.code() == Code::kBusy ? kSnapshotLost : SQLITE_IOERR_READ, status.sentence());
+}
+
+// Returns the size as of the snapshot; without one, that of the newest commit.
+int Connection::file_size(sqlite3_int64* size) {
+  DatabaseView view = read_held_ ? shown_.view : database_.committed();
+  if (view.mark.page_count > 0) {
+    *size = static_cast<sqlite3_int64>(view.mark.page_count) * view.page_size;
+  } else {
+    // Until SQLite has opened the WAL, an empty database has one page. If it had none, SQLite would delete
+    // the WAL and choose a rollback journal (pager.c, pagerOpenWalIfPresent) [V-C2].
+    *size = schema_.cookie != 0 ? kSizeWithoutState : is_mapped_ ? 0 : page_size();
+  }
+  return SQLITE_OK;
+}
+
+// SQLite asks for EXCLUSIVE to checkpoint when a connection closes (wal.c, sqlite3WalClose), and to leave WAL
+// mode (pager.c, sqlite3PagerCloseWal). Since it is refused, it does neither.
+//
+// Before the wal-index is mapped, only a connection in exclusive locking mode asks. In this mode SQLite would
+// make a wal-index of its own in heap memory, and see no commits of others. `pragma` keeps connections out of
+// it, but is not called for `PRAGMA locking_mode` if the main database is a plain file.
+int Connection::refuse_exclusive() {
+  if (is_mapped_) return SQLITE_BUSY;
+  return fail(
+      SQLITE_CANTOPEN,
+      "this connection is in exclusive locking mode, in which it cannot use a replicated database: run PRAGMA "
+      "locking_mode = normal before the ATTACH, or use a SQLite that was built without "
+      "SQLITE_DEFAULT_LOCKING_MODE=1");
+}
+
+// Answers PRAGMA journal_mode and locking_mode. `arguments` (pragma.c): the answer, the name of the PRAGMA,
+// and the wanted value or null. After SQLITE_NOTFOUND SQLite carries the PRAGMA out, and its answer has the
+// usual type and column name.
+int Connection::pragma(char** arguments) {
+  const char* name = arguments[1] != nullptr ? arguments[1] : "";
+  char* wanted = arguments[2];
+  const bool is_journal_mode = sqlite3_stricmp(name, "journal_mode") == 0;
+  if (wanted == nullptr || (!is_journal_mode && sqlite3_stricmp(name, "locking_mode") != 0)) {
+    return SQLITE_NOTFOUND;
+  }
+  // Applications set these modes when they start, and here neither can change [V-D4]. For a value that it
+  // does not know, SQLite only returns the present mode. The string is SQLite's own copy.
+  if (*wanted != 0) {
+    *wanted = '?';
+  } else if (is_journal_mode) {  // SQLite takes an empty value for DELETE
+    arguments[0] = sqlite3_mprintf("wal");
+    return SQLITE_OK;
+  }
+  return SQLITE_NOTFOUND;
+}
+
+int Connection::file_control(int operation, void* argument) {
+  switch (operation) {
+    case SQLITE_FCNTL_PDB:
+      handle_.store(static_cast<sqlite3**>(argument), std::memory_order_release);
+      return SQLITE_OK;
+    case SQLITE_FCNTL_BUSYHANDLER:
+      busy_handler_ = static_cast<void**>(argument);
+      return SQLITE_OK;
+    case SQLITE_FCNTL_COMMIT_PHASETWO:
+      return commit_phase_two();
+    case SQLITE_FCNTL_PRAGMA:
+      return pragma(static_cast<char**>(argument));
+    case SQLITE_FCNTL_VFSNAME:
+      *static_cast<char**>(argument) = sqlite3_mprintf("dqlite");
+      return SQLITE_OK;
+    case SQLITE_FCNTL_POWERSAFE_OVERWRITE:
+    case SQLITE_FCNTL_PERSIST_WAL:
+      *static_cast<int*>(argument) = 1;
+      return SQLITE_OK;
+    case SQLITE_FCNTL_HAS_MOVED:
+      *static_cast<int*>(argument) = 0;
+      return SQLITE_OK;
+    case SQLITE_FCNTL_MMAP_SIZE:  // memory mapping would go around the snapshot
+      *static_cast<sqlite3_int64*>(argument) = 0;
+      return SQLITE_OK;
+    default:
+      // Nothing is forwarded to the real file: a lock time-out would change the order of locks, and a chunk
+      // size would pad the file [V-D9].
+      return SQLITE_NOTFOUND;
+  }
+}
+
+// Returns a region of the private wal-index.
+int Connection::shm_map(int region, int, int, void volatile** out) {
+  // SQLite uses the pointer that it finds here even if this call fails.
+  *out = nullptr;
+  void* memory = index_.region(static_cast<size_t>(region));
+  if (!is_mapped_) {
+    shown_.must_rebuild = true;
+    // The header is valid from the beginning, so that SQLite never runs WAL recovery.
+    DatabaseView view = database_.begin_read(reader_);
+    try {
+      show(view);
+    } catch (const std::bad_alloc&) {
+      end_snapshot();
+      throw;
+    }
+    end_snapshot();
+    is_mapped_ = true;
+  }
+  *out = memory;
+  return SQLITE_OK;
+}
+
+int Connection::shm_unmap() {
+  if (read_held_) unlock_read();
+  index_.release();
+  is_mapped_ = false;
+  return SQLITE_OK;
+}
+
+// Does what each of SQLite's locks stands for: a snapshot, the write turn, a checkpoint. The memory itself
+// needs no lock, since nobody shares it.
+int Connection::shm_lock(int offset, int count, int flags) {
+  last_thread_ = std::this_thread::get_id();
+  bool lock = (flags & SQLITE_SHM_LOCK) != 0;
+  bool exclusive = (flags & SQLITE_SHM_EXCLUSIVE) != 0;
+  if (offset >= kFirstReadLock) {
+    if (!exclusive) return lock ? lock_read() : unlock_read();
+    // With one exclusive slot SQLite only sets its read mark. With several it wants to restart the WAL
+    // (walRestartLog), which the VFS does itself. Under the checkpoint lock SQLite may: `unlock_checkpoint`
+    // restores the wal-index.
+    return lock && count > 1 && !checkpoint_.is_locked ? SQLITE_BUSY : SQLITE_OK;
+  }
+  if (offset == kWriteLock && exclusive && count == 1) return lock ? lock_write() : unlock_write();
+  if (offset == kCheckpointLock && exclusive && count == 1)
+    return lock ? lock_checkpoint() : unlock_checkpoint();
+  // Refused: sqlite3_snapshot_open, which shares the checkpoint lock [V-D11], and WAL recovery.
+  return lock ? SQLITE_BUSY : SQLITE_OK;
+}
+
+}  // namespace dqlite::vfs

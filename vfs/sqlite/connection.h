@@ -1,0 +1,335 @@
+// One replicated database as one `sqlite3*`, its handle, has opened it; with ATTACH a handle has several
+// connections. Answers what SQLite's pager.c and wal.c ask of the main file, its WAL and the shared memory.
+//
+// There is no WAL file. Frames come from the database's memory (vfs/pages/memory_wal.h). The wal-index
+// belongs to this connection alone: its header says which state SQLite sees, and moves to a newer one
+// when SQLite takes a read lock (README.md in this folder) or commits. A transaction that has read may also
+// be moved to the tip at its first write.
+//
+// Calls of a write transaction, in their order:
+//
+//   xShmLock READ       move_snapshot     SQLite is shown the newest state that it may see
+//   xShmLock WRITE      take_turn         takes the write turn, or answers SQLITE_BUSY
+//   xWrite on the WAL   wal_write         keeps each frame in `pending_`
+//   unlock of WRITE     unlock_write      SQLite has committed (the transaction is sealed) or rolled back
+//   COMMIT_PHASETWO     commit_phase_two  proposes the frames to the cluster, and waits for the outcome
+//   unlock of READ      unlock_read       ends the snapshot
+//
+// One thread at a time uses a connection, as SQLite's mutex ensures. Other threads may call only what says
+// so. Methods that return an int return an SQLite result code. Functions and files of SQLite are cited as of
+// version 3.40.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <thread>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "vfs/database/database.h"
+#include "vfs/database/read_first.h"
+#include "vfs/pages/frame_list.h"
+#include "vfs/pages/wal_index.h"
+#include "vfs/replica/database_set.h"
+#include "vfs/sqlite/sqlite_api.h"
+
+namespace dqlite::vfs {
+
+struct ConnectionOptions {
+  int timeout_ms = 5000;               // time-out of COMMIT, of founding a cluster, and of catching up
+  uint32_t page_size = 0;              // wanted for a database without pages; 0: SQLite chooses
+  bool linearizable = false;           // a transaction sees all that was committed anywhere before it began
+  uint64_t max_transaction_mb = 4096;  // limit for the pages that a transaction changes in this database
+};
+
+class Connection {
+ public:
+  Connection(DatabaseSet& databases, Database& database, const ConnectionOptions& options);
+  ~Connection();
+  Connection(const Connection&) = delete;
+  Connection& operator=(const Connection&) = delete;
+
+  // --- the main file: xRead, xFileSize, xFileControl, xLock ---
+  int read(void* out, int amount, sqlite3_int64 offset);
+  int file_size(sqlite3_int64* size);
+  int file_control(int operation, void* argument);
+  // Answers xLock for SQLITE_LOCK_EXCLUSIVE, which nobody gets.
+  int refuse_exclusive();
+
+  // --- shared memory: xShmMap, xShmLock, xShmUnmap ---
+  int shm_map(int region, int size, int extend, void volatile** out);
+  int shm_lock(int offset, int count, int flags);
+  int shm_unmap();
+
+  // --- the WAL: xRead, xWrite ---
+  int wal_read(void* out, int amount, sqlite3_int64 offset);
+  int wal_write(const void* data, int amount, sqlite3_int64 offset);
+
+  // Frame numbers in the private wal-index begin again from 1 when this many of them are in the file. They
+  // have 32 bits, and each 4096 take another region of memory [V-D2]. Tests lower it.
+  static std::atomic<uint64_t> renumber_after;
+
+  // Called once, when a handle has been opened with this connection as its main database, and before anything
+  // else reads it.
+  void opened();
+
+  // Implements xSleep, which SQLite's busy handler calls. Waits for what a connection was refused on this
+  // thread: the write turn, or a leader. Returns after at most `microseconds`. False: this thread waits for
+  // neither.
+  static bool sleep(int microseconds);
+
+  // Calls the application's busy handler, which sleeps for a moment. False: there is none, or it gives up.
+  bool ask_busy_handler();
+
+  // Notes that SQLite opens a super-journal on this thread: several plain files take part in its transaction.
+  static void super_journal_opened(const char* name);
+  // Called before SQLite deletes a super-journal for good, which is its commit point. Commits what the
+  // transaction changed in replicated databases. After an error SQLite rolls the whole transaction back
+  // [V-A3].
+  static int super_journal_deleted(const char* name);
+
+  // Any thread may call this, since ConnectionRegistry searches for the connections of a handle. Null:
+  // unknown.
+  [[nodiscard]] sqlite3* handle() const {
+    sqlite3** pointer = handle_.load(std::memory_order_acquire);
+    return pointer != nullptr ? *pointer : nullptr;
+  }
+  [[nodiscard]] DatabaseSet& databases() { return databases_; }
+  [[nodiscard]] Database& database() { return database_; }
+  [[nodiscard]] const ConnectionOptions& options() const { return options_; }
+  [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
+
+ private:
+  // How long a transaction that has the write turn waits until what it reads is committed. Enough for some
+  // round trips between distant sites.
+  static constexpr std::chrono::seconds kCommitWait{1};
+  // Length of one step of that wait. The reservation of the turn, which lasts longer, is renewed after each
+  // step.
+  static constexpr std::chrono::milliseconds kCommitStep{50};
+
+  enum class WritePhase : uint8_t {
+    kNone,
+    kOpen,       // SQLite holds WRITE
+    kSealed,     // SQLite has committed and released WRITE; COMMIT_PHASETWO or a rollback comes next
+    kCommitted,  // the outcome is known, but SQLite still holds WRITE
+  };
+  // A frame header that SQLite wrote. The page follows with the next xWrite.
+  struct FrameHeader {
+    uint32_t number = 0;  // 0: there is none
+    uint32_t page_number = 0;
+    uint32_t truncate = 0;
+  };
+
+  // The state that the private wal-index shows to SQLite, and what SQLite's page cache may hold of it.
+  struct ShownState {
+    DatabaseView view;        // the state that the wal-index header describes
+    uint64_t offset = 0;      // a frame's number in the wal-index is its sequence - offset
+    uint64_t indexed = 0;     // frames up to this sequence are in the wal-index
+    uint32_t last_frame = 0;  // mxFrame of this state; a transaction's own frames follow
+    uint32_t change = 0;      // newest iChange in a header
+    uint32_t salt = 0;        // raised when frame numbers begin again, so that no header comes back [B11]
+    // The wal-index or SQLite's cache may have pages that were never committed: the next snapshot builds the
+    // index anew, and SQLite drops its cache.
+    bool must_rebuild = false;
+    bool has_moved = false;       // the last read lock changed the header: a second attempt follows [V-B5]
+    bool drops_cache = false;     // the next header is another one, even for the same state
+    bool has_own_frames = false;  // above `indexed`, the wal-index has frames of a finished transaction
+    PageSet cached_pages;         // those that SQLite may have in its cache
+    // The newest frame in SQLite's cache that was not committed when SQLite read it; 0: none.
+    uint64_t cached_uncommitted = 0;
+  };
+
+  // This connection and the write turn. Predictions come from WritePredictor.
+  struct TurnState {
+    bool was_refused = false;  // SQLite got SQLITE_BUSY for WRITE: there may be a ticket or a reservation
+    sqlite3_stmt* refused_statement = nullptr;  // only compared; null: unknown which one asked
+    bool was_wanted = false;                    // SQLite asked for WRITE in this snapshot
+    // The busy handler waited in xSleep after the last refusal, so a turn that is reserved does not lie idle.
+    bool is_prompt = false;
+    // The turn is reserved for an explicit transaction, which has not written yet.
+    bool reserved_until_end = false;
+    // The transaction reads first, and others that began alike wrote in the end. False once it writes.
+    bool writes_later = false;
+    bool did_without = false;  // the transaction reads without the turn, since it may take long
+    size_t opening = 0;        // kind of the transaction's first statement (WritePredictor); 0: unknown
+    std::chrono::steady_clock::time_point reads_since;  // without the time that was spent waiting for commits
+  };
+
+  // One write transaction, from SQLite's WRITE lock until COMMIT returns.
+  struct WriteState {
+    WritePhase phase = WritePhase::kNone;
+    WalIndexHeader header_before{};
+    uint64_t term = 0;        // the node's term when the write turn was taken
+    bool was_locked = false;  // stays true after WRITE is released
+    // The outcome is known before COMMIT_PHASETWO: another database's call, or the deletion of the
+    // super-journal, has committed this database as well.
+    bool is_decided = false;
+    int result = SQLITE_OK;          // the outcome, if `is_decided`
+    size_t proposed_frames = 0;      // frames that were moved from `pending_` to the committer
+    uint32_t sealed_page_count = 0;  // size of the database in the commit frame; 0: there was no such frame
+    FrameHeader open_header{};
+    bool is_early = false;  // committed in phase one [V-A3]
+    CommitMark early_mark{};
+  };
+
+  // SQLite's CHECKPOINT lock, and the request for which SQLite took it.
+  struct CheckpointState {
+    bool is_locked = false;
+    bool is_done = false;  // the cluster has done a checkpoint for this request
+    WalIndexHeader header_before{};
+    bool follows_commit = false;  // no snapshot since the last COMMIT: a request is SQLite's automatic one
+  };
+
+  // What SQLite knows of the schema while the node has no data yet (connection_joining.cc).
+  enum class SchemaSeen : uint8_t {
+    kUnread,
+    kRead,
+    kChanged,  // SQLite has read one, and was then shown another
+  };
+  struct SchemaState {
+    SchemaSeen seen = SchemaSeen::kUnread;
+    uint32_t cookie = 0;  // schema version on page 1; 0: SQLite is shown the database as it is
+  };
+
+  // Private methods are explained at their definitions, in the file that stands above their group.
+
+  // connection.cc
+  [[nodiscard]] Deadline deadline() const;
+  [[nodiscard]] uint32_t page_size() const;
+  int pragma(char** arguments);
+  int fail(int code, const std::string& sentence);
+  int read_page(const DatabaseView& view, std::span<uint8_t> out, sqlite3_int64 offset, size_t& done);
+  int read_file(const DatabaseView& view, uint32_t page_number, size_t within, std::span<uint8_t> out);
+
+  // connection_read.cc: which state SQLite sees
+  int lock_read();
+  int move_snapshot();
+  int unlock_read();
+  bool show(const DatabaseView& view);
+  bool shows(const DatabaseView& view) const;
+  void grant(const DatabaseView& view);
+  bool show_same();
+  void end_snapshot();
+  [[nodiscard]] bool is_renumbering_due(const DatabaseView& view) const;
+  // True if SQLite asks for the same read lock again, since the header has changed [V-B5].
+  [[nodiscard]] bool is_second_attempt() const { return shown_.has_moved && !shown_.must_rebuild; }
+  void wait_caught_up();
+  int wait_newest();
+  void take_turn_before_snapshot();
+  [[nodiscard]] std::vector<Connection*> others_with_turn() const;
+  [[nodiscard]] bool is_about_to_write() const;
+  DatabaseView take_view();
+  void wait_for_base();
+  // Number of a frame in the private wal-index.
+  [[nodiscard]] uint32_t private_number(uint64_t sequence) const {
+    return static_cast<uint32_t>(sequence - shown_.offset);
+  }
+
+  // connection_joining.cc: a node that joins a cluster and has no data yet
+  int look_without_state();
+  [[nodiscard]] bool awaits_state() const;
+  int refuse_without_state();
+  int wait_for_state();
+  int read_without_state(std::span<uint8_t> out, sqlite3_int64 offset);
+  void show_schema(uint32_t cookie);
+  void note_schema_was_read();
+
+  // connection_read_first.cc: transactions that read first and write later
+  void wait_for_frame(uint64_t sequence);
+  int write_after_reading(uint64_t term);
+  [[nodiscard]] bool is_as_shown() const;
+  [[nodiscard]] bool reads_older_state_elsewhere() const;
+  bool move_to_tip();
+  bool stand_apart(const std::vector<uint32_t>& changed);
+  bool note_size(ByteView before, ByteView now, Apart& apart);
+  Bytes page_as_shown(uint32_t page_number);
+  int read_by_number(uint32_t page_number, size_t within, std::span<uint8_t> out);
+  int read_whole_by_number(uint32_t page_number, std::span<uint8_t> page);
+  int write_apart(uint32_t page_number, Bytes& image);
+  int refuse_apart();
+  [[nodiscard]] bool commits_after_plain_database() const;
+
+  // connection_wait.cc: waiting for the write turn and for a leader
+  void expect_turn();
+  static void expect_nothing();
+  [[nodiscard]] bool has_slept() const;
+  bool look_for_turn();
+  bool wait_for_turn();
+  [[nodiscard]] std::optional<Deadline> short_patience() const;
+  bool wait_for_leader_in_host();
+
+  // connection_write.cc: the write turn, the WAL file, checkpoints
+  int lock_write();
+  int take_turn();
+  void begin_writing(uint64_t term);
+  int unlock_write();
+  [[nodiscard]] bool is_sealed() const;
+  [[nodiscard]] uint32_t sealed_frames() const;
+  void abandon();
+  void take_back();
+  int refuse_write(Standing standing);
+  int become_writable(uint64_t* term);
+  int read_frame(const PageImage& frame, std::span<uint8_t> out);
+  int fail_lost_frame();
+  int write_to_wal(const void* data, int amount, sqlite3_int64 offset);
+  int result_of_write(const Status& status);
+  int lock_checkpoint();
+  int checkpoint_now();
+  int unlock_checkpoint();
+  [[nodiscard]] bool transaction_is_open() const;
+  [[nodiscard]] sqlite3_stmt* writing_statement() const;
+  [[nodiscard]] bool statement_runs_pragma() const;
+  [[nodiscard]] bool main_is_ours() const;
+  [[nodiscard]] const char* schema_name() const;
+
+  // connection_commit.cc: COMMIT
+  enum class CommitPlace : uint8_t { kPhaseTwo, kPhaseOne, kNone };
+  int commit_early_if_needed();
+  [[nodiscard]] CommitPlace place_of_commit();
+  // Plain files that the transaction changes.
+  struct PlainDatabases {
+    int journals = 0;         // number of those in rollback mode
+    bool would_stay = false;  // one of them would stay committed if COMMIT_PHASETWO failed here
+  };
+  [[nodiscard]] PlainDatabases plain_databases_written() const;
+  int commit_phase_two();
+  void commit_transaction();
+  std::vector<Connection*> writing_connections();
+  int commit_group(const std::vector<Connection*>& group, const std::vector<Connection*>& unchanged,
+                   const Status& precondition);
+  Status wait_for_what_was_read(const std::vector<Connection*>& group);
+  Status propose_group(const std::vector<Connection*>& group, const std::vector<Connection*>& unchanged,
+                       Committer::After& after);
+  int commit_in_phase_one();
+  int confirm_leadership();
+  DatabaseCommit take_commit();
+  DatabaseCommit copy_commit();
+  DatabaseCommit part_without_frames();
+  void committed(const CommitMark& mark);
+  int fail(const Status& status);
+
+  DatabaseSet& databases_;
+  Database& database_;
+  const ConnectionOptions options_;
+  std::atomic<sqlite3**> handle_{nullptr};    // from SQLITE_FCNTL_PDB; SQLite may change what it points to
+  std::atomic<std::thread::id> last_thread_;  // that took or released a lock
+  void** busy_handler_ = nullptr;             // function and argument, in SQLite's memory: it may change them
+
+  WalIndex index_;
+  bool is_mapped_ = false;  // SQLite has mapped the wal-index
+  ShownState shown_;
+  SchemaState schema_;
+  ReadSnapshot reader_;
+  bool read_held_ = false;  // SQLite holds a read lock
+  ReadFirst read_first_;    // how pages are read in this snapshot
+  TurnState turn_;
+  WriteState write_;
+  FrameList pending_;               // frames of the open write transaction
+  uint32_t pending_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
+  CheckpointState checkpoint_;
+};
+
+}  // namespace dqlite::vfs

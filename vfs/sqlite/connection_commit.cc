@@ -1,0 +1,357 @@
+// COMMIT: everything that a transaction changed goes into one log entry, and COMMIT returns when the cluster
+// has decided about that entry.
+//
+// This normally happens in COMMIT_PHASETWO, SQLite's last call for a COMMIT. If plain files take part in the
+// transaction, it may have to happen earlier, at a point where an error still undoes everything
+// (`place_of_commit`).
+#include <algorithm>
+
+#include "vfs/sqlite/connection.h"
+#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/sqlite_vfs.h"
+
+namespace dqlite::vfs {
+
+namespace {
+
+// The super-journal of the transaction that this thread commits. SQLite has one if several files with
+// rollback journals take part.
+struct SuperJournal {
+  std::string name;
+  sqlite3* handle = nullptr;  // that commits, once a replicated database takes part; only compared
+};
+thread_local SuperJournal super_journal;
+
+// True if a plain file is in WAL mode, as its header says (fileformat2.html, section 1.3.3).
+bool uses_wal(sqlite3* handle, const char* schema) {
+  constexpr sqlite3_int64 kReadVersion = 19;
+  constexpr uint8_t kWal = 2;
+  sqlite3_file* file = nullptr;
+  sqlite3_file_control(handle, schema, SQLITE_FCNTL_FILE_POINTER, &file);
+  uint8_t version = 0;
+  return file != nullptr && file->pMethods != nullptr &&
+         file->pMethods->xRead(file, &version, 1, kReadVersion) == SQLITE_OK && version == kWal;
+}
+
+}  // namespace
+
+// Copies what the transaction changed, for a commit in phase one. `pending_` keeps the frames, since SQLite
+// may read some of them again before its own commit ends (walRewriteChecksums).
+DatabaseCommit Connection::copy_commit() {
+  DatabaseCommit part = part_without_frames();
+  part.frames = pending_.frames();
+  return part;
+}
+
+// Takes what the transaction changed out of `pending_`.
+DatabaseCommit Connection::take_commit() {
+  DatabaseCommit part = part_without_frames();
+  write_.proposed_frames = pending_.size();
+  part.frames = pending_.take();
+  return part;
+}
+
+DatabaseCommit Connection::part_without_frames() {
+  DatabaseCommit part;
+  part.database = &database_;
+  part.holder = this;
+  part.base = shown_.view;
+  part.page_count = write_.sealed_page_count;
+  return part;
+}
+
+// Moves the snapshot to `mark`, the state that this transaction has made. The wal-index stays as SQLite wrote
+// it, or SQLite would drop its cache [V-D7].
+void Connection::committed(const CommitMark& mark) {
+  WalIndexHeader header = index_.header();
+  uint64_t expected = shown_.view.mark.sequence + write_.proposed_frames + pending_.size();
+  if (shown_.has_own_frames || mark.sequence != expected || header.max_frame != private_number(expected)) {
+    // SQLite has added its frames to the wal-index under other numbers than the database has for them. The
+    // next snapshot removes them. A statement that reads on until then gets its pages by page number [P9].
+    shown_.has_own_frames = true;
+    read_first_.by_number_until = mark.sequence;
+  } else {
+    shown_.indexed = mark.sequence;
+  }
+  shown_.last_frame = header.max_frame;
+  shown_.change = std::max(shown_.change, header.change);
+  DatabaseView now = database_.committed_by(reader_, mark);
+  shown_.view.mark = mark;
+  shown_.view.committed = mark.sequence;
+  shown_.cached_uncommitted = 0;  // all that it stands on is committed as well
+  shown_.view.database = now.database;
+  shown_.view.page_size = now.page_size;
+  pending_.clear();
+  write_.proposed_frames = 0;
+}
+
+// Commits the changes of all connections in `group` as one log entry, so that all take effect or none [B14].
+// `unchanged`: connections that hold WRITE as well, but have written nothing. `precondition`: if it is an error,
+// nothing is proposed, and the commit fails with it.
+int Connection::commit_group(const std::vector<Connection*>& group, const std::vector<Connection*>& unchanged,
+                             const Status& precondition) {
+  Committer::After after;
+  Status status = precondition;
+  if (status) {
+    status = propose_group(group, unchanged, after);
+  } else {
+    for (Connection* sibling : group) sibling->database_.turn().release(sibling);
+  }
+  int rc = status ? SQLITE_OK : fail(status);
+  for (Connection* sibling : group) {
+    if (status) {
+      sibling->committed(after.at(&sibling->database_));
+    } else {
+      // SQLite's cache and wal-index have pages that were not committed. SQLite's rollback drops them; for
+      // the database whose COMMIT_PHASETWO fails, the next snapshot does.
+      sibling->take_back();
+      sibling->pending_.clear();
+      sibling->write_.proposed_frames = 0;
+      sibling->shown_.must_rebuild = true;
+    }
+    sibling->write_.phase =
+        sibling->write_.phase == WritePhase::kOpen ? WritePhase::kCommitted : WritePhase::kNone;
+    sibling->write_.is_decided = true;
+    sibling->write_.result = rc;
+  }
+  return rc;
+}
+
+// Proposes the changes, passes the write turns on, and waits for the outcome. `after`: the state that the
+// transaction has made of each database.
+Status Connection::propose_group(const std::vector<Connection*>& group,
+                                 const std::vector<Connection*>& unchanged, Committer::After& after) {
+  std::vector<DatabaseCommit> parts;
+  Status status;
+  for (Connection* sibling : group) {
+    if (sibling->sealed_frames() != sibling->pending_.size() || sibling->write_.sealed_page_count == 0) {
+      status = {Code::kNotCommitted, "SQLite committed " + std::to_string(sibling->sealed_frames()) +
+                                         " frames and wrote " + std::to_string(sibling->pending_.size()) +
+                                         ": nothing was proposed"};
+      break;
+    }
+  }
+  if (!status) {
+    for (Connection* sibling : group) sibling->database_.turn().release(sibling);
+    return status;
+  }
+  // BEGIN IMMEDIATE takes WRITE on all attached databases. The next writer of an unchanged one need not wait
+  // for this commit.
+  std::vector<HeldTurn> held;
+  held.reserve(unchanged.size());
+  for (Connection* sibling : unchanged) held.push_back({&sibling->database_.turn(), sibling});
+  parts.reserve(group.size());
+  for (Connection* sibling : group) parts.push_back(sibling->take_commit());
+  const HostThreads::Waiting waiting(databases_.host_threads());
+  Result<Committer::After> result =
+      databases_.committer().commit(std::move(parts), write_.term, deadline(), held);
+  if (result) after = std::move(*result);
+  return result.status();
+}
+
+// Answers COMMIT_PHASETWO, which SQLite sends for one database after the other. The first call commits all of
+// them, and the others return its outcome.
+int Connection::commit_phase_two() {
+  databases_.host_threads().called();
+  checkpoint_.follows_commit = true;
+  if (!write_.is_decided) commit_transaction();
+  write_.is_decided = false;
+  write_.was_locked = false;
+  write_.is_early = false;
+  return write_.result;
+}
+
+// Commits all databases of this node that the transaction has locked for writing. `write_.result` of each has
+// the outcome.
+void Connection::commit_transaction() {
+  std::vector<Connection*> group;      // what the transaction changed
+  std::vector<Connection*> unchanged;  // what it locked for writing, and only read
+  bool same_term = write_.term == databases_.write_term();
+  for (Connection* sibling : writing_connections()) {
+    // A write turn of an older term is void: another leader may have written since [A1].
+    same_term = same_term && sibling->write_.term == write_.term;
+    (sibling->is_sealed() ? group : unchanged).push_back(sibling);
+  }
+  int rc = SQLITE_OK;
+  if (!group.empty()) {
+    rc = commit_group(group, unchanged, same_term ? wait_for_what_was_read(group) : base_is_lost());
+    // The log entry also proves that this node led when it read these.
+    for (Connection* sibling : unchanged) {
+      sibling->write_.is_decided = true;
+      sibling->write_.result = rc;
+    }
+  } else if (write_.was_locked && !write_.is_early) {
+    // A write transaction without changes needs no log entry. But what it read is true only if this node
+    // still leads [A7].
+    rc = confirm_leadership();
+  }
+  write_.is_decided = true;
+  write_.result = rc;
+}
+
+// Waits until proposals that the transaction has read in other databases are committed. Its log entry stands
+// only on the databases that it changes, so it could be committed although such a proposal is refused.
+Status Connection::wait_for_what_was_read(const std::vector<Connection*>& group) {
+  for (Connection* sibling : ConnectionRegistry::of(handle())) {
+    if (!sibling->read_held_ || sibling->read_first_.only_committed ||
+        !sibling->shown_.view.mark.is_proposed())
+      continue;
+    if (std::find(group.begin(), group.end(), sibling) != group.end()) continue;
+    if (sibling->database_.wait_committed(sibling->reader_, deadline())) continue;
+    return {Code::kNotCommitted, "what the transaction read of " + sibling->database_.name() +
+                                     " was not committed, or not in time: so neither was the transaction"};
+  }
+  return Status::ok();
+}
+
+// Returns the connections of this handle and node that hold WRITE or are sealed.
+std::vector<Connection*> Connection::writing_connections() {
+  std::vector<Connection*> siblings;
+  for (Connection* sibling : ConnectionRegistry::of(handle())) {
+    if (&sibling->databases_ != &databases_ || sibling->write_.is_early) continue;
+    if (sibling->write_.phase == WritePhase::kOpen || sibling->write_.phase == WritePhase::kSealed)
+      siblings.push_back(sibling);
+  }
+  return siblings;
+}
+
+// Ends a write transaction without changes: a majority has to confirm that this node leads, and what was read
+// has to be committed.
+int Connection::confirm_leadership() {
+  Status status = databases_.replicator().confirm_leadership(write_.term, deadline());
+  if (status && shown_.view.mark.is_proposed() && !database_.wait_committed(reader_, deadline())) {
+    status = {Code::kNotCommitted, "what it stood on is not committed"};
+  }
+  if (status) return SQLITE_OK;
+  return fail(kNotCommitted,
+              "the transaction changed nothing, but this node could not confirm that it leads, so what was "
+              "read may be old: " +
+                  status.sentence());
+}
+
+int Connection::fail(const Status& status) {
+  // COMMIT may fail only with SQLITE_IOERR, SQLITE_FULL or their extended codes. After plain SQLITE_BUSY
+  // SQLite keeps the transaction, and the next COMMIT returns OK without having asked the cluster [A11,
+  // V-A6].
+  int code = SQLITE_IOERR;
+  switch (status.code()) {
+    case Code::kFull:
+      code = SQLITE_FULL;
+      break;
+    case Code::kUnknown:
+      code = kLeadershipLost;
+      break;
+    case Code::kNotCommitted:
+      code = kNotCommitted;
+      break;
+    case Code::kPoisoned:
+      code = kNodeFailed;
+      break;
+    default:
+      code = SQLITE_IOERR_READ;
+      break;
+  }
+  return fail(code, status.sentence());
+}
+
+// --- beside databases of other VFSes ---
+
+void Connection::super_journal_opened(const char* name) {
+  super_journal = {name == nullptr ? "" : name, nullptr};
+}
+
+int Connection::super_journal_deleted(const char* name) {
+  if (super_journal.handle == nullptr || name == nullptr || super_journal.name != name) return SQLITE_OK;
+  sqlite3* handle = super_journal.handle;
+  super_journal = {};
+  for (Connection* sibling : ConnectionRegistry::of(handle)) {
+    if (sibling->write_.phase != WritePhase::kOpen || sibling->write_.is_early) continue;
+    if (!sibling->write_.is_decided) sibling->commit_transaction();
+    if (sibling->write_.result != SQLITE_OK) return sibling->write_.result;
+  }
+  return SQLITE_OK;
+}
+
+// Called when SQLite has written its commit frame, and before it seals the transaction by a change of the
+// wal-index header. Commits now if it cannot be done later, or refuses the transaction.
+int Connection::commit_early_if_needed() {
+  if (!super_journal.name.empty()) super_journal.handle = handle();
+  switch (place_of_commit()) {
+    case CommitPlace::kPhaseTwo:
+      return SQLITE_OK;
+    case CommitPlace::kPhaseOne:
+      return commit_in_phase_one();
+    case CommitPlace::kNone:
+      break;
+  }
+  return fail(
+      kNotCommitted,
+      "this transaction writes to several plain files and to several replicated databases, which could "
+      "not be undone together: nothing was committed; open a replicated database as main, or write to "
+      "fewer at once");
+}
+
+// Chooses the moment of the commit, so that an error is never lost and undoes as much as possible [V-A3].
+//
+// SQLite commits in two phases, and each goes through the databases in order, main first. If COMMIT_PHASETWO
+// fails, SQLite rolls the transaction back. That comes too late for
+//
+// - a plain file that stands before this database;
+// - a plain file in WAL mode, which phase one has committed already;
+// - all files if there is a super-journal, since SQLite then ignores errors of phase two (btree.c, bCleanup).
+//   Its commit point is the deletion of this journal. If main is replicated, the deletion goes through this
+//   VFS, and the commit happens there (`super_journal_deleted`).
+//
+// In the other cases the commit happens in phase one. That is too early for two replicated databases: the
+// first one would be committed before the second one has its frames, but both belong into one log entry.
+Connection::CommitPlace Connection::place_of_commit() {
+  const char* main_name = sqlite3_db_filename(handle(), "main");
+  const bool main_is_plain_file = main_name != nullptr && *main_name != 0 && !main_is_ours();
+  const PlainDatabases plain = plain_databases_written();
+  const bool error_is_ignored = main_is_plain_file && plain.journals > 1;
+  if (!error_is_ignored && !plain.would_stay) return CommitPlace::kPhaseTwo;
+  if (writing_connections().size() == 1) return CommitPlace::kPhaseOne;
+  return error_is_ignored ? CommitPlace::kNone : CommitPlace::kPhaseTwo;
+}
+
+// Looks at the transaction's plain files, in SQLite's order.
+Connection::PlainDatabases Connection::plain_databases_written() const {
+  // Without sqlite3_db_name nobody can list them, so this assumes the worst.
+  if (sqlite3_libversion_number() < 3039000) return {.journals = 2, .would_stay = !main_is_ours()};
+  PlainDatabases found;
+  bool is_after_ours = false;
+  for (int i = 0; const char* schema = sqlite3_db_name(handle(), i); i++) {
+    if (const Connection* ours = connection_of(handle(), schema)) {
+      is_after_ours |= ours->write_.phase != WritePhase::kNone;
+      continue;
+    }
+    if (sqlite3_txn_state(handle(), schema) != SQLITE_TXN_WRITE) continue;
+    const char* name = sqlite3_db_filename(handle(), schema);
+    const bool is_file = name != nullptr && *name != 0;
+    const bool is_in_wal_mode = is_file && uses_wal(handle(), schema);
+    found.journals += is_file && !is_in_wal_mode ? 1 : 0;
+    found.would_stay |= is_in_wal_mode || !is_after_ours;
+  }
+  return found;
+}
+
+// Commits this database while SQLite still writes the last frame. No other replicated database takes part.
+int Connection::commit_in_phase_one() {
+  std::vector<DatabaseCommit> parts;
+  Status status;
+  if (databases_.write_term() == write_.term) {
+    parts.push_back(copy_commit());
+    Result<Committer::After> after = databases_.committer().commit(std::move(parts), write_.term, deadline());
+    status = after.status();
+    if (after) write_.early_mark = after->at(&database_);
+  } else {
+    status = base_is_lost();
+  }
+  write_.is_early = true;
+  if (status) return SQLITE_OK;
+  shown_.must_rebuild = true;
+  return fail(status);
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,299 @@
+// Which state SQLite is shown when it takes a read lock (`move_snapshot`).
+
+#include <algorithm>
+#include <new>
+#include <string>
+#include <utility>
+
+#include "codec/base/clock.h"
+#include "codec/base/log_queue.h"
+#include "vfs/sqlite/connection.h"
+#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/error_codes.h"
+
+namespace dqlite::vfs {
+
+using std::chrono::steady_clock;
+
+std::atomic<uint64_t> Connection::renumber_after{32768};
+
+bool Connection::is_renumbering_due(const DatabaseView& view) const {
+  return view.backfill > shown_.offset + renumber_after.load(std::memory_order_relaxed);
+}
+
+// True if SQLite's wal-index and page cache are those of `view`, so that the header can stay as it is.
+bool Connection::shows(const DatabaseView& view) const {
+  return !shown_.must_rebuild && !shown_.drops_cache && !shown_.has_own_frames &&
+         view.epoch == shown_.view.epoch && view.mark.sequence == shown_.view.mark.sequence &&
+         shown_.cached_uncommitted <= view.committed;
+}
+
+// Writes `view`, which `reader_` holds, into the wal-index. False: the whole copy was replaced meanwhile, so
+// the frames of `view` are gone, and there is a newer state.
+bool Connection::show(const DatabaseView& view) {
+  bool renumber = shown_.must_rebuild || view.epoch != shown_.view.epoch || view.backfill > shown_.indexed ||
+                  is_renumbering_due(view);
+  if (renumber) {
+    index_.clear();
+    // Frame 1 stands for everything in the file. So mxFrame is never 0, and SQLite writes no WAL header,
+    // except for an empty database, whose page size that header tells [V-D6].
+    shown_.offset = view.mark.page_count == 0 ? view.backfill : view.backfill - 1;
+    shown_.indexed = view.backfill;
+    shown_.salt++;
+  } else if (shown_.has_own_frames || view.mark.sequence < shown_.indexed) {
+    // SQLite's own frames, or those of a tip that was shown before: the next frames get the same numbers
+    // [P18].
+    shown_.indexed = std::min(shown_.indexed, view.mark.sequence);
+    index_.cut(private_number(shown_.indexed));
+  }
+  shown_.must_rebuild = true;  // until the index is complete: memory may run out
+  std::vector<uint32_t> page_numbers;
+  if (!database_.page_numbers(reader_, shown_.indexed, view.mark.sequence, page_numbers)) return false;
+  for (uint32_t page_number : page_numbers) {
+    shown_.indexed++;
+    if (page_number != 0) index_.append(private_number(shown_.indexed), page_number);
+  }
+
+  WalIndexHeader header;
+  header.change = ++shown_.change;
+  uint32_t size = view.page_size;
+  header.page_size = static_cast<uint16_t>((size & 0xff00) | (size >> 16));
+  header.max_frame = private_number(view.mark.sequence);
+  header.page_count = view.mark.page_count;
+  header.salt[0] = shown_.salt;
+  header.salt[1] = static_cast<uint32_t>(view.epoch);
+  index_.show(header);
+  index_.set_backfill(private_number(view.backfill));
+  shown_.view = view;
+  shown_.last_frame = header.max_frame;
+  shown_.cached_pages.clear();
+  shown_.cached_uncommitted = 0;
+  shown_.must_rebuild = false;
+  shown_.drops_cache = false;
+  shown_.has_own_frames = false;
+  return true;
+}
+
+// Lets SQLite read `view`, which its wal-index shows already. A checkpoint may have moved frames to the file
+// since.
+void Connection::grant(const DatabaseView& view) {
+  index_.set_backfill(private_number(view.backfill));
+  shown_.view = view;
+  shown_.last_frame = private_number(view.mark.sequence);
+  shown_.cached_uncommitted = 0;
+  shown_.has_moved = false;
+}
+
+// Waits after a restart until this node knows that all it had acknowledged is committed [A2]. If no leader is
+// found in time, SQLite reads what there is, and a line in SQLite's error log says so.
+void Connection::wait_caught_up() {
+  if (is_second_attempt() || !databases_.waited_in_vain(std::chrono::milliseconds(options_.timeout_ms)))
+    return;
+  base::queue_log(
+      "no leader was found yet after the start of this node: what is read may be older than what it knew before");
+}
+
+// Carries out `read=linearizable`: waits until this node has applied everything that was committed anywhere.
+// Once for each transaction: a second attempt needs no other read barrier, and a statement that is about to
+// write learns at COMMIT whether this node leads.
+int Connection::wait_newest() {
+  if (!options_.linearizable || is_second_attempt() || is_about_to_write()) return SQLITE_OK;
+  if (databases_.replicator().standing() == Standing::kNew) return SQLITE_OK;  // nothing is committed yet
+  Status status = databases_.replicator().read_barrier(deadline());
+  if (status) return SQLITE_OK;
+  // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
+  return fail(kReadUnconfirmed, "read=linearizable: " + status.sentence());
+}
+
+// Takes the write turn before the snapshot, for two kinds of transactions [V-B4, B1]:
+//
+// - A statement that writes, on a connection that was passed over in line. Its busy handler sleeps by itself
+//   instead of in xSleep, so the turn always goes by before SQLite tries again.
+// - A BEGIN whose first statement reads, if others that began alike wrote in the end (WritePredictor), or if
+//   the connection's last transaction was refused its write. Once it has the turn, nobody changes what it
+//   reads.
+//
+// A second attempt does not wait again.
+void Connection::take_turn_before_snapshot() {
+  if (handle() == nullptr || is_second_attempt()) return;
+  const bool explicit_transaction = sqlite3_get_autocommit(handle()) == 0;
+  if ((!turn_.was_refused && !explicit_transaction) || transaction_is_open()) return;
+  WriteTurn& turn = database_.turn();
+  const bool writes_at_once = writing_statement() != nullptr;
+  if (!explicit_transaction && !writes_at_once) return;
+  const bool reads_first = explicit_transaction && !writes_at_once;
+  if (reads_first) {
+    turn_.opening = WritePredictor::opening(sqlite3_sql(next_running(handle())));
+    turn_.writes_later =
+        database_.write_predictor().writes_later(turn_.opening) && databases_.write_term() != 0;
+    turn_.did_without = !turn.was_passed_over(this) && !turn.holds(this) &&
+                        !database_.write_predictor().wants_turn(turn_.opening);
+    if (turn_.writes_later && !turn_.did_without && !turn.holds(this)) turn.step_back(this);
+    // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause
+    // needless conflicts [P8].
+    shown_.drops_cache |= turn_.writes_later && turn_.did_without;
+  }
+  if (turn.was_passed_over(this)) {
+    const bool has_turn = reads_first ? wait_for_turn() : look_for_turn();
+    turn_.reserved_until_end = has_turn && explicit_transaction;
+  }
+  turn_.reads_since = steady_clock::now();
+}
+
+// Returns the other connections of this handle that have the write turns of their databases.
+std::vector<Connection*> Connection::others_with_turn() const {
+  std::vector<Connection*> siblings = ConnectionRegistry::of(handle());
+  std::erase_if(siblings, [this](Connection* sibling) {
+    return sibling == this || !sibling->database_.turn().holds(sibling);
+  });
+  return siblings;
+}
+
+// True if the statement that was refused the write turn runs again, and its connection has the turn by now.
+bool Connection::is_about_to_write() const {
+  if (!turn_.was_refused || turn_.refused_statement == nullptr || !database_.turn().holds(this)) return false;
+  return writing_statement() == turn_.refused_statement;
+}
+
+// Chooses the state that SQLite is shown:
+//
+// - the tip, for a statement that was refused WRITE before, and whose connection has the write turn by now. A
+//   SELECT between two attempts of such a statement does not get it [A10];
+// - the tip, but each page only when it is committed, for a transaction that reads first and has the turn
+//   [B1];
+// - the newest commit for all others.
+DatabaseView Connection::take_view() {
+  WriteTurn& turn = database_.turn();
+  read_first_ = {};
+  if (is_about_to_write()) return database_.begin_write(reader_, steady_clock::now() + kCommitStep);
+  if (turn_.reserved_until_end) {
+    const Deadline end = steady_clock::now() + kCommitWait;
+    while (turn.keep(this) && steady_clock::now() < end) {
+      const auto ahead = database_.begin_read_ahead(reader_, steady_clock::now() + kCommitStep);
+      if (!ahead) continue;
+      read_first_.only_committed = true;
+      return *ahead;
+    }
+  } else if (turn_.was_refused && turn_.refused_statement == nullptr && turn.holds(this)) {
+    // This connection has the turn, but nobody knows whether this statement will write. If the proposals are
+    // committed soon, the newest commit is the tip, and a write can follow.
+    database_.wait_drained(steady_clock::now() + kCommitStep);
+  } else if (turn_.was_refused && !turn.holds(this) && !turn.has_ticket(this)) {
+    turn_.was_refused = false;
+  }
+  return database_.begin_read(reader_);
+}
+
+// Waits until the state that this transaction has read is committed. The transaction changed nothing, or a
+// statement failed because of what it had read: the application acts on such an answer, which cannot be taken
+// back [B15, V-A4].
+void Connection::wait_for_base() {
+  if (shown_.view.mark.is_proposed() && !read_first_.only_committed)
+    database_.wait_committed(reader_, deadline());
+}
+
+// Grants a read lock without the database's mutex, which most reads need not take. False, and nothing is
+// granted: the wal-index does not show the newest commit, or this connection may have a ticket or a
+// reservation for the write turn.
+bool Connection::show_same() {
+  const bool has_other_header =
+      shown_.must_rebuild || shown_.drops_cache || shown_.has_own_frames || shown_.cached_uncommitted != 0;
+  if (has_other_header || turn_.was_refused || turn_.reserved_until_end ||
+      shown_.view.mark.sequence != reader_.sequence)
+    return false;
+  PinnedVersion file = database_.begin_same_read(reader_);
+  if (file == nullptr) return false;
+  shown_.view.file = std::move(file);
+  read_first_ = {};
+  shown_.has_moved = false;
+  return true;
+}
+
+int Connection::lock_read() {
+  try {
+    return move_snapshot();
+  } catch (const std::bad_alloc&) {
+    // SQLite does not release a lock that was refused.
+    read_held_ = false;
+    shown_.has_moved = false;
+    end_snapshot();
+    return SQLITE_NOMEM;
+  }
+}
+
+// Grants a read lock on the newest state that SQLite may see. If the wal-index header has to change for that,
+// SQLite notices it (wal.c, walTryBeginRead): it releases the lock, reads the header, drops its page cache
+// and asks again. That is the second attempt.
+int Connection::move_snapshot() {
+  // walRestartLog takes another read lock while SQLite holds WRITE: the snapshot stays [V-D8].
+  if (write_.phase == WritePhase::kOpen || checkpoint_.is_locked) {
+    read_held_ = true;
+    return SQLITE_OK;
+  }
+  if (write_.phase != WritePhase::kNone) abandon();
+  pass_on_log_lines();  // messages of the node's threads, for sqlite3_log
+  write_ = {};
+  turn_.was_wanted = false;
+  checkpoint_.follows_commit = false;
+  if (int rc = look_without_state(); rc != SQLITE_OK) return rc;
+  databases_.host_threads().called();
+  wait_caught_up();
+  if (int rc = wait_newest(); rc != SQLITE_OK) return rc;
+  if (Status served = database_.availability(); !served) return fail(kSnapshotLost, served.sentence());
+  take_turn_before_snapshot();
+  read_held_ = true;
+  if (show_same()) return SQLITE_OK;
+  if (is_second_attempt()) {
+    // The second attempt gets the state that the first one has put into the header, even if there is a newer
+    // one by now. Otherwise steady commits would make SQLite begin again until it gives up with
+    // SQLITE_PROTOCOL [V-B5].
+    if (std::optional<DatabaseView> again = database_.begin_read_again(reader_, shown_.view)) {
+      grant(*again);
+      return SQLITE_OK;
+    }
+  }
+  while (true) {
+    DatabaseView view = take_view();
+    // A connection that sees only its own commits needs no new header for them, but frame numbers must begin
+    // again.
+    if (shows(view) && !is_renumbering_due(view)) {
+      grant(view);
+      return SQLITE_OK;
+    }
+    // False: the whole copy was replaced, and there is a newer state.
+    shown_.has_moved = show(view);
+    if (shown_.has_moved) return SQLITE_OK;
+  }
+}
+
+// Ends the snapshot. If the transaction is still sealed, COMMIT_PHASETWO never came: SQLite has rolled it
+// back.
+int Connection::unlock_read() {
+  if (!read_held_ || write_.phase == WritePhase::kOpen) return SQLITE_OK;
+  read_held_ = false;
+  if (write_.phase == WritePhase::kSealed) abandon();
+  if (std::exchange(write_.is_early, false)) {
+    // Committed in phase one, and then a plain file failed: SQLite has rolled back what it could [V-A3].
+    report_error(handle(), SQLITE_WARNING,
+                 "COMMIT failed for a plain file that took part in the transaction; in " + database_.name() +
+                     " the transaction is committed");
+  }
+  if ((turn_.reserved_until_end || turn_.writes_later) && sqlite3_get_autocommit(handle()) != 0) {
+    // The transaction is over and has written nothing, whether it had the turn or not.
+    turn_.reserved_until_end = false;
+    turn_.writes_later = false;
+    database_.write_predictor().only_read(turn_.opening);
+    database_.turn().release(this);
+  }
+  // After a changed header, SQLite releases the lock without having read anything.
+  if (!shown_.has_moved) note_schema_was_read();
+  if (!shown_.has_moved && !turn_.was_wanted) wait_for_base();
+  end_snapshot();
+  return SQLITE_OK;
+}
+
+void Connection::end_snapshot() {
+  database_.end_read(reader_, std::move(shown_.view.file));
+}
+
+}  // namespace dqlite::vfs

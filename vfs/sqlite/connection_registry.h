@@ -1,0 +1,34 @@
+// All connections of this process to replicated databases, found by their SQLite handle.
+//
+// A COMMIT finds the other databases that take part in it, and an open finds out whether it is an ATTACH. Any
+// thread may call this. The mutex is held for look-ups, and for `sqlite3_mutex_try`, which does not wait.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "vfs/sqlite/sqlite_api.h"
+
+namespace dqlite::vfs {
+
+class Connection;
+
+// Returns the running statement of a handle that comes after `statement`; null if there is none. Without
+// `statement`, the first one.
+sqlite3_stmt* next_running(sqlite3* handle, sqlite3_stmt* statement = nullptr);
+
+// Returns the first word of a statement in upper case. Skips blanks, semicolons and comments.
+std::string first_word(const char* sql);
+
+class ConnectionRegistry {
+ public:
+  static void add(Connection* connection);
+  static void remove(Connection* connection);
+  // Returns the connections of one handle: to its main database and to attached ones.
+  static std::vector<Connection*> of(sqlite3* handle);
+  // True if the calling thread is inside an ATTACH or VACUUM of a handle that has a replicated database.
+  // SQLite opens the new file with the main database's VFS (attach.c), although nobody asked for that [V-C1].
+  static bool inside_attach();
+};
+
+}  // namespace dqlite::vfs

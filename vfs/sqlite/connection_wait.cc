@@ -1,0 +1,140 @@
+// How a connection waits for the write turn, and for a leader.
+//
+// Many hosts have one thread only, or hold a lock of their own during a call of SQLite, as the interpreter of
+// Ruby does. The connection that has the turn may need that thread or lock to end its transaction. If another
+// one blocked inside a call until then, that would be a deadlock. So a connection waits in the application's
+// busy handler: a handler of the host releases the host's lock, and SQLite's own calls xSleep, which is
+// `sleep` here [V-B1].
+#include <algorithm>
+#include <optional>
+
+#include "codec/base/clock.h"
+#include "vfs/sqlite/connection.h"
+
+namespace dqlite::vfs {
+namespace {
+
+using std::chrono::steady_clock;
+
+// How long one look at the turn may wait.
+constexpr std::chrono::milliseconds kMoment{5};
+// How long a connection that was passed over waits for the turn before it reads.
+constexpr std::chrono::milliseconds kPassedOverWait{50};
+// A shorter wait if this connection already has the write turn of another database: the connection that has
+// this one may be waiting for that one (deadlock).
+constexpr std::chrono::milliseconds kCrossingWait{2};
+// A transaction that reads first does not wait for a writer that has had the turn for so long: the writer's
+// application may be busy between two statements.
+constexpr std::chrono::seconds kLongTurn{1};
+
+// What this thread waits for in xSleep: a write turn or a leader. Turns live as long as the process.
+struct Expected {
+  WriteTurn* turn = nullptr;
+  const Connection* owner = nullptr;  // of the ticket; only compared
+  DatabaseSet* leaderless = nullptr;
+  HostThreads* threads = nullptr;
+  // Set for a transaction that reads first, which can do without the turn. The wait ends then, unless it is
+  // known that other threads of the host run meanwhile (HostThreads).
+  std::optional<Deadline> trial_end = std::nullopt;
+  bool is_in_vain = false;  // the last wait should not be repeated
+  bool has_slept = false;
+};
+thread_local Expected awaited;
+
+}  // namespace
+
+// Makes xSleep on this thread wait for this database's write turn.
+void Connection::expect_turn() {
+  awaited = {&database_.turn(), this, nullptr, &databases_.host_threads()};
+}
+
+// Makes xSleep on this thread an ordinary sleep again.
+void Connection::expect_nothing() {
+  awaited = {};
+}
+
+// True if this connection has waited in xSleep since `expect_turn`.
+bool Connection::has_slept() const {
+  return awaited.owner == this && awaited.has_slept;
+}
+
+bool Connection::sleep(int microseconds) {
+  Deadline end = steady_clock::now() + std::chrono::microseconds(microseconds);
+  if (awaited.leaderless != nullptr) {
+    awaited.leaderless->await_leader(end);
+    return true;
+  }
+  if (awaited.turn == nullptr || !awaited.turn->has_ticket(awaited.owner)) return false;
+  awaited.has_slept = true;
+  HostThreads& threads = *awaited.threads;
+  const bool is_trial = awaited.trial_end.has_value() && !threads.go_on();
+  if (is_trial) end = std::min(end, *awaited.trial_end);
+  // If all other threads wait in line as well, the transaction that has the turn may need this one [P17].
+  const bool is_last = awaited.trial_end.has_value() && HostThreads::is_last();
+  if (is_last) end = std::min(end, steady_clock::now() + kMoment);
+  const HostThreads::Waiting waiting(threads);
+  const HostThreads::InLine in_line;
+  const bool has_turn = awaited.turn->await(awaited.owner, end);
+  const bool was_trial = is_trial && !threads.go_on() && steady_clock::now() >= *awaited.trial_end;
+  awaited.is_in_vain = !has_turn && (was_trial || is_last);
+  if (awaited.is_in_vain) threads.waited_in_vain();
+  return true;
+}
+
+// Waits for a leader in the busy handler, for a moment. False: there is none, or it gives up.
+bool Connection::wait_for_leader_in_host() {
+  awaited = {nullptr, nullptr, &databases_, nullptr};
+  const bool has_patience = ask_busy_handler();
+  expect_nothing();
+  return has_patience;
+}
+
+// SQLite hands its busy handler to the VFS, which may call it wherever it waits (SQLITE_FCNTL_BUSYHANDLER).
+bool Connection::ask_busy_handler() {
+  if (busy_handler_ == nullptr) return false;
+  const auto call = reinterpret_cast<int (*)(void*)>(busy_handler_[0]);
+  return call != nullptr && call(busy_handler_[1]) != 0;
+}
+
+// Reserves the turn for a connection that was passed over in line, if the turn is free or becomes free in a
+// moment.
+bool Connection::look_for_turn() {
+  WriteTurn& turn = database_.turn();
+  // While others sleep in line, the turn goes from one to the next and is never free, so this connection
+  // waits with them. They sleep inside calls of SQLite, which shows that this host lets several threads in.
+  const Deadline end = steady_clock::now() + (turn.sleeping() != 0 ? kMoment : kMoment * 0);
+  return turn.take_before_snapshot(this, end, database_.write_predictor().time_to_write(turn_.opening));
+}
+
+// Waits for the turn in the busy handler, for a transaction that reads first: before it reads, or before its
+// first write. SQLite itself calls no busy handler at these points, since readers need not wait, and after a
+// read a wait would not help. With stock SQLite this call would return at once, and other threads of the host
+// could run. So the wait ends early where it would keep them from that (HostThreads).
+bool Connection::wait_for_turn() {
+  const std::optional<Deadline> end = short_patience();
+  WriteTurn& turn = database_.turn();
+  expect_turn();
+  awaited.trial_end = steady_clock::now() + databases_.host_threads().trial();
+  bool has_turn = look_for_turn();
+  while (!has_turn && !awaited.is_in_vain && !turn.is_held_by_this_thread() &&
+         steady_clock::now() < end.value_or(turn.held_since() + kLongTurn) && ask_busy_handler()) {
+    has_turn = look_for_turn();
+  }
+  expect_nothing();
+  return has_turn;
+}
+
+// The time at which `wait_for_turn` gives up. None: it waits while the busy handler does and the turn passes
+// between others.
+std::optional<Deadline> Connection::short_patience() const {
+  const Deadline now = steady_clock::now();
+  const std::vector<Connection*> others = others_with_turn();
+  // Lock order: a transaction that takes the turns out of address order waits only briefly, so that two
+  // transactions cannot block each other.
+  const auto comes_later = [this](const Connection* other) { return &database_ < &other->database_; };
+  if (std::any_of(others.begin(), others.end(), comes_later)) return now + kCrossingWait;
+  if (!turn_.writes_later || !others.empty()) return now + kPassedOverWait;
+  return std::nullopt;
+}
+
+}  // namespace dqlite::vfs

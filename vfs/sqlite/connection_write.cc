@@ -1,0 +1,420 @@
+// The write turn, what SQLite writes to the WAL, and its checkpoints.
+
+#include <algorithm>
+#include <cstring>
+#include <new>
+#include <utility>
+
+#include "codec/big_endian.h"
+#include "codec/page.h"
+#include "vfs/sqlite/connection.h"
+#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/sqlite_vfs.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr size_t kWalHeaderBytes = 32;
+constexpr size_t kFrameHeaderBytes = 24;
+
+}  // namespace
+
+// --- questions to SQLite about the statement that runs ---
+
+// Returns the name of this database in its handle: "main", or what ATTACH gave it.
+const char* Connection::schema_name() const {
+  // sqlite3_db_name exists since SQLite 3.39. Older versions get the answers for their main database.
+  if (sqlite3_libversion_number() < 3039000) return "main";
+  for (int i = 0; const char* name = sqlite3_db_name(handle(), i); i++) {
+    sqlite3_file* file = nullptr;
+    sqlite3_file_control(handle(), name, SQLITE_FCNTL_FILE_POINTER, &file);
+    if (connection_of(file) == this) return name;
+  }
+  return nullptr;
+}
+
+// True if SQLite had begun the transaction before its present call. A statement that begins one has a READ lock
+// when it asks for WRITE, but counts as outside a transaction until it has both (btree.c,
+// sqlite3BtreeBeginTrans).
+bool Connection::transaction_is_open() const {
+  // sqlite3_get_autocommit would not tell: after a plain BEGIN the first statement opens the transaction, and
+  // SQLite begins that anew after SQLITE_BUSY [V-B3].
+  return sqlite3_txn_state(handle(), schema_name()) != SQLITE_TXN_NONE;
+}
+
+// Returns the running statement that may write. Null if there is none, or if there are several, since nobody
+// can tell which of them asks.
+sqlite3_stmt* Connection::writing_statement() const {
+  sqlite3_stmt* found = nullptr;
+  for (sqlite3_stmt* statement = next_running(handle()); statement != nullptr;
+       statement = next_running(handle(), statement)) {
+    if (sqlite3_stmt_readonly(statement) != 0) continue;
+    if (found != nullptr) return nullptr;
+    found = statement;
+  }
+  return found;
+}
+
+bool Connection::statement_runs_pragma() const {
+  for (sqlite3_stmt* statement = next_running(handle()); statement != nullptr;
+       statement = next_running(handle(), statement)) {
+    if (first_word(sqlite3_sql(statement)) == "PRAGMA") return true;
+  }
+  return false;
+}
+
+// True if the main database of the handle is replicated.
+bool Connection::main_is_ours() const {
+  sqlite3_file* file = nullptr;
+  sqlite3_file_control(handle(), "main", SQLITE_FCNTL_FILE_POINTER, &file);
+  return connection_of(file) != nullptr;
+}
+
+// --- the write turn ---
+
+// Says why this node may not write.
+int Connection::refuse_write(Standing standing) {
+  Replicator& replicator = databases_.replicator();
+  switch (standing) {
+    case Standing::kFollower:
+      return fail(kNotLeader, "this node does not lead: write on the leader, " + replicator.leader_address());
+    case Standing::kRemoved:
+      return fail(kNotLeader, replicator.fault());
+    case Standing::kFailed:
+      return fail(kNodeFailed, "this node has stopped: " + replicator.fault());
+    case Standing::kJoining: {
+      const std::string in_the_way = replicator.fault();
+      return fail(kNoQuorum, in_the_way.empty()
+                                 ? "this node is joining a cluster: wait until it is a member, "
+                                   "and write on its leader"
+                                 : in_the_way);
+    }
+    default:
+      return fail(kNoQuorum,
+                  "no leader is known now: a majority of the cluster's voters must be running and reachable");
+  }
+}
+
+// Finds the term in which this node may write. Makes a new node a cluster of one first, and waits for a
+// leader while none is known.
+int Connection::become_writable(uint64_t* term) {
+  *term = databases_.write_term();
+  if (*term != 0) return SQLITE_OK;
+  if (databases_.replicator().standing() == Standing::kNew) {
+    Status status = databases_.replicator().bootstrap(false, deadline());
+    // kNotLeader: another cluster misses a member at this node's address. That is not SQLITE_BUSY, after
+    // which SQLite would try again in vain.
+    const int code = status.code() == Code::kNotLeader ? kNotLeader : kNoQuorum;
+    if (!status) return fail(code, status.sentence());
+  } else if (others_with_turn().empty()) {
+    // A transaction that has another turn does not wait, since it would block those in line there.
+    databases_.wait_for_leader(std::chrono::milliseconds(options_.timeout_ms),
+                               [this] { return wait_for_leader_in_host(); });
+  }
+  *term = databases_.write_term();
+  return *term != 0 ? SQLITE_OK : refuse_write(databases_.replicator().standing());
+}
+
+int Connection::lock_write() {
+  try {
+    return take_turn();
+  } catch (const std::bad_alloc&) {
+    database_.turn().release(this);
+    return SQLITE_NOMEM;
+  }
+}
+
+// Answers the WRITE lock. Grants it if this connection has the write turn and SQLite sees the tip.
+int Connection::take_turn() {
+  // Under the checkpoint lock SQLite takes WRITE in every mode but PASSIVE, so this is no automatic
+  // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
+  if (checkpoint_.is_locked) return checkpoint_now() == SQLITE_OK ? SQLITE_OK : SQLITE_BUSY_TIMEOUT;
+  if (write_.phase == WritePhase::kOpen) return SQLITE_OK;
+  databases_.host_threads().called();
+  turn_.is_prompt |= has_slept();
+  expect_nothing();
+  uint64_t term = 0;
+  WriteTurn& turn = database_.turn();
+  turn_.reserved_until_end = false;
+  turn_.was_wanted = true;
+  if (int rc = become_writable(&term); rc != SQLITE_OK) {
+    turn.release(this);  // others need not wait for a connection that cannot write
+    return rc;
+  }
+  if (transaction_is_open()) return write_after_reading(term);
+  const bool taken = turn.take(this, turn_.is_prompt);
+  // The cookie is 0 unless SQLite is shown a stand-in for the schema (connection_joining.cc).
+  if (taken && !shown_.must_rebuild && schema_.cookie == 0 && database_.is_tip(shown_.view.mark)) {
+    begin_writing(term);
+    return SQLITE_OK;
+  }
+  // After SQLITE_BUSY SQLite drops its snapshot, calls the busy handler, which waits in `sleep`, and begins
+  // anew. If the turn was taken, only the snapshot was too old: the turn stays reserved, and `sleep` returns
+  // at once.
+  if (taken) turn.reserve_again(this);
+  expect_turn();
+  turn_.is_prompt = false;
+  turn_.was_refused = true;
+  turn_.refused_statement = writing_statement();
+  return SQLITE_BUSY;
+}
+
+void Connection::begin_writing(uint64_t term) {
+  turn_.was_refused = false;
+  turn_.writes_later = false;
+  read_first_.only_committed = false;
+  read_first_.was_refused = false;
+  write_ = {.phase = WritePhase::kOpen, .header_before = index_.header(), .term = term, .was_locked = true};
+  pending_.clear();
+  reader_.writes = true;
+}
+
+// True if SQLite has decided to commit. It shows that by moving mxFrame in the header past the frames of the
+// transaction (wal.c, walIndexWriteHdr) [V-A5].
+bool Connection::is_sealed() const {
+  if (write_.phase != WritePhase::kOpen && write_.phase != WritePhase::kSealed) return false;
+  return sealed_frames() != 0;
+}
+
+// Number of frames that SQLite has committed in this transaction.
+uint32_t Connection::sealed_frames() const {
+  return index_.header().max_frame - shown_.last_frame;
+}
+
+// Called after SQLite has committed or rolled back. A sealed transaction keeps the write turn until
+// COMMIT_PHASETWO, which is SQLite's next call.
+int Connection::unlock_write() {
+  if (write_.phase == WritePhase::kCommitted) {
+    write_.phase = WritePhase::kNone;
+  } else if (write_.phase == WritePhase::kOpen && is_sealed()) {
+    if (write_.is_early) {
+      committed(write_.early_mark);
+      write_.phase = WritePhase::kNone;
+    } else {
+      write_.phase = WritePhase::kSealed;
+    }
+  } else if (write_.phase == WritePhase::kOpen) {
+    abandon();
+  }
+  return SQLITE_OK;
+}
+
+// Undoes SQLite's change of the header, for a commit that fails while SQLite still holds WRITE. SQLite's
+// rollback then drops the pages of all frames after mxFrame from its cache (wal.c, sqlite3WalUndo).
+void Connection::take_back() {
+  if (write_.phase != WritePhase::kOpen || !is_sealed()) return;
+  index_.show(write_.header_before);
+  shown_.must_rebuild = true;
+}
+
+// Ends a transaction that was not proposed, and passes the write turn on.
+void Connection::abandon() {
+  if (!pending_.empty() || write_.proposed_frames != 0 || write_.is_early) shown_.has_own_frames = true;
+  pending_.clear();
+  write_.proposed_frames = 0;
+  write_.is_early = false;
+  write_.phase = WritePhase::kNone;
+  const bool was_refused = std::exchange(read_first_.was_refused, false);
+  if (was_refused) {
+    // If this is a COMMIT, nothing was written here, and COMMIT_PHASETWO is next: it fails for the other
+    // databases' sake.
+    write_.is_decided = true;
+    write_.result = SQLITE_BUSY_SNAPSHOT;
+  }
+  // The next attempt gets the turn before it reads, so it need not move [B1].
+  if (was_refused && read_first_.apart) {
+    if (turn_.did_without) database_.write_predictor().went_without(turn_.opening, true);
+    database_.turn().step_back(this);
+    turn_.was_refused = true;
+    turn_.refused_statement = nullptr;
+  } else {
+    database_.turn().release(this);
+  }
+  wait_for_base();
+}
+
+// --- the WAL file ---
+
+// Reads a frame, or a part of it. Frames up to `shown_.last_frame` are the database's, and those after it are
+// in `pending_`.
+int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
+  auto* bytes = static_cast<uint8_t*>(out);
+  auto size = static_cast<size_t>(amount);
+  std::memset(bytes, 0, size);
+  if (offset < static_cast<sqlite3_int64>(kWalHeaderBytes)) return SQLITE_OK;
+  uint32_t page = page_size();
+  auto position = static_cast<uint64_t>(offset) - kWalHeaderBytes;
+  uint64_t number = position / (page + kFrameHeaderBytes) + 1;
+  size_t within = position % (page + kFrameHeaderBytes);
+  // To compute checksums anew, SQLite first reads the checksum of the frame before the transaction's first
+  // (wal.c, walRewriteChecksums). That frame may be gone. SQLite gets zeros, since nobody checks the result
+  // [V-D3].
+  if (within < kFrameHeaderBytes && size < page) return SQLITE_OK;
+  PageImage frame;
+  uint32_t truncate = 0;
+  if (number <= shown_.last_frame) {
+    const uint64_t sequence = number + shown_.offset;
+    if (read_first_.only_committed && read_first_.by_number_until == 0) wait_for_frame(sequence);
+    const uint32_t page_number = index_.page_number(static_cast<uint32_t>(number));
+    shown_.cached_pages.add(page_number);
+    if (read_first_.by_number_until != 0 && within == kFrameHeaderBytes && size <= page) {
+      return read_by_number(page_number, 0, {bytes, size});
+    }
+    if (sequence > shown_.view.committed)
+      shown_.cached_uncommitted = std::max(shown_.cached_uncommitted, sequence);
+    frame = database_.frame(reader_, sequence);
+  } else if (size_t slot = number - shown_.last_frame - 1; slot < pending_.size()) {
+    frame = pending_[slot];
+    if (slot + 1 == pending_.size()) truncate = write_.sealed_page_count;
+  }
+  if (frame.number == 0) return fail_lost_frame();
+  if (within == 0 && size == page + kFrameHeaderBytes) {
+    codec::put_big_endian(bytes, frame.number);
+    codec::put_big_endian(bytes + 4, truncate);
+    return read_frame(frame, {bytes + kFrameHeaderBytes, page});
+  }
+  if (within == kFrameHeaderBytes && size == page) return read_frame(frame, {bytes, page});
+  if (within < kFrameHeaderBytes || within - kFrameHeaderBytes + size > page) {
+    return fail(SQLITE_IOERR_READ, "a read of the WAL that no known SQLite makes: " + std::to_string(size) +
+                                       " bytes at " + std::to_string(within) + " of a frame");
+  }
+  Bytes whole(page);
+  if (int rc = read_frame(frame, whole); rc != SQLITE_OK) return rc;
+  std::memcpy(bytes, whole.data() + (within - kFrameHeaderBytes), size);
+  return SQLITE_OK;
+}
+
+// Says why a frame of the snapshot is gone: it was withdrawn, or the whole copy replaced.
+int Connection::fail_lost_frame() {
+  if (shown_.view.mark.is_proposed()) return fail(base_is_lost());
+  return fail(kSnapshotLost, "what was read of " + database_.name() +
+                                 " is gone: the copy was replaced by a newer one; read again");
+}
+
+int Connection::read_frame(const PageImage& frame, std::span<uint8_t> out) {
+  Status status = frame.read(out);
+  if (status) return SQLITE_OK;
+  if (status.code() == Code::kCorrupt) databases_.verifier().suspect();
+  return fail(SQLITE_IOERR_READ, status.sentence());
+}
+
+// Keeps what SQLite writes to the WAL. A new frame comes as two writes, its header and its page (wal.c,
+// walWriteOneFrame). A page that changes again within the transaction is written over its frame, without a
+// header. Before it commits, SQLite may also write headers again, with new checksums (walRewriteChecksums).
+int Connection::wal_write(const void* data, int amount, sqlite3_int64 offset) {
+  int rc = SQLITE_IOERR_NOMEM;
+  try {
+    rc = write_to_wal(data, amount, offset);
+  } catch (const std::bad_alloc&) {
+  }
+  if (rc == SQLITE_OK) return rc;
+  // In a COMMIT, SQLite now rolls back all databases of the transaction, also those that are sealed [V-A6].
+  for (Connection* sibling : ConnectionRegistry::of(handle())) sibling->take_back();
+  return rc;
+}
+
+int Connection::write_to_wal(const void* data, int amount, sqlite3_int64 offset) {
+  const auto* bytes = static_cast<const uint8_t*>(data);
+  auto size = static_cast<size_t>(amount);
+  if (offset == 0 && size == kWalHeaderBytes) {
+    // The WAL header. SQLite writes it before the first frame of an empty database. It has the page size
+    // (walformat.html, 1.2).
+    pending_page_size_ = codec::get_big_endian(bytes + 8);
+    return SQLITE_OK;
+  }
+  uint32_t page = page_size();
+  auto position = static_cast<uint64_t>(offset) - kWalHeaderBytes;
+  auto number = static_cast<uint32_t>(position / (page + kFrameHeaderBytes) + 1);
+  size_t within = position % (page + kFrameHeaderBytes);
+  if (write_.phase != WritePhase::kOpen || number <= shown_.last_frame) {
+    return fail(SQLITE_IOERR_WRITE, "a write to the WAL outside a write transaction");
+  }
+  size_t slot = number - shown_.last_frame - 1;
+  if (within == 0 && size == kFrameHeaderBytes) {
+    // Only the next write tells whether this is a new frame, whose page follows, or a header with new
+    // checksums.
+    write_.open_header = {number, codec::get_big_endian(bytes), codec::get_big_endian(bytes + 4)};
+    return SQLITE_OK;
+  }
+  if (within != kFrameHeaderBytes || size != page || slot > pending_.size()) {
+    return fail(SQLITE_IOERR_WRITE, "a write to the WAL that no known SQLite makes: " + std::to_string(size) +
+                                        " bytes at " + std::to_string(within) + " of frame " +
+                                        std::to_string(number));
+  }
+  Bytes image(bytes, bytes + size);
+  const bool is_again = write_.open_header.number != number;
+  if (is_again && slot == pending_.size())
+    return fail(SQLITE_IOERR_WRITE, "page data without a frame header");
+  const uint32_t page_number = is_again ? pending_[slot].number : write_.open_header.page_number;
+  shown_.cached_pages.add(page_number);
+  if (page_number == 1) codec::make_canonical_page1(image);
+  // Every COMMIT with changes writes a frame, so it fails here [P12].
+  if (read_first_.was_refused) return SQLITE_BUSY_SNAPSHOT;
+  if (int rc = read_first_.apart ? write_apart(page_number, image) : SQLITE_OK; rc != SQLITE_OK) return rc;
+  // The page has changed again after SQLite wrote it early, since its cache was full.
+  if (is_again) return result_of_write(pending_.replace(slot, std::move(image)));
+  if ((uint64_t{slot} + 1) * page > options_.max_transaction_mb << 20) {
+    return fail(SQLITE_FULL,
+                "the transaction changes more than " + std::to_string(options_.max_transaction_mb) +
+                    " MB of pages, which is the limit (max_transaction in the URI): split it into "
+                    "smaller ones, or open the database with a higher limit");
+  }
+  // After ROLLBACK TO, SQLite uses frame numbers again, for other pages.
+  pending_.cut(slot);
+  Status status = pending_.append(page_number, std::move(image));
+  write_.sealed_page_count = write_.open_header.truncate;
+  if (read_first_.apart && write_.sealed_page_count != 0)
+    write_.sealed_page_count = shown_.view.mark.page_count;
+  write_.open_header = {};
+  if (!status) return result_of_write(status);
+  return write_.sealed_page_count != 0 ? commit_early_if_needed() : SQLITE_OK;
+}
+
+// Turns the outcome of keeping a frame into a result code.
+int Connection::result_of_write(const Status& status) {
+  if (status) return SQLITE_OK;
+  return fail(status.code() == Code::kFull ? SQLITE_FULL : SQLITE_IOERR_WRITE, status.sentence());
+}
+
+// --- PRAGMA wal_checkpoint and sqlite3_wal_checkpoint_v2 ---
+
+// Answers the CHECKPOINT lock: the cluster does the checkpoint here, so that SQLite then finds nothing to
+// copy.
+int Connection::lock_checkpoint() {
+  if (write_.phase != WritePhase::kNone) return SQLITE_BUSY;
+  // SQLite's automatic checkpoint, right after a COMMIT, is answered without work. The cluster has its own
+  // rule, and SQLite would ask after every COMMIT, since frame numbers hardly ever begin again here [V-D1].
+  checkpoint_.is_done = false;
+  if (!checkpoint_.follows_commit || statement_runs_pragma()) {
+    if (int rc = checkpoint_now(); rc != SQLITE_OK) return rc;
+  }
+  checkpoint_.is_locked = true;
+  checkpoint_.header_before = index_.header();
+  // SQLite must not copy frames itself, so its wal-index says that all of them are in the file.
+  index_.set_backfill(checkpoint_.header_before.max_frame);
+  return SQLITE_OK;
+}
+
+// Asks the cluster for a checkpoint and waits for it, once for each request of SQLite.
+int Connection::checkpoint_now() {
+  if (checkpoint_.is_done) return SQLITE_OK;
+  expect_nothing();
+  Result<CheckpointReport> report =
+      databases_.checkpoint_cluster(deadline(), [this] { return ask_busy_handler(); });
+  if (!report) return fail(SQLITE_BUSY, report.status().sentence());
+  checkpoint_.is_done = true;
+  return SQLITE_OK;
+}
+
+int Connection::unlock_checkpoint() {
+  if (!checkpoint_.is_locked) return SQLITE_OK;
+  checkpoint_.is_locked = false;
+  WalIndexHeader header = index_.header();
+  // SQLite may have restarted the WAL in its wal-index (walRestartHdr).
+  if (std::memcmp(&header, &checkpoint_.header_before, sizeof(header)) != 0) shown_.must_rebuild = true;
+  index_.set_backfill(private_number(shown_.view.backfill));
+  return SQLITE_OK;
+}
+
+}  // namespace dqlite::vfs

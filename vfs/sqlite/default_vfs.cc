@@ -1,0 +1,71 @@
+#include "vfs/sqlite/default_vfs.h"
+
+#include <algorithm>
+#include <atomic>
+#include <new>
+
+#include "vfs/sqlite/environment.h"
+#include "vfs/sqlite/open_request.h"
+#include "vfs/sqlite/sqlite_vfs.h"
+
+namespace dqlite::vfs {
+namespace {
+
+std::atomic<sqlite3_vfs*> former_default{nullptr};
+sqlite3_vfs* replicating_vfs = nullptr;
+
+// A file that a node has must not be written past it. A URI that became a name is refused there.
+bool is_for_replicating_vfs(const char* name) {
+  return environment_names(name) || is_replicated_here(name) || is_mistaken_uri(name);
+}
+
+// All files but main databases are the same to both, and the replicating VFS knows which of them are its own.
+int open_by_name(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int* out_flags) {
+  file->pMethods = nullptr;
+  try {
+    const bool is_main = name != nullptr && (flags & SQLITE_OPEN_MAIN_DB) != 0;
+    sqlite3_vfs* vfs = is_main && !is_for_replicating_vfs(name) ? plain_vfs() : replicating_vfs;
+    return vfs->xOpen(vfs, name, file, flags, out_flags);
+  } catch (const std::bad_alloc&) {
+    return SQLITE_IOERR_NOMEM;
+  }
+}
+
+// The replicating VFS refuses a link that leads away from a node's directory. A plain database may be one.
+int resolve_by_name(sqlite3_vfs*, const char* name, int size, char* out) {
+  try {
+    const int code = plain_vfs()->xFullPathname(plain_vfs(), name, size, out);
+    if ((code & 0xff) != SQLITE_OK || !(environment_names(out) || environment_names(name))) return code;
+    return replicating_vfs->xFullPathname(replicating_vfs, name, size, out);
+  } catch (const std::bad_alloc&) {
+    return SQLITE_IOERR_NOMEM;
+  }
+}
+
+sqlite3_vfs make_default_vfs() {
+  former_default = sqlite3_vfs_find(nullptr);
+  replicating_vfs = sqlite3_vfs_find("dqlite");
+  sqlite3_vfs made = *replicating_vfs;
+  made.pNext = nullptr;
+  made.szOsFile = std::max(made.szOsFile, plain_vfs()->szOsFile);
+  made.zName = "dqlite-environment";
+  made.xOpen = open_by_name;
+  made.xFullPathname = resolve_by_name;
+  return made;
+}
+
+}  // namespace
+
+int register_default_vfs() {
+  if (!environment_names_databases()) return SQLITE_OK;
+  static sqlite3_vfs default_vfs = make_default_vfs();
+  // SQLite forgets which VFS is the default one when a program shuts it down and begins again.
+  return sqlite3_vfs_find(nullptr) == &default_vfs ? SQLITE_OK : sqlite3_vfs_register(&default_vfs, 1);
+}
+
+sqlite3_vfs* plain_vfs() {
+  sqlite3_vfs* former = former_default.load();
+  return former != nullptr ? former : sqlite3_vfs_find(nullptr);
+}
+
+}  // namespace dqlite::vfs

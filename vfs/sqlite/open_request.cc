@@ -1,0 +1,145 @@
+#include "vfs/sqlite/open_request.h"
+
+#include <sys/stat.h>
+
+#include <vector>
+
+#include "codec/command.h"
+#include "codec/page.h"
+#include "vfs/sqlite/database_path.h"
+#include "vfs/sqlite/environment.h"
+#include "vfs/sqlite/parameter_names.h"
+#include "vfs/sqlite/sqlite_api.h"
+#include "vfs/sqlite/uri_parameters.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr int kDayMs = 86400000;
+constexpr int kHighestTransactionMb = 1 << 20;  // 1 TB
+
+// Puts a value that was read into `out`, or returns its error.
+template <typename Value>
+Status take(Result<std::optional<Value>> read, std::optional<Value>& out) {
+  if (!read) return read.status();
+  out = std::move(*read);
+  return Status::ok();
+}
+
+Status read_node(const UriParameters& uri, OpenParameters& out) {
+  out.failure_domain = uri.find("failure_domain");  // an empty value removes the one that the node remembers
+  out.doubt = uri.doubt();
+  Status status = take(uri.text("listen"), out.listen);
+  if (status) status = take(uri.text("join"), out.join);
+  // `commit_timeout` comes first: many drivers read a `timeout` of their own from the URI.
+  const char* const timeout = uri.find("commit_timeout") ? "commit_timeout" : "timeout";
+  if (status) status = take(uri.duration_ms(timeout, 1, 3600000), out.timeout_ms);
+  if (status) status = take(uri.number("voters", 1, 99), out.voters);
+  if (status) status = take(uri.number("standbys", 0, 99), out.standbys);
+  if (status) status = take(uri.duration_ms("grace", 1000, kDayMs), out.grace_ms);
+  if (status) status = take(uri.number("weight", 0, 1000000), out.weight);
+  if (status) status = take(uri.number("clients", 0, 10000), out.clients);
+  if (status) status = take(uri.duration_ms("idle", 1, kDayMs), out.idle_ms);
+  return status;
+}
+
+Status read_page_size(const UriParameters& uri, uint32_t& out) {
+  std::optional<int> size;
+  Status status = take(uri.size_bytes("page_size", static_cast<int>(codec::kMinPageSize),
+                                      static_cast<int>(codec::kMaxPageSize)),
+                       size);
+  if (!status || !size) return status;
+  out = static_cast<uint32_t>(*size);
+  if (codec::is_page_size(out)) return Status::ok();
+  return {Code::kInvalid, "page_size=" + std::to_string(out) + uri.place_of("page_size") +
+                              ": expected a power of two from 512 to 65536"};
+}
+
+Status read_connection(const UriParameters& uri, OpenRequest& out) {
+  if (Status status = read_page_size(uri, out.page_size); !status) return status;
+  if (Status status = take(uri.size_mb("max_transaction", 1, kHighestTransactionMb), out.max_transaction_mb);
+      !status) {
+    return status;
+  }
+  std::optional<std::string> read;
+  if (Status status = take(uri.text("read"), read); !status) return status;
+  if (read) read = lower_case(*read);
+  out.linearizable = read == "linearizable";
+  if (!read || out.linearizable || read == "local") return Status::ok();
+  return {Code::kInvalid, "read=" + *read + uri.place_of("read") + ": expected local or linearizable"};
+}
+
+// Reads the URI again after a wrong value. Under a name in another letter case, such as a driver's
+// `Timeout=5.0`, that is only a doubt: existing nodes are opened with such URIs.
+Status read_exact_names(UriParameters uri, const Status& mistake, OpenRequest& out) {
+  uri.keep_exact_names();
+  out.page_size = 0;
+  Status status = read_node(uri, out.parameters);
+  if (status) status = read_connection(uri, out);
+  out.parameters.doubt = mistake.sentence();
+  return status;
+}
+
+// Refuses the URI parameters with which SQLite would read the file past the node.
+Status check_modes(const char* file_name) {
+  for (const char* key : {"immutable", "nolock"}) {
+    if (sqlite3_uri_boolean(file_name, key, 0) == 0) continue;
+    return {Code::kInvalid,
+            std::string(key) + "=1 would read the file behind the cluster's back: open it without"};
+  }
+  return Status::ok();
+}
+
+Status check_name(const std::string& name) {
+  if (codec::is_database_name(name) && !name.ends_with("-journal") && !name.ends_with("-wal"))
+    return Status::ok();
+  return {Code::kInvalid, "'" + name + "' cannot be the name of a replicated database"};
+}
+
+void add_environment(const char* file_name, bool node_runs, UriParameters& uri) {
+  std::vector<EnvironmentVariable> variables = environment_of(file_name);
+  std::erase_if(variables, [&](const EnvironmentVariable& variable) {
+    // A node that runs may have its address from the URI of an earlier open, which comes first.
+    if (variable.parameter == "listen") return node_runs;
+    return variable.parameter == "commit_timeout" && uri.find("timeout").has_value();
+  });
+  uri.add(variables);
+}
+
+}  // namespace
+
+Path split_path(const std::string& path) {
+  const size_t slash = path.rfind('/');
+  if (slash == std::string::npos) return {".", path};
+  return {slash == 0 ? "/" : path.substr(0, slash), path.substr(slash + 1)};
+}
+
+bool is_mistaken_uri(const char* file_name) {
+  struct stat found {};
+  return has_uri_query(file_name) && (::stat(file_name, &found) != 0 || found.st_size == 0);
+}
+
+Status mistaken_uri(const char* file_name) {
+  return {
+      Code::kInvalid,
+      "'" + std::string(file_name) +
+          "' was taken for the name of a plain file: begin a URI with file: and tell the driver to expect "
+          "one (in Python with uri=True), or name the file in DQLITE_DATABASE and open it by its plain path"};
+}
+
+Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
+  if (is_mistaken_uri(file_name)) return mistaken_uri(file_name);
+  OpenRequest request;
+  request.path = split_path(file_name);
+  UriParameters uri(file_name);
+  add_environment(file_name, node_runs, uri);
+  Status status = read_node(uri, request.parameters);
+  if (status) status = read_connection(uri, request);
+  if (!status) status = read_exact_names(uri, status, request);
+  if (status) status = check_modes(file_name);
+  if (status) status = check_name(request.path.name);
+  if (!status) return status;
+  return request;
+}
+
+}  // namespace dqlite::vfs

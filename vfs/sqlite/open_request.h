@@ -1,0 +1,57 @@
+// The file that is to be opened through this VFS, and what its URI says about the node and about the
+// connection.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "codec/base/status.h"
+
+namespace dqlite::vfs {
+
+// What the URI says about the node. Unset: as the node's directory remembers it, or the default.
+struct OpenParameters {
+  std::optional<std::string> listen;
+  std::optional<std::string> join;
+  std::optional<int> timeout_ms;
+  std::optional<int> voters;
+  std::optional<int> standbys;
+  std::optional<int> grace_ms;
+  std::optional<std::string> failure_domain;
+  std::optional<int> weight;
+  // Clients that are no nodes: how many may be connected, and for how long an open transaction may wait for
+  // its client.
+  std::optional<int> clients;
+  std::optional<int> idle_ms;
+  // What looks like a mistake (UriParameters::doubt), or empty. A new node is refused for that, since a typo
+  // may change which cluster it belongs to. An existing one opens with a warning.
+  std::string doubt;
+};
+
+struct Path {
+  std::string directory;
+  std::string name;
+};
+
+// Splits a path at its last slash. Without one, the directory is ".".
+Path split_path(const std::string& path);
+
+struct OpenRequest {
+  Path path;
+  OpenParameters parameters;
+  uint32_t page_size = 0;  // 0: any
+  bool linearizable = false;
+  std::optional<int> max_transaction_mb;
+};
+
+// True if SQLite took a URI for the name of a file: it accepts URIs only if the program asks for them. A file
+// of that name with content is left to the program that uses it.
+bool is_mistaken_uri(const char* file_name);
+Status mistaken_uri(const char* file_name);
+
+// Reads the name that xOpen gets from SQLite, and the environment. `node_runs`: that of the file's directory,
+// in this process. kInvalid: the sentence says what is wrong.
+Result<OpenRequest> read_open_request(const char* file_name, bool node_runs);
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,425 @@
+#include "vfs/sqlite/sqlite_vfs.h"
+
+#include <algorithm>
+#include <cstring>
+#include <filesystem>
+#include <new>
+#include <string>
+#include <system_error>
+
+#include "codec/base/patient_memory.h"
+#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/environment.h"
+#include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/open_request.h"
+#include "vfs/sqlite/stock_settlement.h"
+#include "vfs/sqlite/uri_parameters.h"
+
+namespace dqlite::vfs {
+namespace {
+
+struct ConnectionFile {
+  sqlite3_file base;
+  Connection* connection;  // a WAL file has that of its main file, and does not own it
+};
+
+sqlite3_vfs* host_vfs = nullptr;
+NodeProvider* node_provider = nullptr;
+
+Connection& connection(sqlite3_file* file) {
+  return *reinterpret_cast<ConnectionFile*>(file)->connection;
+}
+
+// Keeps exceptions out of SQLite. Out of memory becomes an extended code of SQLITE_IOERR, which ends a
+// transaction even at COMMIT [A11]. SQLite itself turns that into SQLITE_NOMEM.
+template <typename Function>
+int guarded(Function&& function) noexcept {
+  base::have_thread_data();
+  try {
+    return function();
+  } catch (const std::bad_alloc&) {
+    return SQLITE_IOERR_NOMEM;
+  } catch (const std::exception& error) {
+    report_error(nullptr, SQLITE_IOERR,
+                 std::string("the system refused a thread or a lock: ") + error.what());
+    return SQLITE_IOERR;
+  }
+}
+
+// True in a forked child, with an error for the application. Each call that can wait for the node's threads
+// asks this first: a child has none of them.
+bool unusable_after_fork(sqlite3_file* file) {
+  if (!node_provider->forked()) return false;
+  report_error(connection(file).handle(), SQLITE_MISUSE,
+               "this connection was opened before fork(): the child has no node; open a connection of its "
+               "own to another directory, or fork before the first open");
+  return true;
+}
+
+// --- the main file ---
+
+int main_close(sqlite3_file* file) {
+  // The connection is leaked in a forked child: one of its mutexes may be locked by a thread that does not
+  // exist there.
+  if (!node_provider->forked()) delete &connection(file);
+  reinterpret_cast<ConnectionFile*>(file)->connection = nullptr;
+  return SQLITE_OK;
+}
+
+int main_read(sqlite3_file* file, void* out, int amount, sqlite3_int64 offset) {
+  if (unusable_after_fork(file)) return SQLITE_IOERR_READ;
+  return guarded([&] { return connection(file).read(out, amount, offset); });
+}
+
+int main_write(sqlite3_file* file, const void*, int, sqlite3_int64) {
+  report_error(connection(file).handle(), SQLITE_IOERR_WRITE,
+               "SQLite wrote to the database file itself, not to its WAL");
+  return SQLITE_IOERR_WRITE;
+}
+
+int main_truncate(sqlite3_file*, sqlite3_int64) {
+  return SQLITE_IOERR_TRUNCATE;
+}
+
+int main_sync(sqlite3_file*, int) {
+  return SQLITE_OK;
+}
+
+int main_file_size(sqlite3_file* file, sqlite3_int64* size) {
+  if (unusable_after_fork(file)) return SQLITE_IOERR_FSTAT;
+  return guarded([&] { return connection(file).file_size(size); });
+}
+
+// The locks of rollback mode do nothing here, except EXCLUSIVE.
+int main_lock(sqlite3_file* file, int level) {
+  if (level < SQLITE_LOCK_EXCLUSIVE) return SQLITE_OK;
+  return guarded([&] { return connection(file).refuse_exclusive(); });
+}
+
+int main_unlock(sqlite3_file*, int) {
+  return SQLITE_OK;
+}
+
+int main_check_reserved_lock(sqlite3_file*, int* result) {
+  *result = 0;
+  return SQLITE_OK;
+}
+
+int main_file_control(sqlite3_file* file, int operation, void* argument) {
+  if (operation == SQLITE_FCNTL_COMMIT_PHASETWO && unusable_after_fork(file)) return kNodeFailed;
+  return guarded([&] { return connection(file).file_control(operation, argument); });
+}
+
+int sector_size(sqlite3_file*) {
+  return 4096;
+}
+
+int device_characteristics(sqlite3_file*) {
+  // Without POWERSAFE_OVERWRITE SQLite would fill each commit up to a whole sector.
+  return SQLITE_IOCAP_POWERSAFE_OVERWRITE | SQLITE_IOCAP_SEQUENTIAL | SQLITE_IOCAP_UNDELETABLE_WHEN_OPEN;
+}
+
+int main_shm_map(sqlite3_file* file, int region, int size, int extend, void volatile** out) {
+  if (unusable_after_fork(file)) return SQLITE_IOERR_SHMMAP;
+  return guarded([&] { return connection(file).shm_map(region, size, extend, out); });
+}
+
+int main_shm_lock(sqlite3_file* file, int offset, int count, int flags) {
+  if (unusable_after_fork(file)) return SQLITE_IOERR_SHMLOCK;
+  return guarded([&] { return connection(file).shm_lock(offset, count, flags); });
+}
+
+// No barrier is needed: only this connection uses the memory.
+void main_shm_barrier(sqlite3_file*) {}
+
+int main_shm_unmap(sqlite3_file* file, int) {
+  if (node_provider->forked()) return SQLITE_OK;
+  return guarded([&] { return connection(file).shm_unmap(); });
+}
+
+constexpr sqlite3_io_methods kMainMethods = {2,  // no xFetch: memory mapping would go around the snapshot
+                                             main_close,
+                                             main_read,
+                                             main_write,
+                                             main_truncate,
+                                             main_sync,
+                                             main_file_size,
+                                             main_lock,
+                                             main_unlock,
+                                             main_check_reserved_lock,
+                                             main_file_control,
+                                             sector_size,
+                                             device_characteristics,
+                                             main_shm_map,
+                                             main_shm_lock,
+                                             main_shm_barrier,
+                                             main_shm_unmap,
+                                             nullptr,
+                                             nullptr};
+
+// --- the WAL, which exists in memory only ---
+
+int wal_close(sqlite3_file*) {
+  return SQLITE_OK;
+}
+
+int wal_read(sqlite3_file* file, void* out, int amount, sqlite3_int64 offset) {
+  if (unusable_after_fork(file)) return SQLITE_IOERR_READ;
+  return guarded([&] { return connection(file).wal_read(out, amount, offset); });
+}
+
+int wal_write(sqlite3_file* file, const void* data, int amount, sqlite3_int64 offset) {
+  if (unusable_after_fork(file)) return SQLITE_IOERR_WRITE;
+  return guarded([&] { return connection(file).wal_write(data, amount, offset); });
+}
+
+int wal_truncate(sqlite3_file*, sqlite3_int64) {
+  return SQLITE_OK;
+}
+
+int wal_file_size(sqlite3_file*, sqlite3_int64* size) {
+  *size = 0;
+  return SQLITE_OK;
+}
+
+int wal_lock(sqlite3_file*, int) {
+  return SQLITE_OK;
+}
+
+int wal_file_control(sqlite3_file*, int, void*) {
+  return SQLITE_NOTFOUND;
+}
+
+constexpr sqlite3_io_methods kWalMethods = {1,
+                                            wal_close,
+                                            wal_read,
+                                            wal_write,
+                                            wal_truncate,
+                                            main_sync,
+                                            wal_file_size,
+                                            wal_lock,
+                                            wal_lock,
+                                            main_check_reserved_lock,
+                                            wal_file_control,
+                                            sector_size,
+                                            device_characteristics,
+                                            nullptr,
+                                            nullptr,
+                                            nullptr,
+                                            nullptr,
+                                            nullptr,
+                                            nullptr};
+
+// --- names ---
+
+// True if `path` is a replicated database of this process with `suffix` after its name.
+bool belongs_to_database(const char* path, std::string_view suffix) {
+  std::string_view text = path;
+  if (!text.ends_with(suffix)) return false;
+  const Path database = split_path(std::string(text.substr(0, text.size() - suffix.size())));
+  DatabaseSet* databases = node_provider->find(database.directory);
+  return databases != nullptr && databases->knows(database.name);
+}
+
+// --- opening ---
+
+int refuse_open(int code, const std::string& sentence) {
+  report_error(nullptr, code, sentence);
+  return code;
+}
+
+// True if ATTACH or VACUUM INTO has passed the VFS on for a file that did not ask for it, and that the node
+// does not have [V-C1].
+bool is_inherited(const char* name) {
+  const UriParameters uri(name);
+  if (uri.find("vfs") || uri.find("listen") || uri.find("join") || environment_names(name)) return false;
+  return !is_replicated_here(name) && !is_mistaken_uri(name) && ConnectionRegistry::inside_attach();
+}
+
+// Lets SQLite complete or undo what another program left unfinished in a file, before a new node adopts it.
+Status settle_found_file(DatabaseSet& databases, const std::string& name) {
+  if (databases.knows(name) || databases.replicator().standing() != Standing::kNew) return Status::ok();
+  return settle_with_sqlite(databases.paths().directory + "/" + name);
+}
+
+// Opens a main database: starts its node if necessary, opens the database there, and joins or adopts as the
+// URI says.
+Status open_main(const char* name, int flags, Connection** out) {
+  const bool node_runs = node_provider->find(split_path(name).directory) != nullptr;
+  Result<OpenRequest> request = read_open_request(name, node_runs);
+  if (!request) return request.status();
+  bool create = (flags & SQLITE_OPEN_CREATE) != 0;
+  Result<OpenedNode> node = node_provider->open(request->path.directory, request->parameters, create);
+  if (!node) return node.status();
+  if (!request->parameters.join) {
+    if (Status settled = settle_found_file(*node->databases, request->path.name); !settled) return settled;
+  }
+  Result<Database*> database = node->databases->open_database(request->path.name, create);
+  if (!database) return database.status();
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(node->timeout_ms);
+  if (Status placed = (*database)->keep_place(deadline); !placed) return placed;
+  Status status = node_provider->database_opened(*node->databases, **database, request->parameters);
+  if (!status) return status;
+  uint32_t page_size = (*database)->committed().page_size;
+  if (request->page_size != 0 && page_size != 0 && page_size != request->page_size) {
+    return {Code::kInvalid, "page_size=" + std::to_string(request->page_size) + " in the URI, but " +
+                                request->path.name + " has pages of " + std::to_string(page_size) +
+                                " bytes: the size is chosen once, at creation"};
+  }
+  ConnectionOptions options{node->timeout_ms, request->page_size, request->linearizable};
+  if (request->max_transaction_mb) {
+    options.max_transaction_mb = static_cast<uint64_t>(*request->max_transaction_mb);
+  }
+  *out = new Connection(*node->databases, **database, options);
+  return Status::ok();
+}
+
+int open_replicated(const char* name, sqlite3_file* file, int flags, int* out_flags) {
+  Connection* opened = nullptr;
+  Status status = open_main(name, flags, &opened);
+  if (!status) return refuse_open(SQLITE_CANTOPEN, status.sentence());
+  *reinterpret_cast<ConnectionFile*>(file) = {{&kMainMethods}, opened};
+  if (out_flags != nullptr) *out_flags = flags;
+  return SQLITE_OK;
+}
+
+int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int* out_flags) {
+  file->pMethods = nullptr;
+  if (name != nullptr && (flags & SQLITE_OPEN_WAL) != 0) {
+    if (Connection* owner = connection_of(sqlite3_database_file_object(name))) {
+      *reinterpret_cast<ConnectionFile*>(file) = {{&kWalMethods}, owner};
+      return SQLITE_OK;
+    }
+  }
+  return guarded([&] {
+    if ((flags & SQLITE_OPEN_SUPER_JOURNAL) != 0) Connection::super_journal_opened(name);
+    if (name == nullptr || (flags & SQLITE_OPEN_MAIN_DB) == 0 || is_inherited(name)) {
+      return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
+    }
+    if (node_provider->forked()) {
+      return refuse_open(SQLITE_CANTOPEN,
+                         "this process was forked from one with a running node: dqlite cannot be used in it");
+    }
+    return open_replicated(name, file, flags, out_flags);
+  });
+}
+
+int delete_file(sqlite3_vfs*, const char* name, int sync_directory) {
+  return guarded([&] {
+    if (belongs_to_database(name, "-wal") || belongs_to_database(name, "-journal")) return SQLITE_OK;
+    // SQLite asks for a sync when it deletes a super-journal to commit (vdbeaux.c), and not when it rolls
+    // back (pager.c, pager_delsuper).
+    if (sync_directory != 0) {
+      if (int rc = Connection::super_journal_deleted(name); rc != SQLITE_OK) return rc;
+    }
+    return host_vfs->xDelete(host_vfs, name, sync_directory);
+  });
+}
+
+int access_file(sqlite3_vfs*, const char* name, int flags, int* result) {
+  return guarded([&] {
+    if (belongs_to_database(name, "-wal")) {
+      *result = 1;
+      return SQLITE_OK;
+    }
+    if (belongs_to_database(name, "-journal")) {
+      // There may be the journal of a checkpoint. It belongs to the node, and SQLite must not roll it back.
+      *result = 0;
+      return SQLITE_OK;
+    }
+    return host_vfs->xAccess(host_vfs, name, flags, result);
+  });
+}
+
+int sleep_for(sqlite3_vfs*, int microseconds) {
+  if (!node_provider->forked() && Connection::sleep(microseconds)) return microseconds;
+  return host_vfs->xSleep(host_vfs, microseconds);
+}
+
+// --- everything else is the host's ---
+
+// Resolves links. Refused if the file was moved away from its node's directory, with a link in its place: an
+// open would begin another cluster there.
+int full_pathname(sqlite3_vfs*, const char* name, int size, char* out) {
+  const int code = host_vfs->xFullPathname(host_vfs, name, size, out);
+  if ((code & 0xff) != SQLITE_OK) return code;  // SQLITE_OK_SYMLINK is no error
+  return guarded([&] {
+    const auto node_beside = [](const char* path) { return split_path(path).directory + "/dqlite-node"; };
+    std::error_code ignored;
+    const bool is_left_behind = std::filesystem::exists(node_beside(name), ignored) &&
+                                !std::filesystem::exists(node_beside(out), ignored);
+    if (!is_left_behind) return code;
+    return refuse_open(SQLITE_CANTOPEN, std::string(name) + " is a link to " + out + ", and " +
+                                            node_beside(name) + " was left behind: move it there as well");
+  });
+}
+void* dl_open(sqlite3_vfs*, const char* name) {
+  return host_vfs->xDlOpen(host_vfs, name);
+}
+void dl_error(sqlite3_vfs*, int size, char* out) {
+  host_vfs->xDlError(host_vfs, size, out);
+}
+void (*dl_sym(sqlite3_vfs*, void* library, const char* symbol))(void) {
+  return host_vfs->xDlSym(host_vfs, library, symbol);
+}
+void dl_close(sqlite3_vfs*, void* library) {
+  host_vfs->xDlClose(host_vfs, library);
+}
+int randomness(sqlite3_vfs*, int size, char* out) {
+  return host_vfs->xRandomness(host_vfs, size, out);
+}
+int current_time(sqlite3_vfs*, double* out) {
+  return host_vfs->xCurrentTime(host_vfs, out);
+}
+int get_last_error(sqlite3_vfs*, int size, char* out) {
+  return host_vfs->xGetLastError(host_vfs, size, out);
+}
+int current_time_int64(sqlite3_vfs*, sqlite3_int64* out) {
+  return host_vfs->xCurrentTimeInt64(host_vfs, out);
+}
+
+sqlite3_vfs dqlite_vfs = {};
+
+}  // namespace
+
+bool is_replicated_here(const char* path) {
+  return belongs_to_database(path, "");
+}
+
+Connection* connection_of(sqlite3_file* file) {
+  if (file == nullptr || file->pMethods != &kMainMethods) return nullptr;
+  return reinterpret_cast<ConnectionFile*>(file)->connection;
+}
+
+Connection* connection_of(sqlite3* handle, const char* schema) {
+  sqlite3_file* file = nullptr;
+  if (sqlite3_file_control(handle, schema, SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK) return nullptr;
+  return connection_of(file);
+}
+
+int register_vfs(NodeProvider& provider) {
+  if (sqlite3_vfs_find("dqlite") == &dqlite_vfs) return SQLITE_OK;
+  host_vfs = sqlite3_vfs_find(nullptr);
+  if (host_vfs == nullptr) return SQLITE_ERROR;
+  node_provider = &provider;
+  dqlite_vfs.iVersion = std::min(host_vfs->iVersion, 2);
+  dqlite_vfs.szOsFile = std::max(host_vfs->szOsFile, static_cast<int>(sizeof(ConnectionFile)));
+  dqlite_vfs.mxPathname = host_vfs->mxPathname;
+  dqlite_vfs.zName = "dqlite";
+  dqlite_vfs.xOpen = open_file;
+  dqlite_vfs.xDelete = delete_file;
+  dqlite_vfs.xAccess = access_file;
+  dqlite_vfs.xFullPathname = full_pathname;
+  dqlite_vfs.xDlOpen = dl_open;
+  dqlite_vfs.xDlError = dl_error;
+  dqlite_vfs.xDlSym = dl_sym;
+  dqlite_vfs.xDlClose = dl_close;
+  dqlite_vfs.xRandomness = randomness;
+  dqlite_vfs.xSleep = sleep_for;
+  dqlite_vfs.xCurrentTime = current_time;
+  dqlite_vfs.xGetLastError = get_last_error;
+  dqlite_vfs.xCurrentTimeInt64 = host_vfs->iVersion >= 2 ? current_time_int64 : nullptr;
+  return sqlite3_vfs_register(&dqlite_vfs, 0);
+}
+
+}  // namespace dqlite::vfs

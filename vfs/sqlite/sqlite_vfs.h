@@ -1,0 +1,58 @@
+// The VFS named "dqlite": decides which files are replicated, and passes all others on to the host's own VFS.
+//
+// A file is replicated if it is opened as the main database of a connection through this VFS, or with
+// `vfs=dqlite` in its own URI. ATTACH and VACUUM INTO inherit the VFS without having asked for it, so their
+// files go to the host's VFS unless the node has them already [V-C1]. Temporary files, `:memory:`,
+// super-journals and all other names are the host's.
+//
+// SQLite calls the VFS on the application's threads. docs/architecture.md has a table of what each call does.
+#pragma once
+
+#include <string>
+
+#include "codec/base/status.h"
+#include "vfs/replica/database_set.h"
+#include "vfs/sqlite/connection.h"
+#include "vfs/sqlite/open_request.h"
+#include "vfs/sqlite/sqlite_api.h"
+
+namespace dqlite::vfs {
+
+// The node that an open has found or started.
+struct OpenedNode {
+  DatabaseSet* databases = nullptr;
+  int timeout_ms = 5000;
+};
+
+// Finds and starts nodes. The extension implements this (extension/node_registry.h). Any thread.
+class NodeProvider {
+ public:
+  virtual ~NodeProvider() = default;
+  // Returns the node of `directory` (absolute), and starts it if it does not run in this process. `create`: a
+  // directory that is not a node yet becomes one.
+  virtual Result<OpenedNode> open(const std::string& directory, const OpenParameters& parameters,
+                                  bool create) = 0;
+  // Returns the databases of the node of `directory`; null if it does not run in this process.
+  virtual DatabaseSet* find(const std::string& directory) = 0;
+  // Called when the node and the database are open: joins the cluster that the URI names, or adopts what the
+  // file holds.
+  virtual Status database_opened(DatabaseSet& databases, Database& database,
+                                 const OpenParameters& parameters) = 0;
+  // True in a forked child: nothing of the node may be used.
+  virtual bool forked() = 0;
+};
+
+// Registers the VFS, but not as the default one. A second call changes nothing. `provider` lives as long as
+// the process.
+int register_vfs(NodeProvider& provider);
+
+// True if a node of this process has the database file `path`.
+bool is_replicated_here(const char* path);
+
+// Returns the connection behind an open main file of this VFS; null for any other file.
+Connection* connection_of(sqlite3_file* file);
+// Returns the connection of a database of `handle`: "main", or a name that ATTACH gave it. Null if it is not
+// replicated.
+Connection* connection_of(sqlite3* handle, const char* schema);
+
+}  // namespace dqlite::vfs

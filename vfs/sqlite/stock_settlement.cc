@@ -1,0 +1,136 @@
+#include "vfs/sqlite/stock_settlement.h"
+
+#include <mutex>
+
+#include "vfs/file/rollback_journal.h"
+#include "vfs/os/files.h"
+#include "vfs/sqlite/default_vfs.h"
+#include "vfs/sqlite/sqlite_api.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr uint64_t kEmptyWalBytes = 32;
+constexpr int kPatienceMs = 500;  // how long to wait for programs that have the file open
+
+// A connection through the host's VFS. Closing it writes nothing, so what it has not completed stays as it
+// was.
+class StockDatabase {
+ public:
+  explicit StockDatabase(const std::string& path) : path_(path) {
+    constexpr int kFlags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_PRIVATECACHE;
+    result_ = sqlite3_open_v2(path.c_str(), &handle_, kFlags, host_vfs());
+    if (result_ != SQLITE_OK) return;
+    sqlite3_busy_timeout(handle_, kPatienceMs);
+    sqlite3_db_config(handle_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
+    sqlite3_collation_needed(handle_, this, stand_in);
+  }
+  ~StockDatabase() { sqlite3_close(handle_); }
+  StockDatabase(const StockDatabase&) = delete;
+  StockDatabase& operator=(const StockDatabase&) = delete;
+
+  // Runs a statement, and returns the first value of its last row.
+  Result<std::string> ask(const char* sql) {
+    std::string value;
+    const auto take = [](void* out, int count, char** values, char**) {
+      if (count > 0 && values[0] != nullptr) *static_cast<std::string*>(out) = values[0];
+      return 0;
+    };
+    if (result_ == SQLITE_OK) result_ = sqlite3_exec(handle_, sql, take, &value, nullptr);
+    if (result_ == SQLITE_OK) return value;
+    return failure();
+  }
+
+  // True if the file needs a collation or a function that only its application has.
+  [[nodiscard]] bool needs_application() const { return has_stand_in_ || result_ == SQLITE_ERROR; }
+  void go_on() { result_ = SQLITE_OK; }
+
+ private:
+  // Registers a stand-in for a missing collation, since SQLite opens no index without. Nothing is searched or
+  // written with it.
+  static void stand_in(void* self, sqlite3* handle, int, const char* name) {
+    static_cast<StockDatabase*>(self)->has_stand_in_ = true;
+    const auto compare = [](void*, int, const void*, int, const void*) { return 0; };
+    sqlite3_create_collation(handle, name, SQLITE_UTF8, nullptr, compare);
+  }
+
+  static const char* host_vfs() {
+    sqlite3_vfs* vfs = plain_vfs();
+    return vfs == nullptr ? nullptr : vfs->zName;
+  }
+
+  Status failure() {
+    const int code = result_ & 0xff;
+    const std::string reason = handle_ == nullptr ? "out of memory" : sqlite3_errmsg(handle_);
+    if (code == SQLITE_BUSY || code == SQLITE_LOCKED) {
+      return {Code::kBusy, "another program has " + path_ +
+                               " open, and was cut off in the midst of a write or is still at "
+                               "it: close it there, and try again"};
+    }
+    return {Code::kRefused, "a program that wrote to " + path_ +
+                                " was cut off, and SQLite cannot complete or undo that: " + reason};
+  }
+
+  const std::string& path_;
+  sqlite3* handle_ = nullptr;
+  int result_ = SQLITE_OK;
+  bool has_stand_in_ = false;
+};
+
+Result<bool> has_content(const std::string& wal_path) {
+  const Result<FileInfo> wal = posix_files().look(wal_path);
+  if (wal.status().code() == Code::kNotFound) return false;
+  if (!wal) return wal.status();
+  return wal->size_bytes > kEmptyWalBytes;
+}
+
+// True if a WAL or a journal beside the file has content.
+Result<bool> needs_settlement(const std::string& path) {
+  Result<bool> has_wal = has_content(path + "-wal");
+  if (!has_wal || *has_wal) return has_wal;
+  const Result<FoundJournal> journal = inspect_journal(posix_files(), path + "-journal");
+  if (!journal) return journal.status();
+  return journal->state != JournalState::kNone && journal->state != JournalState::kInert;
+}
+
+Status check(StockDatabase& database, const std::string& what) {
+  // CHECK constraints may need the application's own functions, and a violated one is not the damage that
+  // this looks for.
+  if (Result<std::string> set = database.ask("PRAGMA ignore_check_constraints = 1"); !set)
+    return set.status();
+  Result<std::string> found = database.ask("PRAGMA integrity_check(1)");
+  if (database.needs_application()) {
+    database.go_on();
+    found = database.ask("PRAGMA quick_check(1)");  // compares no index with its table
+  }
+  if (!found || *found == "ok") return found.status();
+  return {Code::kRefused, what + ": " + *found};
+}
+
+Status settle(const std::string& path) {
+  StockDatabase database(path);
+  Status whole = check(
+      database, path + " and the -wal beside it are no whole database, and perhaps do not belong together");
+  if (!whole) return whole;
+  const Result<std::string> mode = database.ask("PRAGMA journal_mode = DELETE");
+  if (!mode) return mode.status();
+  if (*mode == "delete") return Status::ok();
+  return {Code::kRefused, "SQLite leaves " + path + " in the mode '" + *mode + "', expected 'delete'"};
+}
+
+}  // namespace
+
+Status check_with_sqlite(const std::string& path) {
+  StockDatabase database(path);
+  return check(database, path + " is no whole database");
+}
+
+// Threads that open the database at the same time wait for the first one, which does the work for all.
+Status settle_with_sqlite(const std::string& path) {
+  static std::mutex& settling = *new std::mutex;
+  std::lock_guard one_at_a_time(settling);
+  const Result<bool> needed = needs_settlement(path);
+  return needed && *needed ? settle(path) : needed.status();
+}
+
+}  // namespace dqlite::vfs

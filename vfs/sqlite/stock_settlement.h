@@ -1,0 +1,26 @@
+// Completes or undoes what another program left unfinished in a database file, before a node takes the file
+// over. SQLite itself does this.
+//
+// Such a file has a WAL with transactions beside it, as after most programs that were killed, or a rollback
+// journal. The whole database is read before anything is written to it: a WAL does not say which file it
+// belongs to, and one that was copied there would become a part of another database.
+//
+// Called on an application's thread, possibly within xOpen, and only while this process has no lock on the
+// file.
+#pragma once
+
+#include <string>
+
+#include "codec/base/status.h"
+
+namespace dqlite::vfs {
+
+// Leaves the file complete, in rollback mode, and without a WAL or a journal. Does nothing if neither has
+// content. kBusy: another program has it open. kRefused: it is no whole database, or cannot be written. After
+// an error the file and its WAL are as they were.
+Status settle_with_sqlite(const std::string& path);
+
+// Returns kRefused, with what SQLite found, if the database is not whole.
+Status check_with_sqlite(const std::string& path);
+
+}  // namespace dqlite::vfs
