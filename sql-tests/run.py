@@ -14,16 +14,17 @@ import time
 
 import transcript
 from cluster import EXTENSION, REPOSITORY
-from readme import readme_transcript
+from pages import page_transcript
 from sqlite_shell import exit_on_signals
 
 HERE = pathlib.Path(__file__).resolve().parent
 
 
 def scripts(parts):
-    """(name, text) of every script wanted, README's transcript among them."""
+    """(name, text) of every script wanted, the transcripts of the manual among them."""
     found = [(str(path.relative_to(HERE).with_suffix("")), path.read_text()) for path in sorted(HERE.rglob("*.test"))]
-    found.append(("readme", readme_transcript((REPOSITORY / "README.md").read_text())))
+    found.append(("readme", page_transcript(REPOSITORY / "README.md")))
+    found.append(("reference", page_transcript(REPOSITORY / "docs" / "reference.md")))
     return [(name, text) for name, text in found if not parts or any(part in name for part in parts)]
 
 

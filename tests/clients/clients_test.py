@@ -1,5 +1,7 @@
-"""Programs that were written for dqlite, unchanged, against three nodes of ours."""
+"""Programs for Canonical's dqlite, unchanged, with three nodes of this project."""
 
+import os
+import re
 import subprocess
 
 from cluster import REPOSITORY, Cluster, free_port, wait_until
@@ -9,15 +11,19 @@ NAMES = ("n1", "n2", "n3")
 
 
 class ClientsTest(ScratchTest):
+    PARAMETERS = ""
+
     def setUp(self):
         super().setUp()
         self.cluster = Cluster(self.directory)
         self.addCleanup(self.cluster.end)
         self.addresses = [self.cluster.address(name) for name in NAMES]
-        self.cluster.open("n1", f"listen={self.addresses[0]}")
-        self.cluster.run("n1", "CREATE TABLE t(id INTEGER PRIMARY KEY, x);")
+        self.cluster.open("n1", f"listen={self.addresses[0]}{self.PARAMETERS}")
+        # Founding the cluster may outlast a short time-out.
+        self.cluster.wait_answer("n1", "CREATE TABLE IF NOT EXISTS t(id INTEGER PRIMARY KEY, x);", [])
         for name, address in zip(NAMES[1:], self.addresses[1:]):
-            self.cluster.open(name, f"listen={address}&join={self.addresses[0]}")
+            self.cluster.open(name, f"listen={address}&join={self.addresses[0]}{self.PARAMETERS}")
+        self.cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
 
     def command(self, *arguments):
         done = subprocess.run(arguments, cwd=self.directory, capture_output=True, text=True, timeout=120)
@@ -28,7 +34,7 @@ class ClientsTest(ScratchTest):
         return self.command("dqlite", "-s", ",".join(self.addresses), "app.db", command)
 
     def members(self):
-        """{address: role}, as the shell lists them."""
+        """Returns {address: role} as the shell lists the members."""
         return dict(line.split("|")[1:] for line in self.shell(".cluster").splitlines())
 
 
@@ -58,8 +64,12 @@ class ShellTest(ClientsTest):
 
 
 class BenchmarkTest(ClientsTest):
+    # The end of the benchmark's time cuts off a worker's last request. The driver's words depend on what it was doing:
+    # waiting for a connection of the pool, opening one, or waiting for an answer.
+    OUT_OF_TIME = "deadline exceeded|no available dqlite leader|i/o timeout|bad connection"
+
     def test_it_works_as_a_client(self):
-        """It has a node of dqlite's own, which is alone; its list of nodes to work with are ours."""
+        """The benchmark starts a node of Canonical's dqlite, which is alone. The nodes on its list are ours."""
         own = f"127.0.0.1:{free_port()}"
         folder = self.directory / own
         folder.mkdir()
@@ -68,16 +78,19 @@ class BenchmarkTest(ClientsTest):
                                                      for number, address in enumerate(self.addresses, 1)))
         self.command("dqlite-benchmark", "--db", own, "--driver", "--cluster", own, "--dir", str(self.directory),
                      "--duration", "2", "--workers", "4", "--workload", "kvreadwrite")
-        # Four workers, each with a file for its reads and one for its writes.
-        results = [path.read_text() for path in (folder / "results").iterdir()]
-        self.assertEqual(8, len(results))
-        errors = [line for text in results for line in text.partition("errors\n")[2].split("\n") if line]
-        self.assertEqual([], [error for error in errors if "deadline exceeded" not in error])  # its own time was over
+        for worker in range(4):
+            # A worker has one file for its reads and one for its writes. A line begins with the start of a request.
+            results = [path.read_text().partition("errors\n") for path in (folder / "results").glob(f"{worker}-*")]
+            self.assertEqual(2, len(results))
+            last_success = max(int(start) for done, _, _ in results for start in re.findall(r"^\d+", done, re.MULTILINE))
+            for error in (line for _, _, failed in results for line in failed.splitlines() if line):
+                self.assertRegex(error, self.OUT_OF_TIME)
+                self.assertGreater(int(error.split()[0]), last_success, error)
         rows = self.cluster.run("n1", "ATTACH 'file:n1/benchmark?vfs=dqlite' AS b; SELECT count(*) > 100 FROM b.model;")
         self.assertEqual(["1"], rows)
 
 
-class GoDriverTest(ClientsTest):
+class GoClient(ClientsTest):
     def start_client(self, *scenarios):
         client = subprocess.Popen([REPOSITORY / "build" / "go_client", ",".join(self.addresses), *scenarios], text=True,
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -88,6 +101,11 @@ class GoDriverTest(ClientsTest):
         self.addCleanup(end)
         return client
 
+    def rows_written(self, name, table, more_than):
+        return wait_until(lambda: int(self.cluster.run(name, f"SELECT count(*) FROM {table};")[0]) > more_than, "new rows")
+
+
+class GoDriverTest(GoClient):
     def check(self, scenario):
         said, _ = self.start_client(scenario).communicate(timeout=120)
         self.assertEqual(f"ok {scenario}\n", said)
@@ -116,9 +134,6 @@ class GoDriverTest(ClientsTest):
         said = self.command(REPOSITORY / "build" / "go_notes", self.addresses[2], "from outside")
         self.assertRegex(said, r"^1 [-0-9]{10} [:0-9]{8} from outside$")
 
-    def rows_written(self, name, table, more_than):
-        return wait_until(lambda: int(self.cluster.run(name, f"SELECT count(*) FROM {table};")[0]) > more_than, "new rows")
-
     def test_a_leader_that_hands_over(self):
         client = self.start_client("transfers")
         self.assertEqual("writing\n", client.stdout.readline())
@@ -138,3 +153,58 @@ class GoDriverTest(ClientsTest):
         written = int(self.cluster.run("n2", "SELECT count(*) FROM failover;")[0])
         self.rows_written("n2", "failover", written + 50)
         self.assertEqual("ok failover\n", client.communicate("\n", timeout=60)[0])
+
+
+class LedgerTest(GoClient):
+    """Many writers while nodes fail and come back: each row is there as often as its writer was told."""
+
+    PARAMETERS = "&timeout=1000"
+    ROUNDS = max(1, int(os.environ.get("DQLITE_CRASH_ROUNDS", "20")) // 20)
+
+    def leader(self):
+        return self.cluster.wait_leader(self.cluster.shells)
+
+    def write_on(self):
+        """Waits until there are more rows than before."""
+        name = self.leader()
+        self.rows_written(name, "ledger", int(self.cluster.run(name, "SELECT count(*) FROM ledger;")[0]) + 100)
+
+    def audit(self, disturb):
+        client = self.start_client("ledger")
+        self.assertEqual("writing\n", client.stdout.readline())
+        for name in NAMES:
+            self.cluster.wait_answer(name, "SELECT count(*) > 0 FROM ledger;", ["1"])
+        for _ in range(self.ROUNDS):
+            disturb()
+            self.write_on()
+        said, _ = client.communicate("\n", timeout=120)
+        self.assertEqual("ok ledger", said.splitlines()[-1], said)
+
+    def test_leadership_that_moves(self):
+        def disturb():
+            for _ in range(5):
+                self.cluster.run(self.leader(), "SELECT dqlite_transfer();")
+                self.write_on()
+        self.audit(disturb)
+
+    def test_leaders_that_end_in_order(self):
+        def disturb():
+            for _ in range(3):
+                name = self.leader()
+                self.cluster.quit(name)
+                self.cluster.reopen(name)
+                self.write_on()
+        self.audit(disturb)
+
+    def test_a_leader_whose_followers_stand_still(self):
+        def disturb():
+            leader = self.leader()
+            followers = [shell for name, shell in self.cluster.shells.items() if name != leader]
+            for follower in followers:
+                follower.hold()
+            # The write fails as all others do, when its time-out is over.
+            self.assertIn("error", self.cluster.run(leader, "CREATE TABLE refused(x);")[0])
+            self.cluster.wait_answer(leader, "SELECT count(*) FROM dqlite_cluster WHERE is_leader;", ["0"])
+            for follower in followers:
+                follower.go_on()
+        self.audit(disturb)

@@ -1,5 +1,5 @@
-// A program that uses dqlite's Go driver through database/sql, as applications do. Each argument after the addresses is a
-// scenario; it prints "ok NAME" or ends with a reason.
+// A program that uses the Go driver of Canonical's dqlite through database/sql, as applications do. Each argument after
+// the addresses is a scenario. The program prints "ok NAME" for it, or ends with the reason of its failure.
 //
 //	go_client 127.0.0.1:9001,127.0.0.1:9002 types prepared ...
 package main
@@ -28,6 +28,7 @@ var scenarios = map[string]func(*sql.DB) error{
 	"writers":      writers,
 	"transfers":    transfers,
 	"failover":     failover,
+	"ledger":       ledger,
 }
 
 func main() {
@@ -174,7 +175,7 @@ func transactions(db *sql.DB) error {
 	return expect(failure.Code, 2067)
 }
 
-// A result in many messages, read to its end, and closed after its first row.
+// longResult reads a result that has many messages, once to its end and once only the first row.
 func longResult(db *sql.DB) error {
 	const numbers = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM c LIMIT 100000) SELECT x FROM c"
 	rows, err := db.Query(numbers)
@@ -198,7 +199,8 @@ func longResult(db *sql.DB) error {
 	return expect(count, 100000)
 }
 
-// The driver gives the connection up: its statement must not run on, or the next writer would wait for it.
+// cancelled cancels a statement, and the driver gives its connection up. The statement must not run on, or the next
+// writer would wait for it.
 func cancelled(db *sql.DB) error {
 	if err := execAll(db, "CREATE TABLE cancelled(x)"); err != nil {
 		return err
@@ -213,7 +215,7 @@ func cancelled(db *sql.DB) error {
 	return execAll(db, "INSERT INTO cancelled VALUES(1)")
 }
 
-// Each of many connections writes at the same time as the others.
+// writers writes on many connections at the same time.
 func writers(db *sql.DB) error {
 	const count, each = 100, 10
 	if err := execAll(db, "CREATE TABLE writers(x)"); err != nil {
@@ -252,18 +254,18 @@ func writers(db *sql.DB) error {
 	return expect(found, count*each)
 }
 
-// Leadership is handed over meanwhile, in good order: the driver finds the new leader, and its caller sees no error.
+// transfers writes while leadership is transferred: the driver finds the new leader, and its caller sees no error.
 func transfers(db *sql.DB) error {
 	return writeWhileAsked(db, "transfers", func(err error) bool { return false })
 }
 
-// The leader is killed meanwhile. The driver does not say what became of the statement that was cut off: so it is done
-// again.
+// failover writes while the leader is killed. The driver does not tell the outcome of the interrupted statement, so it
+// is repeated.
 func failover(db *sql.DB) error {
 	return writeWhileAsked(db, "failover", func(err error) bool { return true })
 }
 
-// Writes rows until a line comes in. What was acknowledged must be there.
+// writeWhileAsked writes rows until a line arrives on standard input. All acknowledged rows must be there.
 func writeWhileAsked(db *sql.DB, table string, mayRepeat func(error) bool) error {
 	if err := execAll(db, "CREATE TABLE "+table+"(x UNIQUE)"); err != nil {
 		return err
@@ -278,7 +280,7 @@ func writeWhileAsked(db *sql.DB, table string, mayRepeat func(error) bool) error
 	for atomic.LoadInt32(&isOver) == 0 {
 		_, err := db.Exec("INSERT INTO "+table+" VALUES(?)", acknowledged)
 		if failure, isFailure := err.(driver.Error); isFailure && failure.Code == 2067 {
-			err = nil // it had counted the first time
+			err = nil // the first attempt had taken effect
 		}
 		if err == nil {
 			acknowledged++

@@ -1,5 +1,6 @@
-"""Backups while others write, those of SQLite's own API, and the way back."""
+"""Backups while others write, SQLite's own backup API, and restoring."""
 
+import os
 import sqlite3
 
 from processes import ScratchTest, free_port, wait_until
@@ -60,10 +61,49 @@ class BackupTest(ScratchTest):
             before = self.stock("n2/app.db", "SELECT max(amount) FROM account")
             indexes.append(self.back_up(follower, f"backup-{i}.db"))
             self.check(f"backup-{i}.db")
-        # Two may be of the same state: what is waited for reaches the file after it can be backed up.
+        # Two backups may have the same state: the commit that the loop waits for reaches the file later than a backup.
         self.assertEqual(sorted(indexes), indexes)
         self.assertLess(indexes[0], indexes[-1])
         self.assertIsNone(writer.poll(), "the writer goes on")
+
+    def test_an_address_needs_no_port_and_a_schema_may_look_like_one(self):
+        (self.directory / "n1").mkdir()
+        host = "127.20.%d.%d" % divmod(free_port(), 256)  # the port is fixed, so each run has an address of its own
+        self.program("""
+node = connect("file:n1/app.db?vfs=dqlite&listen=" + sys.argv[1])
+node.execute("CREATE TABLE t AS SELECT 'main' AS x")
+node.execute("ATTACH 'file:n1/other.db?vfs=dqlite' AS ?", (sys.argv[1] + "/schema",))
+node.execute(f"CREATE TABLE [{sys.argv[1]}/schema].t AS SELECT 'attached' AS x")
+for name in ("app.db", "schema"):
+    node.execute("SELECT dqlite_backup(?, ?)", (name, sys.argv[1] + "/" + name))
+""", host)
+        self.assertEqual(["main"], self.stock("app.db", "SELECT x FROM t"))
+        self.assertEqual(["attached"], self.stock("schema", "SELECT x FROM t"))
+
+    def test_another_process_backs_a_node_up_with_nothing_but_its_address(self):
+        (self.directory / "n1").mkdir()
+        (self.directory / "backup").mkdir()
+        address = f"127.0.0.1:{free_port()}"
+        writer = self.start(WRITER, f"file:n1/app.db?vfs=dqlite&listen={address}")
+        self.expect(writer, "up")
+        writer.stdin.write("go\n")
+        writer.stdin.flush()
+        said = self.program("""
+shell = connect(":memory:")
+def back_up(name, place):
+    try: return shell.execute("SELECT dqlite_backup(?, ?)", (name, place)).fetchone()[0]
+    except sqlite3.Error as error: return error
+for name, place in (("app.db", "/app.db"), ("app.db", "/app.db"), ("none.db", "/none.db")):
+    print(back_up("backup/" + name, sys.argv[1] + place))
+print(back_up("backup/other.db", "127.0.0.1:1/app.db"))
+print(back_up("backup/other.db", "nonsense"))
+""", address).splitlines()
+        size = (self.directory / "backup" / "app.db").stat().st_size
+        self.assertEqual(str(size), said[0])
+        for line, part in zip(said[1:], ("is there already", "no database 'none.db'", "cannot connect", "no replicated database")):
+            self.assertIn(part, line)
+        self.check("backup/app.db")
+        self.assertEqual(["app.db"], os.listdir(self.directory / "backup"))
 
     def test_an_interrupted_backup_leaves_nothing(self):
         (self.directory / "n1").mkdir()
@@ -172,6 +212,6 @@ sys.stdin.readline()
         leader.stdin.write("go\n")
         leader.stdin.flush()
         self.expect(leader, "restored 1")
-        # Its connection asked for linearizable reads, so that the backup holds what was committed before it.
+        # The connection asked for linearizable reads, so the backup has everything that was committed before it.
         self.back_up(follower, "copy.db")
         self.check("copy.db")

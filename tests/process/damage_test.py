@@ -1,4 +1,4 @@
-"""A byte of a stopped node's log rots: the node starts, is repaired by the others, and has every row again."""
+"""A byte in the log of a stopped node is damaged: the node starts, the others repair it, and it has every row again."""
 
 from processes import ScratchTest, wait_until
 
@@ -14,7 +14,7 @@ class DamageTest(ScratchTest):
         self.addCleanup(self.cluster.end)
 
     def rot(self, name):
-        """Changes one byte in the middle of what was written to the node's newest segment."""
+        """Changes one byte in the middle of the written part of the node's newest log segment."""
         segment = sorted((self.directory / name / "dqlite-node").glob("log-*"))[-1]
         content = bytearray(segment.read_bytes())
         at = len(content.rstrip(b"\0")) // 2
@@ -34,7 +34,7 @@ class DamageTest(ScratchTest):
         for row in range(ROWS):
             cluster.run("n1", f"INSERT INTO t VALUES({row}, 'word {row}');")
         cluster.wait_answer("n3", "SELECT count(*) FROM t;", [str(ROWS)])
-        # Without its orderly end, so that the file holds less than the log.
+        # The node is killed, so that its file has less than its log.
         cluster.kill("n3")
         segment = self.rot("n3")
         self.assertEqual([], cluster.reopen("n3"))
@@ -67,6 +67,6 @@ class DamageTest(ScratchTest):
         self.assertTrue(0 < left < ROWS, left)
         self.assertIn("disk I/O error", "\n".join(cluster.run("n1", "INSERT INTO t VALUES(1000, 'never');")))
         self.assertIn("the log is damaged", "\n".join(cluster.run("n1", "SELECT dqlite_last_error();")))
-        # The way out that the sentence names.
+        # This is what the sentence tells the operator to do.
         cluster.run("n1", "VACUUM INTO 'saved.db';")
         self.assertEqual([str(left)], self.stock("saved.db", "SELECT count(*) FROM t;"))

@@ -1,11 +1,11 @@
-"""What the tests of disks share: a program to ask, and file systems that end with the test."""
+"""Helpers for tests of disks: a program that runs SQL, and file systems that are unmounted after the test."""
 
 import pathlib
 import subprocess
 
 from processes import ScratchTest
 
-# Says what it did, a line each: the result code of every INSERT, and what was asked.
+# Prints one line for each line of input: the result code of every INSERT, or the answer.
 WRITER = """
 node = connect(sys.argv[1])
 for line in sys.stdin:
@@ -45,11 +45,11 @@ class Program:
 class DiskTest(ScratchTest):
     def setUp(self):
         super().setUp()
-        self.inside = []  # what puts a program where the test's file systems are
+        self.inside = []  # command prefix that runs a program where the test's file systems are mounted
 
     def mount_all(self, commands, why_not, as_user=False):
-        """In a mount namespace of their own. `as_user`: in one of users, too, so that nobody need be root. Where it cannot
-        be, the test is skipped and says `why_not`."""
+        """Runs mount commands in a mount namespace of their own. `as_user` adds a user namespace, so that root is
+        not needed. If this is impossible, the test is skipped with the reason `why_not`."""
         options = ["-U", "-m"] if as_user else ["-m"]
         script = " && ".join([*commands, "echo up", "exec cat"])
         self.holder = subprocess.Popen(["unshare", *options, *(["-r"] if as_user else []), "sh", "-c", script],
@@ -60,11 +60,11 @@ class DiskTest(ScratchTest):
         self.inside = ["nsenter", "-t", str(self.holder.pid), *options, *(["--preserve-credentials"] if as_user else [])]
 
     def unmount(self, holder=None):
-        """All of it; the programs there must have ended."""
+        """Unmounts all file systems. Programs that use them must have ended."""
         holder = holder or self.holder
         holder.kill()
         holder.communicate()
 
     def path(self, name):
-        """As seen from outside."""
+        """Returns the path of a file in the namespace, as seen from outside."""
         return pathlib.Path(f"/proc/{self.holder.pid}/root{self.directory}/{name}")

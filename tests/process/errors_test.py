@@ -1,4 +1,4 @@
-"""The error codes of the README's table, as an application gets them, and waiting as in SQLite."""
+"""Error codes of docs/reference.md as an application gets them, and waiting as in SQLite."""
 
 from processes import ScratchTest, free_port
 
@@ -133,7 +133,7 @@ except sqlite3.OperationalError:
 
 
 class StockBesideTest(ScratchTest):
-    """Stock connections in the same process as a node."""
+    """Stock connections in the process of a node."""
 
     def test_a_stock_connection_that_closes_takes_no_lock_away(self):
         (self.directory / "n1").mkdir()

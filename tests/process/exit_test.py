@@ -1,11 +1,11 @@
-"""How a process ends: in order, from inside a statement, while COMMIT waits, by a signal."""
+"""How a process ends: in an orderly way, inside a statement, while COMMIT waits, and by a signal."""
 
 import selectors
 import signal
 
 from processes import ScratchTest, free_port
 
-PATIENCE = 20  # seconds; the promise is 2, a loaded machine may need more
+PATIENCE = 20  # seconds; the promise is 2, but a loaded machine may need more
 
 
 class ExitTest(ScratchTest):
@@ -15,7 +15,7 @@ class ExitTest(ScratchTest):
             (self.directory / name).mkdir()
 
     def member(self, name, port, join):
-        """A process that is made a voter and waits for a line before it ends in order."""
+        """Starts a process whose node becomes a voter. It ends when it reads a line."""
         process = self.start("""
 node = connect(sys.argv[1])
 print(node.execute("SELECT dqlite_role(id, 'voter') FROM dqlite_cluster WHERE is_self").fetchone()[0], flush=True)
@@ -121,7 +121,7 @@ sys.stdin.readline()
         first.stdin.write("leave\n")
         first.stdin.flush()
         self.assertEqual(0, first.wait(PATIENCE))
-        # Whichever of the two leads now says so, and its own write succeeds.
+        # One of the two leads and says so, and can write.
         with selectors.DefaultSelector() as selector:
             for process in (second, third):
                 process.stdin.write("leader\n")
@@ -132,7 +132,7 @@ sys.stdin.readline()
             self.assertEqual("leader\n", ready[0][0].fileobj.readline())
 
     def test_ctrl_c_reaches_the_program_and_not_the_node(self):
-        # A test run that is a shell's background job inherits SIGINT ignored, and Python then installs no handler.
+        # A background job of a shell inherits SIGINT as ignored, and Python then installs no handler.
         process = self.start("""
 import signal
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -150,3 +150,36 @@ except KeyboardInterrupt:
         self.assertEqual("interrupted\n", process.stdout.readline())
         self.assertEqual(0, process.wait(PATIENCE))
         self.assertEqual(["after the signal"], self.stock("n1/app.db", "SELECT * FROM t"))
+
+    def test_the_next_process_waits_for_the_end_of_the_one_before(self):
+        uri = f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{free_port()}&timeout=60000"
+        old = self.start("""
+node = connect(sys.argv[1])
+node.execute("CREATE TABLE t(x)")
+print("up", flush=True)
+sys.stdin.readline()
+""", uri)
+        self.assertEqual("up\n", old.stdout.readline())
+        new = self.start("""
+print("opens", flush=True)
+node = connect(sys.argv[1])
+print(node.execute("SELECT count(*) FROM t").fetchall(), flush=True)
+""", uri)
+        self.assertEqual("opens\n", new.stdout.readline())
+        old.stdin.write("\n")
+        old.stdin.flush()
+        self.assertEqual("[(0,)]\n", new.stdout.readline())
+        self.assertEqual(0, old.wait(PATIENCE))
+
+    def test_who_stays_is_named_when_the_time_is_over(self):
+        old = self.start("""
+node = connect("file:n1/app.db?vfs=dqlite")
+print("up", flush=True)
+sys.stdin.readline()
+""")
+        self.assertEqual("up\n", old.stdout.readline())
+        said = self.program("""
+try: connect("file:n1/app.db?vfs=dqlite&timeout=200")
+except sqlite3.OperationalError: print(connect(":memory:").execute("SELECT dqlite_last_error()").fetchone()[0])
+""")
+        self.assertTrue(said.endswith(f"is in use by pid {old.pid}\n"), said)

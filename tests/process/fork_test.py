@@ -1,4 +1,4 @@
-"""fork(): the parent goes on, the child gets a clear error and never hangs or holds the node's locks [B6]."""
+"""fork(): the parent goes on, and the child gets a clear error, never hangs and never holds the node's locks [B6]."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""Nodes on file systems that are really full: nothing is lost, reads go on, and so does the node once there is room."""
+"""Nodes on file systems that are really full: nothing is lost, reads work, and writes do when there is space again."""
 
 import os
 import time
@@ -10,7 +10,7 @@ MB = 1 << 20
 
 
 class FullDiskTest(DiskTest):
-    """Each small disk is a tmpfs."""
+    """Every small disk is a tmpfs."""
 
     def make_disks(self, **megabytes):
         mounts = []
@@ -24,7 +24,7 @@ class FullDiskTest(DiskTest):
         return found.f_bavail * found.f_frsize
 
     def fill(self, name):
-        """Until not a byte is left."""
+        """Writes until not a byte is left."""
         with open(self.path(name + "/filler"), "ab", buffering=0) as filler:
             for size in (MB, 4096, 1):
                 try:
@@ -40,7 +40,7 @@ class FullDiskTest(DiskTest):
         return Program(self, f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=20000{parameters}")
 
     def fill_until_refused(self, node, name):
-        """Returns the code of the refusal."""
+        """Fills the disk until a write is refused, and returns the code of the refusal."""
         for _ in range(100):
             self.fill(name)
             said = node.ask("rows 1 200")
@@ -52,10 +52,10 @@ class FullDiskTest(DiskTest):
         self.make_disks(n1=64)
         node = self.node("n1")
         node.ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
-        # Nine times the disk goes through the log.
+        # Nine times the size of the disk goes through the log.
         for _ in range(150):
             said = node.ask("rows 1 200")
-            if said != "done":  # more quickly than checkpoints give space back: never for long
+            if said != "done":  # writes may be faster than checkpoints free space, but not for long
                 self.assertEqual("SQLITE_FULL", said.split()[0])
                 wait_until(lambda: node.ask("rows 1 200") == "done", "space that the log gives back")
             if self.free("n1") < MB:

@@ -1,12 +1,14 @@
-"""A node as clients of dqlite's protocol see it, and as those clients see it that misbehave."""
+"""Clients that speak the protocol of Canonical's dqlite to a node, some of which misbehave."""
 
 import os
 import random
+import socket
 import struct
+import subprocess
 import threading
 
 from cluster import Cluster, wait_until
-from processes import ScratchTest, free_port
+from processes import EXTENSION, HERE, ScratchTest, free_port
 from protocol_client import (ADD, ASSIGN, CLIENT, CLUSTER, DESCRIBE, DUMP, EMPTY, EXEC, EXEC_SQL, FILES, FINALIZE,
                              INTERRUPT, LEADER, LEGACY_PROTOCOL, METADATA, PREPARE, QUERY, QUERY_SQL, REMOVE, RESULT, ROWS,
                              SERVER, STATEMENT, TRANSFER, WEIGHT, WELCOME, Client, Failure, decode_rows, number, parameters,
@@ -67,9 +69,13 @@ class GatewayTest(OneNode):
         client.execute("INSERT INTO typed VALUES('a',x'',x'00',CAST(x'410042' AS TEXT),'no time','2026-02-30',2.5)")
         _, body = client.ask(QUERY_SQL, number(0) + text("SELECT * FROM typed"))
         self.assertEqual([row, [None] * 7, ["a", b"", b"\0", b"A\0B", "no time", "2026-02-30", 2.5]], decode_rows(body)[1])
-        # Types are four bits each: INTEGER FLOAT TEXT BLOB ISO8601 ISO8601 BOOLEAN, and the times that are none as TEXT.
+        # A type has four bits: INTEGER FLOAT TEXT BLOB ISO8601 ISO8601 BOOLEAN. Values that are no times are TEXT.
         self.assertIn(b"\x21\x43\xaa\x0b\0\0\0\0", body)
         self.assertIn(b"\x43\x44\x33\x02\0\0\0\0", body)
+        # Among times an empty text stands for none, as NULL does.
+        client.execute("UPDATE typed SET t = '', d = ''")
+        _, body = client.ask(QUERY_SQL, number(0) + text("SELECT t, d FROM typed LIMIT 1"))
+        self.assertIn(b"\xaa\0\0\0\0\0\0\0" + text("") * 2, body)
 
     def test_a_table_with_many_columns(self):
         client = self.client()
@@ -98,7 +104,7 @@ class GatewayTest(OneNode):
         ids = struct.pack("<II", 0, statement)
         for value in ("one", "two"):
             self.assertEqual(RESULT, client.ask(EXEC, ids + parameters([value]))[0])
-        client.ask(EXEC, ids)  # what is missing is NULL
+        client.ask(EXEC, ids)  # parameters that are missing are NULL
         self.assertEqual([["one"], ["two"], [None]], client.query("SELECT x FROM t"))
         self.assertEqual(EMPTY, client.ask(FINALIZE, ids)[0])
         self.assert_fails(12, client.ask, EXEC, ids)
@@ -112,25 +118,54 @@ class GatewayTest(OneNode):
         self.assertEqual((ROWS, [[7]]), (kind, decode_rows(body)[1]))
         self.assertEqual("empty statement", self.assert_fails(1, client.ask, PREPARE, number(0) + text(" -- none")))
 
+    def test_a_prepared_statement_follows_the_changes_of_its_table(self):
+        client = self.client()
+        client.execute("INSERT INTO t(x) VALUES('value')")
+        _, body = client.ask(PREPARE, number(0) + text("SELECT * FROM t"))
+        ids = body[:8]
+        self.assertEqual((["id", "x"], [[1, "value"]], True), decode_rows(client.ask(QUERY, ids)[1]))
+        self.client().execute("ALTER TABLE t ADD COLUMN at DATETIME DEFAULT '2026-01-02'; ALTER TABLE t RENAME x TO y;")
+        _, body = client.ask(QUERY, ids)
+        self.assertEqual((["id", "y", "at"], [[1, "value", "2026-01-02"]], True), decode_rows(body))
+        self.assertIn(b"\x31\x0a", body)  # INTEGER TEXT ISO8601
+        client.execute("ALTER TABLE t DROP COLUMN at")
+        self.assertEqual((["id", "y"], [[1, "value"]], True), decode_rows(client.ask(QUERY, ids)[1]))
+
     def test_several_statements_and_none(self):
         client = self.client()
         self.assertEqual((2, 1), client.execute("INSERT INTO t(x) VALUES(?); INSERT INTO t(x) VALUES(?);", 1, 2))
         self.assertEqual([[1], [2]], client.query("SELECT x FROM t"))
         self.assertEqual(0, client.execute("")[1])
         self.assert_fails(25, client.execute, "INSERT INTO t(x) VALUES(?)", 1, 2)
-        self.assert_fails(1, client.execute, "SELECT * FROM t")
+        for sql in ("SELECT * FROM t", "PRAGMA table_info(t)", "PRAGMA busy_timeout"):
+            self.assert_fails(1, client.execute, sql)
+        for sql in ("PRAGMA journal_mode=WAL", "PRAGMA wal_checkpoint", "PRAGMA foreign_keys=ON"):
+            client.execute(sql)
         self.assertEqual([[3]], client.query("INSERT INTO t(x) VALUES('returned') RETURNING id"))
         self.assertEqual([], client.query("CREATE TABLE made_by_a_query(x)"))
         self.assertEqual([], client.query(""))
         self.assert_fails(1, client.query, "SELECT 1; SELECT 2")
         self.assertEqual([[3]], client.query("SELECT count(*) FROM t"))
 
+    def test_a_pragma_takes_effect_in_its_turn(self):
+        client = self.client()
+        self.assert_fails(1, client.query, "SELECT 1; PRAGMA query_only = 1")
+        client.execute("INSERT INTO t(x) VALUES(1); PRAGMA query_only = 1")
+        self.assertEqual([[1]], client.query("SELECT x FROM t; -- one\n ; /*/ two; */ \ufeff /* three"))
+        self.assert_fails(8, client.execute, "DELETE FROM t")
+
+    def test_no_row_is_returned_of_a_statement_whose_commit_fails(self):
+        client = self.client()
+        client.execute("CREATE TABLE child(id REFERENCES t DEFERRABLE INITIALLY DEFERRED)")
+        client.request(QUERY_SQL, number(0) + text(f"INSERT INTO child {ENDLESS} x FROM c LIMIT 5000 RETURNING id"))
+        self.assertIn("FOREIGN KEY", self.assert_fails(787, client.receive))
+
     def test_errors_have_the_codes_of_sqlite(self):
         client = self.client()
         client.execute("CREATE TABLE u(x UNIQUE, t REFERENCES t(id))")
         client.execute("INSERT INTO u(x) VALUES(1)")
         self.assertIn("UNIQUE", self.assert_fails(2067, client.execute, "INSERT INTO u(x) VALUES(1)"))
-        self.assert_fails(787, client.execute, "INSERT INTO u(t) VALUES(99)")  # foreign keys are on
+        self.assert_fails(787, client.execute, "INSERT INTO u(t) VALUES(99)")  # foreign keys are enforced
         self.assertIn("syntax", self.assert_fails(1, client.execute, "INSERTED"))
         self.assert_fails(5, client.open, "app.db")
 
@@ -158,6 +193,10 @@ class GatewayTest(OneNode):
         self.assert_fails(1005, client.ask, CLUSTER, number(7))
         client.send(struct.pack("<IBBH", 0xFFFFFFFF, EXEC_SQL, 0, 0))
         self.assertIn("64 MB", self.assert_fails(18, client.receive))
+        client = self.client()
+        client.request(EXEC_SQL, bytes(65 << 20))
+        self.assertIn("64 MB", self.assert_fails(18, client.receive))
+        self.assertEqual([[1]], client.query("SELECT 1"))
         self.assertEqual([[1]], self.client().query("SELECT 1"))
 
     def test_garbage_costs_its_own_connection_and_nothing_else(self):
@@ -196,10 +235,10 @@ class GatewayTest(OneNode):
     def test_a_database_as_a_file(self):
         self.client().execute("INSERT INTO t(x) VALUES(zeroblob(3000000))")
         kind, body = self.client(None).ask(DUMP, text("app.db"))
-        self.assertEqual((FILES, number(1) + text("app.db")), (kind, body[:16]))
+        self.assertEqual((FILES, number(2) + text("app.db")), (kind, body[:16]))
         size = struct.unpack("<Q", body[16:24])[0]
-        self.assertEqual(size, len(body) - 24)
-        (self.directory / "copy.db").write_bytes(body[24:])
+        self.assertEqual(text("app.db-wal") + number(0), body[24 + size:])
+        (self.directory / "copy.db").write_bytes(body[24:24 + size])
         self.assertEqual(["3000000", "ok"], self.stock("copy.db", "SELECT length(x) FROM t; PRAGMA integrity_check"))
         self.assert_fails(1002, self.client(None).ask, DUMP, text("none.db"))
         self.assertEqual([], list((self.directory / "n1" / "dqlite-node").glob("dump-*")))
@@ -216,10 +255,14 @@ class EndingTest(OneNode):
     def wait_clients(self, count):
         self.cluster.wait_answer("n1", "SELECT value FROM dqlite_status WHERE name = 'clients';", [str(count)])
 
+    def wait_idle(self):
+        """Waits until the write turn is free: the transaction of the client that had it was rolled back."""
+        self.client().execute("CREATE TABLE IF NOT EXISTS waited(x); INSERT INTO waited VALUES(1)")
+
     def test_an_interrupt_ends_a_statement_and_is_answered_once(self):
         client = self.client()
         client.request(QUERY_SQL, number(0) + text(ENDLESS + "max(x) FROM c"))
-        self.assertEqual([[1]], self.client().query("SELECT 1"))  # nobody else waits
+        self.assertEqual([[1]], self.client().query("SELECT 1"))  # no other client waits
         self.assertEqual((EMPTY, number(0)), client.ask(INTERRUPT, number(0)))
         self.assertEqual((EMPTY, number(0)), client.ask(INTERRUPT, number(0)))
         self.assertEqual([[1]], client.query("SELECT 1"))
@@ -234,6 +277,30 @@ class EndingTest(OneNode):
             kind, _ = client.receive()
         self.assertEqual(EMPTY, kind)
         self.assertEqual([[1]], client.query("SELECT 1"))
+
+    def test_an_interrupt_of_returned_rows_leaves_the_changes(self):
+        """Go's QueryRow().Scan() reads one row, interrupts the rest, and reports no error."""
+        client = self.client()
+        for round in range(1, 6):
+            client.request(QUERY_SQL, number(0) + text("INSERT INTO t(x) WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL "
+                                                       "SELECT x+1 FROM c LIMIT 20000) SELECT x FROM c RETURNING x"))
+            self.assertFalse(client.receive_rows()[2])
+            client.request(INTERRUPT, number(0))
+            kind = ROWS
+            while kind == ROWS:
+                kind, _ = client.receive()
+            self.assertEqual(EMPTY, kind)
+            self.assertEqual([[20000 * round]], client.query("SELECT count(*) FROM t"))
+
+    def test_a_transaction_that_sqlite_rolled_back_takes_no_more_statements(self):
+        client = self.client()
+        client.execute("BEGIN")
+        client.execute("INSERT INTO t(x) VALUES('lost')")
+        client.request(EXEC_SQL, number(0) + text("INSERT INTO t(x) " + ENDLESS + "x FROM c"))
+        self.assertEqual(EMPTY, client.ask(INTERRUPT, number(0))[0])
+        self.assertIn("interrupted", self.assert_fails(516, client.execute, "INSERT INTO t(x) VALUES('alone')"))
+        self.assert_fails(516, client.execute, "COMMIT")
+        self.assertEqual([], client.query("SELECT x FROM t"))
 
     def test_a_statement_ends_with_its_client(self):
         client = self.client()
@@ -259,9 +326,17 @@ class EndingTest(OneNode):
         other.execute("INSERT INTO t(x) VALUES('next')")
         self.assertEqual([["next"]], other.query("SELECT x FROM t"))
         self.assertIn("idle", self.assert_fails(516, client.execute, "INSERT INTO t(x) VALUES('late')"))
-        with self.assertRaises((EOFError, OSError)):
-            client.execute("INSERT INTO t(x) VALUES('late')")
-        self.assertEqual([["next"]], other.query("SELECT x FROM t"))
+        # Later statements of the transaction must not commit by themselves before the client has ended it.
+        self.assert_fails(516, client.execute, "INSERT INTO t(x) VALUES('late')")
+        self.assert_fails(516, client.execute, "COMMIT")
+        self.assertEqual([["next"]], client.query("SELECT x FROM t"))
+        for end in ("ROLLBACK", "BEGIN; ROLLBACK"):
+            client.execute("BEGIN")
+            client.execute("INSERT INTO t(x) VALUES('idle')")
+            self.wait_idle()
+            client.execute(end)
+            client.execute("INSERT INTO t(x) VALUES(?)", end)
+        self.assertEqual([["next"], ["ROLLBACK"], ["BEGIN; ROLLBACK"]], other.query("SELECT x FROM t"))
 
     def test_a_client_may_choose_how_long_it_waits_in_line(self):
         self.run_sql("BEGIN IMMEDIATE;")
@@ -276,8 +351,9 @@ class EndingTest(OneNode):
     def test_a_writer_that_does_not_read_what_it_returns_loses_its_turn(self):
         client = self.client()
         client.request(QUERY_SQL, number(0) + text("INSERT INTO t(x) WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL "
-                                                   "SELECT x+1 FROM c LIMIT 2000) SELECT zeroblob(10000) FROM c "
-                                                   "RETURNING x"))
+                                                   "SELECT x+1 FROM c LIMIT 2000) SELECT x FROM c "
+                                                   "RETURNING zeroblob(50000)"))  # more than waits for the commit
+        client.receive_rows()
         self.assertEqual(RESULT, self.client().ask(EXEC_SQL, number(0) + text("INSERT INTO t(x) VALUES('next')"))[0])
 
     def test_who_has_the_turn_goes_on_while_many_are_in_line(self):
@@ -326,7 +402,8 @@ class LimitsTest(OneNode):
     PARAMETERS = "&clients=2"
 
     def test_a_client_too_many_is_told_so(self):
-        first, _second = self.client(), self.client()
+        first = self.client()
+        self.client()
         self.assertIn("clients=", self.assert_fails(5, self.client))
         first.close()
         wait_until(self.can_connect, "a free place")
@@ -356,6 +433,54 @@ print(answer[16:].rstrip(b"\\0").decode())
 print(node.execute("SELECT value FROM dqlite_status WHERE name = 'clients_problem'").fetchone()[0])
 ''', f"file:n1/app.db?vfs=dqlite&listen={(address := f'127.0.0.1:{free_port()}')}", address)
         self.assertEqual("clients are not served: the SQLite of this process works for a single thread only\n" * 2, said)
+
+    def omitting(self, text, *arguments):
+        """Runs `text` after loading dqlite with the routines missing that SQLITE_OMIT_ options leave out."""
+        library = self.directory / "omitting.so"
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, HERE / "omitting.c"], check=True)
+        (self.directory / "n1").mkdir()
+        return self.program("""
+os.environ["DQLITE_OMITTING"] = sys.argv[2]
+loader = sqlite3.connect(":memory:")
+loader.enable_load_extension(True)
+def load(): loader.load_extension(sys.argv[1])
+""" + text, library, EXTENSION, *arguments)
+
+    def test_a_host_whose_sqlite_omits_much_has_a_node_without_clients(self):
+        address = f"127.0.0.1:{free_port()}"
+        said = self.omitting("""
+load()
+node = sqlite3.connect(f"file:n1/app.db?vfs=dqlite&listen={sys.argv[3]}", uri=True, isolation_level=None)
+node.execute("CREATE TABLE t(x)")
+node.execute("ATTACH 'file:n1/other.db?vfs=dqlite' AS other")
+node.execute("CREATE TABLE other.u(x)")
+node.execute("BEGIN")
+node.executemany("INSERT INTO t VALUES(?)", [(bytes(5000),)] * 1000)
+node.execute("INSERT INTO u VALUES(1)")
+node.execute("COMMIT")
+node.execute("VACUUM")
+node.execute("PRAGMA wal_checkpoint")
+node.execute("SELECT dqlite_backup('copy.db')")
+print(sqlite3.connect("copy.db").execute("SELECT count(*) FROM t").fetchone())
+print(node.execute("SELECT count(*) > 0 FROM dqlite_verify, dqlite_cluster").fetchone())
+import socket, struct
+host, port = sys.argv[3].split(":")
+client = socket.create_connection((host, int(port)))
+client.sendall(struct.pack("<Q", 1))
+answer = b""
+while part := client.recv(1000): answer += part
+print(answer[16:].rstrip(b"\\0").decode())
+""", address)
+        self.assertEqual(["(1000,)", "(1,)", "clients are not served: the SQLite of this process was built with "
+                          "SQLITE_OMIT_AUTHORIZATION SQLITE_OMIT_PROGRESS_CALLBACK SQLITE_OMIT_DECLTYPE"], said.splitlines())
+
+    def test_a_host_whose_sqlite_omits_virtual_tables_is_told_so_at_the_load(self):
+        said = self.omitting("""
+os.environ["DQLITE_OMITTING_TABLES"] = "1"
+try: load()
+except sqlite3.Error as error: print(error)
+""")
+        self.assertIn("dqlite needs virtual tables, and the SQLite of this process was built with SQLITE_OMIT_VIRTUALTABLE", said)
 
     def test_a_fork_while_clients_are_at_work_leaves_sqlite_usable_in_the_child(self):
         (self.directory / "n1").mkdir()
@@ -397,19 +522,24 @@ sys.stdin.readline()
         self.assertEqual("forked\n", said)
 
 
-class ThreeNodesTest(ScratchTest):
+class ThreeNodes(ScratchTest):
+    PARAMETERS = ""
+
     def setUp(self):
         super().setUp()
         self.cluster = Cluster(self.directory)
         self.addCleanup(self.cluster.end)
         self.addresses = [self.cluster.address(name) for name in ("n1", "n2", "n3")]
-        self.cluster.open("n1", f"listen={self.addresses[0]}")
-        self.cluster.run("n1", "CREATE TABLE t(x);")
+        self.cluster.open("n1", f"listen={self.addresses[0]}{self.PARAMETERS}")
+        self.cluster.wait_answer("n1", "CREATE TABLE IF NOT EXISTS t(x);", [])  # founding may outlast a short time-out
         for name, address in zip(("n2", "n3"), self.addresses[1:]):
-            self.cluster.open(name, f"listen={address}&join={self.addresses[0]}")
+            self.cluster.open(name, f"listen={address}&join={self.addresses[0]}{self.PARAMETERS}")
+        self.cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
 
+
+class ThreeNodesTest(ThreeNodes):
     def members(self, address):
-        """{address: (id, role)}"""
+        """Returns {address: (id, role)}."""
         with Client(address) as client:
             _, body = client.ask(CLUSTER, number(1))
         members, place = {}, 8
@@ -447,6 +577,23 @@ class ThreeNodesTest(ScratchTest):
             self.cluster.run("n1", "SELECT 1;")
             self.assertEqual([], self.cluster.quit("n1"))
 
+    def test_the_clients_of_a_leader_that_ends_go_elsewhere(self):
+        """Go's driver takes a reset connection for "nothing was done", but reports one that was
+        closed to the program."""
+        with Client(self.addresses[0]) as idle, Client(self.addresses[0]) as busy:
+            idle.open("app.db")
+            idle.execute("INSERT INTO t VALUES(1)")
+            # Acknowledges at once what has arrived, so that the node knows that this client has its answer.
+            idle.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
+            busy.open("app.db").request(QUERY_SQL, number(0) + text(ENDLESS + "max(x) FROM c"))
+            self.assertEqual([], self.cluster.quit("n1"))
+            with self.assertRaises(Failure) as caught:
+                busy.receive()
+            self.assertEqual(10250, caught.exception.code, caught.exception.text)
+            with self.assertRaises(ConnectionResetError):
+                idle.request(EXEC_SQL, number(0) + text("INSERT INTO t VALUES(2)"))
+        self.cluster.wait_answer("n2", "SELECT c1 FROM dqlite_query(NULL, 'SELECT x FROM t');", ["1"])
+
     def test_members_come_change_and_go(self):
         address = self.cluster.address("n4")
         self.cluster.open("n4", f"listen={address}")
@@ -455,11 +602,119 @@ class ThreeNodesTest(ScratchTest):
         with Client(self.addresses[1]) as client:
             client.ask(ADD, number(77) + text(address))
             self.assertIn(address, self.members(self.addresses[1]))
-            client.ask(ASSIGN, number(77, 2))  # by the number of this client, on this connection
+            client.ask(ASSIGN, number(77, 2))  # by the number that this client chose
             wait_until(lambda: self.members(self.addresses[1])[address][1] == 2, "the new role")
+            with Client(self.addresses[1]) as other:  # the number is valid on every connection to this node
+                other.ask(ASSIGN, number(77, 1))
+            wait_until(lambda: self.members(self.addresses[1])[address][1] == 1, "the next role")
             identifier = self.members(self.addresses[1])[address][0]
             client.ask(ASSIGN, number(identifier, 1))
             client.ask(REMOVE, number(identifier))
             self.assertNotIn(address, self.members(self.addresses[0]))
             client.ask(TRANSFER, number(self.members(self.addresses[0])[self.addresses[2]][0]))
             wait_until(lambda: client.ask(LEADER, number(0))[1][8:] == text(self.addresses[2]), "the new leader")
+
+
+class Repeated(ThreeNodes):
+    """Go's driver and database/sql repeat a request that fails with 10250 or 10506, among others. They begin with a
+    CLIENT request, which dqlite_exec() does not send."""
+
+    def clients(self):
+        """Returns {code for an unknown outcome: client that gets this code}."""
+        driver, node = Client(self.addresses[0]), Client(self.addresses[0])
+        driver.ask(CLIENT, number(0))
+        for each in (driver, node):
+            self.addCleanup(each.close)
+            each.open("app.db")
+        return {10: driver, 10506: node}
+
+    def wait_line(self, count):
+        self.cluster.wait_answer("n1", f"SELECT count(*) FROM dqlite_status WHERE value LIKE '%, {count} writers waiting';",
+                                 ["1"])
+
+
+class RepeatedInPartTest(Repeated):
+    PARAMETERS = "&timeout=60000"  # the clients stay in line until the test has arranged them
+
+    def test_a_request_that_took_effect_in_part(self):
+        # This takes longer than a waiter may be overtaken.
+        counting = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM c LIMIT 200000) SELECT x FROM c WHERE x < 0"
+        for code, client in self.clients().items():
+            with Client(self.addresses[0]) as other:
+                other.open("app.db")
+                self.cluster.run("n1", "BEGIN IMMEDIATE;")
+                client.request(EXEC_SQL, number(0) + text(f"INSERT INTO t VALUES({code}); {counting}; INSERT INTO t VALUES('second')"))
+                self.wait_line(1)
+                other.request(EXEC_SQL, number(0) + text("BEGIN IMMEDIATE"))
+                self.wait_line(2)
+                self.cluster.run("n1", "COMMIT;")
+                other.receive()  # between the two statements
+                leader = self.cluster.run("n1", "SELECT dqlite_transfer();")
+                self.assertTrue(leader)
+                with self.assertRaises(Failure) as caught:
+                    client.receive()
+                self.assertEqual(code, caught.exception.code, caught.exception.text)
+                self.assertIn("an earlier statement of the same request has taken effect", caught.exception.text)
+            self.cluster.wait_leader(["n2", "n3"])
+            wait_until(lambda: self.cluster.run("n2", "SELECT dqlite_transfer(id) FROM dqlite_cluster "
+                                                      f"WHERE address = '{self.addresses[0]}';") and self.cluster.leads("n1"),
+                       "n1 to lead again")
+        self.assertEqual(["10", "10506"], self.cluster.run("n1", "SELECT x FROM t;"))
+
+
+class RepeatedTest(Repeated):
+    PARAMETERS = "&timeout=1000"
+
+    def stop_followers(self):
+        for name in ("n2", "n3"):
+            self.cluster.shells[name].hold()
+
+    def test_a_commit_without_a_majority(self):
+        clients = self.clients()
+        clients[10].execute("BEGIN IMMEDIATE")
+        clients[10].execute("INSERT INTO t VALUES('in a transaction')")
+        self.stop_followers()
+        clients[10].request(EXEC_SQL, number(0) + text("COMMIT"))
+        clients[10506].request(EXEC_SQL, number(0) + text("INSERT INTO t VALUES('alone')"))
+        for code, client in clients.items():
+            with self.assertRaises(Failure) as caught:
+                client.receive()
+            self.assertEqual(code, caught.exception.code, caught.exception.text)
+            self.assertIn("it may still be committed", caught.exception.text)
+
+    def test_a_node_that_ends_during_a_commit_does_not_deny_it(self):
+        """SQLite calls the progress handler at jumps, and at the end of a statement. This one is long and has no jump."""
+        def last_index():
+            return self.cluster.run("n1", "SELECT value FROM dqlite_status WHERE name = 'last_index';")
+        term = "max(" + ",".join(["random()"] * 100) + ")"
+        driver = self.clients()[10]
+        before = last_index()
+        self.stop_followers()
+        driver.request(EXEC_SQL, number(0) + text(f"INSERT INTO t VALUES(max({','.join([term] * 60)}))"))
+        wait_until(lambda: last_index() != before or not self.cluster.leads("n1"), "the entry in the log")
+        self.cluster.run("n1", "SELECT dqlite_stop();")
+        with self.assertRaises((Failure, EOFError, ConnectionResetError)) as caught:
+            driver.receive()
+        if getattr(caught.exception, "code", None) == 10:
+            return
+        # Any other end makes a driver repeat the statement, which is right only if it came too late to run.
+        for name in ("n2", "n3"):
+            self.cluster.shells[name].go_on()
+        self.cluster.wait_answer("n2", "SELECT c1 FROM dqlite_query(NULL, 'SELECT count(*) FROM t');", ["0"])
+
+    def test_dqlite_exec_without_a_majority(self):
+        (self.directory / "n4").mkdir()
+        node = self.start("""
+node = connect(sys.argv[1])
+while node.execute("SELECT value FROM dqlite_status WHERE name = 'state'").fetchall() != [("follower",)]: time.sleep(0.02)
+node.execute("SELECT * FROM t").fetchall()  # waits for the data: the join may outlast the open
+print("up", flush=True)
+sys.stdin.readline()
+print(*refusal(node, "SELECT dqlite_exec('INSERT INTO t VALUES(1)')"), flush=True)
+""", f"file:n4/app.db?vfs=dqlite&listen=127.0.0.1:{free_port()}&join={self.addresses[0]}{self.PARAMETERS}")
+        self.assertEqual("up\n", node.stdout.readline())
+        self.stop_followers()
+        node.stdin.write("now\n")
+        node.stdin.flush()
+        code, _, sentence = node.stdout.readline().partition(" ")
+        self.assertEqual(10506, int(code), sentence)

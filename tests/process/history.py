@@ -1,8 +1,9 @@
-"""Judges the histories that the threads of pipeline_node wrote (pipeline/history.h) by the rows that are there in the end.
+"""Checks the histories that the threads of pipeline_node wrote (pipeline/history.h) against the rows that are
+there in the end.
 
-Every transaction has a row in `journal`, and its position is its place in the order of all. So the whole run can be
-replayed: who said "committed" must be there, who said "not committed" must not, and what each transaction and each
-reader saw must be the state at its place.
+Every transaction has a row in `journal`, and the row's position is its place in the order of all transactions. So
+the whole run can be replayed. A transaction that was reported as committed must be there, and one that was reported
+as not committed must not. What each transaction and each reader saw must be the state at its place.
 """
 
 import collections
@@ -22,14 +23,14 @@ Read = collections.namedtuple("Read", "begin end position id counter total")
 
 
 class Histories:
-    """All of a run. `reads` and `ends` are kept for each process, by the name of its files."""
+    """The histories of a run. `reads_of` and `ends_of` have those of each process, by the name of its files."""
 
     def __init__(self, directory):
         self.intents = {}
         self.ends = {}
         self.unread = []
         self.reads_of = collections.defaultdict(list)
-        self.linearizable = []  # of the reads
+        self.linearizable = []  # the reads that were linearizable
         self.ends_of = collections.defaultdict(list)
         for path in sorted(directory.glob("*-[lrw]*")):
             process, _, thread = path.name.rpartition("-")
@@ -52,17 +53,18 @@ class Histories:
 
 
 class Judge:
-    """`problems` has a sentence for each thing that should not be."""
+    """Finds violations. `problems` has a sentence for each."""
 
     def __init__(self, histories, database, balances):
-        """`database`: an sqlite3 connection to what is there in the end, with `second`; `balances`: as they began."""
+        """`database` is an sqlite3 connection to the final state, with `second` attached. `balances` are
+        the initial ones."""
         self.histories = histories
         self.journal = database.execute("SELECT position, id, kind, a, b, amount FROM journal ORDER BY position").fetchall()
         self.problems = []
         self._database = database
         self._balances = dict(balances)
         self._total = sum(self._balances.values())
-        self._counters = [0]  # the counter after each position
+        self._counters = [0]  # value of the counter after each position
         self._check_ends()
         self._replay()
         self._check_state()
@@ -74,7 +76,7 @@ class Judge:
             self.problems.append(" ".join(map(str, what)))
 
     def _check_ends(self):
-        """Every last word is one of those documented, and what it promised is so."""
+        """Checks that every result code is documented, and that its promise is kept."""
         ids = {row[1]: row[0] for row in self.journal}
         self._check(len(ids) == len(self.journal), "a transaction is there twice")
         for end in self.histories.ends.values():
@@ -85,7 +87,8 @@ class Judge:
             elif end.code == 0:
                 self._check(ids.get(end.id) == end.position, "committed, and not there at its place:", end)
             elif end.code & 0xff == CONSTRAINT:
-                # A row whose own transaction was lost stood in its way: an answer that counts only with a COMMIT.
+                # The conflicting row may be one of a transaction that was lost: such an answer is final only with a
+                # COMMIT.
                 self._check(end.id not in self.histories.intents, "a constraint failed in a COMMIT:", end)
                 self._check(end.id not in ids, "refused, and there:", end)
             elif end.code == LEADERSHIP_LOST:
@@ -97,7 +100,7 @@ class Judge:
             self._check(False, "a reader was refused in", process, numbers)
 
     def _replay(self):
-        """What each transaction that is there had read is the state just before it."""
+        """Checks that every committed transaction has read the state just before its place."""
         newest_in_second = 0
         for place, (position, name, kind, a, b, amount) in enumerate(self.journal, 1):
             intent = self.histories.intents.get(name)
@@ -125,7 +128,7 @@ class Judge:
             self._counters.append(counter)
 
     def _check_state(self):
-        """What is there is what the journal says, in all tables and in both databases."""
+        """Checks that all tables of both databases have what the journal says."""
         def rows(sql):
             return self._database.execute(sql).fetchall()
         self._check(dict(rows("SELECT key, balance FROM account")) == self._balances, "balances differ")
@@ -137,7 +140,7 @@ class Judge:
                     "a transaction is in one of its two databases only")
 
     def _check_reads(self):
-        """A reader saw a state that was committed in the end, whole, and none older than its process knew."""
+        """Checks that every reader saw a whole state that was committed, and none older than its process had seen."""
         for process, reads in self.histories.reads_of.items():
             for read in reads:
                 seen = (read.id, read.counter, read.total)
@@ -150,11 +153,12 @@ class Judge:
                 self._check(position >= newest, process, "went back from", newest, "to", position, "at", began)
 
     def _check_order(self):
-        """Who began after another's end, on any node, stands behind it; also who only looked, or read linearizably."""
+        """Checks that whatever began after a transaction had ended, on any node, comes after it in the order. This
+        includes transactions that only read, and linearizable reads."""
         ends = [end for end in self.histories.ends.values() if witnesses(end)]
         known = [(end.end, end.position) for end in ends]
         known += [(read.end, read.position) for reads in self.histories.reads_of.values() for read in reads]
-        # A writer's own place is new; one that looks may find the newest as it is.
+        # A writer's own position is new, while a transaction that only reads may see the newest one.
         begun = [(end.begin, end.position - (end.kind != LOOK)) for end in ends]
         begun += [(read.begin, read.position) for read in self.histories.linearizable]
         for began, position, newest in in_time(known, begun):
@@ -162,12 +166,12 @@ class Judge:
 
 
 def witnesses(end):
-    """Does this end tell of a position that is committed?"""
+    """Returns true if this end proves that a position is committed."""
     return end.code == 0 and end.kind not in (UNDONE, REFUSED)
 
 
 def in_time(known, begun):
-    """For each (time, position) of `begun`: it, and the newest position that was known before that time."""
+    """Yields each (time, position) of `begun` with the newest position that was known before that time."""
     known = sorted(known)
     place = newest = 0
     for time, position in sorted(begun):

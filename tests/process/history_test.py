@@ -1,4 +1,4 @@
-"""The judge of the stress test's histories notices each thing that it is there for."""
+"""The checks of history.py notice every kind of violation."""
 
 import pathlib
 import sqlite3
@@ -7,7 +7,7 @@ import unittest
 
 from history import Histories, Judge
 
-# Kinds: 0 INSERT, 1 TRANSFER, 2 BOTH, 3 ROWS, 4 COUNT, 7 LOOK. Formats: pipeline/history.h.
+# The kinds are 0 INSERT, 1 TRANSFER, 2 BOTH, 3 ROWS, 4 COUNT and 7 LOOK. pipeline/history.h has the formats.
 WRITER = """\
 commit 1 0 10 0 0 0 0 0 0
 end 1 0 10 20 0 1
@@ -43,7 +43,7 @@ INSERT INTO second.journal VALUES(3, 3);
 
 class HistoryTest(unittest.TestCase):
     def problems(self, change="", writer=("", ""), reader=("", ""), linearizable=""):
-        """With a change of what is there in the end, or another word in a thread's history."""
+        """Returns the problems that are found after a change of the final state, or of a thread's history."""
         database = sqlite3.connect(":memory:")
         self.addCleanup(database.close)
         database.executescript(DATABASE + change)

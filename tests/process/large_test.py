@@ -1,11 +1,12 @@
-"""Nodes that are killed while a large transaction goes out in parts: it is there whole, or leaves no trace."""
+"""Nodes that are killed while a large transaction is sent in fragments: it is committed as a whole,
+or leaves no trace."""
 
 from cluster import Cluster
 from processes import ScratchTest, wait_until
 
 NAMES = ("n1", "n2", "n3")
 SUMS = "SELECT count(*), sum(length(x)) FROM t;"
-# 40 parts, and more pages than stay in memory.
+# 40 fragments, and more pages than fit in memory.
 FILL = ("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 40) "
         "INSERT INTO t SELECT i, randomblob(1000000) FROM n;")
 
@@ -29,7 +30,8 @@ class LargeTest(ScratchTest):
         return int(self.cluster.run(name, "SELECT value FROM dqlite_status WHERE name = 'applied_index';")[0])
 
     def send_parts(self, leader, follower):
-        """`leader` is in COMMIT, and some parts have reached `follower`."""
+        """Starts the COMMIT of a large transaction on `leader`, and returns when `follower` has some
+        of its fragments."""
         self.cluster.run(leader, "BEGIN;")
         self.cluster.run(leader, FILL)
         before = self.applied(follower)
@@ -40,7 +42,7 @@ class LargeTest(ScratchTest):
         for name in NAMES:
             self.cluster.wait_answer(name, SUMS, [expected])
             self.assertEqual(["ok"], self.cluster.run(name, "PRAGMA integrity_check;"), name)
-            # One that is made just now has its name for a moment.
+            # A new spill file has a name for a moment, before it is unlinked.
             wait_until(lambda: not list((self.directory / name / "dqlite-node").glob("spill*")), "no spill file with a name")
         digests = {tuple(self.cluster.run(name, ".sha3sum")) for name in NAMES}
         self.assertEqual(1, len(digests))
@@ -54,7 +56,7 @@ class LargeTest(ScratchTest):
         self.cluster.reopen("n1")
         self.wait_for_voters(leader)
         self.check_equal("1|7")
-        # Nothing is in the way of the next one.
+        # The lost transaction does not block the next one.
         self.assertEqual([], self.cluster.run(leader, FILL))
         self.check_equal("41|40000007")
 
@@ -73,5 +75,5 @@ class LargeTest(ScratchTest):
             self.cluster.reopen(name)
         leader = self.cluster.wait_leader(NAMES)
         rows = self.cluster.run(leader, SUMS)
-        self.assertIn(rows, (["1|3"], ["41|40000003"]))  # the closing entry may have been on its way
+        self.assertIn(rows, (["1|3"], ["41|40000003"]))  # the last entry may have been on its way
         self.check_equal(rows[0])

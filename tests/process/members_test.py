@@ -1,30 +1,22 @@
-"""Members that come, go and hand over while others write: nothing that was acknowledged is lost."""
+"""Members join, leave and hand leadership over while others write: nothing that was acknowledged is lost."""
 
 import threading
 import time
 
-from processes import ScratchTest, Worker, free_port, wait_until
+from processes import TABLES, WritersTest, wait_until
 
 NAMES = ("n1", "n2", "n3")
 
 
-class Members(ScratchTest):
-    """Workers that write, and a control connection on a node of its own, from which the members are changed."""
+class Members(WritersTest):
+    """Workers that write, and a control connection on a node of its own, through which the members are changed."""
 
-    roles = "voters=4"  # of every node: the leader's counts
+    roles = "voters=4"  # set on every node, since the leader's value counts
 
     def setUp(self):
         super().setUp()
-        self.ports = {name: free_port() for name in (*NAMES, "control")}
-        self.workers = {}
-        self.all_workers = []
-        self.addCleanup(lambda: [worker.kill() for worker in self.all_workers if worker.is_alive()])
         (self.directory / "control").mkdir()
-        self.control = self.start("""
-node = connect(sys.argv[1])
-node.execute("ATTACH ? AS second", (sys.argv[1].replace("app.db", "second.db"),))
-node.execute("CREATE TABLE main.t(row TEXT, body TEXT)")
-node.execute("CREATE TABLE second.t(row TEXT)")
+        self.control = self.start(TABLES + """
 print("up", flush=True)
 for line in sys.stdin:
     try:
@@ -34,21 +26,13 @@ for line in sys.stdin:
 """, f"file:control/app.db?vfs=dqlite&timeout=20000&{self.roles}&listen={self.address('control')}")
         self.assertEqual("up\n", self.control.stdout.readline())
 
-    def address(self, name):
-        return f"127.0.0.1:{self.ports[name]}"
-
     def ask(self, sql):
         self.control.stdin.write(sql + "\n")
         self.control.stdin.flush()
         return self.control.stdout.readline().rstrip("\n")
 
     def begin(self, name, parameters=""):
-        worker = Worker(self.directory, name, self.ports[name],
-                        f"&join={self.address('control')}&{self.roles}{parameters}")
-        self.workers[name] = worker
-        self.all_workers.append(worker)
-        worker.wait_for("up")
-        worker.tell("go")
+        super().begin(name, f"&join={self.address('control')}&{self.roles}{parameters}")
 
     def wait_voters(self, count):
         wait_until(lambda: self.ask("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == f"answer {count}",
@@ -63,32 +47,8 @@ for line in sys.stdin:
             self.begin(name)
         self.wait_voters(4)
 
-    def acknowledged(self):
-        return sum(len(worker.acknowledged) for worker in self.all_workers)
-
-    def wait_for_progress(self):
-        before = self.acknowledged()
-        wait_until(lambda: self.acknowledged() >= before + 10, "ten more acknowledged rows")
-
     def transfer(self, name):
         self.assertEqual(f"answer {self.address(name)}", self.ask(f"SELECT dqlite_transfer('{self.address(name)}')"))
-
-    def check(self):
-        """Every acknowledged row is there once on every node that writes, and none that was refused."""
-        reports = {}
-
-        def all_equal():
-            reports.update({name: worker.report() for name, worker in self.workers.items()})
-            return len({report["digest"] for report in reports.values()}) == 1
-        wait_until(all_equal, "equal content on all nodes")
-        rows = next(iter(reports.values()))["rows"]
-        acknowledged = set().union(*(worker.acknowledged for worker in self.all_workers))
-        refused = set().union(*(worker.refused for worker in self.all_workers)) - acknowledged
-        self.assertEqual(len(rows), len(set(rows)), "rows doubled")
-        self.assertEqual(set(), acknowledged - set(rows), "acknowledged rows lost")
-        self.assertEqual(set(), refused & set(rows), "rows that were said to be without effect")
-        for name, report in reports.items():
-            self.assertEqual([], report["problems"], name)
 
 
 class MembersTest(Members):
@@ -146,7 +106,7 @@ while True:
         reader.start()
         for name in ("n1", "n2", "n1", "n3"):
             self.transfer(name)
-            time.sleep(0.1)  # some writes on either
+            time.sleep(0.1)  # lets both write for a moment
         writer.kill()
         reader.join()
         # NOT_LEADER, NO_QUORUM, LEADERSHIP_LOST, NOT_COMMITTED

@@ -1,4 +1,4 @@
-"""Many writers on a cluster whose leader is killed, paused and deposed; then their histories are replayed."""
+"""Many writers on a cluster whose leader is killed, paused and deposed. In the end their histories are replayed."""
 
 import collections
 import os
@@ -87,21 +87,21 @@ class PipelineTest(ScratchTest):
     def begin(self, name):
         self.lives += 1
         join = "" if name == "n1" else f"&join=127.0.0.1:{self.ports['n1']}"
-        # Where COMMIT does not wait long, some outcomes stay unknown. n1 has time for what is asked in the end.
+        # With a short time-out of COMMIT some outcomes remain unknown. n1 keeps a long one for the final questions.
         timeout = 5000 if name == "n1" or self.lives <= len(NAMES) else self.dice.choice((300, 5000))
         self.nodes[name] = Node(self.directory, name, self.lives,
                                 f"listen=127.0.0.1:{self.ports[name]}&timeout={timeout}{join}")
         return self.nodes[name]
 
     def leads(self, name):
-        """As itself knows."""
+        """Returns true if the node considers itself the leader."""
         return self.nodes[name].ask("SELECT count(*) FROM dqlite_cluster WHERE is_self AND is_leader") == ["1"]
 
     def leader(self):
         return wait_until(lambda: next(filter(self.leads, NAMES), None), "a leader")
 
     def wait_for_progress(self, names=NAMES):
-        """Until these nodes see fifty more transactions."""
+        """Waits until these nodes see fifty more transactions."""
         def newest(name):
             return int(self.nodes[name].ask("SELECT max(position) FROM journal")[0] or 0)
         before = max(map(newest, names))
@@ -119,28 +119,31 @@ class PipelineTest(ScratchTest):
 
     def pause(self, leader, others):
         self.signal([leader], signal.SIGSTOP)
-        self.wait_for_progress(others)  # so another one leads, and the paused one does not know
+        self.wait_for_progress(others)  # another node leads then, and the paused one does not know it
         self.signal([leader], signal.SIGCONT)
 
     def depose(self, leader, _):
         self.nodes[leader].ask("SELECT dqlite_transfer()")
 
     def offer(self, leader, others):
-        """The leader hands over to one that does not answer, refuses all meanwhile, and leads on in the same term."""
+        """Makes the leader hand over to a node that does not answer. It refuses writes meanwhile, and stays leader
+        in the same term."""
         self.signal(others[:1], signal.SIGSTOP)
         self.nodes[leader].ask(f"SELECT dqlite_transfer('127.0.0.1:{self.ports[others[0]]}')")
         self.signal(others[:1], signal.SIGCONT)
 
     def silence(self, leader, others):
-        """The leader finds no majority, steps down, and may be elected again with all that it had under way."""
+        """Takes the leader's majority away. It steps down, and may be elected again with all its
+        uncommitted entries."""
         self.signal(others, signal.SIGSTOP)
         wait_until(lambda: not self.leads(leader), f"{leader} to see that it is alone")
         self.signal(others, signal.SIGCONT)
 
     def forget(self, leader, others):
-        """Nobody else ever gets what the leader has under way: it finds another leader, and other transactions."""
+        """Makes the leader's uncommitted entries vanish: the others never get them, and it comes back to another
+        leader and other transactions."""
         self.signal(others, signal.SIGSTOP)
-        time.sleep(self.dice.uniform(0.0, 0.2))  # for writers to line up
+        time.sleep(self.dice.uniform(0.0, 0.2))  # some writers form a queue
         self.signal([leader], signal.SIGSTOP)
         for name in others:
             self.nodes[name].end()
@@ -180,7 +183,7 @@ class PipelineTest(ScratchTest):
                 (self.kill, self.pause, self.depose, self.offer, self.silence, self.forget), 6)
         for trouble in troubles:
             self.wait_for_progress()
-            time.sleep(self.dice.uniform(0.0, 0.5))  # the random moment
+            time.sleep(self.dice.uniform(0.0, 0.5))  # the fault comes at a random moment
             if self.dice.random() < 0.3:
                 self.nodes[self.dice.choice(NAMES)].ask("SELECT dqlite_checkpoint()")
             leader = self.leader()

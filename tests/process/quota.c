@@ -1,5 +1,6 @@
-/* A quota, for a process that this is preloaded into: while the file named by QUOTA_EXCEEDED exists, no file grows. A
- * real one cannot be made on every machine, and looks the same to the process: statvfs() tells of free space. */
+/* Preloaded into a process to simulate an exceeded quota: while the file exists that the environment variable
+ * QUOTA_EXCEEDED names, no file can grow. A real quota is not possible on every machine, and looks the same to the
+ * process, since statvfs() still reports free space. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-"""What is left of a cluster goes on alone, when its operator says so: with every row that it holds."""
+"""What is left of a cluster goes on alone if its operator says so, with every row that it has."""
 
 import shutil
 
@@ -31,7 +31,7 @@ class RecoverTest(ScratchTest):
         self.begin_three()
         for row in range(ROWS):
             self.assertEqual([], cluster.run("n1", f"INSERT INTO t VALUES({row}, 'word {row}');"))
-        # It has them, whether or not it knows that they are committed.
+        # n3 must have the entries, but need not know that they are committed.
         cluster.wait_answer("n3", "SELECT value FROM dqlite_status WHERE name = 'last_index';",
                             self.status("n1", "last_index"))
         cluster.kill("n1")
@@ -42,7 +42,7 @@ class RecoverTest(ScratchTest):
         self.assertNotEqual(before, self.status("n3", "cluster_id"))
         self.assertEqual([str(ROWS)], cluster.run("n3", "SELECT count(*) FROM t;"))
         self.assertEqual([], cluster.run("n3", "INSERT INTO t VALUES(1000, 'alone');"))
-        # A new node joins; an old one is refused, and comes when its directory is empty.
+        # A new node can join. An old one is refused until its directory is empty.
         cluster.open("n4", f"listen={cluster.address('n4')}&join={cluster.address('n3')}")
         cluster.wait_answer("n4", "SELECT count(*) FROM t WHERE id = 1000;", ["1"])
         cluster.reopen("n2")
@@ -54,7 +54,7 @@ class RecoverTest(ScratchTest):
         content = cluster.run("n3", "SELECT count(*), sum(id), max(word) FROM t;")
         for name in ("n2", "n4"):
             cluster.wait_answer(name, "SELECT count(*), sum(id), max(word) FROM t;", content)
-        # Three again: one of them may die.
+        # The cluster has three voters again, so one of them may fail.
         cluster.wait_answer("n3", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
         cluster.kill("n3")
         leader = cluster.wait_leader(["n2", "n4"])

@@ -1,5 +1,8 @@
-"""Disks that refuse for other reasons than being full: no permission, a quota, a file system that turns read-only, a
-directory that somebody removes. Nothing acknowledged is lost, reads go on, and so does the node when the cause is gone."""
+"""Disks that refuse writes without being full: no permission, a quota, a file system that turns read-only, a directory
+that somebody removes.
+
+Nothing acknowledged is lost, reads work, and writes do when the cause is gone.
+"""
 
 import os
 import pathlib
@@ -7,10 +10,8 @@ import shutil
 import subprocess
 
 from disks import DiskTest, Program
-from processes import HERE, wait_until
+from processes import AS_NOBODY, HERE, NOBODY, wait_until
 
-NOBODY = 65534
-AS_NOBODY = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups"]
 MB = 1 << 20
 
 
@@ -29,12 +30,12 @@ class RefusingDiskTest(DiskTest):
         return node
 
     def as_nobody(self):
-        """Root may do everything; so whoever is to be refused must be somebody else."""
+        """Runs the node as another user, since root is never refused."""
         if os.geteuid() != 0:
             return
+        self.give_to_nobody()
         self.inside = [*self.inside, *AS_NOBODY]
-        for path in (self.directory, self.directory / "n1"):
-            os.chown(path, NOBODY, NOBODY)
+        os.chown(self.directory / "n1", NOBODY, NOBODY)
 
     def until_refused(self, node):
         for _ in range(100):
@@ -55,7 +56,8 @@ class RefusingDiskTest(DiskTest):
         for place in places:
             place.chmod(0o500)
         self.addCleanup(lambda: [place.chmod(0o700) for place in reversed(places)])
-        # The COMMIT that finds out may have been proposed by then: its outcome is open until there is permission again.
+        # The COMMIT that meets the error may have been proposed already. Its outcome is open until there is permission
+        # again.
         self.assertIn(self.until_refused(node), ("10506", "SQLITE_FULL"))
         self.check_whole(node)
         self.assertEqual("leader", node.ask("SELECT value FROM dqlite_status WHERE name = 'state'"))
@@ -65,6 +67,25 @@ class RefusingDiskTest(DiskTest):
         wait_until(lambda: node.ask("rows 301 301") == "done", "the node to go on")
         wait_until(lambda: node.ask("SELECT dqlite_checkpoint() ->> 'index' > 0") == "1", "a checkpoint")
         self.check_whole(node)
+
+    def test_a_command_that_root_ran_once_does_not_keep_the_service_out(self):
+        if os.geteuid() != 0:
+            self.skipTest("only root can be two users")
+        as_root, before = self.inside, os.umask(0o077)
+        self.addCleanup(os.umask, before)
+        self.as_nobody()
+        as_nobody = self.inside
+        for user in (as_nobody, as_root, as_nobody):
+            self.inside = user
+            node = self.node()
+            self.assertEqual("", node.ask("CREATE TABLE IF NOT EXISTS t(id INTEGER PRIMARY KEY, x)"))
+            # The node creates log segments, a spill file and the files of a checkpoint.
+            self.assertEqual("done", node.ask("rows 1 500"))
+            self.assertEqual("1", node.ask("SELECT dqlite_checkpoint() ->> 'index' > 0"))
+            node.process.stdin.close()
+            node.process.wait(30)
+        owners = {path.stat().st_uid for path in (self.directory / "n1").rglob("*")}
+        self.assertEqual({NOBODY}, owners)
 
     def test_a_directory_that_is_removed_takes_no_acknowledged_row_with_it(self):
         node = self.begin()
@@ -106,7 +127,7 @@ class RefusingDiskTest(DiskTest):
         refused = self.node("n1/d")
         refused.process.wait(30)
         self.assertIn("unable to open database file", refused.process.stdout.read())
-        # What an operator does: unmounted, checked and mounted again, it goes on.
+        # An operator would unmount the file system, check it and mount it again.
         self.unmount()
         subprocess.run(["fsck.ext4", "-fy", self.image], capture_output=True)
         self.mount()
@@ -114,6 +135,35 @@ class RefusingDiskTest(DiskTest):
         self.assertGreaterEqual(int(node.ask("SELECT count(*) FROM t")), rows)
         self.assertEqual("done", node.ask("rows 401 401"))
         self.check_whole(node)
+
+    def test_a_full_file_system_that_copies_what_is_changed(self):
+        if os.geteuid() != 0 or shutil.which("mkfs.btrfs") is None:
+            self.skipTest("needs root and mkfs.btrfs (package btrfs-progs)")
+        image, disk = self.directory / "image", self.directory / "n1"
+        with open(image, "wb") as file:
+            file.truncate(300 * MB)
+        subprocess.run(["mkfs.btrfs", "-q", "-m", "single", image], check=True, capture_output=True)
+        self.mount_all([f"mount -o loop '{image}' '{disk}'", f"btrfs -q subvolume create '{disk}/d'"],
+                       "no loop device can be mounted")
+        node = self.begin("n1/d")
+        # After the snapshot every write to an existing block needs new space, also in log segments that were allocated
+        # ahead.
+        subprocess.run([*self.inside, "btrfs", "-q", "subvolume", "snapshot", disk / "d", disk / "copy"], check=True)
+        filler = self.path("n1") / "filler"
+        with open(filler, "ab", buffering=0) as file:
+            for size in (MB, 4096):
+                try:
+                    while True:
+                        file.write(b"x" * size)
+                except OSError:
+                    pass
+        self.assertIn(self.until_refused(node), ("10506", "SQLITE_FULL"))
+        self.check_whole(node)
+        self.assertEqual("leader", node.ask("SELECT value FROM dqlite_status WHERE name = 'state'"))
+        filler.unlink()
+        wait_until(lambda: node.ask("rows 301 301") == "done", "the node to go on")
+        self.check_whole(node)
+        node.kill()
 
     def test_a_quota(self):
         library = self.directory / "quota.so"

@@ -1,9 +1,9 @@
-"""A copy that differs: a page of a follower's file rots, and the page is changed before anybody could repair it."""
+"""A copy that differs: a page of a follower's file is damaged, and changed on the leader before it can be repaired."""
 
 import os
-import signal
+import shutil
 
-from processes import ScratchTest
+from processes import ScratchTest, wait_until
 
 from cluster import Cluster
 
@@ -27,18 +27,17 @@ class RenewalTest(ScratchTest):
         cluster = self.cluster
         cluster.wait_answer(name, "SELECT count(*) FROM t;", [str(ROWS)])
         cluster.run(name, "SELECT dqlite_checkpoint();")
-        pid = cluster.shells[name].pid
-        os.kill(pid, signal.SIGSTOP)
+        cluster.shells[name].hold()
         try:
             with open(self.directory / name / "app.db", "r+b") as file:
                 for page in (50, 500):
                     file.seek(4096 * page + 300)
                     file.write(b"rot")
-            # With the checkpoint nobody has the old pages any more.
+            # After this checkpoint no node has the old pages any more.
             cluster.run("n1", "UPDATE t SET x = randomblob(3000); SELECT dqlite_checkpoint();")
             cluster.wait_answer("n2", "SELECT count(*) FROM dqlite_status WHERE name = 'wal_frames' AND value = 0;", ["1"])
         finally:
-            os.kill(pid, signal.SIGCONT)
+            cluster.shells[name].go_on()
 
     def check_equal(self, name):
         newest = self.cluster.run("n1", "SELECT sum(length(x)), max(hex(substr(x, 1, 8))) FROM t;")
@@ -54,3 +53,40 @@ class RenewalTest(ScratchTest):
         self.check_equal("n3")
         self.cluster.run("n1", "DELETE FROM t WHERE id % 2;")
         self.check_equal("n3")
+
+    def check_all(self, names, row):
+        """Checks that every copy is intact and has `row`, also in its file."""
+        for name in names:
+            self.cluster.wait_answer(name, f"SELECT count(*) FROM t WHERE id = {row};", ["1"])
+            self.cluster.wait_answer(name, "PRAGMA integrity_check;", ["ok"])
+            self.cluster.wait_answer(name, "SELECT count(*) FROM dqlite_status WHERE name IN ('warning', 'fault') "
+                                     "AND value IS NOT NULL;", ["0"])
+            wait_until(lambda: self.stock(f"{name}/app.db", f"SELECT count(*) FROM t WHERE id = {row}") == ["1"],
+                       f"the file of {name}")
+        self.assertEqual(["ok|3"], self.cluster.run(names[0], "SELECT result, count(*) FROM dqlite_verify GROUP BY 1;"))
+
+    def write(self, names, row):
+        """Writes a row on whichever node leads."""
+        def is_written():
+            leader = self.cluster.wait_leader(names)
+            return not self.cluster.run(leader, f"INSERT OR REPLACE INTO t VALUES({row}, 'later');")
+        wait_until(is_written, "a commit")
+
+    def test_a_file_that_others_write_over_is_got_anew_on_a_follower_and_on_the_leader(self):
+        names = ["n1", "n2", "n3"]
+        self.stock("other.db", "CREATE TABLE other(x); INSERT INTO other VALUES('precious')")
+        row = ROWS
+        for is_leader, overwrite in ((False, lambda file: shutil.copyfile(self.directory / "other.db", file)),
+                                     (True, lambda file: os.truncate(file, 100 * 4096))):
+            leader = self.cluster.wait_leader(names)
+            name = leader if is_leader else next(name for name in names if name != leader)
+            self.cluster.run(name, "SELECT dqlite_checkpoint();")
+            overwrite(self.directory / name / "app.db")
+            # After this no node has the overwritten pages any more.
+            for _ in range(2):
+                row += 1
+                self.write(names, row)
+                self.cluster.run(self.cluster.wait_leader(names), "UPDATE t SET x = randomblob(3000) WHERE id < 500; "
+                                 "SELECT dqlite_checkpoint();")
+            self.check_all(names, row)
+        self.assertEqual(["precious"], self.stock("other.db", "SELECT x FROM other"))

@@ -3,7 +3,8 @@
 
     run.py [--rounds N] [--folder F] [NAME...]
 
-NAME: a part of a test's name; --rounds: how often the crash test kills; --folder: where the tests are, if not here.
+NAME is a part of a test's name. --rounds sets how often the crash test kills, and --folder where the tests
+are, if not here.
 """
 
 import argparse

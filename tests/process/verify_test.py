@@ -1,4 +1,4 @@
-"""All copies are read again while others write."""
+"""dqlite_verify reads all copies while others write."""
 
 import signal
 

@@ -1,17 +1,19 @@
-"""A process that is a node and writes: the tests of real processes start several and kill them.
+"""A process that is a node and writes. The tests of real processes start several, and kill them.
 
     worker.py EXTENSION URI NAME
 
-Each of its two threads writes rows with ids of its own, one transaction each over two databases, for as long as this
-node leads. What it says on standard output, a line each, is what it knows:
+While this node leads, two threads write rows with ids of their own. Each row is a transaction over two databases. The
+process prints one line for each event:
 
-    try ID    a transaction with this id was begun and may take effect from now on
+    try ID    a transaction with this id has begun, and may take effect from now on
     ok ID     COMMIT returned without an error
-    no ID     certainly without effect; the same id will be tried again
+    no ID     the transaction certainly had no effect; the id will be tried again
 
-An id whose outcome is unknown is settled by the documented recipe (on the leader: BEGIN IMMEDIATE, look, write if it is absent,
-COMMIT) before the thread goes on. Commands on standard input: `report` stops the writing and answers `report JSON`, `go` goes
-on, `quit` ends the process in order.
+If the outcome is unknown, the thread finds it out in the documented way before it goes on: on the leader it runs BEGIN
+IMMEDIATE, looks for the id, writes it if it is missing, and commits.
+
+Commands on standard input: `report` stops the writers and answers `report JSON`, `go` lets them write again, and
+`quit` ends the process in an orderly way.
 """
 
 import hashlib
@@ -36,7 +38,7 @@ def say(text):
 
 
 def connect(extension, uri):
-    # Loaded through a connection of its own: the first open of the node needs the VFS to be there already.
+    # The extension is loaded through another connection, since the first open of the node needs the VFS.
     loader = sqlite3.connect(":memory:")
     loader.enable_load_extension(True)
     loader.load_extension(extension)
@@ -49,7 +51,7 @@ class Writer(threading.Thread):
     def __init__(self, extension, uri, name, number):
         super().__init__(daemon=True)
         self.extension, self.uri, self.number = extension, uri, number
-        self.prefix = f"{name}-{os.getpid()}-{number}"  # not used in an earlier life
+        self.prefix = f"{name}-{os.getpid()}-{number}"  # differs from that of earlier processes
         self.count = 0
 
     def run(self):
@@ -66,12 +68,13 @@ class Writer(threading.Thread):
             unknown = self.write(connection, row, is_unknown=row == unknown)
 
     def write(self, connection, row, is_unknown):
-        """Tries until the row is in, or its outcome is unknown: then returns it."""
+        """Tries until the row is committed, or its outcome is unknown. Returns the row in the latter case."""
         say(f"try {row}")
         while running.is_set():
             try:
                 connection.execute("BEGIN IMMEDIATE")
-                # Only then: a row that is said not to be there and is, must show up twice.
+                # The check is made only after an unknown outcome: otherwise a row that was wrongly reported as missing
+                # must appear twice.
                 if not is_unknown or not connection.execute("SELECT 1 FROM t WHERE row = ?", (row,)).fetchone():
                     connection.execute("INSERT INTO main.t VALUES(?, randomblob(100))", (row,))
                     connection.execute("INSERT INTO second.t VALUES(?)", (row,))
@@ -83,7 +86,7 @@ class Writer(threading.Thread):
                     connection.execute("ROLLBACK")
                 if error.sqlite_errorcode == LEADERSHIP_LOST:
                     return row
-                time.sleep(0.02)  # another node leads, or none: ask again soon
+                time.sleep(0.02)  # another node leads, or none
         if is_unknown:
             return row
         say(f"no {row}")

@@ -1,4 +1,4 @@
-// Lets threads work, or holds them where they have nothing under way.
+// Starts and stops the working threads of the pipeline test, between two of their transactions.
 #pragma once
 
 #include <condition_variable>
@@ -8,7 +8,7 @@ namespace dqlite::pipeline {
 
 class Gate {
  public:
-  // A working thread, between two transactions: waits while the gate is closed.
+  // Called by a working thread between two transactions. Blocks while the gate is closed.
   void pass() {
     std::unique_lock lock(mutex_);
     inside_--;
@@ -16,7 +16,7 @@ class Gate {
     changed_.wait(lock, [this] { return open_; });
     inside_++;
   }
-  // Before a thread's first pass().
+  // Called for each thread before its first pass().
   void enter() {
     std::lock_guard lock(mutex_);
     inside_++;
@@ -26,7 +26,7 @@ class Gate {
     open_ = true;
     changed_.notify_all();
   }
-  // Returns when every thread has ended what it had begun.
+  // Returns when every thread has ended its transaction.
   void close() {
     std::unique_lock lock(mutex_);
     open_ = false;
@@ -36,7 +36,7 @@ class Gate {
  private:
   std::mutex mutex_;
   std::condition_variable changed_;
-  bool open_ = false;  // guarded by mutex_, as the next
+  bool open_ = false;  // guarded by mutex_, as is inside_
   int inside_ = 0;
 };
 

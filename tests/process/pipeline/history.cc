@@ -30,7 +30,7 @@ void History::add(std::string_view word, std::initializer_list<int64_t> numbers)
   line += '\n';
   if (::write(file_, line.data(), line.size()) == static_cast<ssize_t>(line.size())) return;
   std::cerr << "a history could not be written" << std::endl;
-  std::_Exit(1);  // a transaction that is not in the history would look like one that nobody wrote
+  std::_Exit(1);  // or history.py would see a transaction that nobody wrote
 }
 
 }  // namespace dqlite::pipeline

@@ -1,11 +1,13 @@
-// What one thread tried and what it was told, in a file that outlives `kill -9`: each line is written at once.
+// The history of one thread: what it tried, and what SQLite answered. Each line is written to the file at
+// once, so it outlives `kill -9`.
 //
 //   commit ID KIND BEGIN BEFORE A B AMOUNT READ_A READ_B    about to commit; may take effect from now on
-//   end ID KIND BEGIN END CODE POSITION                     SQLite's last word; code 0: committed
-//   read BEGIN END POSITION ID COUNTER TOTAL                a plain reader's transaction
-//   unread BEGIN END CODE                                   the same, refused
+//   end ID KIND BEGIN END CODE POSITION                     SQLite's final result; code 0: committed
+//   read BEGIN END POSITION ID COUNTER TOTAL                the transaction of a reader
+//   unread BEGIN END CODE                                   a reader's transaction that failed
 //
-// BEGIN and END are nanoseconds of the machine's monotonic clock, which all processes share. history.py judges them.
+// BEGIN and END are nanoseconds of the machine's monotonic clock, which all processes share. history.py
+// checks the histories of all threads.
 #pragma once
 
 #include <cstdint>

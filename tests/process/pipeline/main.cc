@@ -1,11 +1,14 @@
-// A process that is a node, with 32 threads that write and two that read, one of them linearizably:
-// pipeline_test.py starts three and troubles them.
+// A process that is a node, with 32 threads that write and two that read, one of them linearizably.
+// pipeline_test.py starts three of them and disturbs them.
 //
 //   pipeline_node EXTENSION URI HISTORY LIFE
 //
-// EXTENSION: path without .so; HISTORY: the beginning of the names of the threads' histories; LIFE: a number that no
-// other process has. Commands on standard input, each answered by its own word and, for `ask`, its text, in which
-// line ends are written as '\x1f': `go`, `rest` (answered when nothing is under way), `ask SQL`, `quit`.
+// EXTENSION is the library's path without .so, HISTORY a prefix for the names of the threads' histories, and
+// LIFE a number that no other process has.
+//
+// Commands arrive on standard input. The answer to each begins with the command's word: `go`, `rest`
+// (answered when no transaction is running), `ask SQL` (its text follows, with '\x1f' for each line end).
+// `quit` ends the process.
 #include <algorithm>
 #include <iostream>
 #include <string>
@@ -23,7 +26,7 @@ namespace {
 
 constexpr int kWriters = 32;
 
-// What a thread cannot go on without ends the process, and so the test.
+// Starts a thread. If it cannot open its connection, the process ends, and with it the test.
 template <typename Work>
 void start(Gate& gate, Work work) {
   gate.enter();
@@ -56,7 +59,7 @@ int main(int argc, char** argv) {
     return 2;
   }
   dqlite::bench::load_extension(argv[1]);
-  Gate& gate = *new Gate;  // for ever: threads wait at it while the process ends
+  Gate& gate = *new Gate;  // never destroyed: threads wait at it while the process ends
   Session session(argv[2], true);
   std::cout << "up" << std::endl;
   bool started = false;

@@ -1,4 +1,4 @@
-// One of the threads that read the committed state, on every node, and note what they saw.
+// The threads of the pipeline test that read the committed state on every node, and record what they saw.
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace dqlite::pipeline {
 
-// For ever.
+// Never returns.
 void read_on(const std::string& uri, const std::string& history, Gate& gate);
 
 }  // namespace dqlite::pipeline

@@ -1,5 +1,5 @@
-// A connection as the writers and readers of the pipeline's stress test use it: one SQL text with its numbers in,
-// the numbers of the last row out, and an exception for whatever SQLite refuses.
+// A connection for the writers and readers of the pipeline test: takes SQL and its numbers, and returns the
+// numbers of the last row. Whatever SQLite refuses becomes an exception.
 //
 // Used by one thread. Statements are prepared once and kept.
 #pragma once
@@ -15,20 +15,21 @@
 namespace dqlite::pipeline {
 
 struct Refused {
-  int code;  // extended
+  int code;  // extended result code
 };
 
 class Session {
  public:
-  // With the database `second.db` of the same node attached as `second`, if asked for.
+  // `with_second` also attaches `second.db` of the same node as `second`.
   Session(const std::string& uri, bool with_second);
   ~Session();
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
 
-  // Runs the statement to its end. `sql` must be a literal: it is the key of the prepared statement.
+  // Runs a statement to its end. `sql` must be a literal, since its address is the key of the
+  // prepared statement.
   std::vector<int64_t> run(const char* sql, std::initializer_list<int64_t> values = {});
-  // As a user at a prompt would see it: rows in lines, columns separated by '|'; or the error's sentence.
+  // Runs any SQL. Returns its rows as lines with '|' between columns, or the text of the error.
   std::string ask(const std::string& sql);
   [[nodiscard]] bool in_transaction() const { return sqlite3_get_autocommit(db_) == 0; }
 

@@ -9,7 +9,7 @@ namespace {
 constexpr int64_t kAccounts = 50;
 constexpr int kNotLeader = SQLITE_READONLY | 40 << 8;
 constexpr int kNoQuorum = SQLITE_BUSY | 40 << 8;
-constexpr int64_t kLongestPauseMs = 50;  // before a node that does not lead is asked again
+constexpr int64_t kLongestPauseMs = 50;  // how long to wait for a new leader
 
 constexpr const char* kNewest = "SELECT coalesce(max(position), 0) FROM journal";
 constexpr const char* kNewestInSecond = "SELECT coalesce(max(position), 0) FROM second.journal";
@@ -23,7 +23,7 @@ Writer::Writer(const std::string& uri, const std::string& history, int64_t first
       session_(uri, with_second_),
       history_(history),
       id_(first_id) {
-  // Pages go to the WAL before the commit, too, and are written there again.
+  // With a small cache SQLite writes pages to the WAL before the commit, and then writes them again.
   if (random(4) == 0) session_.run("PRAGMA cache_size = 4");
 }
 
@@ -50,7 +50,8 @@ void Writer::work(Gate& gate) {
   }
 }
 
-// The later four wait until the pipeline is empty: where they are seldom, it becomes long.
+// The last four kinds wait until all proposed transactions are committed. If they are rare, many transactions
+// are under way at once.
 Kind Writer::next_kind() {
   const bool may_wait = !seldom_waits_ || random(50) == 0;
   return static_cast<Kind>(random(may_wait ? 8 : 4));
@@ -77,7 +78,7 @@ void Writer::attempt(Kind kind) {
   }
 }
 
-// Most are small; some take many pages, a few go out in parts.
+// Most bodies are small. Some take many pages, and a few are so large that they are sent in fragments.
 int64_t Writer::body_bytes() {
   const int64_t dice = random(5000);
   if (dice == 0) return 1'500'000;
@@ -147,7 +148,7 @@ void Writer::rows() {
   }
   session_.run("INSERT INTO part VALUES(?1, 3)", {id_});
   add_to_journal(Kind::kRows);
-  // A database that the transaction holds, reads and does not change.
+  // The transaction reads the second database without changing it.
   const int64_t newest_in_second = with_second_ ? session_.run(kNewestInSecond)[0] : -1;
   about_to_commit(Kind::kRows, 0, 0, 0, newest_in_second);
   session_.run("COMMIT");

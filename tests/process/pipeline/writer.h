@@ -1,5 +1,6 @@
-// One of the threads that write: transactions of every kind, one after the other, each with a row in `journal` that
-// tells what it did. The row's position is the transaction's place in the order of all; history.py replays it.
+// The threads of the pipeline test that write: each runs transactions of all kinds, one after the other.
+// Every transaction adds a row to `journal` that says what it did. The row's position is the transaction's
+// place in the order of all, in which history.py replays them.
 #pragma once
 
 #include <cstdint>
@@ -12,23 +13,23 @@
 
 namespace dqlite::pipeline {
 
-// Numbers that history.py knows, too.
+// history.py uses the same numbers.
 enum class Kind : uint8_t {
   kInsert,    // one INSERT without BEGIN
-  kTransfer,  // BEGIN IMMEDIATE, reads two accounts and moves an amount
-  kBoth,      // over two databases
-  kRows,      // a statement of several rows fails in the middle, the transaction goes on
-  kCount,     // BEGIN, reads the counter, then raises it: a reader that becomes a writer
-  kUndone,    // ROLLBACK
-  kRefused,   // one statement without BEGIN that fails in the middle
-  kLook,      // BEGIN IMMEDIATE, and reads only
+  kTransfer,  // BEGIN IMMEDIATE; reads two accounts and moves an amount
+  kBoth,      // writes to two databases
+  kRows,      // a statement of several rows fails in the middle, and the transaction goes on
+  kCount,     // BEGIN; reads the counter, then increments it: a reader that becomes a writer
+  kUndone,    // ends with ROLLBACK
+  kRefused,   // one statement without BEGIN, which fails in the middle
+  kLook,      // BEGIN IMMEDIATE, but only reads
 };
 
 class Writer {
  public:
-  // `first_id`: ids from there on are this thread's own.
+  // Ids from `first_id` on belong to this thread.
   Writer(const std::string& uri, const std::string& history, int64_t first_id, bool seldom_waits);
-  // For ever.
+  // Never returns.
   void work(Gate& gate);
 
  private:
@@ -53,11 +54,11 @@ class Writer {
   const bool with_second_;
   Session session_;
   History history_;
-  // Of the attempt under way:
+  // State of the current transaction:
   int64_t id_;
   int64_t begin_ns_ = 0;
-  int64_t before_ = 0;    // the newest position that it saw
-  int64_t position_ = 0;  // its own
+  int64_t before_ = 0;    // newest position that it saw
+  int64_t position_ = 0;  // its own position
 };
 
 }  // namespace dqlite::pipeline

@@ -1,0 +1,33 @@
+"""Turns the transcripts in a page of the manual into a script of this folder's language, so that they are a test.
+
+A transcript is a code block that begins with a terminal: '$ ... && sqlite3   # terminal N' opens it, '# terminal N' returns to it.
+'sqlite> ' is an input there, and the lines after it are the answer. All transcripts of a page are one script.
+The addresses and the extension's path are those of a user; here each becomes that of the test.
+"""
+
+import pathlib
+import re
+
+BLOCK = re.compile(r"^```\w*\n(.*?)^```", re.M | re.S)
+TERMINAL = re.compile(r"^(?:\$ (?P<command>.*?) && sqlite3\s+)?# terminal (?P<number>\d)$")
+ADDRESS = re.compile(r"127\.0\.0\.1:900(\d)")
+
+
+def page_transcript(path: pathlib.Path) -> str:
+    blocks = [block.splitlines() for block in BLOCK.findall(path.read_text())]
+    script: list[str] = []
+    terminal = ""
+    for line in [line for block in blocks if block and TERMINAL.match(block[0]) for line in block]:
+        named = TERMINAL.match(line)
+        if named:
+            terminal = f"t{named['number']}"
+            if named["command"]:
+                script += ["$ " + named["command"], f"stock {terminal}"]
+        elif line.startswith("sqlite> "):
+            script.append(f"{terminal}> " + line[len("sqlite> "):])
+        else:
+            script.append(line)
+    if not script:
+        raise SystemExit(f"{path.name}: no code block begins with '$ ... && sqlite3   # terminal 1'")
+    text = ADDRESS.sub(r"{n\1}", "\n".join(script))
+    return text.replace(".load build/dqlite", ".load '{extension}'")

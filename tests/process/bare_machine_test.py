@@ -1,0 +1,45 @@
+"""Machines without files that most machines have, and addresses that only the machine itself can reach."""
+
+import shutil
+
+from disks import DiskTest
+from processes import free_port
+
+
+class BareMachineTest(DiskTest):
+    def test_localhost_has_an_address_without_etc_hosts(self):
+        (self.directory / "nothing").touch()
+        for name in ("n1", "n2"):
+            (self.directory / name).mkdir()
+        self.mount_all([f"mount --bind '{self.directory}/nothing' /etc/{file}" for file in ("hosts", "resolv.conf", "nsswitch.conf")],
+                       "no file can be hidden", as_user=True)
+        first, second = free_port(), free_port()
+        leader = self.start("""
+node = connect(sys.argv[1])
+node.execute("CREATE TABLE t(x)").execute("INSERT INTO t VALUES('there')")
+print("up", flush=True)
+sys.stdin.readline()
+""", f"file:{self.directory}/n1/app.db?vfs=dqlite&listen=localhost:{first}", prefix=self.inside)
+        self.assertEqual("up\n", leader.stdout.readline())
+        joiner = self.start("""
+node = connect(sys.argv[1])
+print(node.execute("SELECT x FROM t").fetchone()[0], flush=True)
+""", f"file:{self.directory}/n2/app.db?vfs=dqlite&listen=localhost:{second}&join=localhost:{first}", prefix=self.inside)
+        self.assertEqual("there\n", joiner.stdout.readline())
+
+    def test_an_address_that_other_machines_cannot_reach_is_refused_with_one_that_they_can(self):
+        if shutil.which("ip") is None:
+            self.skipTest("there is no `ip` to make a network with")
+        (self.directory / "n1").mkdir()
+        network = " && ".join(["ip link set lo up", "ip link add cable type veth peer name plug", "ip link set plug up",
+                               "ip addr add 10.99.0.2/24 dev cable", "ip link set cable up"])
+        node = self.start("""
+try: connect(sys.argv[1])
+except sqlite3.Error: print(connect(":memory:").execute("SELECT dqlite_last_error()").fetchone()[0])
+""", "file:n1/app.db?vfs=dqlite&listen=127.0.0.1:9001&join=10.99.0.1",
+                          prefix=["unshare", "-U", "-r", "-n", "sh", "-c", f'{network} || echo "no network"; exec "$@"', "sh"])
+        said = node.stdout.read()
+        if "no network" in said or "unshare" in said:
+            self.skipTest("no network of its own can be made here")
+        self.assertIn("10.99.0.1:9001 is on another machine", said)
+        self.assertIn("for example listen=10.99.0.2:9001", said)

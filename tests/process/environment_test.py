@@ -1,0 +1,128 @@
+"""DQLITE_DATABASE and the other variables: which files are replicated by their plain path, and with which parameters."""
+
+import os
+
+from launching import STATE, LaunchingTest
+from processes import EXTENSION, PYTHON, free_port
+
+LOAD = f".load '{EXTENSION}'"
+DATABASES = "SELECT count(*) FROM dqlite_status WHERE name = 'database'"
+
+
+class EnvironmentTest(LaunchingTest):
+    def shell(self, *lines, database="n1/app.db", **variables):
+        """Returns the output of a shell that has loaded the extension itself."""
+        return self.output("sqlite3", ":memory:", LOAD, *lines, DQLITE_DATABASE=database, **variables)
+
+    def python(self, text, **variables):
+        return self.output(*self.command(text, []), **variables)
+
+    def test_other_files_stay_plain(self):
+        (self.directory / "other").mkdir()
+        (self.directory / "n1" / "link.db").symlink_to("../other/app.db")
+        self.assertEqual("wal\n", self.shell(".open other/app.db", "PRAGMA journal_mode = wal; CREATE TABLE t(x)"))
+        said = self.shell(".open n1/app.db", "CREATE TABLE t(x); ATTACH 'n1/link.db' AS other; INSERT INTO other.t VALUES(1); "
+                          "VACUUM INTO 'n1/copy.db'", DATABASES)
+        self.assertEqual("1\n", said)
+        self.assertEqual(["app.db"], os.listdir(self.directory / "other"))
+        self.assertEqual(["1"], self.stock("other/app.db", "SELECT count(*) FROM t"))
+        self.assertEqual(["0"], self.stock("n1/copy.db", "SELECT count(*) FROM t"))
+
+    def test_the_database_may_be_attached_to_a_plain_one(self):
+        said = self.shell(".open other.db", "ATTACH 'n1/app.db' AS app; BEGIN; CREATE TABLE t(x); CREATE TABLE app.t AS SELECT 7; COMMIT",
+                          ".open n1/app.db", "SELECT * FROM t", STATE)
+        self.assertEqual("7\nleader\n", said)
+
+    def test_a_directory_means_every_database_in_it(self):
+        for name, typed in (("a", "a/"), ("b", "b"), ("c", "./c/.")):
+            (self.directory / name / "below").mkdir(parents=True)
+            said = self.shell(f".open {name}/first.db", f"CREATE TABLE t(x); ATTACH '{name}/second.db' AS second; CREATE TABLE second.t(x); "
+                              f"ATTACH '{name}/below/third.db' AS third", DATABASES, database=typed)
+            self.assertEqual("2\n", said, typed)
+            self.assertFalse(self.has_node(f"{name}/below"))
+
+    def test_another_database_of_the_node_is_not_opened_past_it(self):
+        address = f"127.0.0.1:{free_port()}"
+        said = self.shell(".open file:n1/second.db?vfs=dqlite", "CREATE TABLE t AS SELECT 7", ".open n1/app.db",
+                          "ATTACH 'n1/second.db' AS second; SELECT *, dqlite_leader() FROM t", DQLITE_LISTEN=address)
+        self.assertEqual(f"7|{address}\n", said)
+
+    def test_a_relative_path_holds_when_the_program_changes_its_directory(self):
+        self.assertEqual("new\n", self.shell(".cd n1", LOAD, ".open app.db", STATE))
+
+    def test_the_program_may_make_the_directory(self):
+        self.assertEqual("new\n", self.shell(".system mkdir n2", ".open n2/app.db", STATE, database="n2/app.db"))
+
+    def test_links_are_followed_also_to_a_file_that_is_yet_to_be_made(self):
+        for name, target, named, opened in (("a", "a/app.db", "to_a", "to_a"), ("b", "b", "to_b/app.db", "b/app.db"),
+                                            ("c", "c", "c/", "to_c/app.db"), ("d", "d/below", "to_d/../app.db", "d/app.db")):
+            (self.directory / name / "below").mkdir(parents=True)
+            (self.directory / f"to_{name}").symlink_to(target)
+            self.assertEqual("new\n", self.launched("sqlite3", opened, STATE, database=named), named)
+            self.assertTrue(self.has_node(name))
+
+    def test_a_path_may_have_any_characters(self):
+        for directory in ("a b'\"$x %41#:é\n", "a?vfs=dqlite&b"):
+            (self.directory / directory).mkdir()
+            path = f"{directory}/my app?.db"
+            self.assertEqual("leader\n", self.launched("sqlite3", path, "CREATE TABLE t(x)", STATE, database=path))
+            self.launched("sqlite3", f"{directory}/plain.db", "CREATE TABLE t(x)", database=path)
+
+    def test_the_file_of_a_program_that_was_killed_is_adopted(self):
+        self.output(PYTHON, "-c", "import os, sqlite3; plain = sqlite3.connect('n1/app.db')\n"
+                    "plain.executescript('PRAGMA journal_mode = wal; CREATE TABLE t AS SELECT 7'); os._exit(0)")
+        self.assertEqual("7\nleader\n", self.shell(".open n1/app.db", "SELECT * FROM t", STATE))
+
+    def test_what_plain_sqlite_wrote_between_two_runs_is_taken_over(self):
+        self.shell(".open n1/app.db", "CREATE TABLE t(x)")
+        self.checkpoint("n1/app.db")
+        self.assertEqual([], self.stock("n1/app.db", "INSERT INTO t VALUES(7)"))
+        self.assertEqual("7\n", self.shell(".open n1/app.db", "SELECT * FROM t"))
+
+    def test_the_uri_counts_first_then_the_environment_then_what_the_node_remembers(self):
+        for query, variable, expected in (("&timeout=70s", "80s", 70000), ("", "", 70000), ("", "80s", 80000)):
+            said = self.shell(f".open file:n1/app.db?vfs=dqlite{query}", "CREATE TABLE IF NOT EXISTS t(x); PRAGMA busy_timeout",
+                              database="", DQLITE_TIMEOUT=variable, DQLITE_COMMIT_TIMEOUT=variable)
+            self.assertEqual(f"{expected}\n", said)
+
+    def test_the_address_of_a_uri_holds_for_later_opens(self):
+        address = f"127.0.0.1:{free_port()}"
+        said = self.shell(f".open file:n1/app.db?vfs=dqlite&listen={address}", "CREATE TABLE t(x)", ".open n1/app.db",
+                          "SELECT dqlite_leader()", DQLITE_LISTEN=f"127.0.0.1:{free_port()}")
+        self.assertEqual(f"{address}\n", said)
+
+    def test_a_later_load_may_name_the_database_but_not_another_one(self):
+        said = self.python("""
+connect(":memory:")
+os.environ["DQLITE_DATABASE"] = "n1/app.db"
+connect("n1/app.db")
+os.environ["DQLITE_DATABASE"] = "other.db"
+try: connect("other.db")
+except sqlite3.Error as error: print(error)
+""")
+        self.assertTrue(self.has_node("n1"))
+        self.assertIn("at an earlier load", said)
+
+    def test_a_load_is_refused_where_the_database_would_stay_plain(self):
+        for opened, named, sentence in (("n1/app.db", "n1/app.db", "was opened before dqlite was loaded"),
+                                        (":memory:", "file:n1/app.db?vfs=dqlite", "is no plain path"),
+                                        ("app.db?vfs=dqlite", "", "was taken for the name of a plain file")):
+            done = self.execute("sqlite3", opened, LOAD, DQLITE_DATABASE=named)
+            self.assertEqual(1, done.returncode, opened)
+            self.assertIn(sentence, done.stderr)
+        self.assertEqual(["n1"], os.listdir(self.directory))
+
+    def test_a_uri_that_arrives_as_a_plain_path_is_refused_and_leaves_no_file(self):
+        for named in ("", "n1/app.db", "n1/"):
+            said = self.python("""
+node = connect("file:n1/app.db?vfs=dqlite")
+for attempt in (lambda: sqlite3.connect("n1/a.db?vfs=dqlite"), lambda: node.execute("ATTACH 'n1/b.db?mode=rwc&vfs=dqlite' AS b")):
+    try: attempt()
+    except sqlite3.Error as error: print(error, *node.execute("SELECT dqlite_last_error()").fetchone())
+""", DQLITE_DATABASE=named)
+            self.assertRegex(said, r"a\.db\S* was taken for the name of a plain file.*\n.*b\.db\S* was taken for the name")
+            self.assertEqual([], list(self.directory.rglob("*vfs=*")))
+
+    def test_a_file_with_such_a_name_and_with_content_stays(self):
+        self.stock("app.db?vfs=dqlite", "CREATE TABLE t AS SELECT 7")
+        self.assertEqual("7\n", self.shell(".open app.db?vfs=dqlite", "SELECT * FROM t"))

@@ -1,0 +1,177 @@
+"""The database file among other programs: deleted, replaced, read and written by plain SQLite."""
+
+import os
+import shutil
+import subprocess
+
+from processes import ScratchTest, free_port, wait_until
+
+NODE = """
+uri = sys.argv[1]
+node = connect(uri)
+for line in sys.stdin:
+    try:
+        print(*(value for row in node.execute(line) for value in row), flush=True)
+    except sqlite3.Error as error:
+        why, = node.execute("SELECT dqlite_last_error()").fetchone()
+        print("refused:", why or error, flush=True)
+"""
+
+
+class FileTest(ScratchTest):
+    def setUp(self):
+        super().setUp()
+        (self.directory / "n1").mkdir()
+        self.file = self.directory / "n1" / "app.db"
+
+    def node(self, name="n1", parameters=""):
+        return self.start(NODE, f"file:{name}/app.db?vfs=dqlite{parameters}")
+
+    def ask(self, node, sql):
+        node.stdin.write(sql + "\n")
+        node.stdin.flush()
+        return node.stdout.readline().rstrip("\n")
+
+    def quit(self, node):
+        node.stdin.close()
+        self.assertEqual(0, node.wait(30), node.stdout.read())
+
+    def kill(self, node):
+        node.kill()
+        node.wait()
+
+    def refusal(self, name="n1"):
+        """Returns why the node does not open."""
+        return self.program("""
+try: connect(sys.argv[1]).execute("SELECT 1")
+except sqlite3.Error:
+    print(*sqlite3.connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
+""", f"file:{name}/app.db?vfs=dqlite")
+
+    def filled(self, parameters=""):
+        """Starts a node with one row in its file, and another one only in its log."""
+        node = self.node(parameters=parameters)
+        self.ask(node, "CREATE TABLE t(x)")
+        self.ask(node, "INSERT INTO t VALUES('in the file')")
+        self.ask(node, "SELECT dqlite_checkpoint()")
+        self.ask(node, "INSERT INTO t VALUES('in the log')")
+        return node
+
+    def test_a_deleted_file_is_written_anew_by_a_commit_and_no_row_is_lost(self):
+        node = self.filled()
+        self.file.unlink()
+        count = 2
+
+        def is_back():
+            nonlocal count
+            self.assertEqual("", self.ask(node, "INSERT INTO t VALUES('later')"))
+            count += 1
+            return self.file.exists()
+        wait_until(is_back, "the file")
+        self.kill(node)
+        self.assertEqual(str(count), self.ask(self.node(), "SELECT count(*) FROM t"))
+
+    def test_a_file_that_is_deleted_before_the_end_is_there_after_it(self):
+        # The checkpoint at the node's end has work only in the first case.
+        for sql in ("SELECT count(*) FROM t", "SELECT dqlite_checkpoint()"):
+            node = self.filled()
+            self.ask(node, sql)
+            self.file.unlink()
+            self.quit(node)
+            self.assertEqual(["2"], self.stock(self.file, "SELECT count(*) FROM t"))
+            shutil.rmtree(self.directory / "n1")
+            (self.directory / "n1").mkdir()
+
+    def test_another_file_in_its_place_is_left_alone_and_commits_are_refused_until_it_is_moved_away(self):
+        node = self.filled()
+        self.stock("other.db", "CREATE TABLE precious(x)")
+        other = (self.directory / "other.db").read_bytes()
+        (self.directory / "other.db").rename(self.file)
+        said = wait_until(lambda: self.ask(node, "INSERT INTO t VALUES('x')"), "a refusal")
+        self.assertIn(f"another file lies at {self.file}", said)
+        self.assertIn("another file lies", self.ask(node, "INSERT INTO t VALUES('x')"))
+        count = self.ask(node, "SELECT count(*) FROM t")
+        self.quit(node)
+        self.assertEqual(other, self.file.read_bytes())
+        self.assertIn("another file lies", self.refusal())
+        self.assertEqual(other, self.file.read_bytes())
+        self.file.rename(self.directory / "other.db")
+        self.assertEqual(count, self.ask(self.node(), "SELECT count(*) FROM t"))
+
+    def test_a_file_that_is_copied_over_the_database_is_left_as_it_is(self):
+        node = self.filled()
+        self.stock("other.db", "CREATE TABLE precious(x)")
+        shutil.copyfile(self.directory / "other.db", self.file)
+        said = wait_until(lambda: self.ask(node, "INSERT INTO t VALUES('x')"), "a refusal")
+        self.assertIn("another program wrote over", said)
+        self.quit(node)
+        self.assertEqual((self.directory / "other.db").read_bytes(), self.file.read_bytes())
+
+    def test_a_directory_that_is_moved_takes_no_commits_until_it_is_back(self):
+        node = self.filled()
+        (self.directory / "n1").rename(self.directory / "moved")
+        said = wait_until(lambda: self.ask(node, "INSERT INTO t VALUES('x')"), "a refusal")
+        self.assertIn("put it back", said)
+        (self.directory / "moved").rename(self.directory / "n1")
+        wait_until(lambda: not self.ask(node, "INSERT INTO t VALUES('x')"), "a commit")
+        count = self.ask(node, "SELECT count(*) FROM t")
+        self.kill(node)
+        self.assertEqual(count, self.ask(self.node(), "SELECT count(*) FROM t"))
+
+    def test_a_file_that_is_moved_and_linked_takes_its_node_along(self):
+        self.quit(self.filled())
+        (self.directory / "disk").mkdir()
+        self.file.rename(self.directory / "disk" / "app.db")
+        self.file.symlink_to(self.directory / "disk" / "app.db")
+        self.assertIn("n1/dqlite-node was left behind", self.refusal())
+        (self.directory / "n1" / "dqlite-node").rename(self.directory / "disk" / "dqlite-node")
+        self.assertEqual("2", self.ask(self.node(), "SELECT count(*) FROM t"))
+
+    def test_the_file_is_fresh_a_moment_after_the_last_commit(self):
+        node = self.node()
+        self.ask(node, "CREATE TABLE t(x)")
+        self.ask(node, "INSERT INTO t VALUES('paid')")
+        wait_until(lambda: self.stock(self.file, "SELECT x FROM t") == ["paid"], "the row")
+        self.stock(self.file, f".backup {self.directory}/saved.db")
+        self.assertEqual(["paid"], self.stock("saved.db", "SELECT x FROM t"))
+
+    def test_what_sqlite_wrote_while_a_node_alone_was_down_is_its_newest_state(self):
+        node = self.node(parameters=f"&listen=127.0.0.1:{free_port()}")
+        self.ask(node, "CREATE TABLE t(x)")
+        self.ask(node, "INSERT INTO t VALUES('old')")
+        self.quit(node)
+        for change in ("UPDATE t SET x = 'new'", "PRAGMA journal_mode = wal; INSERT INTO t VALUES('more')", "VACUUM"):
+            self.stock(self.file, change)
+            rows = self.stock(self.file, "SELECT group_concat(x) FROM t")
+            node = self.node()
+            self.assertEqual(rows, [self.ask(node, "SELECT group_concat(x) FROM t")])
+            self.assertIn("plain SQLite wrote to", self.ask(node, "SELECT value FROM dqlite_status WHERE name = 'warning'"))
+            self.ask(node, "INSERT INTO t VALUES('by the node')")
+            self.quit(node)
+        node = self.node()
+        count = self.ask(node, "SELECT count(*) FROM t")
+        address = self.ask(node, "SELECT value FROM dqlite_status WHERE name = 'listen'")
+        (self.directory / "n2").mkdir()
+        joiner = self.node("n2", f"&listen=127.0.0.1:{free_port()}&join={address}")
+        wait_until(lambda: self.ask(joiner, "SELECT count(*) FROM t") == count, "the rows on another node")
+        self.assertEqual("ok", self.ask(joiner, "PRAGMA integrity_check"))
+        # A member of a larger cluster never takes over what the cluster does not have.
+        self.quit(joiner)
+        self.stock("n2/app.db", "DELETE FROM t")
+        self.assertIn("a cluster with others", self.refusal("n2"))
+
+    def test_what_sqlite_wrote_is_refused_where_the_log_has_more_than_the_file_or_the_file_is_damaged(self):
+        self.kill(self.filled())
+        self.assertEqual([], self.stock(self.file, "INSERT INTO t VALUES('by SQLite')"))
+        content = self.file.read_bytes()
+        self.assertIn("is a transaction that was not in the file yet", self.refusal())
+        self.assertEqual(content, self.file.read_bytes())
+
+    def test_a_file_in_wal_mode_whose_program_crashed_is_taken_over(self):
+        subprocess.run(["/usr/bin/python3", "-c", """
+import os, sqlite3, sys
+database = sqlite3.connect(sys.argv[1], isolation_level=None)
+for sql in ("PRAGMA journal_mode = wal", "CREATE TABLE t(x)", "INSERT INTO t VALUES('old')"): database.execute(sql)
+os._exit(0)""", self.file], check=True)
+        self.assertTrue(os.path.exists(f"{self.file}-wal"))
+        self.assertEqual("old", self.ask(self.node(), "SELECT x FROM t"))

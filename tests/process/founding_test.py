@@ -1,0 +1,240 @@
+"""New nodes with the same list of addresses become one cluster, in whatever order they start or come back."""
+
+import json
+import os
+import re
+import shutil
+import sqlite3
+
+from disks import DiskTest
+from processes import free_port, wait_until
+
+NO_QUORUM = 5 | 40 << 8
+NOT_LEADER = 8 | 40 << 8
+
+NODE = """
+import json
+node = connect(sys.argv[1])
+print("up", flush=True)
+for line in sys.stdin:
+    try:
+        answer = {"rows": node.execute(line).fetchall()}
+    except sqlite3.Error as error:
+        answer = {"code": error.sqlite_errorcode, "text": str(error),
+                  "why": node.execute("SELECT dqlite_last_error()").fetchone()[0]}
+    print(json.dumps(answer), flush=True)
+"""
+
+
+class Machine:
+    """A node whose process comes and goes, and the URI with which it is opened."""
+
+    def __init__(self, test, name, address, parameters):
+        self.test, self.name, self.address = test, name, address
+        self.parameters = parameters
+        self.process = None
+
+    def start(self):
+        """Starts the process, and does not wait until the node is open."""
+        (self.test.directory / self.name).mkdir(exist_ok=True)
+        self.process = self.test.start(NODE, f"file:{self.test.directory}/{self.name}/app.db?vfs=dqlite&listen={self.address}&{self.parameters}",
+                                       prefix=self.test.inside)
+
+    def wait_open(self):
+        self.test.assertEqual("up\n", self.process.stdout.readline())
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def lose_disk(self):
+        self.kill()
+        shutil.rmtree(self.test.directory / self.name)
+
+    def ask(self, sql):
+        self.process.stdin.write(sql + "\n")
+        self.process.stdin.flush()
+        return json.loads(self.process.stdout.readline())
+
+    def value(self, sql):
+        answer = self.ask(sql)
+        return answer["rows"][0][0] if answer.get("rows") else None
+
+    def status(self, name):
+        return self.value(f"SELECT value FROM dqlite_status WHERE name = '{name}'")
+
+
+class FoundingTest(DiskTest):
+    def machines(self, count=3, extra="timeout=2000&grace=1000"):
+        """Returns machines that have the same list of addresses, each in another order."""
+        addresses = [f"127.0.0.1:{free_port()}" for _ in range(count)]
+        return [Machine(self, f"n{i + 1}", address, f"join={','.join(addresses[i:] + addresses[:i])}&{extra}")
+                for i, address in enumerate(addresses)]
+
+    def start_all(self, machines):
+        for machine in machines:
+            machine.start()
+        for machine in machines:
+            machine.wait_open()
+
+    def wait_for_one_cluster(self, machines):
+        def clusters():
+            return {machine.status("cluster_id") for machine in machines}
+        wait_until(lambda: None not in clusters(), "all are members", 60)
+        self.assertEqual(1, len(clusters()))
+        wait_until(lambda: all(machine.value("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == min(3, len(machines))
+                               for machine in machines), "all vote", 60)
+
+    def write(self, machines, sql):
+        """Runs `sql` on whichever machine leads. It is repeated after an unknown outcome, too."""
+        def written():
+            return any("rows" in machine.ask(sql) for machine in machines)
+        wait_until(written, sql, 60)
+
+    def test_started_in_the_same_second_they_are_one_cluster(self):
+        is_long = int(os.environ.get("DQLITE_CRASH_ROUNDS", "20")) > 100
+        for _ in range(50 if is_long else 2):
+            machines = self.machines()
+            self.start_all(machines)
+            self.wait_for_one_cluster(machines)
+            self.write(machines, "CREATE TABLE IF NOT EXISTS t(x)")
+            for machine in machines:
+                machine.lose_disk()
+
+    def test_a_machine_that_is_missing_is_named_and_can_be_left_out(self):
+        first, second, late = machines = self.machines()
+        self.start_all([first, second])
+        for machine in (first, second):  # until they have heard of each other, they wait for two
+            wait_until(lambda: f"waiting for {late.address} (" in (machine.status("warning") or ""), "the one that is missing", 60)
+        refused = first.ask("CREATE TABLE t(x)")
+        self.assertEqual(sqlite3.SQLITE_BUSY, refused["code"] & 0xff)
+        self.assertIn(f"waiting for {late.address} (", refused["why"])
+        self.assertIn(f"waiting for {late.address} (", second.status("warning"))
+        self.assertIn(second.value("SELECT dqlite_found()"), (first.address, second.address))
+        self.write([first, second], "CREATE TABLE IF NOT EXISTS t(x)")
+        late.start()
+        late.wait_open()
+        self.wait_for_one_cluster(machines)
+        refused = late.ask("SELECT dqlite_found()")
+        self.assertIn("is a member of cluster", refused["text"])
+
+    def test_until_a_joining_node_has_the_data_it_is_busy_and_not_empty(self):
+        machines = self.machines(extra="timeout=1000&grace=1000")
+        self.start_all(machines)
+        self.wait_for_one_cluster(machines)
+        self.write(machines, "CREATE TABLE IF NOT EXISTS t AS SELECT 'there' AS x")
+        for machine in machines:
+            machine.kill()
+        machines[0].lose_disk()
+        machines[0].start()
+        machines[0].wait_open()
+        machines[0].ask("PRAGMA busy_timeout = 100")
+        for sql in ("SELECT count(*) FROM sqlite_schema", "PRAGMA user_version", "SELECT x FROM t", "SELECT x FROM t"):
+            refused = machines[0].ask(sql)
+            self.assertEqual(NO_QUORUM, refused["code"])
+            self.assertIn("has not got its data yet: waiting for", refused["why"])
+        refused = machines[0].ask(f"SELECT dqlite_backup('{self.directory}/copy')")
+        self.assertIn("has not got its data yet", refused["why"])
+        self.assertFalse((self.directory / "copy").exists())
+        self.assertEqual("joining", machines[0].status("state"))
+        # A statement that waits gets its answer as soon as there is one.
+        machines[0].ask("PRAGMA busy_timeout = 60000")
+        machines[0].process.stdin.write("SELECT x FROM t\n")
+        machines[0].process.stdin.flush()
+        self.start_all(machines[1:])
+        self.assertEqual({"rows": [["there"]]}, json.loads(machines[0].process.stdout.readline()))
+
+    def test_the_same_line_brings_a_lost_machine_back(self):
+        machines = self.machines()
+        self.start_all(machines)
+        self.wait_for_one_cluster(machines)
+        self.write(machines, "CREATE TABLE IF NOT EXISTS t(x)")
+        self.write(machines, "INSERT INTO t VALUES('paid')")
+        for lost in machines:
+            lost.lose_disk()
+            lost.start()
+            lost.wait_open()
+            self.wait_for_one_cluster(machines)
+            wait_until(lambda: lost.value("SELECT x FROM t") == "paid", "the data is back")
+            self.assertEqual(3, lost.value("SELECT count(*) FROM dqlite_cluster"))
+
+    def founder_and_joiners(self):
+        """Returns three machines of a running cluster. The first one has founded it and has no list of addresses."""
+        first, second, third = machines = self.machines()
+        first.parameters = "timeout=20000"
+        second.parameters = third.parameters = f"join={first.address}&grace=1000"
+        self.start_all([first])
+        self.assertEqual({"rows": []}, first.ask("CREATE TABLE t AS SELECT 'paid' AS x"))
+        self.start_all([second, third])
+        self.wait_for_one_cluster(machines)
+        return machines
+
+    def test_a_founder_that_lost_its_disk_founds_no_second_cluster(self):
+        first, second, third = machines = self.founder_and_joiners()
+        first.lose_disk()
+        first.start()
+        first.wait_open()
+        wait_until(lambda: "but this node is new" in (first.status("warning") or ""), "the others miss it")
+        refused = first.ask("CREATE TABLE t(x)")
+        self.assertEqual(NOT_LEADER, refused["code"])
+        self.assertIn(f"has a member at {first.address}", refused["why"])
+        # The sentence says how to bring the machine back.
+        addresses = re.search(r"open it with join=(\S+):", refused["why"])[1]
+        self.assertLessEqual(set(addresses.split(",")), {machine.address for machine in machines})
+        first.kill()
+        first.parameters = f"join={addresses}&grace=1000"
+        first.start()
+        first.wait_open()
+        wait_until(lambda: first.value("SELECT x FROM t") == "paid", "the data is back", 60)
+        self.wait_for_one_cluster(machines)
+
+    def test_at_the_address_of_a_lost_member_a_new_cluster_begins_by_a_users_word(self):
+        first, second, third = self.founder_and_joiners()
+        first.lose_disk()
+        first.start()
+        first.wait_open()
+        self.assertEqual(first.address, first.value("SELECT dqlite_found()"))
+        self.assertEqual({"rows": []}, first.ask("CREATE TABLE t(x)"))
+        wait_until(lambda: "but this node belongs to another cluster" in (first.status("warning") or ""), "the warning", 60)
+        wait_until(lambda: second.value(f"SELECT dqlite_remove('{first.address}')") == 2, "the lost member is removed", 60)
+        wait_until(lambda: first.status("warning") is None, "no warning any more", 60)
+
+    def test_a_file_whose_node_directory_was_lost_begins_no_second_cluster(self):
+        first, second, third = self.founder_and_joiners()
+        self.assertIsNotNone(first.value("SELECT dqlite_checkpoint()"))
+        first.kill()
+        shutil.rmtree(self.directory / "n1" / "dqlite-node")
+        open_it = """
+try:
+    print(connect(sys.argv[1]).execute("SELECT x FROM t").fetchone()[0])
+except sqlite3.Error as error:
+    print(connect(":memory:").execute("SELECT dqlite_last_error()").fetchone()[0])
+"""
+        uri = f"file:{self.directory}/n1/app.db?vfs=dqlite&listen={first.address}"
+        self.assertIn("move the database file away", self.program(open_it, uri))
+        wait_until(lambda: second.value(f"SELECT dqlite_remove('{first.address}')") == 2, "the lost member is removed", 60)
+        wait_until(lambda: self.program(open_it, uri) == "paid\n", "it is the first state of a new cluster", 60)
+
+    def test_the_name_of_a_service_with_an_address_for_each_machine_is_a_list(self):
+        hosts = [f"127.0.0.{i}" for i in (2, 3, 4)]
+        (self.directory / "hosts").write_text("".join(f"{host} app\n" for host in hosts))
+        self.mount_all([f"mount --bind '{self.directory}/hosts' /etc/hosts"], "no name can be made", as_user=True)
+        port = free_port()
+        machines = [Machine(self, f"n{i + 1}", f"{host}:{port}", f"join=app:{port}&grace=1000") for i, host in enumerate(hosts)]
+        self.start_all(machines)
+        self.wait_for_one_cluster(machines)
+        machines[-1].lose_disk()
+        self.start_all(machines[-1:])
+        self.wait_for_one_cluster(machines)
+
+    def test_members_that_all_moved_find_each_other(self):
+        machines = self.machines()
+        self.start_all(machines)
+        self.wait_for_one_cluster(machines)
+        self.write(machines, "CREATE TABLE IF NOT EXISTS t(x)")
+        for machine in machines:
+            machine.kill()
+        moved = self.machines()
+        self.start_all(moved)
+        self.write(moved, "INSERT INTO t VALUES('after the move')")
+        wait_until(lambda: all(machine.value("SELECT x FROM t") == "after the move" for machine in moved), "all have it")

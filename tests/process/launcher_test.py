@@ -1,0 +1,215 @@
+"""dqlite-run: its command line, the programs that it starts, and the node that it runs alone."""
+
+import os
+import shutil
+import signal
+import subprocess
+
+from launching import RUN, STATE, LaunchingTest
+from processes import EXTENSION, HERE, NOBODY, PYTHON, free_port, wait_until
+
+STATIC_SQLITE = ("-l:libsqlite3.a", "-lm")
+PRINT_STATE = f'import sqlite3; print(*sqlite3.connect("n1/app.db").execute("{STATE}").fetchone())'
+
+
+class CommandLineTest(LaunchingTest):
+    def test_wrong_arguments_get_a_sentence(self):
+        (self.directory / "file").touch()
+        for words, sentence in (("", "say which database is replicated"),
+                                ("true --database x", "before the program"),
+                                ("--databse x", "there is no option --databse; there are --database, --listen"),
+                                ("-d x", "there is no option -d"),
+                                ("--database", "--database needs a value behind it"),
+                                ("--database x --listen -- true", "--listen needs a value behind it"),
+                                ("--database x --database y true", "--database is given twice, as 'x' and as 'y'"),
+                                ("--database file:x?vfs=dqlite true", "is no plain path"),
+                                ("--database :memory: true", "is no plain path"),
+                                ("--database missing/app.db", "missing does not exist: make it first (mkdir -p"),
+                                ("--database missing/ true", "missing does not exist"),
+                                ("--database file/app.db true", "file cannot be used: it is a file"),
+                                ("--database n1/", "without a program name one file")):
+            done = self.execute(RUN, *words.split())
+            self.assertEqual(2, done.returncode, words)
+            self.assertIn(sentence, done.stderr)
+
+    def test_the_exit_status_is_that_of_the_program(self):
+        os.mkfifo(self.directory / "pipe")
+        for program, code, said in ((["sh", "-c", "exit 7"], 7, ""),
+                                    (["sh", "-c", "kill -TERM $$"], -signal.SIGTERM, ""),
+                                    (["./missing"], 127, "dqlite-run: ./missing cannot be run: No such file or directory\n"),
+                                    (["./pipe"], 126, "dqlite-run: ./pipe cannot be run: Permission denied\n")):
+            done = self.execute(RUN, "--database=n1/app.db", *program)
+            self.assertEqual((code, said), (done.returncode, done.stderr))
+
+    def test_a_wrong_value_is_named_by_option_and_by_variable(self):
+        for name in "listen join timeout commit-timeout read voters standbys grace clients idle page-size max-transaction weight".split():
+            parameter = name.replace("-", "_")
+            by_option = self.execute(RUN, "--database", "n1/app.db", f"--{name}", "127.0.0.1:x")
+            by_variable = self.execute(RUN, DQLITE_DATABASE="n1/app.db", **{f"DQLITE_{parameter.upper()}": "127.0.0.1:x"})
+            self.assertEqual((1, 1, by_option.stderr), (by_option.returncode, by_variable.returncode, by_variable.stderr))
+            self.assertRegex(by_option.stderr, f"^dqlite-run: {parameter}=.*127.0.0.1:x")
+
+    def test_options_take_effect_and_come_before_variables(self):
+        address = f"127.0.0.1:{free_port()}"
+        said = self.launched("sqlite3", "n1/app.db", "CREATE TABLE t(x); SELECT address, failure_domain, weight FROM dqlite_cluster; "
+                             "PRAGMA page_size; PRAGMA busy_timeout", DQLITE_WEIGHT="1", DQLITE_COMMIT_TIMEOUT="50s",
+                             options=f"--listen {address} --failure-domain rack --weight=7 --page_size 8KB --timeout 70s".split())
+        self.assertEqual(f"{address}|rack|7\n8192\n70000\n", said)
+
+    def install_at(self, name):
+        (self.directory / name).mkdir()
+        for file in ("dqlite.so", "dqlite-preload.so"):
+            (self.directory / name / file).symlink_to(RUN.with_name(file))
+        return shutil.copy(RUN, self.directory / name)
+
+    def test_it_may_be_installed_at_a_path_with_spaces_and_called_through_a_link(self):
+        (self.directory / "link").symlink_to(self.install_at("my tools"))
+        self.assertEqual("new\n", self.output("./link", "--database", "n1/app.db", "sqlite3", "n1/app.db", STATE))
+
+    def test_a_path_from_which_nothing_can_be_preloaded_is_refused(self):
+        done = self.execute(self.install_at("a:b"), "--database", "n1/app.db", "echo", "started")
+        self.assertEqual((1, ""), (done.returncode, done.stdout))
+        self.assertIn("install dqlite-run at a path without", done.stderr)
+
+
+class ProgramsTest(LaunchingTest):
+    def compile(self, name, *flags):
+        subprocess.run(["cc", "-o", name, HERE / "unchanged.c", *flags], cwd=self.directory, check=True)
+        return f"./{name}"
+
+    def test_a_program_without_sqlite_loads_none(self):
+        self.assertEqual("0\n", self.launched("sh", "-c", "grep -cE 'libsqlite3|dqlite.so' /proc/self/maps || true"))
+
+    def test_a_program_makes_its_files_as_it_asks(self):
+        self.launched(PYTHON, "-c", "import os; os.umask(0); os.open('file', os.O_CREAT, 0o641)")
+        self.assertEqual(0o641, (self.directory / "file").stat().st_mode & 0o777)
+
+    def test_a_child_in_another_directory_replicates_too(self):
+        self.assertEqual("new\n", self.launched("sh", "-c", f'cd n1 && sqlite3 app.db "{STATE}"'))
+
+    def test_a_program_may_empty_its_environment(self):
+        said = self.launched(PYTHON, "-uc", f"import os; os.environ.clear(); {PRINT_STATE}; os.system('echo [$DQLITE_DATABASE]')")
+        self.assertEqual("new\n[]\n", said)
+
+    def test_other_preloaded_libraries_stay(self):
+        said = self.launched("sh", "-c", f'grep -q libsqlite3 /proc/self/maps && sqlite3 n1/app.db "{STATE}"', LD_PRELOAD="libsqlite3.so.0")
+        self.assertEqual("new\n", said)
+
+    def test_a_program_may_configure_sqlite_and_shut_it_down_before(self):
+        self.assertEqual("dqlite-environment\n" * 2, self.launched(self.compile("program", "-lsqlite3"), "other.db", "n1/app.db"))
+        self.assertTrue(self.has_node("n1"))
+
+    def test_a_module_that_is_bound_deeply_replicates(self):
+        said = self.launched(PYTHON, "-c", f"import os, sys; sys.setdlopenflags(os.RTLD_NOW | os.RTLD_DEEPBIND); {PRINT_STATE}")
+        self.assertEqual("new\n", said)
+
+    def test_a_program_finds_the_libraries_beside_it(self):
+        self.compile("n1/module.so", "-shared", "-fPIC", "-lsqlite3")
+        (self.directory / "host.c").write_text('#include <dlfcn.h>\nint main(void) { return !dlopen("module.so", RTLD_NOW | BINDING); }')
+        for binding in ("0", "RTLD_DEEPBIND"):
+            self.output("cc", "-o", "host", "host.c", f"-DBINDING={binding}", "-Wl,--enable-new-dtags,-rpath,$ORIGIN/n1")
+            self.launched("./host")
+
+    def module_with_renamed_sqlite(self):
+        """Returns Python code that loads `module`, whose SQLite has another file name, as in a wheel."""
+        with open(self.output("cc", "-print-file-name=libsqlite3.so").strip(), "rb") as library:
+            (self.directory / "libbundled.so.0").write_bytes(library.read().replace(b"libsqlite3.so.0", b"libbundled.so.0"))
+        self.compile("module.so", "-shared", "-fPIC", "libbundled.so.0", "-Wl,-rpath,$ORIGIN")
+        return "import ctypes; module = ctypes.CDLL('./module.so')\n"
+
+    def test_a_module_replicates_with_the_sqlite_that_it_brings(self):
+        self.assertEqual("dqlite-environment\n", self.launched(PYTHON, "-c", self.module_with_renamed_sqlite() + "module.print_vfs(b'n1/app.db')"))
+        self.assertTrue(self.has_node("n1"))
+
+    def test_a_second_sqlite_works_and_is_pointed_out(self):
+        program = self.module_with_renamed_sqlite() + f"{PRINT_STATE}; module.print_vfs(b'other.db'); {PRINT_STATE}"
+        done = self.execute(RUN, "--database", "n1/app.db", PYTHON, "-c", program)
+        self.assertEqual((0, ["new", "new", "unix"]), (done.returncode, sorted(done.stdout.split())))
+        self.assertRegex(done.stderr, r"\Adqlite-run: .*two copies of SQLite.*\n\Z")
+
+    def test_a_static_sqlite_is_pointed_out_in_one_sentence(self):
+        program = self.compile("program", *STATIC_SQLITE)
+        for database in ("n1/app.db", "n1/"):
+            for parent in ([], ["env"]):
+                done = self.execute(RUN, "--database", database, *parent, program, "n1/app.db", "n1/app.db")
+                self.assertEqual((0, "unix\nunix\n"), (done.returncode, done.stdout))
+                self.assertRegex(done.stderr, r"\Adqlite-run: .*has an SQLite of its own.*dqlite.so itself\n\Z")
+        self.assertEqual("unix\n", self.launched("env", program, "n1/other.db"))
+
+    def privileged_copy(self, program):
+        if os.getuid() != 0:
+            self.skipTest("only root can give a program to another user")
+        copy = shutil.copy(shutil.which(program), self.directory)
+        os.chown(copy, NOBODY, NOBODY)
+        os.chmod(copy, 0o4755)
+        return copy
+
+    def test_a_set_uid_program_runs_and_takes_nothing_from_the_environment(self):
+        program = self.privileged_copy("id")
+        if self.output(program, "-u") != f"{NOBODY}\n":
+            self.skipTest("set-uid has no effect here")
+        self.assertEqual(f"{NOBODY}\n", self.launched("env", program, "-u"))
+        done = self.execute(RUN, "--database", "n1/app.db", program, "-u")
+        self.assertEqual(f"{NOBODY}\n", done.stdout)
+        self.assertIn("is set-uid", done.stderr)
+        self.give_to_nobody()
+        done = self.execute(self.privileged_copy("sqlite3"), ":memory:", f".load {self.extension}", DQLITE_DATABASE="app.db")
+        self.assertIn("DQLITE_DATABASE does not count in a program that is set-uid", done.stderr)
+
+    def test_the_reason_of_a_failed_open_is_printed_once(self):
+        done = self.execute(RUN, "--database", "n1/app.db", "--voters", "many", PYTHON, "-c", """import sqlite3
+for path in ("missing/other.db", "n1/app.db", "n1/app.db"):
+    try: sqlite3.connect(path)
+    except sqlite3.Error: print("refused")""")
+        self.assertEqual("refused\n" * 3, done.stdout)
+        self.assertRegex(done.stderr, r"\Adqlite-run: .*voters=many in the environment \(DQLITE_VOTERS\): expected a whole number.*\n\Z")
+
+
+class NodeAloneTest(LaunchingTest):
+    def node(self, name, *options, prefix=("env", "--default-signal")):
+        (self.directory / name).mkdir(exist_ok=True)
+        node = subprocess.Popen([*prefix, RUN, "--database", f"{name}/app.db", "--timeout", "1h", *options], cwd=self.directory,
+                                stderr=subprocess.PIPE, text=True)
+        for cleanup in (node.stderr.close, node.wait, node.kill):
+            self.addCleanup(cleanup)
+        return node
+
+    def ask(self, address, sql):
+        """Repeats SQL as a client until it succeeds, and returns the output."""
+        def attempt():
+            done = self.execute("sqlite3", ":memory:", f".load '{EXTENSION}'", f"SELECT * FROM dqlite_query('{address}/app.db', '{sql}')")
+            return done.returncode == 0 and done
+        return wait_until(attempt, sql, 100).stdout
+
+    def test_it_serves_clients_until_a_signal_ends_it(self):
+        address = f"127.0.0.1:{free_port()}"
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            node = self.node("n1", "--listen", address)
+            self.assertEqual(f"dqlite-run: the node of {self.database} runs\n", node.stderr.readline())
+            self.ask(address, f"CREATE TABLE IF NOT EXISTS {number.name}(x)")
+            node.send_signal(number)
+            self.assertEqual(0, node.wait(100))
+        self.assertEqual("3\n", self.launched("sqlite3", "n1/app.db", "SELECT count(*) FROM sqlite_schema"))
+
+    def test_a_signal_that_is_ignored_stays_so(self):
+        address = f"127.0.0.1:{free_port()}"
+        node = self.node("n1", "--listen", address, prefix=("env", "--ignore-signal=HUP"))
+        node.stderr.readline()
+        node.send_signal(signal.SIGHUP)
+        self.ask(address, "CREATE TABLE IF NOT EXISTS t(x)")
+        self.assertIsNone(node.poll())
+
+    def test_a_signal_ends_the_wait_for_other_machines(self):
+        own, absent = (f"127.0.0.1:{free_port()}" for _ in range(2))
+        node = self.node("n1", "--listen", own, "--join", f"{own},{absent}")
+        wait_until(lambda: self.has_node("n1"), "the node's directory", 100)
+        node.terminate()
+        self.assertEqual(0, node.wait(100))
+
+    def test_three_machines_become_one_cluster(self):
+        addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
+        for number, address in enumerate(addresses):
+            self.node(f"n{number}", "--listen", address, "--join", ",".join(addresses))
+        self.ask(addresses[0], "CREATE TABLE IF NOT EXISTS t(x UNIQUE)")
+        self.ask(addresses[1], "REPLACE INTO t VALUES(4711)")
+        self.assertIn("4711", self.ask(addresses[2], "SELECT x FROM t"))

@@ -1,0 +1,27 @@
+/* Preloaded into a process to give names several addresses. The environment variable HOSTS names a file with one line
+ * for each name: the name, then its addresses in the order in which they are returned. Other names are resolved by the
+ * system. */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+typedef int (*lookup)(const char*, const char*, const struct addrinfo*, struct addrinfo**);
+
+int getaddrinfo(const char* name, const char* service, const struct addrinfo* hints, struct addrinfo** result) {
+  lookup real = (lookup)dlsym(RTLD_NEXT, "getaddrinfo");
+  FILE* hosts = fopen(getenv("HOSTS"), "re");
+  char line[500];
+  *result = NULL;
+  while (hosts != NULL && fgets(line, sizeof(line), hosts) != NULL) {
+    char* rest = NULL;
+    const char* word = strtok_r(line, " \n", &rest);
+    if (word == NULL || name == NULL || strcmp(word, name) != 0) continue;
+    struct addrinfo** end = result;
+    while ((word = strtok_r(NULL, " \n", &rest)) != NULL && real(word, service, hints, end) == 0) end = &(*end)->ai_next;
+  }
+  if (hosts != NULL) fclose(hosts);
+  return *result != NULL ? 0 : real(name, service, hints, result);
+}

@@ -1,0 +1,133 @@
+"""All nodes are restored from backups of different moments, and started one after another in every order.
+
+Either the cluster goes on from the newest backup and says so, or the node that has it refuses the history of the
+others and says what to do.
+"""
+
+import itertools
+import shutil
+
+from processes import WritersTest
+
+from cluster import Cluster, wait_until
+
+OLDEST, MIDDLE, NEWEST = NAMES = ("n2", "n1", "n3")
+
+
+class SetBackTest(WritersTest):
+    def setUp(self):
+        super().setUp()
+        self.cluster = Cluster(self.directory)
+        self.addCleanup(self.cluster.end)
+        self.held_rows = self.write_and_back_up()
+
+    def write_and_back_up(self):
+        """Returns the least number of rows that the newest backup has."""
+        self.found("n1")
+        for name in ("n1", "n2", "n3"):
+            self.begin(name)
+        self.wait_for_progress()
+        for name in NAMES:
+            rows = self.check()
+            for worker in self.workers.values():
+                worker.tell("go")
+            self.wait_for_progress()
+            with self.workers[name].held():
+                shutil.copytree(self.directory / name, self.directory / f"backup-{name}")
+            self.wait_for_progress()  # the next backup is newer by these rows, even if its node lags
+        for worker in self.workers.values():
+            worker.kill()
+        return rows
+
+    def put_back(self, name):
+        """Restores a backup into the same directories, with the same inodes, as a disk snapshot does."""
+        for path in (self.directory / name).rglob("*"):
+            if not path.is_dir():
+                path.unlink()
+        shutil.copytree(self.directory / f"backup-{name}", self.directory / name, dirs_exist_ok=True)
+
+    def open(self, name):
+        return self.cluster.open(name, f"listen={self.address(name)}&timeout=500")
+
+    def patient_leader(self, names):
+        """Waits for a leader, and returns its name. Its shell gets a connection whose time-out suffices for a commit."""
+        leader = self.cluster.wait_leader(names)
+        self.assertEqual([], self.cluster.run(leader, f".open 'file:{leader}/app.db?vfs=dqlite&timeout=10s'"))
+        return leader
+
+    def start(self, order):
+        """Starts the nodes in this order, each when the others can do nothing more without it. Returns why the last
+        one refuses to take part, if it does."""
+        run = self.cluster.run
+        first, second, last = order
+        self.assertEqual([], self.open(first))
+        self.assertIn("database is locked", run(first, "INSERT INTO t VALUES('too early', '');")[0])
+        self.assertEqual([], self.open(second))
+        self.assertEqual([], run(self.patient_leader([first, second]), "INSERT INTO t VALUES('of two', '');"))
+        if self.open(last):
+            return "\n".join(run(last, "SELECT dqlite_last_error();"))
+        fault = "SELECT value FROM dqlite_status WHERE name = 'fault' AND value IS NOT NULL;"
+        # The newest learns from the others' greetings that theirs is another history.
+        return "\n".join(wait_until(lambda: run(last, fault), "its refusal") if last == NEWEST else run(last, fault))
+
+    def warnings(self, names):
+        return "\n".join(line for name in names
+                         for line in self.cluster.run(name, "SELECT value FROM dqlite_status WHERE name = 'warning';"))
+
+    def check_same(self, names, rows):
+        """Checks that these nodes have the same content, with `rows` rows from before."""
+        cluster = self.cluster
+        leader = self.patient_leader(names)
+        self.assertEqual([], cluster.run(leader, "INSERT INTO t VALUES('in the end', '');"))
+        for name in names:
+            cluster.wait_answer(name, "SELECT count(*) FROM t WHERE row = 'in the end';", ["1"])
+        checked = "SELECT count(*), count(DISTINCT checksum), min(result) FROM dqlite_verify WHERE database = 'app.db';"
+        cluster.wait_answer(leader, checked, [f"{len(names)}|1|ok"])
+        self.assertGreaterEqual(int(cluster.run(leader, "SELECT count(*) FROM t WHERE row LIKE 'n_-%';")[0]), rows)
+
+    def go_on_with_the_leaders(self, leaders):
+        """Follows the first advice of the refusal: goes on with the leader's history."""
+        cluster = self.cluster
+        leader = self.patient_leader(leaders)
+        self.assertEqual(["2"], cluster.run(leader, f"SELECT dqlite_remove('{self.address(NEWEST)}');"))
+        cluster.kill(NEWEST)
+        shutil.rmtree(self.directory / NEWEST)
+        cluster.open(NEWEST, f"listen={self.address(NEWEST)}&join={self.address(leader)}")
+        self.check_same(NAMES, 0)
+
+    def go_on_with_the_newest(self):
+        """Follows the second advice of the refusal: goes on with the newest backup."""
+        cluster = self.cluster
+        cluster.end()
+        self.open(NEWEST)
+        self.assertIn("is a cluster of one now", "\n".join(cluster.run(NEWEST, "SELECT dqlite_recover('force');")))
+        for name in (OLDEST, MIDDLE):
+            shutil.rmtree(self.directory / name)
+            cluster.open(name, f"listen={self.address(name)}&join={self.address(NEWEST)}")
+        self.check_same(NAMES, self.held_rows)
+
+    def check_refusal(self, order, refusal):
+        # The newest fails at the leader's first message, perhaps before it has greeted the other one.
+        leader = self.cluster.wait_leader(order[:2])
+        wait_until(lambda: "two histories" in self.warnings([leader]), "the leader's warning")
+        for said in (refusal, self.warnings([leader])):
+            self.assertIn("two histories", said)
+            self.assertIn("dqlite_recover('force')", said)
+        if order[0] == OLDEST:
+            self.go_on_with_the_leaders(order[:2])
+        else:
+            self.go_on_with_the_newest()
+
+    def test_nothing_is_lost_in_silence_in_any_order_of_start(self):
+        for order in itertools.permutations(NAMES):
+            with self.subTest(order=order):
+                for name in NAMES:
+                    self.put_back(name)
+                refusal = self.start(order)
+                if order[-1] != NEWEST:
+                    self.assertEqual("", refusal)
+                    self.check_same(order, self.held_rows)
+                    self.assertIn("had been put back", self.warnings(order))
+                else:
+                    self.check_refusal(order, refusal)
+            self.cluster.end()

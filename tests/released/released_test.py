@@ -1,0 +1,71 @@
+"""What released commits stored opens with the present build: every row, every checksum, the same members; and it goes on."""
+
+import json
+import socket
+import tempfile
+import unittest
+
+from processes import EXTENSION, ScratchTest
+from states import COUNT_ROWS, DATABASES, HERE, ROW, databases, facts, start, unpack, wait_until
+
+
+class ReleasedTest(ScratchTest):
+    def take_turn(self):
+        """The nodes have fixed addresses: one run of these tests at a time on a machine."""
+        turn = socket.socket()
+        self.addCleanup(turn.close)
+
+        def is_free():
+            try:
+                turn.bind(("127.19.0.1", 9001))
+                return True
+            except OSError:
+                return False
+        wait_until(is_free, "another run of these tests to end", self.LONGEST_S)
+
+    def check_state(self, commit, name, expected):
+        root = tempfile.mkdtemp(dir=self.directory)
+        unpack(HERE / commit / f"{name}.tar.xz", root)
+        cluster = start(root, EXTENSION, self.directory)
+        self.addCleanup(cluster.end)
+        nodes = list(expected["addresses"])
+        for node in nodes:
+            self.assertEqual([], cluster.open(node))
+        leader = cluster.wait_leader(nodes)
+        found = databases(cluster, leader)
+        rows = found["app.db"][0]
+        self.assertIn(rows, expected["rows"])
+        self.assertEqual(dict.fromkeys(DATABASES, rows), {file: count for file, (count, _) in found.items()})
+        if "checksums" in expected:
+            self.assertEqual(expected["checksums"], {file: checksum for file, (_, checksum) in found.items()})
+        for node in nodes:
+            self.assertEqual(expected["facts"][node], facts(cluster, node))
+            cluster.wait_answer(node, "SELECT name, value FROM dqlite_status "
+                                      "WHERE name IN ('fault', 'warning') AND value IS NOT NULL;", [])
+        self.check_it_goes_on(cluster, nodes, leader, rows + 1)
+
+    def check_it_goes_on(self, cluster, nodes, leader, row):
+        values = ROW.format(id=row)
+        self.assertEqual([], cluster.run(leader, f"INSERT INTO t VALUES({values});"))
+        for node in nodes:
+            cluster.wait_answer(node, COUNT_ROWS, [str(row)])
+            self.assertEqual(["ok"], cluster.run(node, "PRAGMA integrity_check;"))
+        for node in reversed(nodes):
+            cluster.quit(node)
+            self.assertEqual([str(row)], self.stock(f"{cluster.root}/{node}/app.db", COUNT_ROWS))
+
+
+def add_test(commit, name, expected):
+    def test(self):
+        if len(expected["addresses"]) > 1:
+            self.take_turn()
+        self.check_state(commit, name, expected)
+    setattr(ReleasedTest, f"test_{commit}_{name}", test)
+
+
+for states in sorted(HERE.glob("*/states.json")):
+    for state, described in json.loads(states.read_text()).items():
+        add_test(states.parent.name, state, described)
+
+if __name__ == "__main__":
+    unittest.main()

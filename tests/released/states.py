@@ -1,0 +1,62 @@
+"""What a released node's directory holds, for the script that writes such directories and the test that opens them.
+
+Every state has the databases app.db and second.db, each with a table whose rows can be told from their number alone: so
+any number of rows can be checked, and none needs to be stored.
+"""
+
+import lzma
+import pathlib
+import subprocess
+import sys
+import tarfile
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / "lib"))
+from cluster import Cluster, wait_until  # noqa: E402, F401
+
+DATABASES = ("app.db", "second.db")
+TABLE = "t(id INTEGER PRIMARY KEY, word TEXT UNIQUE, square INT)"
+ROW = "{id}, 'word ' || {id}, {id} * {id}"
+# Of a table with these rows 1 to N, without a gap, this gives N; else NULL.
+COUNT_ROWS = """SELECT CASE WHEN count(*) = ifnull(max(id), 0) AND total(word = 'word ' || id AND square = id * id) = count(*)
+                       THEN count(*) END FROM t;"""
+# What holds for a member as long as it lives.
+FACTS = ("node_id", "cluster_id", "listen", "role")
+
+
+def start(root, extension, scratch):
+    """A cluster of shells that take their directories for those of the machine that wrote them."""
+    library = pathlib.Path(scratch) / "same_place.so"
+    if not library.exists():
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, HERE / "same_place.c"], check=True)
+    return Cluster(root, extension, environment={"LD_PRELOAD": str(library)})
+
+
+def pack(root, names, archive):
+    """Segments of the log are written ahead with zeros: they become holes."""
+    tar = subprocess.run(["tar", "--create", "--sparse", "--hole-detection=raw", "--sort=name", "--owner=0", "--group=0",
+                          "--numeric-owner", "--directory", root, *names], check=True, stdout=subprocess.PIPE).stdout
+    archive.write_bytes(lzma.compress(tar, preset=9 | lzma.PRESET_EXTREME))
+
+
+def unpack(archive, root):
+    with tarfile.open(archive) as tar:
+        tar.extractall(root)
+
+
+def databases(cluster, name):
+    """{file: (rows, checksum)} of a node that is up; its shell has app.db open then, as before."""
+    result = {}
+    for file in reversed(DATABASES):
+        cluster.run(name, f".open 'file:{name}/{file}?vfs=dqlite'")
+        rows = cluster.run(name, COUNT_ROWS)
+        checksum = cluster.run(name, "SELECT substr(value, instr(value, 'checksum ') + 9, 16) FROM dqlite_status "
+                                     f"WHERE name = 'database' AND value LIKE '{file}:%';")
+        assert len(rows) == len(checksum) == 1, (rows, checksum)
+        result[file] = (int(rows[0]) if rows[0].isdigit() else rows[0], checksum[0])
+    return result
+
+
+def facts(cluster, name):
+    """{name in dqlite_status: value}"""
+    return {fact: cluster.run(name, f"SELECT value FROM dqlite_status WHERE name = '{fact}';")[0] for fact in FACTS}

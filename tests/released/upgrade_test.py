@@ -1,0 +1,169 @@
+"""A cluster of a released version becomes one of the present version, node by node, and goes back: nothing is lost.
+
+Needs a build of each released commit: `tests/released/build COMMIT`.
+"""
+
+import shutil
+import threading
+import time
+import unittest
+
+from cluster import REPOSITORY, Cluster
+from processes import EXTENSION, ScratchTest, WritersTest, wait_until
+from states import HERE
+
+NAMES = ("n1", "n2", "n3")
+COMMITS = sorted(path.parent.name for path in HERE.glob("*/states.json"))
+
+
+def released(commit):
+    """The library of a released commit."""
+    path = REPOSITORY / "build" / "released" / commit / "dqlite.so"
+    if not path.exists():
+        raise unittest.SkipTest(f"there is no build of {commit}: tests/released/build {commit} makes it")
+    return path
+
+
+class MixedTest(ScratchTest):
+    """Nodes of two versions in one cluster: each does for the other what two of one version do."""
+
+    def setUp(self):
+        super().setUp()
+        self.cluster = Cluster(self.directory)
+        self.addCleanup(self.cluster.end)
+
+    def open(self, name, extension, join=None):
+        self.cluster.extensions[name] = extension
+        join = f"&join={self.cluster.address(join)}" if join else ""
+        self.assertEqual([], self.cluster.open(name, f"listen={self.cluster.address(name)}{join}"))
+
+    def write_and_read(self, leader, others):
+        """Small and in parts, on the leader and sent to it; the others have it, also when it must be the newest."""
+        run = self.cluster.run
+        self.assertEqual([], run(leader, f"INSERT INTO t(x) VALUES('on {leader}'); INSERT INTO t(x) "
+                                         "SELECT randomblob(3000) FROM generate_series(1, 1000); DELETE FROM t WHERE length(x) = 3000;"))
+        for other in others:
+            self.assertEqual(["1"], run(other, f"SELECT dqlite_exec('INSERT INTO t(x) VALUES(''from {other}'')');"))
+        expected = run(leader, "SELECT count(*), max(id) FROM t;")
+        for other in others:
+            said = run(other, f".open 'file:{other}/app.db?vfs=dqlite&read=linearizable'\nSELECT count(*), max(id) FROM t;")
+            self.assertEqual(expected, said, other)
+
+    def test_in_a_list_of_machines_an_older_one_is_waited_for(self):
+        """It knows no list, and founds a cluster whenever somebody writes there."""
+        old = released(COMMITS[-1])
+        cluster = self.cluster
+        addresses = {name: cluster.address(name) for name in NAMES}
+        self.open("n1", old)
+        for name in ("n2", "n3"):
+            said = cluster.open(name, f"listen={addresses[name]}&join={','.join(addresses.values())}&timeout=1000")
+            self.assertEqual([], said)
+        self.assertIn(f"waiting for {addresses['n1']}, of an older version",
+                      cluster.run("n3", "SELECT value FROM dqlite_status WHERE name = 'warning';")[0])
+        cluster.run("n1", "CREATE TABLE t AS SELECT 'there' AS x;")
+        for name in ("n2", "n3"):
+            cluster.wait_answer(name, "SELECT x FROM t;", ["there"])
+
+    def test_older_members_tell_a_new_node_whose_address_it_has(self):
+        cluster = self.cluster
+        self.open("n1", EXTENSION)
+        cluster.run("n1", "CREATE TABLE t(x);")
+        for name in ("n2", "n3"):
+            self.open(name, released(COMMITS[-1]), "n1")
+        cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
+        cluster.kill("n1")
+        shutil.rmtree(self.directory / "n1")
+        self.open("n1", EXTENSION)
+        wait_until(lambda: "but this node is new" in str(cluster.run("n1", "SELECT value FROM dqlite_status WHERE name = 'warning';")),
+                   "the others miss it")
+        self.assertIn("readonly", str(cluster.run("n1", "CREATE TABLE t(x);")))
+
+    def check_both_ways(self, old, new):
+        cluster = self.cluster
+        self.open("n1", old)
+        cluster.run("n1", "CREATE TABLE t(id INTEGER PRIMARY KEY, x);")
+        self.open("n2", new, "n1")
+        self.open("n3", new, "n1")
+        cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
+        self.write_and_read("n1", ["n2", "n3"])
+        self.assertEqual(["1", "1"], cluster.run("n2", "SELECT dqlite_exec('INSERT INTO t(x) VALUES(''seen at once'')'); "
+                                                       "SELECT count(*) FROM t WHERE x = 'seen at once';"))
+        self.assertEqual([cluster.address("n2")], cluster.run("n1", f"SELECT dqlite_transfer('{cluster.address('n2')}');"))
+        self.write_and_read("n2", ["n1", "n3"])
+        self.open("n4", old, "n3")
+        self.assertEqual(["4"], cluster.run("n1", "SELECT count(*) FROM dqlite_cluster;"))
+        self.assertEqual([cluster.address("n1")], cluster.run("n3", f"SELECT dqlite_transfer('{cluster.address('n1')}');"))
+        self.write_and_read("n1", ["n2", "n3", "n4"])
+        self.assertEqual(["ok"], cluster.run("n1", "SELECT DISTINCT result FROM dqlite_verify;"))
+        self.assertEqual(["1"], cluster.run("n1", "SELECT dqlite_checkpoint() ->> 'index' > 0;"))
+        self.assertEqual(["3"], cluster.run("n2", f"SELECT dqlite_remove('{cluster.address('n4')}');"))
+        # A crash, and what the two versions that are left agree on.
+        cluster.kill("n1")
+        leader = cluster.wait_leader(["n2", "n3"])
+        cluster.run(leader, "INSERT INTO t(x) VALUES('without n1');")
+        self.assertEqual([], cluster.reopen("n1"))
+        expected = cluster.run(leader, "SELECT count(*), max(id) FROM t;")
+        cluster.wait_answer("n1", "SELECT count(*), max(id) FROM t;", expected)
+
+
+class UpgradeTest(WritersTest):
+    """Under load, as an operator does it: each node ends in order, and starts again with the other library."""
+
+    def change_all(self, extension):
+        """Returns the longest time for which nobody's COMMIT returned, in seconds."""
+        longest = 0.0
+        done = threading.Event()
+
+        def watch():
+            nonlocal longest
+            count, since = self.acknowledged(), time.monotonic()
+            while not done.wait(0.005):
+                if self.acknowledged() != count:
+                    count, since = self.acknowledged(), time.monotonic()
+                longest = max(longest, time.monotonic() - since)
+        watcher = threading.Thread(target=watch)
+        watcher.start()
+        try:
+            for name in reversed(NAMES):  # the one that leads is the last
+                self.assertEqual(0, self.workers[name].quit(), self.workers[name].errors())
+                self.extension = extension
+                self.begin(name)
+                self.wait_for_progress(100)
+        finally:
+            done.set()
+            watcher.join()
+        return longest
+
+    def check(self):
+        super().check()
+        for worker in self.workers.values():
+            worker.tell("go")
+
+    def check_there_and_back(self, old, new):
+        self.extension = old
+        self.found("n1")
+        for name in NAMES:
+            self.begin(name)
+        self.wait_for_progress(100)
+        restarts = self.change_all(old)  # what a change of leader costs without an upgrade
+        upgrade = self.change_all(new)
+        self.check()
+        back = self.change_all(old)
+        self.check()
+        print(f"(longest pause {restarts:.2f} s by restarts alone, {upgrade:.2f} s by the upgrade, {back:.2f} s back) ",
+              end="", flush=True)
+        self.assertLess(max(upgrade, back), 10 * max(restarts, 0.5))
+
+
+def add_tests(commit):
+    def mixed(self):
+        self.check_both_ways(released(commit), EXTENSION)
+
+    def upgrade(self):
+        self.check_there_and_back(released(commit), EXTENSION)
+    setattr(MixedTest, f"test_mixed_with_{commit}", mixed)
+    setattr(UpgradeTest, f"test_upgrade_from_{commit}", upgrade)
+
+
+for each in COMMITS:
+    add_tests(each)

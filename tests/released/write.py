@@ -1,0 +1,216 @@
+#!/usr/bin/python3
+"""Keeps what a release stores: writes directories of its nodes, in every state that a user may leave one in.
+
+    write.py COMMIT [EXTENSION]
+
+COMMIT: the released commit, whose name the folder gets; EXTENSION: its dqlite.so, else built from the repository's
+history. released_test.py opens them with every later build.
+"""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+
+from states import HERE, ROW, TABLE, databases, facts, pack, start, unpack, wait_until
+
+NAMES = ("n1", "n2", "n3")
+# A page for each row: less than a transaction may have in memory, and several entries of the log. The same bytes in each,
+# which make a page no smaller and an archive a hundred times.
+LARGE = ("WITH once AS MATERIALIZED (SELECT randomblob(3600) AS x) "
+         "INSERT INTO large SELECT value, x FROM once, generate_series(1, 3000);")
+
+
+def write_rows(cluster, name, first, last):
+    for row in range(first, last + 1):
+        values = ROW.format(id=row)
+        said = cluster.run(name, f"BEGIN; INSERT INTO main.t VALUES({values}); INSERT INTO second.t VALUES({values}); COMMIT;")
+        assert not said, said
+
+
+def begin(cluster, name, parameters=""):
+    said = cluster.open(name, parameters)
+    said += cluster.run(name, f"ATTACH 'file:{name}/second.db?vfs=dqlite' AS second; CREATE TABLE main.{TABLE};"
+                              f"CREATE TABLE second.{TABLE}; CREATE TABLE large(id INTEGER PRIMARY KEY, x);")
+    assert not said, said
+
+
+def begin_three(cluster, addresses):
+    begin(cluster, "n1", f"listen={addresses['n1']}")
+    write_rows(cluster, "n1", 1, 20)
+    for name in NAMES[1:]:
+        said = cluster.open(name, f"listen={addresses[name]}&join={addresses['n1']}")
+        assert not said, said
+    cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
+
+
+def written(cluster, name):
+    """Bytes that the node's process has written to any file."""
+    with open(f"/proc/{cluster.shells[name].pid}/io", encoding="ascii") as io:
+        return next(int(line.split()[1]) for line in io if line.startswith("wchar:"))
+
+
+def kill_all(cluster):
+    """At one moment, as when the power fails: none hears of another's end."""
+    for number in (signal.SIGSTOP, signal.SIGKILL):
+        for shell in cluster.shells.values():
+            os.kill(shell.pid, number)
+    cluster.end()
+
+
+def kill_in_large(cluster, watched):
+    """When some of the parts of a large transaction are in the log of `watched`, and not all."""
+    before = written(cluster, watched)
+    cluster.shells["n1"].send(LARGE)
+    while written(cluster, watched) < before + (3 << 20):
+        pass
+    kill_all(cluster)
+
+
+# --- the states: each leaves its node or nodes behind, and returns the numbers of rows that may be found ---
+
+def alone_ended(cluster, _):
+    begin(cluster, "n1")
+    write_rows(cluster, "n1", 1, 40)
+    cluster.quit("n1")
+    return [40]
+
+
+def alone_killed(cluster, _):
+    begin(cluster, "n1")
+    write_rows(cluster, "n1", 1, 20)
+    assert cluster.run("n1", "SELECT dqlite_checkpoint() ->> 'index' > 0;") == ["1"]
+    write_rows(cluster, "n1", 21, 40)
+    kill_all(cluster)
+    return [40]
+
+
+def alone_adopted(cluster, _):
+    """Its first state was a file of stock SQLite."""
+    (cluster.root / "n1").mkdir()
+    path = cluster.root / "n1" / "app.db"
+    subprocess.run(["sqlite3", path, f"PRAGMA page_size = 1024; CREATE TABLE {TABLE};"
+                    f"INSERT INTO t SELECT {ROW.format(id='value')} FROM generate_series(1, 500);"], check=True)
+    cluster.open("n1")
+    said = cluster.run("n1", f"ATTACH 'file:n1/second.db?vfs=dqlite' AS second; CREATE TABLE second.{TABLE};"
+                             "INSERT INTO second.t SELECT * FROM main.t;")
+    assert not said, said
+    write_rows(cluster, "n1", 501, 510)
+    kill_all(cluster)
+    return [510]
+
+
+def alone_in_large(cluster, _):
+    begin(cluster, "n1")
+    write_rows(cluster, "n1", 1, 40)
+    kill_in_large(cluster, "n1")
+    return [40]
+
+
+def alone_in_checkpoint(cluster, _):
+    """Killed when the journal was whole, and pages were on their way into the file."""
+    begin(cluster, "n1")
+    write_rows(cluster, "n1", 1, 20)
+    assert not cluster.run("n1", LARGE)
+    assert cluster.run("n1", "SELECT dqlite_checkpoint() ->> 'index' > 0;") == ["1"]
+    write_rows(cluster, "n1", 21, 40)
+    assert not cluster.run("n1", "UPDATE large SET x = (SELECT randomblob(3600)) WHERE id <= 1000;")
+    file = cluster.root / "n1" / "app.db"
+    before = file.stat().st_mtime_ns
+    cluster.shells["n1"].send("SELECT dqlite_checkpoint();")
+    while file.stat().st_mtime_ns == before:
+        pass
+    kill_all(cluster)
+    journal = cluster.root / "n1" / "app.db-journal"
+    assert journal.exists() and journal.stat().st_size > 1 << 20, "killed too late: try again"
+    return [40]
+
+
+def three_ended(cluster, addresses):
+    begin_three(cluster, addresses)
+    write_rows(cluster, "n1", 21, 40)
+    for name in reversed(NAMES):
+        cluster.quit(name)
+    return [40]
+
+
+def three_killed(cluster, addresses):
+    """The last row is in the leader's log only: it may be found or not, and on all nodes alike."""
+    begin_three(cluster, addresses)
+    write_rows(cluster, "n1", 21, 40)
+    for name in NAMES[1:]:
+        cluster.shells[name].hold()
+    before = written(cluster, "n1")
+    values = ROW.format(id=41)
+    cluster.shells["n1"].send(
+        f"BEGIN; INSERT INTO main.t VALUES({values}); INSERT INTO second.t VALUES({values}); COMMIT;")
+    wait_until(lambda: written(cluster, "n1") > before, "the row in the leader's log")
+    time.sleep(0.05)  # for its sync; the state is a valid one without it, too
+    kill_all(cluster)
+    return [40, 41]
+
+
+def three_in_large(cluster, addresses):
+    begin_three(cluster, addresses)
+    write_rows(cluster, "n1", 21, 40)
+    kill_in_large(cluster, "n2")
+    return [40]
+
+
+STATES = (alone_ended, alone_killed, alone_adopted, alone_in_large, alone_in_checkpoint, three_ended, three_killed,
+          three_in_large)
+
+
+def describe(archive, addresses, extension, scratch):
+    """What the release itself finds there, in a copy."""
+    with tempfile.TemporaryDirectory(dir=scratch) as root:
+        unpack(archive, root)
+        cluster = start(root, extension, scratch)
+        try:
+            for name in addresses:
+                said = cluster.open(name)
+                assert not said, said
+            leader = cluster.wait_leader(list(addresses))
+            found = {file: checksum for file, (_, checksum) in databases(cluster, leader).items()}
+            if archive.name.split(".")[0].endswith("in_large"):
+                assert cluster.run(leader, "SELECT count(*) FROM large;") == ["0"], "killed too late: try again"
+            return {"checksums": found, "facts": {name: facts(cluster, name) for name in addresses}}
+        finally:
+            cluster.end()
+
+
+def main():
+    commit = sys.argv[1]
+    if len(sys.argv) > 2:
+        extension = sys.argv[2]
+    else:
+        extension = subprocess.run([HERE / "build", commit], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    folder = HERE / commit
+    folder.mkdir(exist_ok=True)
+    described = {}
+    with tempfile.TemporaryDirectory() as scratch:
+        for number, state in enumerate(STATES, 1):
+            name = state.__name__
+            # Addresses of their own, since members find each other at those that they had.
+            addresses = {node: f"127.19.{number}.{node[1]}:9001" if name.startswith("three") else None
+                         for node in (NAMES if name.startswith("three") else NAMES[:1])}
+            with tempfile.TemporaryDirectory(dir=scratch) as root:
+                cluster = start(root, extension, scratch)
+                try:
+                    rows = state(cluster, addresses)
+                finally:
+                    cluster.end()
+                archive = folder / f"{name}.tar.xz"
+                pack(root, addresses, archive)
+            described[name] = {"addresses": addresses, "rows": rows, **describe(archive, addresses, extension, scratch)}
+            if len(rows) > 1:
+                del described[name]["checksums"]  # they depend on the row that is in doubt
+            print(f"{name}: {archive.stat().st_size} bytes", flush=True)
+    (folder / "states.json").write_text(json.dumps(described, indent=1) + "\n")
+
+
+if __name__ == "__main__":
+    main()
