@@ -13,5 +13,6 @@ case ${1:-} in
   *) fail "unknown option $1: only --keep is known" ;;
 esac
 install_missing "${packages[@]}"
-build build dqlite
+echo "Building the library, which takes minutes the first time"
+build build dqlite dqlite_preload dqlite-run  # all that `cmake --install` copies
 exec "$PYTHON" "$ROOT/examples/demonstration.py" "$@"

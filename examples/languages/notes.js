@@ -1,18 +1,18 @@
-// A node of a cluster in Node.js, with the module sqlite3:  node notes.js build/dqlite.so URI [TEXT]
+// A node of a cluster in Node.js, with the module sqlite3:
+//
+//   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... node notes.js [TEXT]
 
 const sqlite3 = require('sqlite3')
+const { load } = require('sqlite-quorum')
 
-const [extension, uri, text] = process.argv.slice(2)
-const flags = sqlite3.OPEN_READWRITE | sqlite3.OPEN_CREATE | sqlite3.OPEN_URI
+const text = process.argv[2]
 
 function fail (error) {
   if (error) throw error
 }
 
-const loader = new sqlite3.Database(':memory:', fail)
-loader.loadExtension(extension, error => {
-  fail(error)
-  const database = new sqlite3.Database(uri, flags, fail) // the extension stays loaded: the URI is all there is to it
+load(new sqlite3.Database(':memory:', fail)).then(() => {
+  const database = new sqlite3.Database(process.env.DQLITE_DATABASE, fail)
   database.serialize(() => {
     // On the leader, from any node.
     if (text) database.get("SELECT dqlite_exec('INSERT INTO note(text) VALUES(?)', ?)", text, fail)

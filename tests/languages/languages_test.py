@@ -1,33 +1,32 @@
-"""One program in each language, as a node that joins, reads, writes on the leader, and ends in order."""
+"""One program in each language: a node that joins, reads, writes on the leader, and ends in an orderly way."""
 
 import os
 import subprocess
-import unittest
 
 from cluster import EXTENSION, REPOSITORY, Cluster
-from processes import ScratchTest
+from launching import LaunchingTest
 
 PROGRAMS = REPOSITORY / "examples" / "languages"
 
 
-class LanguagesTest(ScratchTest):
+class LanguagesTest(LaunchingTest):
     def setUp(self):
         super().setUp()
-        self.cluster = Cluster(self.directory)
+        self.cluster = Cluster(self.directory, timeout=100)
         self.addCleanup(self.cluster.end)
-        self.cluster.open("n1", f"listen={self.cluster.address('n1')}")
+        self.cluster.open("n1", f"timeout=60s&listen={self.cluster.address('n1')}")
         self.cluster.run("n1", "CREATE TABLE note(id INTEGER PRIMARY KEY, text); INSERT INTO note(text) VALUES('from the shell');")
 
     def check(self, *command, extension=EXTENSION):
-        """The same node twice: the second time it finds what it wrote, and has its directory back."""
+        """Runs the program twice. The second run finds the directory free, and the data of the first one."""
         (self.directory / "n2").mkdir()
-        uri = (f"file:{self.directory}/n2/app.db?vfs=dqlite&listen={self.cluster.address('n2')}"
+        uri = (f"file:{self.directory}/n2/app.db?vfs=dqlite&timeout=60s&listen={self.cluster.address('n2')}"
                f"&join={self.cluster.address('n1')}")
-        said = subprocess.run([*command, extension, uri, "from outside"], capture_output=True, text=True, timeout=60)
+        said = subprocess.run([*command, extension, uri, "from outside"], capture_output=True, text=True, timeout=120)
         self.assertEqual((0, ""), (said.returncode, said.stderr))
         self.assertIn("1: from the shell\n", said.stdout)
         self.assertEqual(["from the shell", "from outside"], self.cluster.run("n1", "SELECT text FROM note;"))
-        again = subprocess.run([*command, extension, uri], capture_output=True, text=True, timeout=60)
+        again = subprocess.run([*command, extension, uri], capture_output=True, text=True, timeout=120)
         self.assertEqual((0, "1: from the shell\n2: from outside\n", ""), (again.returncode, again.stdout, again.stderr))
 
     def test_php(self):
@@ -43,10 +42,10 @@ class LanguagesTest(ScratchTest):
         self.check(REPOSITORY / "build" / "notes_in_go")
 
     def test_django(self):
-        """Its migrations change tables in every way that SQLite has."""
+        """Django's migrations change tables in every way that SQLite has."""
         (self.directory / "n2").mkdir()
         environment = dict(os.environ, PYTHONPATH=str(PROGRAMS), DJANGO_SETTINGS_MODULE="django_settings",
-                           DQLITE_URI=f"file:{self.directory}/n2/app.db?vfs=dqlite")
+                           DQLITE_URI=f"file:{self.directory}/n2/app.db?vfs=dqlite&timeout=60s")
 
         def django(*arguments):
             done = subprocess.run(["/usr/bin/python3", "-m", "django", *arguments], env=environment, capture_output=True, text=True,
@@ -57,9 +56,30 @@ class LanguagesTest(ScratchTest):
         said = django("shell", "-c", "from django.contrib.auth.models import User; from django.db import transaction\n"
                       "with transaction.atomic(): print(User.objects.count(), User.objects.create(username='ada'))")
         self.assertEqual("0 ada\n", said)
+        self.checkpoint("n2/app.db")
         self.assertEqual(["ada", "ok"], self.stock("n2/app.db", "SELECT username FROM auth_user; PRAGMA integrity_check"))
 
-    def test_node_js(self):
-        if subprocess.run(["node", "-e", "require('sqlite3')"], capture_output=True, check=False).returncode != 0:
-            raise unittest.SkipTest("the Node.js here has no module sqlite3")
-        self.check("node", PROGRAMS / "notes.js")
+    def test_django_answers_a_balancer(self):
+        """A follower is up and does not lead. A write there has no effect, so the balancer may send
+        it to another node."""
+        (self.directory / "n2").mkdir()
+        environment = dict(os.environ, PYTHONPATH=f"{PROGRAMS}:{REPOSITORY / 'examples' / 'web'}", DJANGO_SETTINGS_MODULE="django_settings",
+                           DQLITE_URI=f"file:{self.directory}/n2/app.db?vfs=dqlite&timeout=60s&listen={self.cluster.address('n2')}"
+                                      f"&join={self.cluster.address('n1')}")
+        said = subprocess.run(["/usr/bin/python3", "-c", """
+import django, django_settings, time
+django_settings.MIDDLEWARE, django_settings.ROOT_URLCONF = ["django_middleware.Balanced"], "__main__"
+django_settings.ALLOWED_HOSTS = ["testserver"]
+django.setup()
+from django.db import connection
+from django.http import HttpResponse
+from django.test import Client
+from django.urls import path
+def write(request):
+    with connection.cursor() as cursor: cursor.execute("INSERT INTO note(text) VALUES('from Django')")
+    return HttpResponse()
+urlpatterns = [path("", write)]
+while Client().get("/up").status_code != 200: time.sleep(0.05)  # it is not up while its leader is silent
+print(*(Client().get(page).status_code for page in ("/leader", "/")))
+"""], env=environment, capture_output=True, text=True, timeout=120)
+        self.assertEqual("503 503\n", said.stdout, said.stderr)

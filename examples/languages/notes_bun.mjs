@@ -1,0 +1,16 @@
+// A node of a cluster in Bun:
+//
+//   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... bun notes_bun.mjs [TEXT]
+
+import { Database } from 'bun:sqlite'
+import { load } from 'sqlite-quorum'
+
+const text = process.argv[2]
+
+load(new Database(':memory:')) // for the whole process
+const database = new Database(process.env.DQLITE_DATABASE)
+// On the leader, from any node.
+if (text) database.prepare("SELECT dqlite_exec('INSERT INTO note(text) VALUES(?)', ?)").all(text)
+for (const note of database.prepare('SELECT id, text FROM note ORDER BY id').all()) {
+  console.log(`${note.id}: ${note.text}`)
+}

@@ -1,0 +1,9 @@
+# From the root folder, after examples/cluster.sh has built the library:
+#
+#   docker build -t notes -f examples/web/Dockerfile .
+FROM debian:12
+RUN apt-get update && apt-get install -y --no-install-recommends gunicorn && rm -rf /var/lib/apt/lists/*
+COPY build/dqlite.so /usr/lib/
+COPY examples/web/app.py /app/
+WORKDIR /app
+CMD ["gunicorn", "--threads", "8", "--bind", "0.0.0.0:8000", "app"]

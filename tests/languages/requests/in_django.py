@@ -1,0 +1,46 @@
+"""Requests through Django:  DQLITE_URI=URI DJANGO_SETTINGS_MODULE=django_settings in_django.py own|same"""
+
+import sys
+from collections.abc import Callable
+
+import django
+from django.db import OperationalError, connection, models, transaction
+
+import load
+
+django.setup()
+
+
+class Page(models.Model):
+    hits = models.IntegerField(default=0)
+    body = models.TextField()
+
+    class Meta:
+        app_label = "requests"
+        db_table = "page"
+
+
+class Server:
+    def __init__(self, work: Callable[[], None]):
+        self.work = work
+        connection.ensure_connection()
+
+    def increment(self, key: int) -> None:
+        with transaction.atomic():
+            page = Page.objects.get(pk=key)
+            self.work()
+            page.hits += 1
+            page.save()
+
+    def append(self) -> None:
+        with transaction.atomic():
+            Page.objects.create(body=load.BODY)
+
+    def close(self) -> None:
+        connection.close()
+
+
+with connection.schema_editor() as editor:
+    editor.create_model(Page)
+Page.objects.bulk_create(Page(body=load.BODY) for _ in range(load.ROWS))
+load.serve(Server, OperationalError, sys.argv[1])

@@ -1,0 +1,27 @@
+"""The npm package, installed into an empty folder."""
+
+import shutil
+
+from installed import HERE, NODE, NPM_PACKAGE, TOOLS, InstalledTest, long_run, with_module
+
+
+class NpmTest(InstalledTest):
+    def setUp(self):
+        super().setUp()
+        self.npm_install(NPM_PACKAGE)
+
+    def test_main_job_as_an_es_module(self):
+        self.check_main_job(with_module(NODE, "--no-warnings", "node.mjs"))
+        self.check_launcher("node_modules/.bin/dqlite-run")
+
+    def test_the_api_as_commonjs(self):
+        self.assertEqual("done\n", self.output(NODE, shutil.copy(HERE / "api.cjs", self.directory)))
+
+    @long_run
+    def test_the_api_in_bun(self):
+        self.assertEqual("done\n", self.output(TOOLS / ".bin" / "bun", shutil.copy(HERE / "api.cjs", self.directory)))
+
+    @long_run
+    def test_types_of_both_kinds_of_module(self):
+        files = [shutil.copy(HERE / "types.ts", self.directory / name) for name in ("types.mts", "types.cts")]
+        self.output(TOOLS / ".bin" / "tsc", "--strict", "--noEmit", "--module", "node16", "--typeRoots", TOOLS / "@types", *files)

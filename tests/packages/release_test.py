@@ -1,0 +1,58 @@
+"""The files of packaging/build.sh as a whole, and those for arm64 under qemu."""
+
+import platform
+import subprocess
+
+from cluster import REPOSITORY
+from installed import PACKAGES, VERSION, InstalledTest, long_run, with_module
+
+WITH_ARCHIVE = ["bash", "-c", 'source "$0/tests/lib/setup.sh" && source "$0/packaging/debian/archive.sh" && "$@"', REPOSITORY]
+
+
+class TarballTest(InstalledTest):
+    def test_it_has_the_library_alone(self):
+        self.assertEqual("dqlite.so\n", self.output("tar", "xvf", PACKAGES / f"sqlite-quorum-{VERSION}-linux-{platform.machine()}.tar.gz"))
+        self.assertEqual(f"{VERSION}\n", self.output("sqlite3", ":memory:", ".load ./dqlite", "SELECT dqlite_version()"))
+        self.assertNotIn(".symtab", self.output("readelf", "--sections", "dqlite.so"))
+
+
+@long_run
+class ReleaseTest(InstalledTest):
+    LONGEST_S = 1800
+
+    def setUp(self):
+        super().setUp()
+        if subprocess.run([*WITH_ARCHIVE, "debian_archive"], capture_output=True).returncode != 0:
+            self.skipTest("apt has no archive of Debian 12 here")
+        (self.directory / "notes.txt").touch()
+        self.output(REPOSITORY / "packaging/build.sh", ".")
+
+    def emulator(self, release, package):
+        """Unpacks the package for arm64 into the folder arm64, and returns the prefix of commands."""
+        root = self.directory / "arm64"
+        done = subprocess.run([*WITH_ARCHIVE, "unpack_packages", root, release, "arm64", package], capture_output=True, text=True)
+        if "does not have a Release file" in done.stderr:
+            self.skipTest(f"the archive does not serve {release}")
+        self.assertEqual(0, done.returncode, done.stderr)
+        return ["qemu-aarch64", "-L", root, "-E", "LD_BIND_NOW=1"]
+
+    def test_it_adds_each_package_for_each_processor_to_the_folder(self):
+        expected = {"notes.txt", f"sqlite-quorum-{VERSION}.tgz", f"sqlite-quorum-{VERSION}-licenses.txt"}
+        in_npm_package = self.output("tar", "tf", f"sqlite-quorum-{VERSION}.tgz")
+        for processor, in_debian, in_node in (("x86_64", "amd64", "x64"), ("aarch64", "arm64", "arm64")):
+            expected |= {f"sqlite-quorum-{VERSION}-linux-{processor}.tar.gz", f"sqlite-quorum_{VERSION}_{in_debian}.deb",
+                         f"sqlite_quorum-{VERSION}-py3-none-manylinux_2_31_{processor}.whl"}
+            self.assertIn(f"linux-{in_node}/dqlite.so", in_npm_package)
+        self.assertEqual(expected, {file.name for file in self.directory.iterdir()})
+
+    def test_main_job_on_arm64(self):
+        qemu = self.emulator("bookworm", "python3")
+        self.pip_install("--platform", "manylinux_2_31_aarch64", "--no-deps", "--find-links", ".", "sqlite-quorum")
+        self.check_main_job(with_module(*qemu, "arm64/usr/bin/python3", "node.py"))
+
+    def test_glibc_2_31_of_arm64_loads_all_binaries(self):
+        """Debian 11's SQLite is too old for more: the sentence that says so comes from inside dqlite.so."""
+        qemu = self.emulator("bullseye", "libsqlite3-0")
+        self.output("dpkg-deb", "--extract", f"sqlite-quorum_{VERSION}_arm64.deb", "arm64")
+        said = self.output(*qemu, "-E", "LD_PRELOAD=dqlite-preload.so", "arm64/usr/bin/dqlite-run", "--database", "app.db", code=1)
+        self.assertRegex(said, r"\Adqlite-run: .*needs SQLite 3.35 or later")

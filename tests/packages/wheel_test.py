@@ -1,0 +1,60 @@
+"""The wheel, installed into an empty folder."""
+
+import re
+import zipfile
+
+from cluster import REPOSITORY
+from installed import WHEEL, InstalledTest, long_run, with_module
+from processes import PYTHON
+
+
+class WheelTest(InstalledTest):
+    def test_main_job(self):
+        self.pip_install(WHEEL)
+        self.check_main_job(with_module(PYTHON, "node.py"))
+        self.check_launcher("site/bin/dqlite-run")
+
+    @long_run
+    def test_types(self):
+        self.pip_install(WHEEL)
+        said = self.output("mypy", "--strict", "-c", "import sqlite_quorum; reveal_type(sqlite_quorum.connect('a', join=['b'], weight=1))")
+        self.assertRegex(said, r'Revealed type is "sqlite3\..*Connection"')
+
+
+class ModuleTest(InstalledTest):
+    def python(self, text, *arguments):
+        with zipfile.ZipFile(WHEEL) as wheel:
+            wheel.extractall(self.directory)
+        return self.output(PYTHON, "-c", "import os, sqlite3, sys, sqlite_quorum\n" + text, *arguments)
+
+    def test_a_python_that_cannot_load_extensions(self):
+        """A stand-in for Pythons as pyenv builds them: their connections lack the two methods."""
+        self.python("""
+import functools
+class Plain(sqlite3.Connection):
+    enable_load_extension = load_extension = property()
+sqlite3.connect = functools.partial(sqlite3.connect, factory=Plain)
+sqlite_quorum.connect("app.db", commit_timeout="100s").execute("CREATE TABLE t(x)")
+""")
+        self.assertTrue((self.directory / "dqlite-node").is_dir())
+
+    def test_names_and_values_reach_the_library_as_they_are(self):
+        said = self.python("""
+sqlite_quorum.connect("/" + os.path.abspath("a ?#%41&.db"), commit_timeout=" 100s ", failure_domain="rack").execute("CREATE TABLE t(x)")
+try: sqlite_quorum.connect("app\\0.db")
+except ValueError as error: print(error)
+""")
+        self.assertTrue((self.directory / "a ?#%41&.db").is_file())
+        self.assertIn("null byte", said)
+
+    def test_connect_hands_on_each_parameter_and_says_why_it_is_refused(self):
+        table = (REPOSITORY / "vfs/sqlite/parameter_names.h").read_text().partition("kParameterNames")[2].partition(";")[0]
+        names = re.findall(r'"(\w+)"', table)
+        names.remove("timeout")  # is that of sqlite3.connect()
+        names.remove("failure_domain")  # has no wrong value
+        said = self.python("""
+for name in sys.argv[1:]:
+    try: sqlite_quorum.connect("app.db", **{name: "[no good"})
+    except sqlite3.OperationalError as error: print(name if "[no good" in str(error) else error, error.sqlite_errorname)
+""", *names)
+        self.assertEqual([f"{name} SQLITE_CANTOPEN" for name in names], said.splitlines())
