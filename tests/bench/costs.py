@@ -1,4 +1,4 @@
-"""What a system spends: processor time, and what its nodes send to each other."""
+"""Measures what a system spends: processor time, and what its nodes send to each other."""
 
 import os
 import pathlib
@@ -9,7 +9,7 @@ import typing
 
 class Spent(typing.NamedTuple):
     processor_us: float
-    messages: float  # TCP segments with data
+    messages: float  # number of TCP segments with data
     sent_bytes: float
     syncs: float
 
@@ -21,7 +21,8 @@ class Spent(typing.NamedTuple):
 
 
 def spent(subject):
-    """So far. The processor time is that of clients too, since the extension has none to leave out."""
+    """Returns the costs so far. The processor time includes that of clients, since clients of the extension
+    run in its nodes."""
     ticks = 0
     for process in subject.processes():
         fields = pathlib.Path(f"/proc/{process.pid()}/stat").read_text().rpartition(")")[2].split()
@@ -30,7 +31,7 @@ def spent(subject):
 
 
 def _traffic(subject):
-    """Segments and bytes from node to node, over connections that are open."""
+    """Returns segments and bytes that the nodes sent to each other over connections that are still open."""
     nodes = {node.pid() for node in subject.nodes}
     listing = subprocess.run(["ss", "-tinpHO", "state", "established"], check=True, capture_output=True, text=True).stdout
     sockets = [(line.split()[2], line.split()[3], int(owner[1]), line) for line in listing.splitlines()

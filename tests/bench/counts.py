@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""What a commit costs in counts that are the same on every machine: syncs, messages, bytes of the log and instructions.
+"""Counts what a commit costs, in units that are the same on every machine: syncs, messages, bytes of the log
+and instructions.
 
-So a slower commit path shows as a failed check, where times would tell of the machine. Other work of the nodes, such as heartbeats and
-checkpoints, is in the counts of three nodes too; it is least in the best of several batches, which is what is judged. Instructions are
-those of a unit test, tests/vfs/allocations_test.cc, which checks what a commit allocates as well. The last line is
-'N passed, N failed'.
+So a slower commit path fails a check, while times would depend on the machine. The counts of three nodes include
+other work, such as heartbeats and checkpoints; so several batches are run, and the best one is judged. The
+instructions are those of a unit test, tests/vfs/allocations_test.cc, which also limits the allocations of a commit.
+The last line is 'N passed, N failed'.
 """
 
 import re
@@ -16,7 +17,7 @@ from subjects import INSERT, Extension
 
 BATCHES = 10
 SECONDS = 0.1
-# By how many write at a time: the most for each transaction, with some room above what is measured.
+# Limits for each transaction by the number of concurrent writers, a little above the measured values.
 LIMITS = {1: {"syncs of the leader": 1.1, "messages of all nodes": 5, "bytes in the log": 270},
           16: {"syncs of the leader": 0.4, "messages of all nodes": 1.5, "bytes in the log": 270}}
 
@@ -29,7 +30,7 @@ def counters(cluster):
 
 
 def batch(cluster, writers):
-    """The counts of one transaction."""
+    """Runs one batch, and returns the counts for each transaction."""
     rows = "sql SELECT count(*) FROM t"
     counted, before = int(cluster.driver.ask(rows)), counters(cluster)
     cluster.load(SECONDS, (writers, INSERT, 100))
@@ -38,8 +39,9 @@ def batch(cluster, writers):
 
 
 def instructions():
-    """Thousands, of SQLite and the extension on the application's thread, for one commit of the unit test's hundred."""
-    # Or callgrind counts each byte that libc copies in one instruction, on processors that have it.
+    """Returns thousands of instructions of SQLite and the extension on the application's thread, for each commit
+    of the unit test."""
+    # Otherwise callgrind counts one instruction for each byte that libc copies, on processors with fast string copies.
     plain_copies = "glibc.cpu.x86_rep_stosb_threshold=1000000000:glibc.cpu.x86_rep_movsb_threshold=1000000000"
     said = subprocess.run(["valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null", "--collect-atstart=no",
                            "--toggle-collect=sqlite3_step", REPOSITORY / "build" / "tests" / "test_vfs",

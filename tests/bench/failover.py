@@ -1,7 +1,8 @@
-"""How long a cluster of three is without a leader that takes writes: after kill -9 of the leader, and after its orderly end.
+"""Measures how long a cluster of three has no leader that takes writes: after kill -9 of the leader, and
+after its orderly end.
 
-Real processes on the loopback, with default settings. Both survivors try to write every 5 ms; what counts is the first COMMIT that
-returned OK. Before each round all three are caught up.
+Real processes on the loopback, with default settings. Both survivors try to write every 5 ms, and the first COMMIT
+that returns OK counts. All three nodes have caught up before each round.
 """
 
 import argparse
@@ -27,17 +28,17 @@ class Cluster:
         return wait_until(lambda: next((name for name in self.nodes if self.nodes[name].ask(LEADS) == "1"), None), "a leader")
 
     def settle(self):
-        """Everybody is up and has everything."""
+        """Starts missing nodes, and waits until all have the same data."""
         for name in self.names:
             if name not in self.nodes:
                 self.nodes[name] = start_node(self.root, name)
         self.nodes[self.leader()].ask("insert 10")
         wait_until(lambda: len({node.ask(LAST) for node in self.nodes.values()}) == 1, "all members to catch up")
-        # Not the moment behind a heartbeat every time.
+        # The leader ends at another time after its last heartbeat in each round.
         time.sleep(time.monotonic() % 0.2)
 
     def lose_leader(self, how):
-        """`how` ends it. Returns the milliseconds from there to the next COMMIT."""
+        """Ends the leader by calling `how`. Returns the milliseconds from then to the next COMMIT."""
         lost = self.nodes.pop(self.leader())
         began = time.monotonic()
         how(lost)
@@ -59,7 +60,7 @@ class Cluster:
 
 
 def rank(values, part):
-    """Nearest rank: of 50 values the 99th percentile is the largest."""
+    """Returns a percentile by nearest rank: the 99th of 50 values is the largest one."""
     return sorted(values)[max(0, math.ceil(part * len(values)) - 1)]
 
 
@@ -69,7 +70,7 @@ def show(title, values):
 
 
 def measure_pauses(cluster, rounds, pause_ms):
-    """Every node in turn is stopped for a while. Returns how many of these led to a new term."""
+    """Pauses the nodes in turn. Returns how many of these pauses led to a new term."""
     changes = 0
     for number in range(rounds):
         cluster.settle()
@@ -79,7 +80,7 @@ def measure_pauses(cluster, rounds, pause_ms):
         cluster.nodes[name].signal(signal.SIGSTOP)
         time.sleep(pause_ms / 1000)
         cluster.nodes[name].signal(signal.SIGCONT)
-        time.sleep(1)  # an election that the pause has set going is decided by then
+        time.sleep(1)  # an election that the pause has caused is over then
         changes += cluster.nodes[cluster.leader()].ask(TERM) != before
     return changes
 

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Measures how long three nodes are without a leader after one is killed, and after one has ended in order. Builds
-# first. See README.md here.
+# Measures how long three nodes have no leader after the leader is killed, and after it has ended in an orderly way.
+# Builds first. See README.md here.
 #
 #   tests/bench/failover.sh [--rounds 50] [--pauses 30 --pause-ms 100] [--directory DIR]
 set -eu

@@ -1,6 +1,6 @@
-"""A network of its own for a node that is far away, behind a link that holds every packet back.
+"""A network namespace for a node that is far away, behind a link that delays every packet.
 
-The link is two ends of a tunnel with this process between them, so it needs nothing of the kernel but /dev/net/tun.
+The link is a tunnel with this process in the middle. It needs nothing of the kernel but /dev/net/tun.
 """
 
 import collections
@@ -26,7 +26,7 @@ class FarNetwork:
     def __init__(self, round_trip_ms):
         self._delay = round_trip_ms / 2000
         holder = Process("unshare", "--net", "sh", "-c", "echo ready; exec cat")
-        # What a command line begins with to run there.
+        # Command prefix that runs a program in this network.
         self.enter = ("nsenter", f"--net=/proc/{holder.pid()}/ns/net")
         ends = [self._tunnel("here0"), self._tunnel("there0")]
         run("ip", "link", "set", "there0", "netns", holder.pid())
@@ -43,7 +43,7 @@ class FarNetwork:
         return end
 
     def _carry(self, here, there):
-        with contextlib.suppress(OSError):  # until the network over there has ended
+        with contextlib.suppress(OSError):  # until the network over there is gone
             self._carry_packets(here, there)
 
     def _carry_packets(self, here, there):

@@ -24,7 +24,7 @@ void must(bool good, const char* what) {
   std::_Exit(1);
 }
 
-// A connected pair over TCP with TCP_NODELAY.
+// Connects two sockets over TCP, with TCP_NODELAY.
 void connect_pair(int& here, int& there) {
   int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   sockaddr_in address{};
@@ -43,7 +43,7 @@ void connect_pair(int& here, int& there) {
   for (int one : {here, there}) setsockopt(one, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 }
 
-// False at the end of the stream.
+// Returns false at the end of the stream.
 bool receive_all(int socket, std::vector<char>& buffer) {
   return recv(socket, buffer.data(), buffer.size(), MSG_WAITALL) == static_cast<ssize_t>(buffer.size());
 }

@@ -1,12 +1,12 @@
-// What no replicated commit can go below: bytes to the disk and two round trips on the loopback.
+// Measures the lower bound of a replicated commit: one synced write, and two round trips on the loopback.
 #pragma once
 
 #include <string>
 
 namespace dqlite::bench {
 
-// Median microseconds of: `size_bytes` appended to a zero-filled file in `directory` and synced, then two round trips of as many
-// bytes over TCP to another thread, one after the other.
+// Returns the median of many runs, in microseconds. Each run writes `size_bytes` into a zero-filled file in
+// `directory` and syncs it, then sends as many bytes over TCP to another thread and back, twice.
 double measure_floor(const std::string& directory, int size_bytes);
 
 }  // namespace dqlite::bench

@@ -1,4 +1,4 @@
-"""One transaction of many megabytes on three nodes: how long it takes, and the largest resident memory of each node on the way.
+"""Measures one transaction of many megabytes on three nodes: its time, and the largest resident memory of each node.
 
 Real processes on the loopback, with default settings, and rows that do not compress.
 """
@@ -14,7 +14,7 @@ NAMES = ["n1", "n2", "n3"]
 
 
 def status_field(node, field):
-    """In MiB."""
+    """Returns a field of /proc/PID/status, in MiB."""
     for line in pathlib.Path(f"/proc/{node.pid()}/status").read_text().splitlines():
         if line.startswith(field + ":"):
             return int(line.split()[1]) / 1024

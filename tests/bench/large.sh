@@ -1,6 +1,5 @@
 #!/bin/bash
-# Measures what one large transaction takes on three nodes: time, and the memory of each. Builds first. See README.md
-# here.
+# Measures time and memory of one large transaction on three nodes. Builds first. See README.md here.
 #
 #   tests/bench/large.sh [--mb 600] [--directory DIR]
 set -eu

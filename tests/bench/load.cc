@@ -14,14 +14,14 @@
 #include <thread>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "tests/bench/sql.h"
 
 namespace dqlite::bench {
 namespace {
 
-using Clock = std::chrono::steady_clock;
-
-// Before another attempt. Without one a thread that is refused takes the processor from the one that it waits for.
+// Longest pause before another attempt. Without a pause a refused thread takes the processor from the one
+// that it waits for.
 constexpr int kLongestPauseUs = 1000;
 
 struct Figures {
@@ -44,7 +44,7 @@ std::vector<std::string> split(const std::string& text, char separator) {
   return parts;
 }
 
-// One thread's connection and its transaction. Used by that thread alone.
+// The connection and the transaction of one thread, which alone uses them.
 class Worker {
  public:
   Worker(const std::string& uri, const Group& group, int64_t keys, size_t seed)
@@ -52,7 +52,8 @@ class Worker {
     for (const std::string& text : split(group.statements, ';')) {
       size_t begin = text.find_first_not_of(' ');
       int times = std::max(1, std::atoi(text.c_str() + begin));
-      steps_.push_back({prepare(db_, text.substr(text.find_first_not_of(" 0123456789"))), times});
+      const std::string statement = text.substr(text.find_first_not_of(" 0123456789"));
+      steps_.push_back({statement == "WORK" ? nullptr : prepare(db_, statement), times});
     }
   }
   ~Worker() {
@@ -65,6 +66,7 @@ class Worker {
   void work_until(Clock::time_point end, const std::atomic<bool>& is_over) {
     for (Clock::time_point begin = Clock::now(); begin < end && !is_over;) {
       int64_t refused = 0;
+      key_ = static_cast<int64_t>(random_() % static_cast<uint64_t>(keys_)) + 1;
       bool done = attempt();
       while (!done && Clock::now() < end) {
         refused++;
@@ -90,9 +92,13 @@ class Worker {
     int times;
   };
 
-  // The whole transaction; false if another writer was in the way.
+  // Runs the whole transaction. Returns false if another writer blocked it.
   bool attempt() {
     for (const Step& step : steps_) {
+      if (step.statement == nullptr) {
+        std::this_thread::sleep_for(std::chrono::milliseconds(step.times));
+        continue;
+      }
       for (int i = 0; i < step.times; i++) {
         bind(step.statement);
         int code = sqlite3_step(step.statement);
@@ -112,8 +118,8 @@ class Worker {
   void bind(sqlite3_stmt* statement) {
     int parameters = sqlite3_bind_parameter_count(statement);
     if (parameters == 0) return;
-    if (parameters == 2) sqlite3_bind_int64(statement, 2, static_cast<int64_t>(random_() % keys_) + 1);
-    // Not compressible, or systems that compress would be measured with nothing to carry.
+    if (parameters == 2) sqlite3_bind_int64(statement, 2, key_);
+    // The body must not be compressible, or systems that compress would have nothing to carry.
     for (size_t i = 0; i < body_.size(); i += sizeof(uint64_t)) {
       uint64_t word = random_();
       std::memcpy(&body_[i], &word, std::min(sizeof word, body_.size() - i));
@@ -123,6 +129,7 @@ class Worker {
 
   sqlite3* db_;
   int64_t keys_;
+  int64_t key_ = 1;
   std::mt19937_64 random_;
   std::vector<char> body_;
   std::vector<Step> steps_;

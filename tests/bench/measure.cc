@@ -1,12 +1,17 @@
-// One process of a benchmark: opens one database and does what it is told.
+// One process of a benchmark: opens one database and obeys commands.
 //
-//   measure EXTENSION URI        EXTENSION: path without .so, or '-' for stock SQLite
+//   measure EXTENSION URI        EXTENSION: the library's path without .so, or '-' for stock SQLite
 //
-// Commands on standard input, one answer line each: `sql TEXT` (the first column of the first row), `load ...` (see
-// load.h), `insert COUNT` (rows of 100 bytes, one transaction each), `floor DIRECTORY BYTES` (see floor.h), `memory` (resident
-// KiB), `write` (one row, tried every few milliseconds until it is committed here: the time then, in microseconds of the
-// machine's monotonic clock; the next line on standard input ends it with "0"). The first line it prints is the
-// milliseconds that opening and a first read took.
+// The first line of output is the time that opening and a first read took, in milliseconds. Commands arrive
+// on standard input, and each has one line as its answer:
+//   sql TEXT                 the first column of the first row
+//   load ...                 see load.h
+//   insert COUNT             inserts rows of 100 bytes, one transaction each
+//   floor DIRECTORY BYTES    see floor.h
+//   memory                   resident memory in KiB
+//   write                    tries to insert a row every few milliseconds until it is committed; returns that
+//                            moment in microseconds of the machine's monotonic clock, or 0 if another line of
+//                            input ended the attempts
 #include <poll.h>
 #include <unistd.h>
 
@@ -16,15 +21,15 @@
 #include <iostream>
 #include <sstream>
 
+#include "codec/base/clock.h"
 #include "tests/bench/floor.h"
 #include "tests/bench/load.h"
 #include "tests/bench/sql.h"
 
+using dqlite::Clock;
 using namespace dqlite::bench;
 
 namespace {
-
-using Clock = std::chrono::steady_clock;
 
 double microseconds_since(Clock::time_point start) {
   return std::chrono::duration<double, std::micro>(Clock::now() - start).count();
@@ -39,7 +44,7 @@ void insert(sqlite3* db, int count) {
   sqlite3_finalize(statement);
 }
 
-// For as long as nothing comes on standard input: whoever asked has its answer from another node then.
+// Tries until something arrives on standard input: another node has committed the row then.
 double write_as_soon_as_possible(sqlite3* db) {
   constexpr int kTryAgainMs = 5;
   sqlite3_busy_timeout(db, 0);
@@ -90,7 +95,7 @@ int main(int argc, char** argv) {
       std::cout << write_as_soon_as_possible(db);
     } else if (command == "memory") {
       std::cout << resident_kib();
-    } else if (command != "stop") {  // which ends a `write` or a `load`, and says nothing else
+    } else if (command != "stop") {  // `stop` ends a `write` or `load`, and has an empty answer
       std::cerr << "unknown command: " << line << std::endl;
       return 2;
     }

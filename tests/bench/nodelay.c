@@ -1,5 +1,5 @@
-/* Preloaded into nodes of dqlite, whose library leaves Nagle's algorithm on: a small message would wait for the
- * acknowledgement of the one before it. */
+/* Preloaded into nodes of Canonical's dqlite: switches Nagle's algorithm off, which that library leaves on. A small
+ * message would wait for the acknowledgement of the one before. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <netinet/in.h>
@@ -8,7 +8,7 @@
 
 static int without_delay(int socket_) {
   int on = 1;
-  if (socket_ >= 0) setsockopt(socket_, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on); /* fails for others than TCP */
+  if (socket_ >= 0) setsockopt(socket_, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on); /* fails unless it is a TCP socket */
   return socket_;
 }
 

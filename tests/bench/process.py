@@ -1,4 +1,4 @@
-"""The processes of a benchmark, and the directory that they work in."""
+"""The processes of a benchmark, and the directory in which they work."""
 
 import contextlib
 import os
@@ -18,7 +18,8 @@ TABLE = "CREATE TABLE t(id INTEGER PRIMARY KEY, body TEXT)"
 
 
 class Process:
-    """One that answers each line with a line. `first`: what it said when it was ready; `log`: it does not talk, but writes there."""
+    """A process that answers each line of input with one line. `first` is what it printed when it was ready. With
+    `log` it has no input, and its output goes to that file."""
 
     living = []
 
@@ -33,7 +34,7 @@ class Process:
         return self.read()
 
     def tell(self, command):
-        """The answer is read later."""
+        """Sends a command without waiting for the answer."""
         self._process.stdin.write(command + "\n")
         self._process.stdin.flush()
 
@@ -44,7 +45,7 @@ class Process:
         return line.rstrip("\n")
 
     def has_answer(self):
-        """Waits a moment for it."""
+        """Waits a moment for an answer. Returns true if there is one."""
         return bool(select.select([self._process.stdout], [], [], 0.001)[0])
 
     def pid(self):
@@ -54,15 +55,15 @@ class Process:
         self._process.send_signal(number)
 
     def close(self):
-        """Asks it to end in order, and does not wait."""
+        """Asks the process to end in an orderly way, and does not wait."""
         self._process.stdin.close()
 
     def strike(self):
-        """kill -9, and does not wait."""
+        """Sends SIGKILL, and does not wait."""
         self._process.kill()
 
     def forget(self):
-        """Of one that was told to end: waits until it has."""
+        """Waits until the process has ended, after it was told to."""
         self._process.wait()
         self.living.remove(self)
 
@@ -77,9 +78,9 @@ class Process:
 
 @contextlib.contextmanager
 def scratch(prefix, directory):
-    """A new directory, in `directory` or in build/; at the end it and every process are gone.
+    """Creates a directory in `directory` or in build/. At the end it is removed, and every process is killed.
 
-    Not in /tmp, which may be memory: then a sync costs nothing and the comparison says nothing.
+    The directory is not in /tmp, which may be in memory: syncs would cost nothing there.
     """
     exit_on_signals()
     root = pathlib.Path(tempfile.mkdtemp(prefix=prefix, dir=directory or REPOSITORY / "build"))
@@ -92,7 +93,7 @@ def scratch(prefix, directory):
 
 
 def start_measure(uri, stock=False, before=()):
-    """`before`: the beginning of the command line, such as one that enters a network namespace."""
+    """Starts `measure`. `before` is a command prefix, such as one that enters a network namespace."""
     return Process(*before, MEASURE, "-" if stock else EXTENSION.with_suffix(""), uri)
 
 
@@ -102,8 +103,10 @@ def start_node(root, name, parameters="", before=()):
 
 
 def start_cluster(root, names, far=None):
-    """Leader first, with a table `t`. `far`: the network (see far.py) that the last one is in."""
+    """Starts a cluster with a table `t`; the first node is the leader. `far` is the network (far.py) in which
+    the last node runs."""
     nodes = []
+    first = None
     for name in names:
         is_far = far and name == names[-1]
         address = f"{(far.there if is_far else far.here) if far else '127.0.0.1'}:{free_port()}"

@@ -1,4 +1,4 @@
-"""The table: a column for each system, and under the figures whether they are what is wanted."""
+"""The table of results: one column for each system, and below the figures whether they reach the target."""
 
 import statistics
 
@@ -13,7 +13,7 @@ def number(value):
 
 
 def spread(values):
-    """The median of the rounds, and the range."""
+    """Returns the median of all rounds, and their range."""
     middle = number(statistics.median(values))
     return middle if len(values) == 1 else f"{middle} ({number(min(values))} to {number(max(values))})"
 
@@ -30,12 +30,12 @@ class Table:
         print(f"\n{text}", flush=True)
 
     def line(self, label, values):
-        """`values`: by the name of the column, of each round."""
+        """Prints a row. `values` has the figures of all rounds by the name of the column."""
         cells = (spread(values[name]) if values.get(name) else "" for name in self._columns)
         print(f"  {label:{LABEL - 2}}" + "".join(f"{cell:>{COLUMN}}" for cell in cells), flush=True)
 
     def want(self, what, values, at_least=None, at_most=None):
-        """Judged by the median."""
+        """Compares the median with a target."""
         middle = statistics.median(values)
         met = middle >= at_least if at_most is None else middle <= at_most
         limit = f"at least {at_least:g}" if at_most is None else f"at most {at_most:g}"

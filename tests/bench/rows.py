@@ -1,14 +1,15 @@
-"""The rows of the table: what is measured, and what is wanted of it. Each function is one; `--only` takes its name.
+"""The rows of the table: what is measured, and the target for it. Each function is a row, and its docstring the title;
+`--only` takes the function's name.
 
-`bench.measure` gives, for each group of threads, the Figures of every round by the name of the system. A ratio is taken within a
-round, so that a slow moment of the machine is in both of its sides.
+`bench.measure` returns for each group of threads the Figures of all rounds by the name of the system. A ratio is
+computed within a round, so that a slow moment of the machine affects both sides.
 """
 
 from costs import spent
 from far import FarNetwork
 from process import Process, start_measure, start_node
-from subjects import (INSERT, ONE_INSERT_OF_A_THOUSAND, READ_THEN_WRITE, SELECT, THOUSAND_INSERTS, UPDATE, Clients, Dqlite, Etcd, Extension,
-                      Stock, WithoutOne)
+from subjects import (INSERT, ONE_INSERT_OF_A_THOUSAND, READ_THEN_WRITE, READ_WORK_WRITE, SELECT, THOUSAND_INSERTS, UPDATE,
+                      Clients, Dqlite, Etcd, Extension, Stock, WithoutOne)
 
 
 def column(figures, field):
@@ -41,7 +42,7 @@ def latency(bench, table):
     table.want("p50 beside SQLite's, which has one copy", ratios(p50, "extension", "SQLite"), at_most=3)
     table.want("p50 beside dqlite's", ratios(p50, "extension", "dqlite"), at_most=0.5)
     table.want("p50 beside etcd's", ratios(p50, "extension", "etcd"), at_most=0.75)
-    table.want("p50 beside sync and round trips", ratios(p50 | {"floor": floor}, "extension", "floor"), at_most=1.5)
+    table.want("p50 beside three syncs at once and two round trips", ratios(p50 | {"floor": shared}, "extension", "floor"), at_most=1.25)
 
 
 def writers(bench, table):
@@ -54,8 +55,8 @@ def writers(bench, table):
         table.line(f"{threads} at a time", rates[threads])
         table.line("  slowest commit / median", {name: [one.slowest / one.p50 for one in rounds] for name, rounds in figures.items()})
         if threads in (16, 32):
-            table.want("beside dqlite's", ratios(rates[threads], "extension", "dqlite"), at_least=20)
-            table.want("beside etcd's", ratios(rates[threads], "extension", "etcd"), at_least=1.5)
+            table.want("beside dqlite's", ratios(rates[threads], "extension", "dqlite"), at_least=25 if threads == 32 else 20)
+            table.want("beside etcd's", ratios(rates[threads], "extension", "etcd"), at_least=4 if threads == 32 else 1.5)
             table.want("beside SQLite's", ratios(rates[threads], "extension", "SQLite"), at_least=1)
         table.want("slowest commit / median", [one.slowest / one.p50 for one in figures["extension"]], at_most=20)
     for fewer, more in ((1, 2), (2, 4), (4, 8), (8, 16)):
@@ -87,6 +88,60 @@ def deferred(bench, table):
         table.line("  transactions/s with retries", rate)
         table.want("share, less SQLite's", [a - b for a, b in zip(share["extension"], share["SQLite"])], at_least=0)
         table.want("rate beside dqlite's", ratios(rate, "extension", "dqlite"), at_least=5)
+
+
+def read_first(bench, table):
+    """BEGIN; SELECT; work; UPDATE; COMMIT by all threads, of a row at random and of one that all want: transactions/s"""
+    for work in (0, 1, 20):
+        statements = READ_WORK_WRITE % work if work else READ_THEN_WRITE
+        for threads in (8, 32):
+            for place, text in (("at random", statements), ("one row", statements.replace("id = ?2", "id = 1 + 0 * ?2"))):
+                blind = []
+
+                def measure_blind():
+                    blind.append(bench.the(Extension).load(bench.seconds, (threads, UPDATE, 100))[0].rate)
+
+                is_like_blind = place == "at random" and work == 0
+                [figures] = bench.measure((threads, text, 100), of=(Extension, Stock), beside=measure_blind if is_like_blind else None)
+                rates, refused = column(figures, "rate"), column(figures, "refused")
+                table.line(f"{threads} threads, {work} ms of work, {place}", rates)
+                table.line("  refused attempts for one that is done", column(figures, "refused_for_each"))
+                fewer = [own / max(other, 1) for own, other in zip(refused["extension"], refused["SQLite"])]
+                table.want("refused attempts beside SQLite's", fewer, at_most=0.1)
+                if is_like_blind:
+                    table.want("beside blind updates", ratios(rates | {"blind": blind}, "extension", "blind"), at_least=0.9)
+                    table.want("beside SQLite's", ratios(rates, "extension", "SQLite"), at_least=1.2)
+                if place == "at random" and work == 20:
+                    table.want("transactions/s", rates["extension"], at_least=200)
+                    table.want("refused for one that is done", column(figures, "refused_for_each")["extension"], at_most=0.05)
+
+
+def read_first_beside_others(bench, table):
+    """4 threads that read first, beside 4 that insert, without and with 4 that read: per second"""
+    for others in ([(4, INSERT, 100)], [(4, INSERT, 100), (4, SELECT, 0)]):
+        for work in (0, 1, 20):
+            alone = []
+            groups = bench.measure((4, READ_WORK_WRITE % work if work else READ_THEN_WRITE, 100), *others, of=(Extension, Stock),
+                                   beside=lambda: alone.append(bench.the(Extension).load(bench.seconds, *others)[0].rate))
+            for what, figures in zip((f"read first, {work} ms of work", "  inserts", "  point SELECTs"), groups):
+                table.line(what, column(figures, "rate"))
+            table.want("inserts, beside those where nobody reads first",
+                       ratios(column(groups[1], "rate") | {"alone": alone}, "extension", "alone"), at_least=0.8)
+            table.want("refused attempts beside SQLite's", ratios(column(groups[0], "refused"), "extension", "SQLite"), at_most=0.1)
+
+
+def read_first_and_append(bench, table):
+    """BEGIN; SELECT; work; UPDATE; INSERT into one table that grows; COMMIT by all threads: transactions/s"""
+    for kind in (Extension, Stock):
+        bench.the(kind).driver.ask("sql CREATE TABLE log(id INTEGER PRIMARY KEY, body)")
+    for work in (20, 150):
+        statements = (READ_WORK_WRITE % work).replace("COMMIT", "INSERT INTO log(body) VALUES(?1); COMMIT")
+        for threads in (8, 32):
+            [figures] = bench.measure((threads, statements, 100), of=(Extension, Stock))
+            table.line(f"{threads} threads, {work} ms of work", column(figures, "rate"))
+            refused = column(figures, "refused_for_each")
+            table.line("  refused attempts for one that is done", refused)
+            table.want("those beside SQLite's", ratios(refused, "extension", "SQLite"), at_most=0.1)
 
 
 def sizes_of_rows(bench, table):
@@ -133,12 +188,13 @@ def bytes_written(bench, table):
     log, wire = {}, {}
     for kind in (Extension, Dqlite):
         subject = kind(bench.root / "indexed", "CREATE TABLE k(id INTEGER PRIMARY KEY, key, body)")
-        # A transaction of dqlite that needs a page again which its cache had no room for ends with SQLITE_IOERR_SHORT_READ.
+        # Canonical's dqlite fails with SQLITE_IOERR_SHORT_READ if a transaction needs a page that its cache has
+        # dropped.
         subject.driver.ask("sql PRAGMA cache_size = -1000000")
         for _ in range(10):
             subject.driver.ask(f"sql {numbers} INSERT INTO k(key, body) SELECT random(), randomblob(50) FROM n")
         subject.driver.ask("sql CREATE INDEX k_key ON k(key)")
-        # A new index has full pages, of which each INSERT would split some. One that has been in use is two thirds full.
+        # A new index has full pages, which many INSERTs would split. One that has been in use is two thirds full.
         for part in range(10):
             subject.driver.ask(f"sql DELETE FROM k WHERE id > {part * tenth} AND id <= {(part + 1) * tenth} AND id % 3 = 0")
         for name, text in (("INSERT", "INSERT INTO k(key, body) VALUES(random(), randomblob(50))"),
@@ -170,6 +226,7 @@ def costs(bench, table):
         for label, field in (("  messages between nodes", "messages"), ("  bytes between nodes", "sent_bytes")):
             table.line(label, column({name: costs_of[name] for name in ("extension", "dqlite", "etcd")}, field))
         if threads == 32:
+            table.want("processor time beside SQLite's", ratios(column(costs_of, "processor_us"), "extension", "SQLite"), at_most=1.6)
             table.want("syncs", column(costs_of, "syncs")["extension"], at_most=0.15)
 
 
@@ -235,5 +292,6 @@ def restart(bench, table):
     node.end()
 
 
-ROWS = {function.__name__: function for function in (latency, writers, clients, deferred, sizes_of_rows, selects, mixed, bytes_written, costs,
+ROWS = {function.__name__: function for function in (latency, writers, clients, deferred, read_first, read_first_beside_others,
+                                                     read_first_and_append, sizes_of_rows, selects, mixed, bytes_written, costs,
                                                      sizes_of_databases, followers, restart)}

@@ -1,4 +1,5 @@
-"""The benchmark: every system in the same run, in turns, so that a slow moment of the machine hits all of them."""
+"""The benchmark. All systems are measured in turns within one run, so that a slow moment of the machine
+affects all of them."""
 
 import argparse
 import statistics
@@ -13,7 +14,7 @@ SUBJECTS = (Extension, Stock, Dqlite, Etcd)
 
 
 class Bench:
-    """What rows measure with. A system is started when the first row needs it."""
+    """What the rows use to measure. A system is started when the first row needs it."""
 
     def __init__(self, root, rounds, seconds, quick):
         self.root = root
@@ -29,13 +30,15 @@ class Bench:
         return self._started[kind]
 
     def in_rounds(self, things):
-        """Each of `things` in every round, which begins with another one each time, so that none is always the one after a pause."""
+        """Yields each of `things` in every round. Each round begins with another one, so that none always
+        follows the same pause."""
         for number in range(self.rounds):
             first = number % len(things)
             yield from things[first:] + things[:first]
 
     def measure(self, *groups, of, beside=None):
-        """For each group of threads: the Figures of every round by the name of the system. `beside`: called once a round."""
+        """Returns for each group of threads the Figures of all rounds by the name of the system. `beside` is called
+        once in each round."""
         for kind in of:
             self.the(kind)
         answers = [{kind.name: [] for kind in of} for _ in groups]
@@ -47,7 +50,7 @@ class Bench:
         return answers
 
     def floor(self, size, processes):
-        """See floor.h; by all of `processes` at the same time."""
+        """Measures the lower bound of floor.h, with all of `processes` at the same time."""
         for process in processes:
             process.tell(f"floor {self.root} {size}")
         return statistics.median(float(process.read()) for process in processes)

@@ -9,7 +9,7 @@ void check(sqlite3* db, int code, const std::string& what) {
   if (code == SQLITE_OK || code == SQLITE_ROW || code == SQLITE_DONE) return;
   std::cerr << what << ": " << (db ? sqlite3_errmsg(db) : sqlite3_errstr(code)) << " ("
             << (db ? sqlite3_extended_errcode(db) : code) << ")" << std::endl;
-  std::_Exit(1);  // also from one of many threads
+  std::_Exit(1);  // not exit(): other threads may be running
 }
 
 void load_extension(const std::string& path) {

@@ -1,6 +1,7 @@
-"""What depends on the size of a database, a column for each size: real processes on the loopback, with default settings.
+"""Measures what depends on the size of a database, with one column for each size.
 
-A plain SQLite file is made, and taken over by a new node; so its pages are the same for every measurement.
+Real processes on the loopback, with default settings. A new node adopts a plain SQLite file, so all measurements
+have the same pages.
 """
 
 import argparse
@@ -18,10 +19,10 @@ from process import Process, free_port, scratch, start_node, wait_until
 from subjects import PEERS, start_dqlite
 
 ROW_BYTES = 20_000
-LARGEST_OF_DQLITE = 100  # MB; it is to join and to start again within its own time-outs
+LARGEST_OF_DQLITE = 100  # in MB: larger ones do not join and restart within the time-outs of Canonical's dqlite
 COMMITS = 500
-WRITE = "load 0 | 1 100 INSERT INTO t(body) VALUES(?1)"  # until it is told to stop; see load.h
-P99 = 4  # in its answer
+WRITE = "load 0 | 1 100 INSERT INTO t(body) VALUES(?1)"  # runs until it is told to stop; see load.h
+P99 = 4  # position of this percentile in its answer
 
 
 def fill(megabytes):
@@ -47,7 +48,7 @@ def sync(path):
 
 
 def copy_over_loopback(source, target):
-    """Seconds for what `cp` does, and for the network: the measure of a join."""
+    """Returns the seconds to copy a file over the loopback and sync it, as the lower bound of a join."""
     listening = socket.create_server(("127.0.0.1", 0))
 
     def send():
@@ -69,12 +70,12 @@ def copy_over_loopback(source, target):
 
 
 def p99_while(node, work):
-    """Of all COMMITs on the node from the beginning to the end of the work, in milliseconds."""
+    """Returns the 99th percentile of all COMMITs on the node while `work` runs, in milliseconds."""
     node.tell(WRITE)
     work()
     node.tell("stop")
     answer = node.read()
-    node.read()  # of "stop"
+    node.read()  # the answer to "stop"
     return float(answer.split()[P99]) / 1000
 
 
@@ -84,7 +85,7 @@ def memory(node):
 
 
 def begin_beside(root, file):
-    """What a joiner does to the machine, by strangers: another cluster is founded there, and the file is copied."""
+    """Loads the machine as a joining node does, but without one: founds another cluster, and copies the file."""
     stranger = start_node(root, "stranger", f"&listen=127.0.0.1:{free_port()}")
     stranger.ask("sql CREATE TABLE t(x)")
     copy_over_loopback(file, root / "copy")
@@ -92,7 +93,7 @@ def begin_beside(root, file):
 
 
 def join(root, port, before=()):
-    """The node, and the seconds until it could be read there."""
+    """Starts a joining node. Returns it, and the seconds until its data could be read."""
     began = time.monotonic()
     node = start_node(root, "n2", f"&listen=127.0.0.1:{free_port()}&join=127.0.0.1:{port}", before)
     wait_until(lambda: node.ask("sql SELECT count(*) FROM sqlite_schema") == "1", "the joiner's data", 600)
@@ -106,7 +107,7 @@ def timed(ask):
 
 
 def measure(root, megabytes):
-    """(what, figure, its form) in the order of the table."""
+    """Yields (what, figure, format) in the order of the table."""
     file = root / "n1" / "app.db"
     make_file(file, megabytes)
     plain_copy = copy_over_loopback(file, root / "copy")
@@ -140,7 +141,8 @@ def measure(root, megabytes):
 
 
 def measure_apart(root, megabytes):
-    """What the leader pays for a node that joins from another machine: it has a processor of its own, and memory for a disk."""
+    """Measures how a node that joins from another machine slows the leader down. The leader has a processor of its
+    own, and the joining node has memory for a disk."""
     make_file(root / "alone" / "app.db", megabytes)
     port = free_port()
     node = start_node(root, "alone", f"&listen=127.0.0.1:{port}", before=("taskset", "-c", "0"))
@@ -154,7 +156,7 @@ def measure_apart(root, megabytes):
 
 
 def measure_dqlite(root, megabytes):
-    """The same where dqlite has it. It keeps the whole database in memory."""
+    """Measures the same for Canonical's dqlite where possible. It keeps the whole database in memory."""
     addresses = [f"127.0.0.1:{free_port()}" for _ in range(2)]
 
     def start(number, *leader):

@@ -1,6 +1,7 @@
 #!/bin/bash
-# Measures what depends on the size of a database: taking a file over, restart, memory, checkpoint, verification, and a
-# second node that joins, beside a plain copy and, up to 100 MB, beside dqlite. Builds first. See README.md here.
+# Measures what depends on the size of a database: adopting a file, restart, memory, checkpoint, verification, and a
+# second node that joins. Compares with a plain copy and, up to 100 MB, with Canonical's dqlite. Builds first. See
+# README.md here.
 #
 #   tests/bench/storage.sh [--mb 10,100,1000] [--directory DIR]
 set -eu

@@ -1,7 +1,8 @@
 """The systems that are measured: how each is started, and what drives it.
 
-Each is driven by one process that takes a load as a line (see load.h) and answers with numbers: `measure` for SQLite with and without
-the extension, `peers` for dqlite and etcd. All nodes of all systems run on this machine, each a process.
+One process drives each system. It takes a load as a line (load.h) and answers with numbers: `measure` for
+SQLite with and without the extension, and `peers` for Canonical's dqlite and etcd. All nodes run on this
+machine, each as a process.
 """
 
 import contextlib
@@ -14,12 +15,13 @@ from process import REPOSITORY, TABLE, Process, free_port, start_cluster, start_
 PEERS = REPOSITORY / "build" / "peers"
 NODELAY = REPOSITORY / "build" / "nodelay.so"
 
-# What the loads are made of. `t` has this many rows before anything is measured.
+# The statements of the loads. `t` has ROWS rows before anything is measured.
 ROWS = 100_000
 INSERT = "INSERT INTO t(body) VALUES(?1)"
 UPDATE = "UPDATE t SET body = ?1 WHERE id = ?2"
 SELECT = "SELECT body FROM t WHERE id = ?2"
 READ_THEN_WRITE = f"BEGIN; {SELECT}; {UPDATE}; COMMIT"
+READ_WORK_WRITE = f"BEGIN; {SELECT}; %d WORK; {UPDATE}; COMMIT"
 THOUSAND_INSERTS = f"BEGIN; 1000 {INSERT}; COMMIT"
 ONE_INSERT_OF_A_THOUSAND = ("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000)"
                             " INSERT INTO t(body) SELECT randomblob(length(?1)) FROM n")
@@ -28,7 +30,7 @@ FILL = (f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i
 
 
 class Figures(typing.NamedTuple):
-    """What one group of threads did: see load.h. Times in microseconds."""
+    """The results of one group of threads: see load.h. Times are in microseconds."""
     rate: float
     done: float
     refused: float
@@ -41,9 +43,13 @@ class Figures(typing.NamedTuple):
     def share_at_once(self):
         return self.at_once / max(1, self.done)
 
+    @property
+    def refused_for_each(self):
+        return self.refused / max(1, self.done)
+
 
 class Subject:
-    """`driver`: the process that is given the loads; `nodes`: all processes that hold data."""
+    """A system. `driver` is the process that gets the loads, and `nodes` are all processes that hold data."""
     name = durability = None
 
     def __init__(self, driver, nodes):
@@ -51,7 +57,7 @@ class Subject:
         self.nodes = nodes
 
     def load(self, seconds, *groups):
-        """Each group: (threads, statements, bytes). The Figures of each."""
+        """Runs groups of (threads, statements, bytes) at the same time, and returns the Figures of each."""
         line = " | ".join(f"{threads} {size} {statements}" for threads, statements, size in groups)
         numbers = [float(word) for word in self.driver.ask(f"load {seconds * 1000:.0f} | {line}").split()]
         return [Figures(numbers[i] / seconds, *numbers[i:i + 6]) for i in range(0, len(numbers), 6)]
@@ -60,7 +66,7 @@ class Subject:
         return {self.driver, *self.nodes}
 
     def syncs(self):
-        """Of the leader's log so far; None if it does not say."""
+        """Returns how often the leader has synced its log, or None if it does not say."""
         return None
 
     def end(self):
@@ -81,7 +87,7 @@ class Stock(Subject):
 
 
 class Extension(Subject):
-    """Three nodes of this project. The driver is the leader: the application is the node."""
+    """Three nodes of this project. The leader is also the driver, since the application runs in the node."""
     name = "extension"
     durability = "each commit synced by a majority of three nodes"
 
@@ -99,16 +105,16 @@ class Extension(Subject):
         return self.status("syncs")
 
     def log_bytes(self):
-        """Ever written."""
+        """Returns all bytes that were ever written to the log."""
         return self.status("log_bytes") + self.status("log_bytes_dropped")
 
     def on_follower(self):
-        """The same cluster, asked at another node."""
+        """Returns the same cluster with a follower as its driver."""
         return Subject(self.nodes[1], self.nodes)
 
 
 class Clients(Subject):
-    """The same nodes from outside, through dqlite's Go driver."""
+    """Nodes of this project, used from outside through the Go driver of Canonical's dqlite."""
     name = "clients"
 
     def __init__(self, root):
@@ -120,7 +126,7 @@ class Clients(Subject):
 
 
 class WithoutOne(Subject):
-    """A cluster of which a follower is stopped while it is measured."""
+    """A cluster with one follower that is stopped during each load."""
 
     def load(self, seconds, *groups):
         self.nodes[-1].signal(signal.SIGSTOP)
@@ -131,7 +137,7 @@ class WithoutOne(Subject):
 
 
 def start_dqlite(address, directory, *leader):
-    """A node of it, at its best. `leader`: the address of the one to join."""
+    """Starts a node of Canonical's dqlite, with its best settings. `leader` is the address of a node to join."""
     directory.mkdir(parents=True, exist_ok=True)
     return Process(PEERS, "dqlite-node", address, directory, *leader, environment={"LD_PRELOAD": str(NODELAY)})
 
@@ -152,13 +158,13 @@ class Dqlite(Subject):
         super().__init__(driver, nodes)
 
     def log_bytes(self):
-        """In the segments of one node, which end in zeros while they are written to."""
+        """Returns the bytes in the log segments of one node. A segment ends in zeros while it is written."""
         def segments():
             return {path for path in self.directories[0].iterdir() if path.name.startswith("open-") or path.name[0].isdigit()}
 
         while True:
             names = segments()
-            with contextlib.suppress(FileNotFoundError):  # one was renamed meanwhile
+            with contextlib.suppress(FileNotFoundError):  # a segment was renamed meanwhile
                 size = sum(len(path.read_bytes().rstrip(b"\0")) for path in names)
                 if segments() == names:
                     return size
@@ -185,7 +191,7 @@ class Etcd(Subject):
 
 
 def metric(url, name):
-    """Of a member of etcd; None if it does not answer yet."""
+    """Returns a metric of an etcd member; None if it does not answer yet."""
     try:
         text = urllib.request.urlopen(url + "/metrics", timeout=5).read().decode()
     except OSError:

@@ -70,8 +70,8 @@ func (s dqliteSystem) connect() session {
 	return &dqliteSession{connection: connection}
 }
 
-// A node refuses a second writer at once, whatever busy time-out is set. Clients that try again then do half as much, and
-// some none for seconds; so they wait for each other here, which is the best that an application can do.
+// turn makes writers wait for each other, which is the best that an application can do. A node refuses a second writer
+// at once, whatever busy time-out is set; clients that only try again do half as much, and some nothing for seconds.
 func (s dqliteSystem) turn(statements string) sync.Locker {
 	if strings.HasPrefix(statements, "SELECT") {
 		return noTurn{}
@@ -113,7 +113,7 @@ func (s *dqliteSession) prepare(text string) step {
 }
 
 func (s *dqliteSession) rollback() {
-	// A COMMIT that was refused has ended the transaction already, and there is none to roll back.
+	// A refused COMMIT has ended the transaction already, so there is none to roll back.
 	s.connection.ExecContext(background, "ROLLBACK")
 }
 

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/etcd/clientv3"
 )
 
-// Whatever the statement, it is a put of the body to one of so many keys.
+// etcdSystem turns every statement into a put of the body to a random key.
 type etcdSystem struct{ address string }
 
 func openEtcd(address string) system { return etcdSystem{address} }

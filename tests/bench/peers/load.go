@@ -1,6 +1,6 @@
 package main
 
-// The loads of ../load.h, which says what they are and what the answer means, for systems with Go clients.
+// Runs the loads of ../load.h on systems with Go clients. That file describes a load and its answer.
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Before another attempt, as in ../load.cc.
+// longestPause is the longest pause before another attempt, as in ../load.cc.
 const longestPause = time.Millisecond
 
 type figures struct {
@@ -55,7 +55,7 @@ func newWorker(target system, size int, statements string, keys int64) *worker {
 	return w
 }
 
-// attempt is the whole transaction; false if another writer was in the way.
+// attempt runs the whole transaction. It returns false if another writer blocked it.
 func (w *worker) attempt() bool {
 	w.turn.Lock()
 	defer w.turn.Unlock()

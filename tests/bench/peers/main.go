@@ -1,12 +1,12 @@
-// Peers in the benchmarks: nodes and clients of dqlite, clients of etcd.
+// Other systems in the benchmarks: nodes and clients of Canonical's dqlite, and clients of etcd.
 //
 //	peers dqlite-node ADDRESS DIRECTORY [LEADER]   a node; with LEADER it joins as a voter
 //	peers dqlite ADDRESS                           a client of the cluster that this node belongs to
-//	peers client ADDRESS                           the same client, of a cluster of ours
+//	peers client ADDRESS                           the same client, with a cluster of this project
 //	peers etcd ADDRESS                             a client of this member
 //
-// A client takes the commands `sql TEXT` (dqlite only) and `load ...` (see load.go) on standard input, one answer line
-// each. A node or client prints a line when it is ready, and ends with its standard input.
+// A client takes the commands `sql TEXT` (not for etcd) and `load ...` (see load.go) on standard input, and answers each
+// with one line. A node or client prints a line when it is ready, and ends with its standard input.
 package main
 
 import (
@@ -18,7 +18,7 @@ import (
 	"sync"
 )
 
-// system is what a client works on.
+// system is a database or key-value store that is measured.
 type system interface {
 	connect() session
 	// turn is held during a transaction of these statements.
@@ -35,7 +35,7 @@ type session interface {
 	close()
 }
 
-// step does one statement; refused if another writer was in the way.
+// step runs one statement. It is refused if another writer blocks it.
 type step func(body []byte, key int64) (refused bool)
 
 // noTurn is for transactions that need not wait for each other.
