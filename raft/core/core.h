@@ -62,7 +62,7 @@ struct CoreOptions {
   // While a follower has several entries to acknowledge, new ones wait for that, and then share one message
   // and one sync there; but not if they have `gathered_bytes` or more. While it has only one to acknowledge,
   // new ones are sent at once: where a single writer commits again and again, each entry then goes to every
-  // follower immediately, and the fastest ones decide.
+  // follower immediately, and the fastest ones decide. An entry and its preface count as one.
   bool gathers_entries = false;
   size_t gathered_bytes = 64 << 10;
   // The number of this process's first ReadRequest. It must not lie in a range that an earlier process of
@@ -120,6 +120,14 @@ struct Proposal {
   Term term = 0;
   std::vector<Base> bases{};
   SharedBytes payload;
+  // Null, or a small command that is appended directly before `payload`: both are, or neither. It is applied
+  // like another member's entry. A leader that fails may leave it to be committed alone; the next entry then
+  // has a later term.
+  SharedBytes preface{};
+
+  [[nodiscard]] size_t size_bytes() const {
+    return (payload ? payload->size() : 0) + (preface ? preface->size() : 0);
+  }
 };
 
 // A set of changes to make durable. The disk carries them out in order; several sets may share one sync.

@@ -4,6 +4,7 @@
 // hold between any two inputs. After `poison` every input is ignored and nothing more comes out.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
@@ -237,6 +238,7 @@ struct Core::State {
   bool is_elected_by_consent = false;
   uint64_t progress_at = 0;  // the last tick with progress towards a commit, or with nothing to commit
   size_t uncommitted_bytes = 0;
+  std::deque<Index> prefaces;              // the newest of this term, ascending
   AppendPrecondition append_precondition;  // refuses proposals that do not stand on the newest entries [A1]
   ReadRounds reads;
   std::map<NodeId, VoteCheck> vote_checks;  // by the member whose vote is to change

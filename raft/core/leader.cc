@@ -121,6 +121,7 @@ void Core::State::step_down(Term led) {
   fail_own_reads(led);
   peers.clear();
   vote_checks.clear();
+  prefaces.clear();
   noop = 0;
   uncommitted_bytes = 0;
 }

@@ -11,6 +11,10 @@ void Core::State::propose(Proposal proposal) {
     out.proposals.push_back({proposal.id, std::move(status), {}});
     return;
   }
+  if (proposal.preface) {
+    prefaces.push_back(append_as_leader(EntryKind::kCommand, std::move(proposal.preface)).index);
+    if (prefaces.size() > options.max_inflight_messages) prefaces.pop_front();
+  }
   const EntryId entry = append_as_leader(EntryKind::kCommand, std::move(proposal.payload));
   append_precondition.appended(proposal.bases, entry, proposal.id);
   out.proposals.push_back({proposal.id, Status::ok(), entry});
@@ -32,7 +36,7 @@ Status Core::State::admit(const Proposal& proposal) const {
                              ": nothing was appended, try again"};
   }
   // A proposal that would be the only uncommitted one is never too large.
-  const size_t size = proposal.payload ? proposal.payload->size() : 0;
+  const size_t size = proposal.size_bytes();
   if (uncommitted_bytes > 0 && uncommitted_bytes + size > options.max_uncommitted_bytes) {
     return {Code::kBusy, std::to_string(uncommitted_bytes) + " bytes wait to be committed, the limit is " +
                              std::to_string(options.max_uncommitted_bytes) +

@@ -57,7 +57,8 @@ Index Core::State::commit_for(const Progress& peer) const {
 
 bool Core::State::gathers_for(const Progress& peer) const {
   const Index unacknowledged = peer.next - 1 - peer.match;
-  return options.gathers_entries && unacknowledged > 1 && !peer.inflights.empty();
+  if (!options.gathers_entries || unacknowledged <= 1 || peer.inflights.empty()) return false;
+  return unacknowledged > 2 || !std::binary_search(prefaces.begin(), prefaces.end(), peer.match + 1);
 }
 
 void Core::State::replicate_to(NodeId id, Progress& peer) {

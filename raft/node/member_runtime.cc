@@ -150,7 +150,7 @@ void MemberRuntime::propose(Proposal proposal) {
 }
 
 void MemberRuntime::propose_as(Origin origin, Proposal proposal) {
-  const size_t size = proposal.payload ? proposal.payload->size() : 0;
+  const size_t size = proposal.size_bytes();
   if (size > kMaxCommandBytes) {
     return services_.applier.dropped(
         origin,
@@ -170,7 +170,7 @@ void MemberRuntime::propose_as(Origin origin, Proposal proposal) {
 // any here [B5].
 void MemberRuntime::admit_waiting() {
   for (auto& [origin, proposal] : std::exchange(unadmitted_, {})) {
-    const size_t size = proposal.payload ? proposal.payload->size() : 0;
+    const size_t size = proposal.size_bytes();
     const Status room = core_.role() == Role::kLeader ? space_.admit(size) : Status::ok();
     if (room) {
       propose_to_core(origin, std::move(proposal));

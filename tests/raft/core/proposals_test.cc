@@ -240,4 +240,45 @@ TEST(Proposals, leadership_is_told_with_its_noop_and_its_loss_with_the_term_that
   CHECK_EQUAL(led, events[1].term);
 }
 
+TEST(Proposals, a_preface_shares_the_write_and_the_message_of_its_entry) {
+  Cluster cluster(3);
+  cluster.elect(1);
+  Core& leader = cluster.core(1);
+  leader.propose({.id = 7, .payload = command("entry"), .preface = command("name")});
+  const Output out = leader.take();
+  CHECK_EQUAL(1, out.persist.size());
+  const std::vector<Entry>& entries = out.persist[0].entries;
+  CHECK_EQUAL(2, entries.size());
+  CHECK(*entries[0].payload == *command("name"));
+  CHECK_EQUAL(1, out.proposals.size());
+  CHECK(out.proposals[0].entry == entries[1].id());
+  CHECK_EQUAL(2, out.send.size());
+  for (const Message& sent : out.send) CHECK_EQUAL(2, std::get<AppendRequest>(sent.body).entries.size());
+}
+
+TEST(Proposals, a_refused_proposal_leaves_no_preface) {
+  Pipeline p(1);
+  CHECK(p.propose({0, 0}).is_ok());
+  const EntryId last = p.entry();
+  const Proposal stale{.id = 9,
+                       .term = last.term,
+                       .bases = {{kStream, {}}},
+                       .payload = command("entry"),
+                       .preface = command("name")};
+  CHECK(p.cluster.try_propose(1, stale).code() == Code::kNotCommitted);
+  CHECK(p.cluster.core(1).last() == last);
+}
+
+TEST(Proposals, one_entry_with_its_preface_on_the_way_does_not_hold_the_next_back) {
+  Cluster cluster(3);
+  cluster.set_options([](CoreOptions& options) { options.gathers_entries = true; });
+  cluster.elect(1);
+  for (ProposalId id = 1; id <= 3; id++) {
+    CHECK_EQUAL(id == 3, cluster.core(1).is_gathering());
+    CHECK(
+        cluster.try_propose(1, {.id = id, .payload = command("entry"), .preface = command("name")}).is_ok());
+  }
+  CHECK_EQUAL(2, cluster.in_flight([](const Message& m) { return m.to == 2; }).size());
+}
+
 }  // namespace dqlite::raft

@@ -295,3 +295,15 @@ TEST(NodeRestart, S5_an_install_cut_off_before_the_state_never_was) {
   Result<std::optional<LogStart>> note = read_install_marker(posix_disk(), a.options.directory);
   CHECK(note.is_ok() && !*note);
 }
+
+TEST(NodeRestart, a_preface_is_applied_before_its_entry_and_is_no_own_proposal) {
+  a.start();
+  a.found();
+  const auto letter = [](uint8_t it) { return std::make_shared<const Bytes>(1, it); };
+  a.node->propose({.id = 7, .payload = letter('e'), .preface = letter('p')});
+  CHECK(a.machine->wait_event("own 7"));
+  LONGS_EQUAL(1, a.machine->count_events("own"));
+  a.stop();
+  a.start();
+  CHECK((a.machine->commands() == Commands{"p", "e"}));
+}
