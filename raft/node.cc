@@ -86,6 +86,12 @@ class RealNode final : public Node {
   Result<std::string> recover(bool force, Deadline deadline) override;
   void stop(Deadline deadline) override;
   void propose(Proposal proposal) override;
+  void tell_commit() override {
+    driver_.loop().post([this] { driver_.tell_commit(); });
+  }
+  void expect_entry(Index index) override {
+    if (shared_.applied.load() < index) driver_.loop().post([this, index] { driver_.expect_entry(index); });
+  }
   Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline) override;
   Status confirm_leadership(Term term, Deadline deadline) override;
   Result<Index> read_index(Deadline deadline) override;

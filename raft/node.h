@@ -171,6 +171,10 @@ class Node {
   // Proposes an entry, and never waits. Its fate comes through `StateMachine::apply` or `proposal_dropped`.
   // Ids are the caller's own, unique in this process.
   virtual void propose(Proposal proposal) = 0;
+  // Makes a leader send its commit index at once to the followers that do not know it. Never waits.
+  virtual void tell_commit() = 0;
+  // Makes a follower apply entries up to `index` as soon as it can, not several at a time. Never waits.
+  virtual void expect_entry(Index index) = 0;
   // Proposes a command that depends on no earlier entry, on whichever node leads. Returns the index at which
   // it was committed.
   virtual Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline) = 0;

@@ -130,7 +130,7 @@ Output Core::State::take() {
   } else {
     ask_leader();
   }
-  commit_asked = false;
+  commit_asked = commit_hurried = false;
   maybe_end_mute();
   release_held_chunk();
   out.persist = storage.take(commit, now);
@@ -337,6 +337,9 @@ Index Core::commit_index() const {
 }
 void Core::tell_commit() {
   state_->commit_asked = true;
+}
+void Core::hurry_commit() {
+  state_->commit_asked = state_->commit_hurried = true;
 }
 
 bool Core::has_commit_to_tell() const {

@@ -225,6 +225,8 @@ class Core {
   // Leader: makes the next `take` send the commit index to every follower; see
   // CoreOptions::waits_to_tell_commit.
   void tell_commit();
+  // Like `tell_commit`, but also for followers that have not acknowledged the committed entries yet.
+  void hurry_commit();
   // Begins a ReadIndex round, which confirms that the leader still led when this was called; the outcome is
   // in `Output::reads`. If `term` is not 0, this node must lead that very term, or the read fails at once. If
   // it is 0, any leader will do: a node that does not lead asks the leader, again and again, for two election

@@ -200,7 +200,8 @@ struct Core::State {
   ConfigurationHistory configurations;
   StorageQueue storage;  // changes on their way to the disk
   Index commit = 0;
-  bool commit_asked = false;  // the next `take` tells followers the commit index
+  bool commit_asked = false;    // the next `take` tells followers the commit index
+  bool commit_hurried = false;  // also those that have entries to acknowledge
   Index applied = 0;
   Index apply_told = 0;  // the highest `Output::apply_to` so far
 

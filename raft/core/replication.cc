@@ -80,6 +80,11 @@ void Core::State::replicate_to(NodeId id, Progress& peer) {
     }
     send_entries(id, peer, log.slice(peer.next, end, options.max_message_bytes));
   }
+  // An empty message behind the entries in flight saves the wait for their acknowledgement.
+  if (commit_hurried && !peer.inflights.empty() && peer.next > log.start().index &&
+      std::min(commit_for(peer), peer.next - 1) > peer.commit_told) {
+    send_entries(id, peer, {});
+  }
   const bool tells = commit_asked || !options.waits_to_tell_commit;
   if ((tells && can_learn_commit(peer)) || peer.round_told < reads.round()) send_heartbeat(id, peer);
 }

@@ -139,6 +139,14 @@ void Driver::propose(Proposal proposal) {
   parts_.applier.dropped({proposal.id, 0}, refusal_without_cluster());
 }
 
+void Driver::tell_commit() {
+  if (phase_ == Phase::kMember) member_->tell_commit();
+}
+
+void Driver::expect_entry(Index index) {
+  if (phase_ == Phase::kMember) member_->expect_entry(index);
+}
+
 void Driver::propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion) {
   if (phase_ == Phase::kMember)
     return member_->propose_anywhere(std::move(payload), deadline, std::move(completion));

@@ -81,6 +81,8 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   // belongs to a cluster.
   void found_without_missing(StatusCompletion completion);
   void propose(Proposal proposal);
+  void tell_commit();
+  void expect_entry(Index index);
   void propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion);
   void change_members(const MemberChange& change, Deadline deadline, const MemberCompletion& completion);
   void inquire(NodeId member, const SharedBytes& question, Clock::duration silence,

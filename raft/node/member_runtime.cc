@@ -119,6 +119,14 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
 
 // --- inputs ---
 
+void MemberRuntime::step(const Message& message) {
+  silent_ticks_ = 0;
+  core_.step(message);
+  // A commit index that comes without entries was hurried, or nothing follows that is worth waiting for.
+  const auto* append = std::get_if<AppendRequest>(&message.body);
+  if (append != nullptr && append->entries.empty()) expect_entry(core_.commit_index());
+}
+
 void MemberRuntime::link_lost(NodeId peer) {
   core_.peer_unreachable(peer);
   forwarder_.handle_link_lost(peer);
@@ -208,7 +216,7 @@ void MemberRuntime::read_index(const IndexCompletion& completion) {
   if (is_removed()) return completion->complete(refusal_of_removed());
   const uint64_t id = next_read_++;
   reads_[id] = [this, completion](const Status& status, Index index) {
-    if (status) waited_for_ = std::max(waited_for_, index);
+    if (status) expect_entry(index);
     completion->complete(status ? Result<Index>(index) : Result<Index>(status));
   };
   core_.read(id, 0);

@@ -5,6 +5,7 @@
 // fatal failure goes to `MemberServices::poison`; from then on only `fail_all` and `fill` may be called.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <unordered_map>
 
@@ -56,10 +57,7 @@ class MemberRuntime {
                 const MemberFiles& files);
 
   // --- from the network ---
-  void step(const Message& message) {
-    silent_ticks_ = 0;
-    core_.step(message);
-  }
+  void step(const Message& message);
   void heard_from(NodeId peer) { core_.heard_from(peer); }
   void link_lost(NodeId peer);
   void handle_request(net::ConnectionId from, net::Request request);
@@ -68,6 +66,8 @@ class MemberRuntime {
 
   // --- from application threads ---
   void propose(Proposal proposal);
+  void tell_commit() { core_.hurry_commit(); }
+  void expect_entry(Index index) { waited_for_ = std::max(waited_for_, index); }
   [[nodiscard]] bool is_gathering() const { return core_.is_gathering(); }
   void propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion);
   void change_members(const MemberChange& change, Deadline deadline, MemberCompletion completion);
@@ -201,7 +201,7 @@ class MemberRuntime {
   Index noop_ = 0;        // first entry of the term that this node leads
   uint64_t next_read_ = 1;
   std::unordered_map<uint64_t, std::function<void(const Status&, Index)>> reads_;
-  Index waited_for_ = 0;  // highest entry that a read waits for
+  Index waited_for_ = 0;  // highest entry that is applied without delay
   std::vector<StatusCompletion> transfers_;
   std::vector<StatusCompletion> leading_waiters_;
 };

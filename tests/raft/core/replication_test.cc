@@ -401,6 +401,21 @@ TEST(Replication, a_commit_can_wait_for_the_next_entries_or_until_it_is_asked_fo
   CHECK_EQUAL(third.index, cluster.core(3).commit_index());
 }
 
+TEST(Replication, G49_a_hurried_commit_reaches_a_follower_that_has_not_answered_yet) {
+  Cluster cluster(3);
+  cluster.set_options([](CoreOptions& options) { options.waits_to_tell_commit = true; });
+  cluster.elect(1);
+  cluster.cut_one_way(3, 1);
+  const EntryId entry = cluster.propose(1, "a");
+  cluster.settle();
+  cluster.core(1).hurry_commit();
+  cluster.collect(cluster.member(1));
+  cluster.settle();
+  for (NodeId id = 2; id <= 3; id++) CHECK_EQUAL(entry.index, cluster.core(id).applied_index());
+  cluster.core(1).hurry_commit();
+  CHECK(cluster.core(1).take().send.empty());
+}
+
 TEST(Replication, entries_that_come_while_others_are_unacknowledged_share_the_next_message) {
   Cluster cluster(3);
   cluster.set_options([](CoreOptions& options) {
