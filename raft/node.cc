@@ -110,6 +110,7 @@ class RealNode final : public Node {
   [[nodiscard]] bool is_caught_up() const override { return shared_.caught_up.load(); }
   Status wait_leader(Deadline deadline) override;
   [[nodiscard]] Standing standing() const override { return shared_.standing.load(); }
+  [[nodiscard]] Term leader_term() const override { return shared_.leader_term.load(); }
   [[nodiscard]] Index durable_index() const override { return shared_.durable.load(); }
   [[nodiscard]] NodeStatus status() const override;
   void close_after_fork() override;

@@ -80,7 +80,8 @@ struct MemberStatus {
   int64_t last_contact_ms = -1;                 // -1: never or unknown here
   std::optional<std::string> failure_domain{};  // unset: this node has not heard
   uint64_t weight = 0;
-  std::string problem;  // why one of the two refuses to talk to the other, or empty
+  std::string problem;          // why one of the two refuses to talk to the other, or empty
+  std::optional<bool> lends{};  // its version lends the write turn; unset: this node has not heard
 };
 
 struct NodeStatus {
@@ -214,6 +215,7 @@ class Node {
   // Waits until a leader is known, or until it is clear that there is none to wait for.
   virtual Status wait_leader(Deadline deadline) = 0;
   [[nodiscard]] virtual Standing standing() const = 0;    // cheap: one atomic load
+  [[nodiscard]] virtual Term leader_term() const = 0;     // cheap; 0: no leader is known
   [[nodiscard]] virtual Index durable_index() const = 0;  // cheap; min(durable, committed)
   [[nodiscard]] virtual NodeStatus status() const = 0;
 

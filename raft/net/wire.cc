@@ -10,6 +10,7 @@ using codec::Writer;
 constexpr size_t kSmallBody = 128;
 constexpr size_t kPeerRecordBytes = 8 * sizeof(uint64_t);
 constexpr size_t kStartBytes = 2 * sizeof(uint64_t);
+constexpr uint64_t kFeatureLends = 1;
 
 Status malformed(const char* what) {
   return {Code::kCorrupt, std::string("a malformed ") + what + " arrived"};
@@ -75,6 +76,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
     const MemberStart ended = hello.ended_start.value_or(MemberStart());
     writer.u64(ended.counter);
     writer.u64(ended.nonce);
+    writer.u64(hello.lends ? kFeatureLends : 0);
   }
   return seal_frame(type, std::move(frame));
 }
@@ -99,6 +101,10 @@ Result<Hello> read_hello(ByteView body, const char* what) {
     const uint64_t counter = reader.u64();
     const MemberStart ended{counter, reader.u64()};
     if (ended.counter != 0) hello.ended_start = ended;
+  }
+  if (hello.peer_record && reader.remaining() >= sizeof(uint64_t)) {
+    const uint64_t features = reader.u64();
+    hello.lends = (features & kFeatureLends) != 0;
   }
   if (reader.failed()) return malformed(what);
   return hello;

@@ -37,8 +37,9 @@ struct MemberStart {
 // id, u64 instance, u64 boot counter, u64 boot nonce, text address, text failure domain, u64 weight. A member
 // adds its peer record (raft/core/peer_record.h): u64 term, index and term of the log's end, index and term
 // of the newest committed entry, the term in which that was known, term and index of the promise; and then
-// u64 counter and nonce of `ended_start`, zeros if there is none. Older versions end before the peer record,
-// and ignore it.
+// u64 counter and nonce of `ended_start`, zeros if there is none; and then u64 features, a bit each:
+// 1 `lends`.
+// Older versions end before the peer record or before the features, and ignore the rest.
 struct Hello {
   uint16_t min_version = kMinProtocolVersion;
   uint16_t max_version = kMaxProtocolVersion;
@@ -54,6 +55,7 @@ struct Hello {
   std::optional<PeerRecord> peer_record{};
   // The newest start of the greeted member that the sender knows, if nobody hears that process any more.
   std::optional<MemberStart> ended_start{};
+  bool lends = false;  // the sender lends the write turn to other members while it leads
 };
 
 // The greeting of the side that accepts.

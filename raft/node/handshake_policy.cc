@@ -37,6 +37,12 @@ std::optional<Place> HandshakePolicy::place_of(NodeId id) const {
   return found == places_.end() ? std::nullopt : std::optional<Place>(found->second);
 }
 
+std::optional<bool> HandshakePolicy::lends(NodeId id) const {
+  if (id == identity_.node_id) return true;
+  const auto found = lends_.find(id);
+  return found == lends_.end() ? std::nullopt : std::optional<bool>(found->second);
+}
+
 net::Hello HandshakePolicy::greeting(NodeId to) const {
   net::Hello hello;
   // A cluster id without a node id is only being prepared, and is not told to others.
@@ -51,6 +57,7 @@ net::Hello HandshakePolicy::greeting(NodeId to) const {
   if (identity_.node_id != 0 && peer_records_.speak) {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
+    hello.lends = true;
   }
   return hello;
 }
@@ -175,6 +182,7 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
                              kJoinAnew};
   }
   places_[hello.node_id] = {hello.failure_domain, hello.weight};
+  lends_[hello.node_id] = hello.lends;
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return Status::ok();
 }

@@ -55,6 +55,8 @@ class HandshakePolicy {
   void set_place(const Place& place) { place_ = place; }
   // Location that a member reported since this process started, or this node's own.
   [[nodiscard]] std::optional<Place> place_of(NodeId id) const;
+  // True if the version that a member runs lends the write turn. Unset: not heard since this process started.
+  [[nodiscard]] std::optional<bool> lends(NodeId id) const;
 
   // `was_removed` knows the members that were removed. They are refused with kNotFound, from which they learn
   // it.
@@ -127,6 +129,7 @@ class HandshakePolicy {
   std::string address_;
   Place place_;
   std::map<NodeId, Place> places_;
+  std::map<NodeId, bool> lends_;
   Configuration configuration_;
   std::function<bool(NodeId)> was_removed_;
   std::map<uint64_t, Boot> boots_;      // by instance, since this process started

@@ -30,6 +30,7 @@ void MemberRuntime::update_shared_state() {
   const Index applied = shared.applied.load();
   const bool caught_up = shared.caught_up.load() || removed_ || std::min(commit, applied) >= caught_up_at_ ||
                          (is_spare() && applied >= commit);
+  shared.leader_term.store(removed_ || core_.leader() == 0 ? 0 : core_.term());
   shared.standing.store(standing());
   shared.commit.store(commit);
   shared.durable.store(durable);
@@ -105,6 +106,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
       member.failure_domain = place->failure_domain;
       member.weight = place->weight;
     }
+    member.lends = services_.handshake.lends(peer.member.id);
     member.problem = problem_of(peer.member);
     if (!removed_ || !member.is_self) status.members.push_back(std::move(member));
   }
@@ -113,6 +115,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   self.member.id = core_.self();
   self.member.address = own_address_;
   self.is_removed = self.is_self = true;
+  self.lends = true;
   self.problem = refusal_of_removed().sentence();
   status.members.push_back(std::move(self));
 }

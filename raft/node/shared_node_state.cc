@@ -34,6 +34,7 @@ Status SharedNodeState::wait(const std::function<bool()>& condition, Deadline de
 
 void SharedNodeState::end(Standing final_standing, const Status& reason) {
   MutexLock lock(mutex_);
+  leader_term.store(0);
   standing.store(final_standing);
   if (ended_) ended_ = reason;
   condition_.notify_all();

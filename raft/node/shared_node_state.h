@@ -27,6 +27,7 @@ class SharedNodeState {
   std::atomic<bool> caught_up{false};
   std::atomic<bool> has_its_role{false};  // a voter, or a member that is not to become one
   std::atomic<NodeId> leader{0};
+  std::atomic<Term> leader_term{0};  // 0: no leader is known
   std::atomic<uint64_t> messages_sent{0};
 
   // Wakes the waiters. Called after one of the atomics has changed.

@@ -149,6 +149,18 @@ TEST(Wire, A13_a_greeting_keeps_the_testimony_and_one_of_an_older_version_has_no
   CHECK(decode_hello(body_of(encode(hello)))->ended_start == hello.ended_start);
 }
 
+TEST(Wire, a_greeting_that_ends_before_the_features_offers_none) {
+  Hello hello;
+  hello.peer_record = PeerRecord();
+  hello.lends = true;
+  Bytes body = body_of(encode(hello));
+  CHECK(decode_hello(body)->lends);
+  CHECK(decode_hello(body)->peer_record == hello.peer_record);
+  body.resize(body.size() - sizeof(uint64_t));
+  CHECK_FALSE(decode_hello(body)->lends);
+  CHECK(decode_hello(body)->peer_record == PeerRecord());
+}
+
 TEST(Wire, A13_a_report_of_promises_keeps_each_field) {
   const Result<Message> decoded = decode_message(
       body_of(encode(Message{1, 2, 3, PromiseReport{{{5, 2}, 4}, {{1, {2, 5}}, {3, {1, 4}}}}})));

@@ -307,3 +307,15 @@ TEST(NodeRestart, a_preface_is_applied_before_its_entry_and_is_no_own_proposal) 
   a.start();
   CHECK((a.machine->commands() == Commands{"p", "e"}));
 }
+
+TEST(NodeRestart, a_member_knows_who_lends_and_which_term_is_led_only_from_the_others) {
+  found_two();
+  for (const MemberStatus& member : b.node->status().members) CHECK(member.lends == true);
+  CHECK(eventually([this] { return b.node->leader_term() == a.node->status().term; }));
+  a.kill();
+  b.kill();
+  b.start();
+  LONGS_EQUAL(0, b.node->leader_term());
+  for (const MemberStatus& member : b.node->status().members)
+    CHECK_EQUAL(member.is_self, member.lends.has_value());
+}
