@@ -85,6 +85,8 @@ class RealNode final : public Node {
   Result<MemberAnswer> change_members(const MemberChange& change, Deadline deadline) override;
   Result<std::string> recover(bool force, Deadline deadline) override;
   void stop(Deadline deadline) override;
+  bool leave(Deadline deadline) override;
+  void release_directory() override;
   void propose(Proposal proposal) override;
   void tell_commit() override {
     driver_.loop().post([this] { driver_.tell_commit(); });
@@ -122,7 +124,7 @@ class RealNode final : public Node {
   Status show_as_failed();
   Result<std::string> recover_failed(bool force);
   void hand_leadership_over(Deadline deadline);
-  void wait_for_threads(Deadline deadline);
+  bool wait_for_threads(Deadline deadline);
 
   // May be called from any thread.
   void report_fault(const Status& reason) {
@@ -139,7 +141,7 @@ class RealNode final : public Node {
   }
 
   const NodeOptions options_;
-  const std::unique_ptr<IdentityFile> file_;
+  std::unique_ptr<IdentityFile> file_;  // holds the lock; null after `release_directory`
   SharedNodeState shared_;
   Worker reader_;
   LogWriter writer_;
@@ -150,6 +152,9 @@ class RealNode final : public Node {
   Status failed_;                              // why this node fails right after its start; ok: it does not
   std::optional<NewClusterPlan> failed_plan_;  // if it could go on alone
   std::atomic<bool> stopping_{false};
+  std::atomic<bool> is_log_closed_{false};
+  std::atomic<bool> threads_ended_{false};
+  std::atomic<bool> is_released_{false};
 };
 
 // --- opening ---
@@ -361,7 +366,17 @@ void RealNode::stop(Deadline deadline) {
   wait_for_threads(deadline);
 }
 
-void RealNode::wait_for_threads(Deadline deadline) {
+bool RealNode::leave(Deadline deadline) {
+  if (!stopping_.exchange(true)) driver_.loop().post([this] { driver_.shut_down(); });
+  return wait_for_threads(deadline);
+}
+
+// The identity file is used by the node's own threads alone, and they have ended.
+void RealNode::release_directory() {
+  if (threads_ended_.load() && !is_released_.exchange(true)) file_.reset();
+}
+
+bool RealNode::wait_for_threads(Deadline deadline) {
   // The log writer is closed here, too: a loop that never ran could not do it.
   const bool loop_ended = driver_.loop().wait_ended(deadline);
   if (loop_ended) writer_.close(0);
@@ -370,7 +385,11 @@ void RealNode::wait_for_threads(Deadline deadline) {
   const bool writer_ended = writer_.wait_ended(deadline);
   const bool reader_ended = reader_.wait_ended(deadline);
   const bool applier_ended = applier_.wait_ended(deadline);
-  if (loop_ended && writer_ended && reader_ended && applier_ended) driver_.close_log();
+  if (!loop_ended || !writer_ended || !reader_ended || !applier_ended) return false;
+  if (!is_log_closed_.exchange(true)) driver_.close_log();
+  if (!driver_.wait_log_closed(deadline)) return false;
+  threads_ended_.store(true);
+  return true;
 }
 
 void RealNode::hand_leadership_over(Deadline deadline) {
@@ -514,7 +533,7 @@ NodeStatus RealNode::status() const {
 // Takes no lock: the parent's threads do not exist in the child, and whatever they held is held for ever.
 void RealNode::close_after_fork() {
   driver_.loop().context().descriptors.close_all();
-  file_->close_after_fork();
+  if (file_) file_->close_after_fork();
   close_posix_files_after_fork();
 }
 

@@ -167,6 +167,12 @@ class Node {
   // Hands leadership over if this node leads, and ends the threads as far as the deadline allows. Safe at
   // process exit and from inside a statement: never joins a thread past the deadline.
   virtual void stop(Deadline deadline) = 0;
+  // Ends the node like `stop`, for another process that goes on with its directory: leadership is not handed
+  // over. True: all threads have ended, nothing is written any more, and all sockets are closed.
+  virtual bool leave(Deadline deadline) = 0;
+  // Gives up the lock on the directory, if `stop` or `leave` saw all threads end. Otherwise one of them may
+  // still write, and the lock stays until the process ends.
+  virtual void release_directory() = 0;
 
   // --- the state machine's proposals ---
   // Proposes an entry, and never waits. Its fate comes through `StateMachine::apply` or `proposal_dropped`.

@@ -150,6 +150,10 @@ void Log::close() {
   state_->active.reset();
 }
 
+bool Log::wait_closed(Deadline deadline) {
+  return state_->spares.wait_ended(deadline);
+}
+
 const Recovered& Log::recovered() const {
   return state_->recovered;
 }

@@ -29,6 +29,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "raft/core/core.h"
 #include "raft/log/disk.h"
@@ -67,9 +68,11 @@ class Log {
                                            const LogOptions& options);
   ~Log();
   // Closes the segments without waiting for anything, for an object that has to stay in memory: a file that
-  // is unlinked keeps its space while it is open. No other thread may use the log any more, and no method may
-  // be called afterwards.
+  // is unlinked keeps its space while it is open. No other thread may use the log any more, and no method but
+  // `wait_closed` may be called afterwards.
   void close();
+  // True: `close` was called, and the thread that prepares segments writes no more.
+  bool wait_closed(Deadline deadline);
 
   // What recovery found, for the core and the state machine.
   [[nodiscard]] const Recovered& recovered() const;

@@ -57,6 +57,11 @@ void SpareSegments::end() {
   changed_.notify_all();
 }
 
+bool SpareSegments::wait_ended(Deadline deadline) {
+  std::unique_lock lock(mutex_);
+  return changed_.wait_until(lock, deadline, [this] { return stop_ && !making_; });
+}
+
 void SpareSegments::start() {
   std::lock_guard lock(mutex_);
   if (count_ == 0 || stop_ || thread_.joinable()) return;

@@ -17,6 +17,7 @@
 #include <thread>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "raft/log/disk.h"
 #include "raft/log/segment.h"
@@ -39,8 +40,10 @@ class SpareSegments {
 
   // Starts the thread. Without it, or if no thread can be created, `take` makes every segment.
   void start();
-  // Lets the thread end by itself, and closes the spares. Only the destructor may be called afterwards.
+  // Lets the thread end by itself, and closes the spares. Only `wait_ended` may be called afterwards.
   void end();
+  // True: `end` was called, and the thread writes no more.
+  bool wait_ended(Deadline deadline);
   // Returns a synced segment of at least `size_bytes`, under its spare name. The directory is not synced.
   Result<std::unique_ptr<Segment>> take(uint64_t size_bytes);
   void give_back(std::unique_ptr<Segment> segment);

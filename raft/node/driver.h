@@ -100,6 +100,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void close_log() {
     if (member_) member_->close_log();
   }
+  bool wait_log_closed(Deadline deadline) { return !member_ || member_->wait_log_closed(deadline); }
 
   // --- told by the other threads, by way of the loop ---
   void poison(const Status& reason);

@@ -113,6 +113,7 @@ class MemberRuntime {
 
   // Called when every thread of the node has ended.
   void close_log() { log_->close(); }
+  bool wait_log_closed(Deadline deadline) { return log_->wait_closed(deadline); }
 
   [[nodiscard]] Index commit_index() const { return core_.commit_index(); }
   [[nodiscard]] const Core& core() const { return core_; }

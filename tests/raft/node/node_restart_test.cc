@@ -1,4 +1,7 @@
 // What a node keeps when its process is killed, and how it catches up.
+#include <future>
+#include <mutex>
+
 #include "raft/node/install_marker.h"
 #include "raft/node/snapshot_sender.h"
 #include "tests/raft/node/test_node.h"
@@ -318,4 +321,47 @@ TEST(NodeRestart, a_member_knows_who_lends_and_which_term_is_led_only_from_the_o
   LONGS_EQUAL(0, b.node->leader_term());
   for (const MemberStatus& member : b.node->status().members)
     CHECK_EQUAL(member.is_self, member.lends.has_value());
+}
+
+TEST(NodeRestart, a_node_that_has_left_gives_its_directory_and_address_to_the_next) {
+  a.start();
+  a.found();
+  write_many(a, 10);
+  a.options.listen = a.address();
+  CHECK(a.node->leave(patience()));
+  FAILS_WITH(Code::kBusy, "in use", IdentityFile::open(posix_disk(), a.options.directory).status());
+  a.node->release_directory();
+  const std::unique_ptr<FakeMachine> former_machine = std::move(a.machine);
+  const std::unique_ptr<Node> former = std::move(a.node);
+  a.start();
+  LONGS_EQUAL(10, a.machine->commands().size());
+  former->release_directory();
+  former->tell_commit();
+  CHECK(former->status().standing == Standing::kStopped);
+  LONGS_EQUAL(0, former->leader_term());
+  FAILS_WITH(Code::kPoisoned, "ended", former->read_barrier(patience()));
+}
+
+TEST(NodeRestart, G29_the_lock_stays_while_a_thread_may_still_write) {
+  std::promise<void> entered;
+  std::promise<void> let_go;
+  // The thread that prepares segments asks this before it writes one.
+  a.options.log_leaves_free = [&, gate = let_go.get_future().share(),
+                               once = std::make_shared<std::once_flag>()] {
+    std::call_once(*once, [&] { entered.set_value(); });
+    gate.wait();
+    return uint64_t{0};
+  };
+  a.start();
+  a.found();
+  entered.get_future().wait();
+  const bool has_left = a.node->leave(Clock::now() + std::chrono::milliseconds(200));
+  a.node->release_directory();
+  const Status opened = IdentityFile::open(posix_disk(), a.options.directory).status();
+  let_go.set_value();
+  CHECK_FALSE(has_left);
+  FAILS_WITH(Code::kBusy, "in use", opened);
+  a.node->stop(patience());
+  a.node->release_directory();
+  WORKS(IdentityFile::open(posix_disk(), a.options.directory).status());
 }
