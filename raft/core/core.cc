@@ -52,6 +52,7 @@ Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
   if (term < log.start().term) become_follower(log.start().term, 0);
   if (!configuration().members.empty()) set_configuration_changed();
   reset_election_timer();
+  is_resuming = options.resumes_leadership && (vote == options.self || is_sole_voter());
 }
 
 void Core::State::step(const Message& message) {
@@ -93,6 +94,7 @@ void Core::State::step(const Message& message) {
     handle_append_response(message, *response);
     if (!vote_checks.empty()) maybe_promote();
   }
+  if (const auto* returned = std::get_if<ReturnedEntries>(&message.body)) handle_returned_entries(*returned);
   if (std::holds_alternative<TimeoutNow>(message.body)) handle_timeout_now(message);
   if (const auto* chunk = std::get_if<SnapshotChunk>(&message.body)) handle_chunk(message, *chunk);
   if (const auto* request = std::get_if<ReadRequest>(&message.body)) handle_read_request(message, *request);
@@ -124,6 +126,7 @@ Output Core::State::take() {
     return last;
   }
   started = true;
+  if (is_resuming) maybe_resume();
   if (role == Role::kLeader) {
     begin_read_round();
     replicate();

@@ -75,6 +75,8 @@ struct CoreOptions {
   // A member that was just started neither votes nor campaigns until all others had the chance to tell it
   // what it may have forgotten (`greeted`), but for one election time-out at most.
   bool hears_others_first = false;
+  // A member that may have led until it was restarted campaigns without waiting for a time-out (resume.cc).
+  bool resumes_leadership = false;
   // Entries in memory that were handed out to be applied, for followers that lag a little.
   size_t cache_bytes = 16 << 20;
 };

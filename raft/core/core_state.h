@@ -76,6 +76,11 @@ struct Core::State {
   void tick_follower();
   void reset_election_timer();
 
+  // --- resume.cc: a restarted leader leads again ---
+  void maybe_resume();
+  void return_entries(NodeId to, EntryId its_last);
+  void handle_returned_entries(const ReturnedEntries& returned);
+
   // --- peer_record.cc: what others remember of this member, and it of them ---
   void note_promise(const Message& message);
   void note_own_promise(Term in, const Body& body);
@@ -213,6 +218,9 @@ struct Core::State {
   uint64_t election_timeout = 0;
   std::map<NodeId, bool> votes;
   std::set<NodeId> consents;
+  bool is_resuming = false;             // this member may have led its term before it was restarted
+  uint64_t resumed_at = 0;              // the tick at which it last asked for pre-votes because of that
+  std::set<NodeId> takes_nothing_back;  // members of versions that do not know ReturnedEntries
 
   // Peer records.
   std::map<NodeId, Promise> promises;       // promises of other members, as heard since this process started

@@ -15,6 +15,7 @@ void Core::State::reset_election_timer() {
 void Core::State::become_follower(Term new_term, NodeId new_leader) {
   const bool was_leader = role == Role::kLeader;
   const Term led = term;
+  if (new_term != term || new_leader != 0) is_resuming = false;
   if (new_term != term) {
     term = new_term;
     vote = 0;
@@ -130,6 +131,7 @@ void Core::State::campaign_pre_vote() {
 }
 
 void Core::State::campaign(bool transfer_asked) {
+  is_resuming = false;
   role = Role::kCandidate;
   leader = 0;
   term += 1 + std::exchange(options.skipped_terms, 0);
@@ -226,6 +228,7 @@ void Core::State::handle_vote_request(const Message& message, const VoteRequest&
     const bool may_vote = !withheld && (message.term > term || (message.term == term && vote_is_free));
     if (may_vote && consents_only) return answer(message.from, message.term, 0, VoteConsent{true});
     const bool granted = up_to_date && may_vote;
+    if (!is_longer && message.from == leader && message.term > term) return_entries(leader, request.last);
     return answer(message.from, granted ? message.term : term, 0,
                   VoteResponse{.pre_vote = true, .granted = granted});
   }

@@ -101,9 +101,17 @@ struct PromiseReport {
   std::vector<std::pair<NodeId, Promise>> promises{};
 };
 
+// Entries that a restarted leader had sent and not stored, from a follower that has them (resume.cc). They go
+// only to members whose peer record asks for them.
+struct ReturnedEntries {
+  EntryId previous;
+  std::vector<Entry> entries;  // contiguous, all of the message's term
+};
+
 // VoteConsent and PromiseReport go only to members that sent a peer record: older versions do not know them.
-using Body = std::variant<VoteRequest, VoteResponse, AppendRequest, AppendResponse, TimeoutNow, SnapshotChunk,
-                          SnapshotAck, ReadRequest, ReadResponse, VoteConsent, PromiseReport>;
+using Body =
+    std::variant<VoteRequest, VoteResponse, AppendRequest, AppendResponse, TimeoutNow, SnapshotChunk,
+                 SnapshotAck, ReadRequest, ReadResponse, VoteConsent, PromiseReport, ReturnedEntries>;
 
 struct Message {
   NodeId from = 0;

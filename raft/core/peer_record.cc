@@ -63,7 +63,8 @@ PeerRecord Core::State::peer_record_for(NodeId peer) const {
   return {.term = storage.durable_hard_state().term,
           .last = {durable, log.term_at(durable).value_or(0)},
           .committed = newest_committed(),
-          .promised = known == promises.end() ? Promise() : known->second};
+          .promised = known == promises.end() ? Promise() : known->second,
+          .takes_entries_back = true};
 }
 
 // The leader tells its followers what it remembers, so that those who outlive it can recognise a member that
@@ -97,6 +98,11 @@ void Core::State::greeted(NodeId peer, const std::optional<PeerRecord>& peer_rec
   // A restarted follower must acknowledge its entries once more: its disk may be another one.
   if (const auto found = peers.find(peer); is_new_process && found != peers.end()) found->second.start_over();
   told_ends.erase(peer);  // it may run an older version than before
+  if (peer_record && peer_record->takes_entries_back) {
+    takes_nothing_back.erase(peer);
+  } else {
+    takes_nothing_back.insert(peer);
+  }
   if (peer_record) {
     told_ends[peer] = peer_record->last;
     hear_committed(peer_record->committed);

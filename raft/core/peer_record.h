@@ -45,9 +45,10 @@ struct HeardCommit {
 
 struct PeerRecord {
   Term term = 0;
-  EntryId last;           // the end of its log on disk
-  HeardCommit committed;  // the newest that it knows of; its log may lack it
-  Promise promised;       // what the greeted member had promised; zeros: nothing was heard
+  EntryId last;                     // the end of its log on disk
+  HeardCommit committed;            // the newest that it knows of; its log may lack it
+  Promise promised;                 // what the greeted member had promised; zeros: nothing was heard
+  bool takes_entries_back = false;  // its version knows ReturnedEntries
   bool operator==(const PeerRecord&) const = default;
 };
 

@@ -11,6 +11,7 @@ constexpr size_t kSmallBody = 128;
 constexpr size_t kPeerRecordBytes = 8 * sizeof(uint64_t);
 constexpr size_t kStartBytes = 2 * sizeof(uint64_t);
 constexpr uint64_t kFeatureLends = 1;
+constexpr uint64_t kFeatureTakesEntriesBack = 2;
 
 Status malformed(const char* what) {
   return {Code::kCorrupt, std::string("a malformed ") + what + " arrived"};
@@ -76,7 +77,8 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
     const MemberStart ended = hello.ended_start.value_or(MemberStart());
     writer.u64(ended.counter);
     writer.u64(ended.nonce);
-    writer.u64(hello.lends ? kFeatureLends : 0);
+    writer.u64((hello.lends ? kFeatureLends : 0) |
+               (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
   }
   return seal_frame(type, std::move(frame));
 }
@@ -105,6 +107,7 @@ Result<Hello> read_hello(ByteView body, const char* what) {
   if (hello.peer_record && reader.remaining() >= sizeof(uint64_t)) {
     const uint64_t features = reader.u64();
     hello.lends = (features & kFeatureLends) != 0;
+    hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
   }
   if (reader.failed()) return malformed(what);
   return hello;

@@ -38,8 +38,8 @@ struct MemberStart {
 // adds its peer record (raft/core/peer_record.h): u64 term, index and term of the log's end, index and term
 // of the newest committed entry, the term in which that was known, term and index of the promise; and then
 // u64 counter and nonce of `ended_start`, zeros if there is none; and then u64 features, a bit each:
-// 1 `lends`.
-// Older versions end before the peer record or before the features, and ignore the rest.
+// 1 `lends`, 2 `takes_entries_back` of the peer record. Older versions end before the peer record or before
+// the features, and ignore the rest.
 struct Hello {
   uint16_t min_version = kMinProtocolVersion;
   uint16_t max_version = kMaxProtocolVersion;
@@ -170,7 +170,7 @@ Bytes encode(const MemberReply& reply);
 Bytes encode(const BootReport& report);
 Bytes encode(const Inquiry& inquiry);
 Bytes encode(const InquiryReply& reply);
-// Body: u64 from, u64 to, u64 term, u8 kind (1 to 11 in the order of raft::Body), then the kind's fields in
+// Body: u64 from, u64 to, u64 term, u8 kind (1 to 12 in the order of raft::Body), then the kind's fields in
 // the order of raft/core/message.h; only in a SnapshotChunk `held` goes before `data`. An entry is u64 index,
 // u64 term, u8 kind, blob payload.
 Bytes encode(const Message& message);

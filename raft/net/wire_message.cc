@@ -20,6 +20,7 @@ enum class Kind : uint8_t {
   kReadResponse,
   kVoteConsent,
   kPromiseReport,
+  kReturnedEntries,
 };
 
 constexpr size_t kEntryOverhead = 8 + 8 + 1 + 4;
@@ -76,12 +77,9 @@ VoteResponse read_vote_response(Reader& reader, bool& malformed) {
 
 // --- AppendRequest, AppendResponse ---
 
-void write(Writer& writer, const AppendRequest& request) {
-  write_id(writer, request.previous);
-  writer.u64(request.commit);
-  writer.u64(request.read_round);
-  writer.u32(static_cast<uint32_t>(request.entries.size()));
-  for (const Entry& entry : request.entries) {
+void write_entry_list(Writer& writer, const std::vector<Entry>& entries) {
+  writer.u32(static_cast<uint32_t>(entries.size()));
+  for (const Entry& entry : entries) {
     write_id(writer, entry.id());
     writer.u8(static_cast<uint8_t>(entry.kind));
     writer.blob(entry.payload ? ByteView(*entry.payload) : ByteView());
@@ -107,20 +105,32 @@ Status read_entry(Reader& reader, Entry& entry) {
   return Status::ok();
 }
 
+Status read_entry_list(Reader& reader, std::vector<Entry>& entries) {
+  const uint32_t count = reader.u32();
+  if (reader.failed() || count > reader.remaining() / kEntryOverhead) {
+    return {Code::kCorrupt, "an append claims more entries than it has bytes for"};
+  }
+  entries.resize(count);
+  for (Entry& entry : entries) {
+    Status read = read_entry(reader, entry);
+    if (!read) return read;
+  }
+  return Status::ok();
+}
+
+void write(Writer& writer, const AppendRequest& request) {
+  write_id(writer, request.previous);
+  writer.u64(request.commit);
+  writer.u64(request.read_round);
+  write_entry_list(writer, request.entries);
+}
+
 Result<AppendRequest> read_append_request(Reader& reader) {
   AppendRequest request;
   request.previous = read_id(reader);
   request.commit = reader.u64();
   request.read_round = reader.u64();
-  const uint32_t count = reader.u32();
-  if (reader.failed() || count > reader.remaining() / kEntryOverhead) {
-    return Status(Code::kCorrupt, "an append claims more entries than it has bytes for");
-  }
-  request.entries.resize(count);
-  for (Entry& entry : request.entries) {
-    Status read = read_entry(reader, entry);
-    if (!read) return read;
-  }
+  if (Status read = read_entry_list(reader, request.entries); !read) return read;
   return request;
 }
 
@@ -246,6 +256,18 @@ PromiseReport read_promise_report(Reader& reader) {
   return report;
 }
 
+// --- ReturnedEntries ---
+
+void write(Writer& writer, const ReturnedEntries& returned) {
+  write_id(writer, returned.previous);
+  write_entry_list(writer, returned.entries);
+}
+
+Status read_returned_entries(Reader& reader, ReturnedEntries& returned) {
+  returned.previous = read_id(reader);
+  return read_entry_list(reader, returned.entries);
+}
+
 Status read_body(uint8_t kind, Reader& reader, Body& body, bool& malformed) {
   switch (static_cast<Kind>(kind)) {
     case Kind::kVoteRequest:
@@ -287,6 +309,8 @@ Status read_body(uint8_t kind, Reader& reader, Body& body, bool& malformed) {
     case Kind::kPromiseReport:
       body = read_promise_report(reader);
       return Status::ok();
+    case Kind::kReturnedEntries:
+      return read_returned_entries(reader, body.emplace<ReturnedEntries>());
   }
   return {Code::kUnsupported, "a Raft message has the unknown kind " + std::to_string(kind)};
 }

@@ -43,7 +43,7 @@ struct Overloaded : Each... {
 template <typename... Each>
 Overloaded(Each...) -> Overloaded<Each...>;
 
-CoreOptions core_options(const NodeOptions& options, const Identity& identity) {
+CoreOptions core_options(const NodeOptions& options, const Identity& identity, const MemberFiles& files) {
   CoreOptions result;
   result.waits_to_tell_commit = true;
   result.gathers_entries = true;
@@ -57,6 +57,7 @@ CoreOptions core_options(const NodeOptions& options, const Identity& identity) {
   result.max_voters = options.roles.voters;
   result.avoids_two_voters = true;
   result.hears_others_first = true;
+  result.resumes_leadership = files.failed.is_ok();
   return result;
 }
 
@@ -67,7 +68,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
     : services_(services),
       own_address_(std::move(own_address)),
       log_(files.log),
-      core_(core_options(services.options, identity), files.recovered),
+      core_(core_options(services.options, identity, files), files.recovered),
       links_(core_, services.network, services.handshake, services.options.election_ticks),
       sender_(core_, services.network, services.loop, services.reader, services.machine,
               services.options.election_ticks, identity.boot_nonce),
@@ -388,6 +389,7 @@ void MemberRuntime::process_configuration() {
   const Member* own = configuration.find(core_.self());
   services_.shared.has_its_role.store(own != nullptr && (own->role == MemberRole::kVoter || !own->promote));
   links_.configuration_changed();
+  peer_records_.greet_unheard();
   if (!has_followers()) compactor_.ask();
 }
 

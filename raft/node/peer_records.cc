@@ -62,8 +62,12 @@ void PeerRecords::look_for_lost_majority(NodeId member, const PeerRecord& peer_r
       "behind its end, or since without it, is lost";
 }
 
-void PeerRecords::tick() {
+void PeerRecords::greet_unheard() {
   for (NodeId member : services_.core.unheard()) services_.network.wake(member);
+}
+
+void PeerRecords::tick() {
+  greet_unheard();
   constexpr int kListeningTicks = 100;
   if (++ticks_ == kListeningTicks) services_.handshake.set_has_listened();
   constexpr int kRetryTicks = 20;

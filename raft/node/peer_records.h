@@ -45,6 +45,8 @@ class PeerRecords {
   PeerRecords(Services services, const ClusterId& cluster, Index committed_at_start);
 
   void tick();
+  // Connects to the members that a starting member has to hear before it votes.
+  void greet_unheard();
   void found_out(const SetBack& set_back);
   void elected();
   void change_cluster(const ClusterId& cluster);

@@ -66,6 +66,7 @@ Simulation::Simulation(uint64_t seed)
                             .waits_to_tell_commit = chance(500),
                             .gathers_entries = chance(500),
                             .gathered_bytes = 1 + random_.below(300),
+                            .resumes_leadership = seed % 2 == 0,
                             .cache_bytes = random_.below(3000)};
   for (auto& [id, m] : members) {
     m->options = options;

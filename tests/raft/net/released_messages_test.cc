@@ -86,6 +86,7 @@ std::map<std::string, Body> bodies() {
       {"read_request", ReadRequest{.number = 0x54}},
       {"read_response", ReadResponse{.number = 0x55, .index = 0x56}},
       {"vote_consent", VoteConsent{.pre_vote = true}},
+      {"returned_entries", ReturnedEntries{append.previous, append.entries}},
       {"promise_report", PromiseReport{{{0x57, 0x58}, 0x5c}, {{0x59, {0x5a, 0x5b}}}}}};
 }
 

@@ -55,6 +55,7 @@ std::vector<Message> all_messages() {
           message(ReadRequest{9}),
           message(ReadResponse{9, 10}),
           message(VoteConsent{true}),
+          message(ReturnedEntries{{5, 2}, {{6, 2, EntryKind::kNoop, nullptr}}}),
           message(PromiseReport{{{5, 2}, 4}, {{1, {2, 5}}, {3, {1, 4}}}})};
 }
 
@@ -152,6 +153,7 @@ TEST(Wire, A13_a_greeting_keeps_the_testimony_and_one_of_an_older_version_has_no
 TEST(Wire, a_greeting_that_ends_before_the_features_offers_none) {
   Hello hello;
   hello.peer_record = PeerRecord();
+  hello.peer_record->takes_entries_back = true;
   hello.lends = true;
   Bytes body = body_of(encode(hello));
   CHECK(decode_hello(body)->lends);

@@ -365,3 +365,13 @@ TEST(NodeRestart, G29_the_lock_stays_while_a_thread_may_still_write) {
   a.node->release_directory();
   WORKS(IdentityFile::open(posix_disk(), a.options.directory).status());
 }
+
+TEST(NodeRestart, a_node_that_is_alone_leads_before_its_first_tick) {
+  a.options.tick_ms = 3'600'000;
+  a.start();
+  a.found();
+  a.kill();
+  a.start();
+  WORKS(a.node->wait_leader(patience()));
+  a.write("at once");
+}

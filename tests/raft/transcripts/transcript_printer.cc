@@ -62,6 +62,9 @@ struct BodyWords {
   std::string operator()(const PromiseReport& body) const {
     return "tells what " + number(body.promises.size()) + " members promised" + in_term(m);
   }
+  std::string operator()(const ReturnedEntries& body) const {
+    return "returns " + number(body.entries.size()) + " entries behind " + name(body.previous) + in_term(m);
+  }
   std::string operator()(const SnapshotAck& body) const {
     return (body.installed ? "has installed"
             : body.failed  ? "has given up"
