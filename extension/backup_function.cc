@@ -45,12 +45,12 @@ Result<std::string> check_target(const std::string& path) {
 
 // Waits as a read on this connection would: after a start until the node shows what it had acknowledged
 // before, and with read=linearizable until it has applied all that is committed.
-Status wait_to_read(const ConnectionNode& node) {
+Status wait_to_read(const ConnectionNode& node, vfs::Database& database) {
   raft::Node& consensus = node.node->node();
   if (consensus.standing() == raft::Standing::kNew) return Status::ok();
   (void)node.node->databases().waited_in_vain(
       std::chrono::milliseconds(node.connection->options().timeout_ms));
-  if (Status there = node.node->databases().has_state(node.connection->database()); !there) return there;
+  if (Status there = node.node->databases().has_state(database); !there) return there;
   if (!node.connection->options().linearizable) return Status::ok();
   return consensus.read_barrier(node.deadline()).in("read=linearizable");
 }
@@ -82,7 +82,7 @@ Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, c
 Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const std::string& schema) {
   vfs::Connection* connection = vfs::connection_of(handle, schema.c_str());
   // An attached database may belong to another node than the main one.
-  RunningNode* node = connection == nullptr ? nullptr : node_registry().node_of(connection->databases());
+  RunningNode* node = connection == nullptr ? nullptr : node_registry().node_of(connection->node());
   if (node == nullptr) {
     return Status(Code::kRefused, "'" + schema +
                                       "' is no replicated database of this connection: dqlite_backup takes " +
@@ -90,9 +90,11 @@ Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const st
   }
   Result<std::string> target = check_target(path);
   if (!target) return target.status();
-  if (Status status = wait_to_read({connection, node}); !status) return status;
+  const Result<vfs::Database*> database = node->databases().open_database(connection->name(), false);
+  if (!database) return database.status();
+  if (Status status = wait_to_read({connection, node}, **database); !status) return status;
   return run(handle, [&](const auto& pause) {
-    return vfs::write_backup(vfs::posix_files(), connection->database(), *target, pause);
+    return vfs::write_backup(vfs::posix_files(), **database, *target, pause);
   });
 }
 

@@ -17,7 +17,7 @@ Result<ConnectionNode> node_of_connection(sqlite3* handle) {
     std::vector<vfs::Connection*> attached = vfs::ConnectionRegistry::of(handle);
     if (!attached.empty()) connection = attached.front();
   }
-  RunningNode* node = connection == nullptr ? nullptr : node_registry().node_of(connection->databases());
+  RunningNode* node = connection == nullptr ? nullptr : node_registry().node_of(connection->node());
   if (node == nullptr) {
     return Status(Code::kRefused, "this connection has no replicated database: open file:...?vfs=dqlite");
   }

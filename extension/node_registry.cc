@@ -56,15 +56,20 @@ class Counted {
 
 }  // namespace
 
-Result<vfs::OpenedNode> NodeRegistry::open(const std::string& directory,
-                                           const vfs::OpenParameters& parameters, bool create) {
+Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
+  const vfs::OpenParameters& parameters = request.parameters;
   if (forked()) return forked_away();
   Counted under_way(opens_);
-  Result<std::string> path = canonical(directory);
+  Result<std::string> path = canonical(request.path.directory);
   if (!path) return path.status();
   Result<RunningNode*> node = running_or_started(*path, parameters, create);
   if (!node) return node.status();
-  return vfs::OpenedNode{&(*node)->databases(), parameters.timeout_ms.value_or((*node)->timeout_ms())};
+  const int timeout_ms = parameters.timeout_ms.value_or((*node)->timeout_ms());
+  Status opened = vfs::open_on_node(
+      (*node)->databases(), request, create, timeout_ms,
+      [&](vfs::Database& database) { return (*node)->database_opened(database, parameters); });
+  if (!opened) return opened;
+  return vfs::OpenedNode{&(*node)->access(), timeout_ms};
 }
 
 Result<RunningNode*> NodeRegistry::running_or_started(const std::string& directory,
@@ -130,26 +135,18 @@ RunningNode* NodeRegistry::find_running(const std::string& canonical_directory) 
 
 // Called for every file that SQLite asks about through this VFS. Most paths are canonical already, and are
 // compared first without resolving them.
-vfs::DatabaseSet* NodeRegistry::find(const std::string& directory) {
+vfs::NodeAccess* NodeRegistry::find(const std::string& directory) {
   if (forked() || first() == nullptr) return nullptr;
   RunningNode* node = find_running(directory);
   if (node == nullptr) {
     Result<std::string> path = canonical(directory);
     if (path) node = find_running(*path);
   }
-  return node == nullptr ? nullptr : &node->databases();
+  return node == nullptr ? nullptr : &node->access();
 }
 
-Status NodeRegistry::database_opened(vfs::DatabaseSet& databases, vfs::Database& database,
-                                     const vfs::OpenParameters& parameters) {
-  return node_of(databases)->database_opened(database, parameters);
-}
-
-RunningNode* NodeRegistry::node_of(const vfs::DatabaseSet& databases) {
-  for (RunningNode* node = first(); node != nullptr; node = node->next) {
-    if (&node->databases() == &databases) return node;
-  }
-  return nullptr;
+RunningNode* NodeRegistry::node_of(const vfs::NodeAccess& access) {
+  return find_running(access.directory());
 }
 
 // A child may open nodes of its own if no open of the parent has succeeded, and none is in progress. One in

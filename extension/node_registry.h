@@ -24,15 +24,12 @@ class NodeRegistry : public vfs::NodeProvider {
   // --- vfs::NodeProvider ---
   // Two threads that open the same directory at the same time start one node. Opens of different directories
   // do not wait for each other.
-  Result<vfs::OpenedNode> open(const std::string& directory, const vfs::OpenParameters& parameters,
-                               bool create) override;
-  vfs::DatabaseSet* find(const std::string& directory) override;
-  Status database_opened(vfs::DatabaseSet& databases, vfs::Database& database,
-                         const vfs::OpenParameters& parameters) override;
+  Result<vfs::OpenedNode> open(const vfs::OpenRequest& request, bool create) override;
+  vfs::NodeAccess* find(const std::string& directory) override;
   bool forked() override { return forked_.load(std::memory_order_relaxed); }
 
-  // Returns null if no node of this process has these databases.
-  RunningNode* node_of(const vfs::DatabaseSet& databases);
+  // Returns null if the node does not run in this process.
+  RunningNode* node_of(const vfs::NodeAccess& access);
   // The newest node, from which `next` leads to all others. Takes no lock.
   [[nodiscard]] RunningNode* first() const { return first_.load(std::memory_order_acquire); }
 

@@ -196,6 +196,7 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   if (!databases) return databases.status();
   databases_ = std::move(*databases);
   databases_->attach(replicator_);
+  access_ = std::make_unique<vfs::OwnNode>(*databases_);
   machine_ = std::make_unique<ReplicatedDatabases>(*databases_);
   raft::NodeOptions options;
   options.directory = node_directory();

@@ -17,6 +17,7 @@
 #include "extension/node_replicator.h"
 #include "extension/replicated_databases.h"
 #include "raft/node.h"
+#include "vfs/access/own_node.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -32,6 +33,7 @@ class RunningNode {
 
   [[nodiscard]] const std::string& directory() const { return directory_; }
   [[nodiscard]] vfs::DatabaseSet& databases() { return *databases_; }
+  [[nodiscard]] vfs::OwnNode& access() { return *access_; }
   [[nodiscard]] raft::Node& node() { return *node_; }
   [[nodiscard]] const std::string& listen() const { return listen_; }
   [[nodiscard]] int timeout_ms() const { return timeout_ms_; }
@@ -86,6 +88,7 @@ class RunningNode {
   // Members in the order in which they are created; each uses those above it.
   NodeReplicator replicator_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
+  std::unique_ptr<vfs::OwnNode> access_;
   std::unique_ptr<ReplicatedDatabases> machine_;
   std::unique_ptr<Gateway> gateway_;  // node_ hands clients over; served once the objects below exist
   std::unique_ptr<raft::Node> node_;

@@ -73,6 +73,7 @@ Failure ClientDatabase::open(const ClientRequest& request) {
 }
 
 Failure ClientDatabase::set_up() {
+  if (vfs::Connection* connection = vfs::connection_of(handle_, "main")) connection->write_on_leader_only();
   vfs_ = sqlite3_vfs_find("dqlite");
   sqlite3_extended_result_codes(handle_, 1);
   sqlite3_limit(handle_, SQLITE_LIMIT_LENGTH, static_cast<int>(kLongestRequest));

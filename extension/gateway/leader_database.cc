@@ -47,7 +47,7 @@ Result<LeaderDatabase::Target> LeaderDatabase::find(const std::optional<std::str
   const Result<ConnectionNode> own = node_of_connection(handle_);
   if (own) {
     own_ = *own;
-    target.database = own->connection->database().name();
+    target.database = own->connection->name();
     target.patience = milliseconds(own->connection->options().timeout_ms);
   }
   if (!place) return own ? Result<Target>(target) : own.status();

@@ -11,7 +11,7 @@ import sys
 
 LAYERS = (
     ("codec/base", "codec"),
-    ("vfs/os", "vfs/pages", "vfs/file", "vfs/database", "vfs/commit", "vfs/replica", "vfs/sqlite"),
+    ("vfs/os", "vfs/pages", "vfs/file", "vfs/database", "vfs/commit", "vfs/replica", "vfs/link", "vfs/access", "vfs/sharing", "vfs/sqlite"),
 )
 
 

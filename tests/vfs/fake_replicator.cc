@@ -149,6 +149,7 @@ uint64_t FakeReplicator::append_proposal(const ReplicatedProposal& proposal) {
       status = {Code::kNotCommitted, "it stands on an older entry"};
     }
   }
+  if (status && proposal.preface != nullptr) append({term_, proposal.preface}, 0);
   if (status) return append({term_, proposal.payload}, proposal.id);
   queue_.push_back({0, 0, [this, id = proposal.id, status] { databases_.proposal_dropped(id, status); }});
   changed_.notify_all();

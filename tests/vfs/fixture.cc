@@ -55,6 +55,7 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   replicator_ = std::make_unique<FakeReplicator>(*databases_, std::move(log), dropped);
   databases_->checkpointer().set_quiet(kPatience);
   databases_->begin_reading();
+  access_ = std::make_unique<OwnNode>(*databases_);
   TestProvider::instance().add(this);
 }
 
@@ -97,23 +98,36 @@ void TestProvider::remove(TestNode* node) {
   std::erase(nodes_, node);
 }
 
-Result<OpenedNode> TestProvider::open(const std::string& directory, const OpenParameters& parameters, bool) {
+void TestProvider::set_guest(const std::string& directory, NodeAccess* guest) {
+  std::lock_guard lock(mutex_);
+  guests_[directory] = guest;
+}
+
+Result<OpenedNode> TestProvider::open(const OpenRequest& request, bool create) {
   if (refuses_thread_.exchange(false)) {
     throw std::system_error(std::make_error_code(std::errc::resource_unavailable_try_again));
   }
-  DatabaseSet* databases = find(directory);
-  if (databases == nullptr) return Status(Code::kNotFound, "no test node in " + directory);
-  return OpenedNode{databases, parameters.timeout_ms.value_or(kPatienceMs)};
+  const OpenedNode opened{find(request.path.directory), request.parameters.timeout_ms.value_or(kPatienceMs)};
+  if (opened.node == nullptr) return Status(Code::kNotFound, "no test node in " + request.path.directory);
+  auto* own = dynamic_cast<OwnNode*>(opened.node);
+  if (own == nullptr) return opened;
+  Status status = open_on_node(own->databases(), request, create, opened.timeout_ms, [&](Database& database) {
+    return database_opened(own->databases(), database);
+  });
+  if (!status) return status;
+  return opened;
 }
 
-DatabaseSet* TestProvider::find(const std::string& directory) {
+NodeAccess* TestProvider::find(const std::string& directory) {
   std::lock_guard lock(mutex_);
+  if (const auto guest = guests_.find(directory); guest != guests_.end() && guest->second != nullptr)
+    return guest->second;
   auto found = std::find_if(nodes_.begin(), nodes_.end(),
                             [&](TestNode* node) { return node->directory() == directory; });
-  return found == nodes_.end() ? nullptr : &(*found)->databases();
+  return found == nodes_.end() ? nullptr : &(*found)->access();
 }
 
-Status TestProvider::database_opened(DatabaseSet& databases, Database& database, const OpenParameters&) {
+Status TestProvider::database_opened(DatabaseSet& databases, Database& database) {
   if (database.id() != 0 || database.versions().file().found().empty) return Status::ok();
   if (databases.replicator().standing() != Standing::kNew) {
     return {Code::kRefused, database.name() + " has content and the node belongs to a cluster already"};

@@ -4,12 +4,14 @@
 #include <CppUTest/TestHarness.h>
 
 #include <atomic>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "tests/lib/temporary_directory.h"
 #include "tests/vfs/fake_replicator.h"
+#include "vfs/access/own_node.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -28,6 +30,7 @@ class TestNode {
   ~TestNode();
 
   [[nodiscard]] DatabaseSet& databases() { return *databases_; }
+  [[nodiscard]] OwnNode& access() { return *access_; }
   [[nodiscard]] FakeReplicator& cluster() { return *replicator_; }
   [[nodiscard]] const std::string& directory() const { return directory_; }
   // Checkpoints everything that is committed; fails the test if that fails.
@@ -38,6 +41,7 @@ class TestNode {
   std::string directory_;
   std::unique_ptr<DatabaseSet> databases_;
   std::unique_ptr<FakeReplicator> replicator_;
+  std::unique_ptr<OwnNode> access_;
 };
 
 // Gives the VFS the nodes that tests have created.
@@ -45,21 +49,23 @@ class TestProvider : public NodeProvider {
  public:
   static TestProvider& instance();  // the first call registers the VFS
 
-  Result<OpenedNode> open(const std::string& directory, const OpenParameters& parameters,
-                          bool create) override;
-  DatabaseSet* find(const std::string& directory) override;
-  Status database_opened(DatabaseSet& databases, Database& database,
-                         const OpenParameters& parameters) override;
+  Result<OpenedNode> open(const OpenRequest& request, bool create) override;
+  NodeAccess* find(const std::string& directory) override;
   bool forked() override { return forked_; }
 
   void add(TestNode* node);
   void remove(TestNode* node);
+  // Gives connections to files of `directory` this node, as another process would have it; null ends that.
+  void set_guest(const std::string& directory, NodeAccess* guest);
   void pretend_fork(bool forked) { forked_ = forked; }
   // Makes the next open fail as if the system could start no thread.
   void refuse_thread() { refuses_thread_ = true; }
 
  private:
+  static Status database_opened(DatabaseSet& databases, Database& database);
+
   std::mutex mutex_;
+  std::map<std::string, NodeAccess*> guests_;
   std::vector<TestNode*> nodes_;
   bool forked_ = false;
   std::atomic<bool> refuses_thread_{false};

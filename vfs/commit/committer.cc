@@ -13,7 +13,7 @@ namespace dqlite::vfs {
 Status base_is_lost() {
   return {Code::kNotCommitted,
           "this node lost its leadership while the transaction was open, or the cluster refused what the "
-          "transaction stands on: nothing of it was committed; do it again on the leader"};
+          "transaction stands on: nothing of it was committed; do it again"};
 }
 
 uint64_t Committer::next_proposal_id() {
@@ -47,12 +47,14 @@ class HeldTurns {
 }  // namespace
 
 Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, uint64_t term,
-                                           Deadline deadline, const std::vector<HeldTurn>& unchanged) {
+                                           Deadline deadline, const std::vector<HeldTurn>& unchanged,
+                                           uint64_t name) {
   // Allocated before anything is proposed: after that, a lack of memory must not look like a refusal.
   const auto pending = std::make_shared<Pending>();
   After after;
   for (const DatabaseCommit& part : parts) after[part.database] = {};
   pending->parts = std::move(parts);
+  pending->name = name;
   {
     const HeldTurns turns(pending->parts, unchanged);
     pending->counted.count(size_bytes_, pending->parts);

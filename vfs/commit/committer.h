@@ -70,8 +70,9 @@ class Committer {
   //
   // kNotCommitted and kFull: certainly without effect. kUnknown: may or may not be committed. Other codes say
   // why the pages could not be read. With fragments, the time until `deadline` counts from the last progress.
+  // `name`: see vfs/commit/outcomes.h; 0: none.
   Result<After> commit(std::vector<DatabaseCommit> parts, uint64_t term, Deadline deadline,
-                       const std::vector<HeldTurn>& unchanged = {});
+                       const std::vector<HeldTurn>& unchanged = {}, uint64_t name = 0);
 
   // --- the applier thread ---
   // Called when the proposal `id` of this node is committed as the entry (index, term). True: it was a
@@ -111,6 +112,7 @@ class Committer {
     std::vector<DatabaseCommit> parts;  // empty for a CREATE, a fragment and an abort
     std::vector<CommitMark> marks;      // one for each part; `settle` fills in entry and sequence
     Counted counted;
+    uint64_t name = 0;
     bool is_of_set = false;  // a fragment or an abort: without effect, whatever becomes of it
     uint64_t aborted_set = 0;
     uint64_t closed_set = 0;

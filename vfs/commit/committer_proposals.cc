@@ -130,6 +130,10 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
     deadline = steady_clock::now() + patience;
   }
   proposal.payload = std::make_shared<const Bytes>(codec::encode(codec::Command(std::move(transaction))));
+  if (pending->name != 0) {
+    proposal.preface =
+        std::make_shared<const Bytes>(codec::encode(codec::Command(codec::TransactionAbort{pending->name})));
+  }
   Status status = propose_on_tips(pending, std::move(proposal));
   if (status) sender.closed();
   return status;

@@ -30,7 +30,8 @@ struct ReplicatedProposal {
   uint64_t id = 0;    // unique in this process
   uint64_t term = 0;  // in which this node led when it computed the pages; 0: they depend on nothing
   std::vector<ProposalBase> bases;
-  SharedBytes payload;  // an encoded codec::Command
+  SharedBytes payload;    // an encoded codec::Command
+  SharedBytes preface{};  // null, or a command for the entry right before it: both are appended, or neither
 };
 
 enum class Standing : uint8_t {
@@ -53,6 +54,8 @@ class Replicator {
   // Proposes an entry and does not wait; the outcome arrives at the DatabaseSet. If it throws, nothing was
   // proposed.
   virtual void propose(ReplicatedProposal proposal) = 0;
+  // Tells the followers at once what is committed: one of them waits for that [G49]. Never waits.
+  virtual void tell_commit() {}
   // Confirms that this node led `term` at a moment after the call began: a read barrier [A7].
   virtual Status confirm_leadership(uint64_t term, Deadline deadline) = 0;
   // Returns when this node has applied all that was committed anywhere before the call.

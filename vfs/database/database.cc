@@ -35,6 +35,7 @@ DatabaseView Database::view(const CommitMark& mark) const {
   view.committed = wal_.newest().sequence;
   view.backfill = wal_.checkpointed();
   view.file = versions_.current();
+  view.file_page_count = view.file->record().page_count;
   view.database = view.file->record().database;
   view.page_size = view.file->record().page_size;
   return view;
@@ -120,6 +121,7 @@ Status Database::adopt(uint64_t id, uint64_t term) {
   CheckpointRecord record{id, name_, found.page_size, found.page_count, id, term, *checksum};
   if (Status status = versions_.file().establish(record); !status) return status;
   std::lock_guard lock(mutex_);
+  retire_observer();
   versions_.record_changed();
   epoch_++;
   wal_.reset(mark_of(record, wal_.newest().sequence));
@@ -187,6 +189,7 @@ Status Database::keep_place_now() {
                     " was deleted while the node runs: it was written anew, with all that it held");
   }
   std::lock_guard lock(mutex_);
+  if (kept && *kept) retire_observer();  // guests have the deleted file open [G39]
   set_displaced(kept.status(), false);
   return displaced_;
 }
@@ -254,6 +257,7 @@ Status Database::replace_state(const CheckpointRecord& record, const std::vector
 // Changes file version and mark in one step: nobody may see the new file with the old mark.
 void Database::replaced_by(const CheckpointRecord& record) {
   std::lock_guard lock(mutex_);
+  retire_observer();
   versions_.record_changed();
   epoch_++;
   wal_.reset(mark_of(record, wal_.tip().sequence + 1));
@@ -270,6 +274,7 @@ void Database::quarantine(const std::string& reason) {
   if (is_quarantined_) return;
   quarantine_reason_ = reason;
   is_quarantined_ = true;
+  tell_observer();
 }
 
 Status Database::availability() {

@@ -23,6 +23,7 @@
 #include <vector>
 
 #include "codec/base/mutex.h"
+#include "vfs/database/database_observer.h"
 #include "vfs/database/write_predictor.h"
 #include "vfs/database/write_turn.h"
 #include "vfs/file/file_versions.h"
@@ -39,7 +40,8 @@ struct DatabaseView {
   CommitMark mark;         // the newest commit, or a proposal
   uint64_t committed = 0;  // frames at or below are committed
   uint64_t backfill = 0;   // frames at or below are in `file`
-  PinnedVersion file;
+  PinnedVersion file;      // null in a guest
+  uint32_t file_page_count = 0;
   uint64_t database = 0;   // id; 0: not created yet, and empty
   uint32_t page_size = 0;  // 0: not known yet
 };
@@ -83,6 +85,10 @@ class Database {
   [[nodiscard]] FileVersions& versions() { return versions_; }
 
   // --- readers (database_readers.cc) ---
+  // Shows the database to other processes, until the observer is retired. There is one at most.
+  void observe(std::shared_ptr<DatabaseObserver> observer);
+  // Frees what was kept for readers in other processes, which do not say when they are done.
+  void release_unread();
   void add_reader(ReadSnapshot& reader);
   void remove_reader(ReadSnapshot& reader);
   // Returns the newest committed state, and lets `reader` hold it until `end_read`.
@@ -101,6 +107,10 @@ class Database {
   PinnedVersion begin_file_read(ReadSnapshot& reader, uint64_t& index, uint64_t& term);
   void end_file_read(ReadSnapshot& reader);
   DatabaseView committed();
+  // Waits until the log entry `index` of this database is published. False: it is not by `deadline`.
+  bool wait_published(uint64_t index, std::chrono::steady_clock::time_point deadline);
+  // Returns the state after that entry; only its index if it is not published, or a checkpoint has passed it.
+  CommitMark mark_at(uint64_t index);
   // Returns the newest committed state after a COMMIT of `reader`, which holds `mark` from then on: a
   // statement of its connection may read on.
   DatabaseView committed_by(ReadSnapshot& reader, const CommitMark& mark);
@@ -155,10 +165,12 @@ class Database {
   // Moves `reader`, which was given no uncommitted page, to the newest commit among what it was shown.
   // Returns the last frame of that.
   uint64_t fall_back(ReadSnapshot& reader);
+  DatabaseView tip();
   [[nodiscard]] bool is_tip(const CommitMark& mark);
   // What others have changed between `shown` and the tip, among the pages that a connection knows. Asked for
   // by the connection that has the write turn.
   struct Changes {
+    static constexpr size_t kFew = 8;
     uint64_t epoch = 0;
     uint64_t until = 0;
     bool are_many = false;        // too many to list, or not known
@@ -258,12 +270,20 @@ class Database {
   [[nodiscard]] uint64_t durable_point(uint64_t applied, uint64_t* term);
 
  private:
-  // The next nine are called with mutex_ held.
+  // The next twelve are called with mutex_ held.
   [[nodiscard]] DatabaseView view(const CommitMark& mark) const;
   void append(const std::vector<PageImage>& frames, const CommitMark& mark);
   void hold(ReadSnapshot& reader, const DatabaseView& shown);
   // Called after whatever changes the newest committed state, or the place of its pages.
   void changed();
+  void tell_observer();
+  void retire_observer();
+  // Calls `visit` for each reader, also for the active ones of other processes.
+  template <typename Visit>
+  void visit_readers(Visit visit) {
+    for (ReadSnapshot* reader : readers_) visit(*reader);
+    if (observer_ != nullptr) observer_->visit_readers(std::ref(visit));
+  }
   void release_frames();
   void thin_out();
   void forget_withdrawn();
@@ -301,6 +321,8 @@ class Database {
                                    std::chrono::steady_clock::time_point deadline);
   // True while the checkpoint should wait for readers that need many old pages.
   [[nodiscard]] bool has_patience();
+  // See DatabaseObserver::longest_reader. Call with mutex_ held.
+  std::string longest_reader(std::chrono::steady_clock::time_point& since);
   // Postpones the checkpoint for these readers; returns kBusy.
   Status refuse_checkpoint(const CommitMark& target);
   void note_outcome(const Status& outcome);  // call with mutex_ held
@@ -336,8 +358,10 @@ class Database {
   std::condition_variable returned_;  // it has, or cannot get it
   std::function<void()> place_watcher_ = [] {};
   std::vector<ReadSnapshot*> readers_;
+  std::shared_ptr<DatabaseObserver> observer_;
   std::condition_variable checkpoint_ended_;
-  std::condition_variable decided_;  // a proposal was committed or withdrawn; signalled if somebody waits
+  std::condition_variable
+      decided_;  // the newest commit changed, or the tip fell; signalled if somebody waits
   uint32_t waiting_for_decisions_ = 0;
   uint64_t checkpoint_target_ = 0;  // a running checkpoint overwrites pages up to this sequence
   uint64_t refused_index_ = 0;      // log index of the commit up to which a checkpoint waits for readers

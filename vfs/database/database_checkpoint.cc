@@ -45,15 +45,15 @@ Database::CheckpointPlan Database::plan_checkpoint(uint64_t durable_index, const
   plan.target = wal_.newest_at(bound);
   plan.is_last = wal_.newest_at(durable_index).index == plan.target.index;
   plan.is_possible = plan.target.index == record.index || plan.target.sequence >= wal_.whole_since();
-  for (ReadSnapshot* reader : readers_) {
+  visit_readers([&](ReadSnapshot& reader) {
     // A reader whose frames were withdrawn goes on with the state before them.
-    if (!reader->active || std::min(reader->sequence, reader->valid) >= plan.target.sequence) continue;
+    if (!reader.active || std::min(reader.sequence, reader.valid) >= plan.target.sequence) return;
     plan.older_pinned = true;
-    plan.present_pinned |= (reader->of_file ? reader->sequence : reader->backfill) >= wal_.checkpointed();
-    if (reader->of_file) continue;
+    plan.present_pinned |= (reader.of_file ? reader.sequence : reader.backfill) >= wal_.checkpointed();
+    if (reader.of_file) return;
     plan.older_connection = true;
-    if (reader->in_the_way_since == Time{}) reader->in_the_way_since = steady_clock::now();
-  }
+    if (reader.in_the_way_since == Time{}) reader.in_the_way_since = steady_clock::now();
+  });
   return plan;
 }
 
@@ -73,11 +73,22 @@ bool Database::has_patience() {
   return steady_clock::now() < refused_since_ + std::chrono::milliseconds(reader_patience_ms.load());
 }
 
+std::string Database::longest_reader(Time& since) {
+  for (const ReadSnapshot* reader : readers_) {
+    if (reader->active && reader->in_the_way_since != Time{})
+      since = std::min(since, reader->in_the_way_since);
+  }
+  const std::string other = observer_ == nullptr ? "" : observer_->longest_reader(since);
+  return other.empty() ? "this process" : other;
+}
+
 Status Database::refuse_checkpoint(const CommitMark& target) {
   std::lock_guard lock(mutex_);
   refused_index_ = target.index;
-  return {Code::kBusy, "the checkpoint of " + name_ +
-                           " waits for a read transaction of this process that began "
+  Time since = steady_clock::now();
+  return {Code::kBusy, "the checkpoint of " + name_ + " waits for a read transaction of " +
+                           longest_reader(since) +
+                           " that began "
                            "long ago and needs the old pages: end it"};
 }
 
@@ -141,7 +152,13 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
   record.index = target.index;
   record.term = target.term;
   record.checksum = target.checksum;
-  return versions_.advance(record, pages, plan.older_pinned, deadline, plan.present_pinned);
+  Result<CheckpointCost> cost =
+      versions_.advance(record, pages, plan.older_pinned, deadline, plan.present_pinned);
+  std::unique_lock lock(mutex_);
+  const std::shared_ptr<DatabaseObserver> observer = observer_;
+  lock.unlock();
+  if (cost && observer != nullptr) observer->file_changed(pages, target);
+  return cost;
 }
 
 void Database::note_outcome(const Status& outcome) {
@@ -178,13 +195,12 @@ std::string Database::long_wait(Time now) {
     return since == Time{} ? 0 : std::chrono::duration_cast<std::chrono::seconds>(now - since).count();
   };
   std::lock_guard lock(mutex_);
-  int64_t longest = 0;
-  for (const ReadSnapshot* reader : readers_) {
-    if (reader->active) longest = std::max(longest, seconds_since(reader->in_the_way_since));
-  }
+  Time since = now;
+  const std::string reader = longest_reader(since);
+  const int64_t longest = seconds_since(since);
   if (longest >= kLongWait.count()) {
     const uint64_t kept = versions_.kept_bytes() + wal_.size_bytes() - wal_.pending_bytes();
-    return "a read transaction of this process has been open for more than " + std::to_string(longest) +
+    return "a read transaction of " + reader + " has been open for more than " + std::to_string(longest) +
            " s: for it the node keeps old pages of " + name_ + ", " + std::to_string(kept >> 20) +
            " MB of them in memory; end it";
   }
@@ -215,8 +231,9 @@ uint64_t Database::checkpoint_space() {
   const uint64_t pending = wal_.pending_bytes();
   const uint64_t in_memory =
       FileVersions::kMemoryLimit - std::min(FileVersions::kMemoryLimit, versions_.kept_bytes());
-  const bool is_read = std::any_of(readers_.begin(), readers_.end(),
-                                   [](const ReadSnapshot* reader) { return reader->active.load(); });
+  const bool is_read =
+      observer_ != nullptr || std::any_of(readers_.begin(), readers_.end(),
+                                          [](const ReadSnapshot* reader) { return reader->active.load(); });
   return 2 * pending + (is_read && pending > in_memory ? pending - in_memory : 0);
 }
 

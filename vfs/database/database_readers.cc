@@ -6,6 +6,33 @@
 
 namespace dqlite::vfs {
 
+void Database::observe(std::shared_ptr<DatabaseObserver> observer) {
+  std::lock_guard lock(mutex_);
+  observer_ = std::move(observer);
+  tell_observer();
+}
+
+void Database::tell_observer() {
+  if (observer_ != nullptr && !observer_->changed(wal_, versions_.current(), !is_quarantined_))
+    retire_observer();
+}
+
+void Database::retire_observer() {
+  if (observer_ != nullptr) observer_->retire();
+  observer_.reset();
+}
+
+void Database::release_unread() {
+  std::lock_guard lock(mutex_);
+  release_frames();
+}
+
+CommitMark Database::mark_at(uint64_t index) {
+  std::lock_guard lock(mutex_);
+  const CommitMark& mark = wal_.newest_at(index);
+  return mark.index == index ? mark : CommitMark{.index = index};
+}
+
 void Database::add_reader(ReadSnapshot& reader) {
   std::lock_guard lock(mutex_);
   readers_.push_back(&reader);
@@ -20,6 +47,8 @@ void Database::remove_reader(ReadSnapshot& reader) {
 void Database::changed() {
   read_state_.checkpointed.store(wal_.checkpointed());
   read_state_.state.fetch_add(1);
+  tell_observer();
+  tell_decided();
 }
 
 void Database::hold(ReadSnapshot& reader, const DatabaseView& shown) {
@@ -114,13 +143,13 @@ bool Database::page_numbers(const ReadSnapshot& reader, uint64_t from, uint64_t 
 
 void Database::release_frames() {
   uint64_t needed = wal_.checkpointed();
-  for (ReadSnapshot* reader : readers_) {
-    if (reader->active) {
-      needed = std::min(needed, reader->backfill);
-    } else if (reader->state != read_state_.state.load()) {
-      reader->idle_file.reset();  // an idle connection must not keep old pages alive
+  visit_readers([&](ReadSnapshot& reader) {
+    if (reader.active) {
+      needed = std::min(needed, reader.backfill);
+    } else if (reader.state != read_state_.state.load()) {
+      reader.idle_file.reset();  // an idle connection must not keep old pages alive
     }
-  }
+  });
   wal_.release(needed);
 }
 
@@ -133,17 +162,17 @@ void Database::thin_out() {
   try {
     // A running checkpoint reads these frames.
     if (checkpoint_target_ != 0) sights.push_back({wal_.checkpointed(), checkpoint_target_});
-    for (const ReadSnapshot* reader : readers_) {
-      if (!reader->active || reader->of_file) continue;
-      const uint64_t to = std::min(reader->sequence, reader->valid);
-      if (reader->writes) all_after = std::min(all_after, to);
+    visit_readers([&](const ReadSnapshot& reader) {
+      if (!reader.active || reader.of_file) return;
+      const uint64_t to = std::min(reader.sequence, reader.valid);
+      if (reader.writes) all_after = std::min(all_after, to);
       // Uncommitted frames stay in any case. A reader that was shown them may have to do without
       // (`fall_back`).
       const uint64_t seen = std::min(to, wal_.newest().sequence);
-      if (seen < wal_.newest().sequence || reader->backfill < wal_.checkpointed()) {
-        sights.push_back({reader->backfill, seen});
+      if (seen < wal_.newest().sequence || reader.backfill < wal_.checkpointed()) {
+        sights.push_back({reader.backfill, seen});
       }
-    }
+    });
   } catch (const std::bad_alloc&) {
     return;
   }

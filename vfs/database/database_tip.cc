@@ -5,15 +5,6 @@
 #include "vfs/database/database.h"
 
 namespace dqlite::vfs {
-namespace {
-
-bool is_same_commit(const CommitMark& a, const CommitMark& b) {
-  // One of them may have been seen when its proposal had no log index yet.
-  if (a.proposal != 0 || b.proposal != 0) return a.proposal == b.proposal;
-  return a.index == b.index && a.term == b.term;
-}
-
-}  // namespace
 
 template <typename Condition>
 bool Database::wait_decided(std::unique_lock<std::mutex>& lock,
@@ -57,7 +48,6 @@ uint64_t Database::fall_back(ReadSnapshot& reader) {
 
 Database::Changes Database::changes_since(const DatabaseView& shown, const PageSet& known) {
   constexpr size_t kAtOnce = 1024;  // pages, with the mutex held
-  constexpr size_t kFew = 8;
   const std::vector<uint32_t>& pages = known.pages();
   Changes changes;
   changes.are_many = known.is_all();
@@ -69,7 +59,7 @@ Database::Changes Database::changes_since(const DatabaseView& shown, const PageS
     for (const size_t end = std::min(pages.size(), done + kAtOnce); done < end; done++) {
       if (wal_.last_change(pages[done]) > shown.mark.sequence) changes.pages.push_back(pages[done]);
     }
-    changes.are_many |= changes.pages.size() > kFew;
+    changes.are_many |= changes.pages.size() > Changes::kFew;
   }
   return changes;
 }
@@ -91,6 +81,11 @@ std::optional<PageImage> Database::newest_frame(const ReadSnapshot& reader, uint
   return wal_.newest_between(page_number, reader.backfill, until);
 }
 
+DatabaseView Database::tip() {
+  std::lock_guard lock(mutex_);
+  return view(wal_.tip());
+}
+
 bool Database::is_tip(const CommitMark& mark) {
   std::lock_guard lock(mutex_);
   return is_same_commit(mark, wal_.tip());
@@ -103,6 +98,7 @@ bool Database::put_on_tip(const CommitMark& base, const std::vector<PageImage>& 
   // here.
   if (write_term.load() != mark.term || !is_same_commit(base, wal_.tip())) return false;
   append(frames, mark);
+  tell_observer();
   return true;
 }
 
@@ -125,7 +121,6 @@ void Database::forget_withdrawn() {
   for (ReadSnapshot* reader : readers_) {
     if (reader->active && reader->sequence > last) reader->valid = std::min(reader->valid, last);
   }
-  tell_decided();
 }
 
 bool Database::is_newest(const CommitMark& mark) {
@@ -144,7 +139,6 @@ void Database::commit(const std::vector<PageImage>& frames, CommitMark& mark) {
   changed();
   mark.sequence = wal_.newest().sequence;
   thin_out();
-  tell_decided();
 }
 
 void Database::tell_decided() {
@@ -161,6 +155,11 @@ bool Database::wait_committed(const ReadSnapshot& reader, std::chrono::steady_cl
   const auto is_gone = [&reader] { return reader.valid < reader.sequence; };
   const auto is_decided = [&] { return is_gone() || wal_.newest().sequence >= reader.sequence; };
   return wait_decided(lock, deadline, is_decided) && !is_gone();
+}
+
+bool Database::wait_published(uint64_t index, std::chrono::steady_clock::time_point deadline) {
+  std::unique_lock lock(mutex_);
+  return wait_decided(lock, deadline, [&] { return wal_.newest().index >= index; });
 }
 
 bool Database::wait_drained(std::chrono::steady_clock::time_point deadline) {

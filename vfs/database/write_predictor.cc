@@ -64,6 +64,16 @@ void WritePredictor::had_turn(size_t opening) {
   habits_[opening].refused = static_cast<uint16_t>(share - share / 128);
 }
 
+void WritePredictor::learn_from(const WritePredictor& other) {
+  for (size_t i = 1; i < habits_.size(); i++) {
+    if (writes_later(i) || !other.writes_later(i)) continue;
+    habits_[i].thought_us = other.habits_[i].thought_us.load();
+    habits_[i].usual_us = other.habits_[i].usual_us.load();
+    habits_[i].refused = other.habits_[i].refused.load();
+    habits_[i].patience = other.habits_[i].patience.load();
+  }
+}
+
 void WritePredictor::only_read(size_t opening) {
   const uint8_t left = habits_[opening].patience;
   if (left != 0) habits_[opening].patience = static_cast<uint8_t>(left - 1);

@@ -8,7 +8,7 @@
 // Others cannot write meanwhile. So a transaction that usually takes long to its first write goes without,
 // unless those of its kind often conflict.
 //
-// Any thread; no locks.
+// Any thread; no locks. The guests of a node have one in shared memory, so its layout is a format.
 #pragma once
 
 #include <array>
@@ -49,6 +49,8 @@ class WritePredictor {
   void went_without(size_t opening, bool was_refused);
   // Notes that a transaction had the turn before it read.
   void had_turn(size_t opening);
+  // Takes over what `other` knows of transactions that are not expected to write here.
+  void learn_from(const WritePredictor& other);
 
  private:
   // After so many transactions in a row that only read, none is expected to write. A needless turn keeps

@@ -1,5 +1,7 @@
 #include "vfs/database/write_turn.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <thread>
 
@@ -98,7 +100,7 @@ bool WriteTurn::await_locked(std::unique_lock<std::mutex>& lock, Owner owner, Ti
   while (holder_ != owner && now < deadline && wake_ups == wake_ups_) {
     // Each waiter watches over the reservation of the one before it. That may begin unnoticed, since only its
     // owner is woken: so no sleep is longer than kWatch.
-    Time watch = reserved_ ? reserved_until_ : now + kWatch;
+    Time watch = reserved_ ? std::min(reserved_until_, now + kWatch) : now + kWatch;
     lock.unlock();
     signal.wait_until(std::min(deadline, watch));
     lock.lock();
@@ -159,8 +161,40 @@ bool WriteTurn::take_before_snapshot(Owner owner, Time deadline, std::chrono::mi
 bool WriteTurn::keep(Owner owner) {
   std::lock_guard lock(mutex_);
   if (holder_ != owner) return false;
-  reserved_until_ = steady_clock::now() + upgrade_;
+  reserved_until_ = steady_clock::now() + std::max(reservations_.upgrade, upgrade_);
   return true;
+}
+
+void WriteTurn::hold_on(Owner owner) {
+  std::lock_guard lock(mutex_);
+  if (holder_ != owner) return;
+  reserved_ = true;
+  reserved_until_ = Time::max();
+}
+
+void WriteTurn::stand_in(Owner owner, const std::string& who) {
+  std::lock_guard lock(mutex_);
+  stand_ins_[owner] = &who;
+}
+
+bool WriteTurn::is_lent() {
+  std::lock_guard lock(mutex_);
+  return stand_ins_.contains(holder_);
+}
+
+bool WriteTurn::is_in_use() {
+  std::lock_guard lock(mutex_);
+  expire_reservation(steady_clock::now());
+  return holder_ != nullptr;
+}
+
+std::string WriteTurn::long_holder() {
+  std::lock_guard lock(mutex_);
+  const auto seconds = std::chrono::floor<std::chrono::seconds>(steady_clock::now() - taken_at_).count();
+  if (holder_ == nullptr || reserved_ || seconds == 0) return "";
+  const auto lent = stand_ins_.find(holder_);
+  const std::string who = lent != stand_ins_.end() ? *lent->second : "process " + std::to_string(::getpid());
+  return who + ", for " + std::to_string(seconds) + " s";
 }
 
 bool WriteTurn::has_ticket(Owner owner) {
@@ -187,6 +221,7 @@ void WriteTurn::release(Owner owner) {
   base::Wakeup::Delivery after_unlock;
   std::lock_guard lock(mutex_);
   drop_ticket(owner);
+  if (!stand_ins_.empty()) stand_ins_.erase(owner);
   if (holder_ == owner) pass_on(steady_clock::now(), after_unlock);
 }
 

@@ -17,7 +17,9 @@
 
 #include <chrono>
 #include <list>
+#include <map>
 #include <mutex>
+#include <string>
 #include <thread>
 
 #include "codec/base/wakeup.h"
@@ -66,6 +68,19 @@ class WriteTurn {
   // Begins the time of that reservation anew. False: `owner` does not have the turn any more.
   bool keep(Owner owner);
 
+  // Reserves the turn that `owner` has without a limit, until it calls `take`, `keep` or `reserve_again`: it
+  // waits for another process meanwhile.
+  void hold_on(Owner owner);
+
+  // Notes that `owner` stands in for another process, until it calls `release`. `who` lives as long.
+  void stand_in(Owner owner, const std::string& who);
+  // True if such an owner has the turn: no thread of this process is needed to end its transaction.
+  [[nodiscard]] bool is_lent();
+  // True if somebody has the turn, or a reservation that has not expired.
+  [[nodiscard]] bool is_in_use();
+  // Says who has had the turn for more than a second, as in "process 4711, for 3 s"; else empty.
+  [[nodiscard]] std::string long_holder();
+
   // True if `owner` has a ticket and was passed over, or stepped back.
   [[nodiscard]] bool was_passed_over(Owner owner);
   [[nodiscard]] bool has_ticket(Owner owner);
@@ -110,6 +125,7 @@ class WriteTurn {
   std::chrono::milliseconds upgrade_{0};  // length of a reservation before a snapshot
   Time taken_at_;
   std::list<Ticket> line_;
+  std::map<Owner, const std::string*> stand_ins_;
   uint64_t wake_ups_ = 0;  // counts calls of end_term
 };
 

@@ -15,7 +15,7 @@ constexpr auto kLongestPause = std::chrono::microseconds(4000);
 
 FileLock::~FileLock() {
   // Unlocks the bytes and leaves the descriptor open [V-C6]. A failure can be reported to nobody.
-  (void)file_->lock(kPendingByte, kSharedFirst + kSharedSize - kPendingByte, LockKind::kNone);
+  (void)file_->lock(kPendingByte, kGuestByte - kPendingByte, LockKind::kNone);
 }
 
 Status FileLock::take_reserved(Deadline deadline) {
@@ -27,7 +27,7 @@ Status FileLock::take_reserved(Deadline deadline) {
 
 Status FileLock::take_exclusive(Deadline deadline) {
   if (Status pending = take(kPendingByte, 1, deadline); !pending) return pending;
-  Status shared = take(kSharedFirst, kSharedSize, deadline);
+  Status shared = take(kSharedFirst, kGuestByte - kSharedFirst, deadline);
   if (shared) return shared;
   if (Status released = file_->lock(kPendingByte, 1, LockKind::kNone); !released) return released;
   if (shared.code() != Code::kBusy) return shared;
@@ -35,7 +35,8 @@ Status FileLock::take_exclusive(Deadline deadline) {
 }
 
 Status FileLock::back_to_reserved() {
-  if (Status status = file_->lock(kSharedFirst, kSharedSize, LockKind::kNone); !status) return status;
+  if (Status status = file_->lock(kSharedFirst, kGuestByte - kSharedFirst, LockKind::kNone); !status)
+    return status;
   return file_->lock(kPendingByte, 1, LockKind::kNone);
 }
 

@@ -48,6 +48,17 @@ struct CommitMark {
   [[nodiscard]] bool is_proposed() const { return index == kProposed; }
 };
 
+// Compares two marks of one process. One of them may have been seen when its proposal had no log index yet.
+inline bool is_same_commit(const CommitMark& a, const CommitMark& b) {
+  if (a.proposal != 0 || b.proposal != 0) return a.proposal == b.proposal;
+  return a.index == b.index && a.term == b.term;
+}
+
+// Compares marks of two processes, whose proposals and sequences have nothing in common [G10, G60].
+inline bool is_same_content(const CommitMark& a, const CommitMark& b) {
+  return a.checksum == b.checksum && a.page_count == b.page_count;
+}
+
 class MemoryWal {
  public:
   enum class Place : uint8_t {

@@ -72,7 +72,7 @@ bool DatabaseSet::waited_in_vain(std::chrono::milliseconds patience) {
 }
 
 Status DatabaseSet::has_state(Database& database) {
-  if (database.committed().mark.page_count != 0 || !replicator_->awaits_first_state()) return Status::ok();
+  if (!replicator_->awaits_first_state() || database.committed().mark.page_count != 0) return Status::ok();
   const std::string in_the_way = replicator_->standing() == Standing::kJoining ? replicator_->fault() : "";
   return {Code::kBusy, "this node joins a cluster and has not got its data yet" +
                            (in_the_way.empty() ? "" : ": " + in_the_way)};
@@ -168,6 +168,7 @@ Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
                           std::optional<uint64_t> own_proposal) {
   std::lock_guard applying(applying_);
   stage_.enter_term(term);
+  outcomes_.applying(index, term);
   if (own_proposal) {
     Result<bool> settled = committer_->settle(*own_proposal, index, term);
     if (!settled) return settled.status();
@@ -193,6 +194,7 @@ Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
   } else if (const auto* fragment = std::get_if<codec::TransactionFragment>(&*command)) {
     status = apply_fragment(index, term, *fragment, own_proposal.has_value());
   } else if (const auto* abort = std::get_if<codec::TransactionAbort>(&*command)) {
+    if ((abort->set & Outcomes::kNameBit) != 0) outcomes_.announced(abort->set, index, term);
     stage_.end(abort->set);
   }
   if (status && own_proposal) committer_->settled_elsewhere(*own_proposal);
@@ -412,6 +414,7 @@ Status DatabaseSet::install_file(const CheckpointRecord& record, const std::stri
 
 void DatabaseSet::installed(Point last) {
   stage_.clear();
+  outcomes_.skipped_to(last.index);
   applied(last.index, last.term);
 }
 

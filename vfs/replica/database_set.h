@@ -19,6 +19,7 @@
 
 #include "codec/base/clock.h"
 #include "vfs/commit/committer.h"
+#include "vfs/commit/outcomes.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/commit/transaction_limits.h"
 #include "vfs/commit/transaction_stage.h"
@@ -66,6 +67,7 @@ class DatabaseSet {
   void attach(Replicator& replicator);
   [[nodiscard]] Replicator& replicator() { return *replicator_; }
   [[nodiscard]] Committer& committer() { return *committer_; }
+  [[nodiscard]] Outcomes& outcomes() { return outcomes_; }
   [[nodiscard]] Checkpointer& checkpointer() { return *checkpointer_; }
   [[nodiscard]] HostThreads& host_threads() { return host_threads_; }
   [[nodiscard]] Verifier& verifier() { return verifier_; }
@@ -179,6 +181,7 @@ class DatabaseSet {
   const NodePaths paths_;
   TransactionLimits limits_;
   TransactionStage stage_;
+  Outcomes outcomes_;
   Replicator* replicator_ = nullptr;
   HostThreads host_threads_;
   std::unique_ptr<Committer> committer_;

@@ -25,25 +25,19 @@ constexpr sqlite3_int64 kSizeWithoutState = 2 * codec::kMaxPageSize;
 
 }  // namespace
 
-Connection::Connection(DatabaseSet& databases, Database& database, const ConnectionOptions& options)
-    : databases_(databases),
-      database_(database),
+Connection::Connection(DatabaseAccess access, const ConnectionOptions& options)
+    : node_(access.node),
+      state_(std::move(access.state)),
+      writer_(access.write),
       options_(options),
       last_thread_(std::this_thread::get_id()),
-      pending_(databases.files(), databases.paths().node_directory, databases.limits().memory_bytes) {
-  database_.add_reader(reader_);
-  try {
-    ConnectionRegistry::add(this);
-  } catch (const std::bad_alloc&) {
-    database_.remove_reader(reader_);
-    throw;
-  }
+      pending_(node_->frame_list()) {
+  ConnectionRegistry::add(this);
 }
 
 Connection::~Connection() {
   ConnectionRegistry::remove(this);
-  database_.turn().release(this);
-  database_.remove_reader(reader_);
+  writer_->release(this);
 }
 
 // The end of an operation that begins now and may take the time-out of the URI.
@@ -55,7 +49,7 @@ Deadline Connection::deadline() const {
 uint32_t Connection::page_size() const {
   if (shown_.view.page_size != 0) return shown_.view.page_size;
   if (pending_page_size_ != 0) return pending_page_size_;
-  uint32_t known = database_.committed().page_size;
+  uint32_t known = state_->committed().page_size;
   if (known != 0) return known;
   return options_.page_size != 0 ? options_.page_size : kDefaultPageSize;
 }
@@ -73,14 +67,16 @@ int Connection::read(void* out, int amount, sqlite3_int64 offset) {
   // one.
   int rc = SQLITE_OK;
   if (read_held_) {
+    if (shown_.is_lost) return fail_lost_frame();
+    touch_loan();
     rc = read_page(shown_.view, bytes, offset, done);
   } else {
-    rc = read_page(database_.committed(), bytes, offset, done);
+    rc = read_page(state_->committed(), bytes, offset, done);
   }
   if (rc != SQLITE_OK || done == bytes.size()) return rc;
   std::fill(bytes.begin() + static_cast<ptrdiff_t>(done), bytes.end(), uint8_t{0});
   if (schema_.cookie != 0 && read_held_) return read_without_state(bytes, offset);
-  const uint32_t known = database_.committed().page_size;
+  const uint32_t known = state_->committed().page_size;
   const uint32_t wanted = known != 0 ? known : options_.page_size;
   if (done == 0 && offset == 0 && wanted != 0 && amount >= 18) {
     // sqlite3BtreeOpen (btree.c) reads the page size from here, and creates a new database with it.
@@ -99,14 +95,14 @@ int Connection::read_page(const DatabaseView& view, std::span<uint8_t> out, sqli
   const std::span<uint8_t> part = out.first(std::min<size_t>(out.size(), view.page_size - within));
   int rc = SQLITE_OK;
   if (!read_held_) {
-    Result<SharedPage> page = database_.newest_page(page_number);
+    Result<SharedPage> page = state_->newest_page(page_number);
     if (!page) return fail(SQLITE_IOERR_READ, page.status().sentence());
     if (*page == nullptr) return SQLITE_OK;
     std::memcpy(part.data(), (*page)->data() + within, part.size());
   } else if (shown_.cached_pages.add(page_number); read_first_.by_number_until != 0) {
     rc = read_by_number(page_number, within, part);
   } else {
-    if (page_number > view.file->record().page_count) return SQLITE_OK;
+    if (page_number > view.file_page_count) return SQLITE_OK;
     rc = read_file(view, page_number, within, part);
   }
   if (rc == SQLITE_OK) done = part.size();
@@ -119,10 +115,10 @@ int Connection::read_file(const DatabaseView& view, uint32_t page_number, size_t
                           std::span<uint8_t> out) {
   Status status;
   if (out.size() == view.page_size) {
-    status = database_.read_file(*view.file, page_number, out);
+    status = state_->read_file(view, page_number, out);
   } else {
     Bytes page(view.page_size);
-    status = database_.read_file(*view.file, page_number, page);
+    status = state_->read_file(view, page_number, page);
     std::memcpy(out.data(), page.data() + within, out.size());
   }
   if (status) return SQLITE_OK;
@@ -131,7 +127,7 @@ int Connection::read_file(const DatabaseView& view, uint32_t page_number, size_t
 
 // Returns the size as of the snapshot; without one, that of the newest commit.
 int Connection::file_size(sqlite3_int64* size) {
-  DatabaseView view = read_held_ ? shown_.view : database_.committed();
+  DatabaseView view = read_held_ ? shown_.view : state_->committed();
   if (view.mark.page_count > 0) {
     *size = static_cast<sqlite3_int64>(view.mark.page_count) * view.page_size;
   } else {
@@ -218,7 +214,7 @@ int Connection::shm_map(int region, int, int, void volatile** out) {
   if (!is_mapped_) {
     shown_.must_rebuild = true;
     // The header is valid from the beginning, so that SQLite never runs WAL recovery.
-    DatabaseView view = database_.begin_read(reader_);
+    DatabaseView view = state_->begin_read();
     try {
       show(view);
     } catch (const std::bad_alloc&) {

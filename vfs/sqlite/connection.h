@@ -29,11 +29,10 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "vfs/database/database.h"
+#include "vfs/access/node_access.h"
 #include "vfs/database/read_first.h"
 #include "vfs/pages/frame_list.h"
 #include "vfs/pages/wal_index.h"
-#include "vfs/replica/database_set.h"
 #include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::vfs {
@@ -47,7 +46,7 @@ struct ConnectionOptions {
 
 class Connection {
  public:
-  Connection(DatabaseSet& databases, Database& database, const ConnectionOptions& options);
+  Connection(DatabaseAccess access, const ConnectionOptions& options);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -97,12 +96,17 @@ class Connection {
     sqlite3** pointer = handle_.load(std::memory_order_acquire);
     return pointer != nullptr ? *pointer : nullptr;
   }
-  [[nodiscard]] DatabaseSet& databases() { return databases_; }
-  [[nodiscard]] Database& database() { return database_; }
+  [[nodiscard]] NodeAccess& node() { return *node_; }
+  [[nodiscard]] const std::string& name() const { return writer_->name(); }
+  // Makes writes fail unless this node leads, as the clients of the gateway expect.
+  void write_on_leader_only() { borrows_ = false; }
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
   [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
 
  private:
+  // A transaction that reads first does not wait for a writer that has had the turn for so long: the writer's
+  // application may be busy between two statements.
+  static constexpr std::chrono::seconds kLongTurn{1};
   // How long a transaction that has the write turn waits until what it reads is committed. Enough for some
   // round trips between distant sites.
   static constexpr std::chrono::seconds kCommitWait{1};
@@ -135,6 +139,7 @@ class Connection {
     // index anew, and SQLite drops its cache.
     bool must_rebuild = false;
     bool has_moved = false;       // the last read lock changed the header: a second attempt follows [V-B5]
+    bool is_lost = false;         // the snapshot could not follow its own COMMIT: no more pages can be read
     bool drops_cache = false;     // the next header is another one, even for the same state
     bool has_own_frames = false;  // above `indexed`, the wal-index has frames of a finished transaction
     PageSet cached_pages;         // those that SQLite may have in its cache
@@ -162,7 +167,7 @@ class Connection {
   struct WriteState {
     WritePhase phase = WritePhase::kNone;
     WalIndexHeader header_before{};
-    uint64_t term = 0;        // the node's term when the write turn was taken
+    Permit permit{};
     bool was_locked = false;  // stays true after WRITE is released
     // The outcome is known before COMMIT_PHASETWO: another database's call, or the deletion of the
     // super-journal, has committed this database as well.
@@ -216,6 +221,7 @@ class Connection {
   [[nodiscard]] bool is_renumbering_due(const DatabaseView& view) const;
   // True if SQLite asks for the same read lock again, since the header has changed [V-B5].
   [[nodiscard]] bool is_second_attempt() const { return shown_.has_moved && !shown_.must_rebuild; }
+  void follow_node();
   void wait_caught_up();
   int wait_newest();
   void take_turn_before_snapshot();
@@ -239,7 +245,7 @@ class Connection {
 
   // connection_read_first.cc: transactions that read first and write later
   void wait_for_frame(uint64_t sequence);
-  int write_after_reading(uint64_t term);
+  int write_after_reading();
   [[nodiscard]] bool is_as_shown() const;
   [[nodiscard]] bool reads_older_state_elsewhere() const;
   bool move_to_tip();
@@ -260,18 +266,21 @@ class Connection {
   bool wait_for_turn();
   [[nodiscard]] std::optional<Deadline> short_patience() const;
   bool wait_for_leader_in_host();
+  Result<Permit> wait_for_permit(Deadline end);
 
   // connection_write.cc: the write turn, the WAL file, checkpoints
   int lock_write();
   int take_turn();
-  void begin_writing(uint64_t term);
+  void begin_writing(Permit permit);
   int unlock_write();
   [[nodiscard]] bool is_sealed() const;
   [[nodiscard]] uint32_t sealed_frames() const;
   void abandon();
   void take_back();
-  int refuse_write(Standing standing);
-  int become_writable(uint64_t* term);
+  int refuse_write(const Status& reason);
+  int refuse_busy(const Status& reason);
+  Status become_writable();
+  void touch_loan() const;
   int read_frame(const PageImage& frame, std::span<uint8_t> out);
   int fail_lost_frame();
   int write_to_wal(const void* data, int amount, sqlite3_int64 offset);
@@ -302,17 +311,17 @@ class Connection {
                    const Status& precondition);
   Status wait_for_what_was_read(const std::vector<Connection*>& group);
   Status propose_group(const std::vector<Connection*>& group, const std::vector<Connection*>& unchanged,
-                       Committer::After& after);
+                       std::vector<CommitPart>& parts);
   int commit_in_phase_one();
   int confirm_leadership();
-  DatabaseCommit take_commit();
-  DatabaseCommit copy_commit();
-  DatabaseCommit part_without_frames();
+  CommitPart commit_part(std::vector<PageImage> frames);
   void committed(const CommitMark& mark);
   int fail(const Status& status);
 
-  DatabaseSet& databases_;
-  Database& database_;
+  NodeAccess* node_;
+  std::unique_ptr<StateAccess> state_;
+  WriteAccess* writer_;
+  bool borrows_ = true;  // the write turn from the leader, on a follower
   const ConnectionOptions options_;
   std::atomic<sqlite3**> handle_{nullptr};    // from SQLITE_FCNTL_PDB; SQLite may change what it points to
   std::atomic<std::thread::id> last_thread_;  // that took or released a lock
@@ -322,7 +331,6 @@ class Connection {
   bool is_mapped_ = false;  // SQLite has mapped the wal-index
   ShownState shown_;
   SchemaState schema_;
-  ReadSnapshot reader_;
   bool read_held_ = false;  // SQLite holds a read lock
   ReadFirst read_first_;    // how pages are read in this snapshot
   TurnState turn_;

@@ -36,29 +36,11 @@ bool uses_wal(sqlite3* handle, const char* schema) {
 
 }  // namespace
 
-// Copies what the transaction changed, for a commit in phase one. `pending_` keeps the frames, since SQLite
-// may read some of them again before its own commit ends (walRewriteChecksums).
-DatabaseCommit Connection::copy_commit() {
-  DatabaseCommit part = part_without_frames();
-  part.frames = pending_.frames();
-  return part;
-}
-
-// Takes what the transaction changed out of `pending_`.
-DatabaseCommit Connection::take_commit() {
-  DatabaseCommit part = part_without_frames();
-  write_.proposed_frames = pending_.size();
-  part.frames = pending_.take();
-  return part;
-}
-
-DatabaseCommit Connection::part_without_frames() {
-  DatabaseCommit part;
-  part.database = &database_;
-  part.holder = this;
-  part.base = shown_.view;
-  part.page_count = write_.sealed_page_count;
-  return part;
+// Returns this database's part of the COMMIT, with the permit.
+CommitPart Connection::commit_part(std::vector<PageImage> frames) {
+  return {writer_,
+          {write_.permit.term, std::move(write_.permit.loan)},
+          {nullptr, this, shown_.view, std::move(frames), write_.sealed_page_count}};
 }
 
 // Moves the snapshot to `mark`, the state that this transaction has made. The wal-index stays as SQLite wrote
@@ -66,7 +48,17 @@ DatabaseCommit Connection::part_without_frames() {
 void Connection::committed(const CommitMark& mark) {
   WalIndexHeader header = index_.header();
   uint64_t expected = shown_.view.mark.sequence + write_.proposed_frames + pending_.size();
-  if (shown_.has_own_frames || mark.sequence != expected || header.max_frame != private_number(expected)) {
+  pending_.clear();
+  write_.proposed_frames = 0;
+  shown_.change = std::max(shown_.change, header.change);
+  const std::optional<DatabaseView> now = mark.sequence != 0 ? state_->committed_by(mark) : std::nullopt;
+  if (!now) {
+    shown_.is_lost = shown_.must_rebuild = true;
+    return;
+  }
+  // An entry that came from the leader has its pages in another order, even if it has as many [G50].
+  if (shown_.has_own_frames || mark.proposal == 0 || mark.sequence != expected ||
+      header.max_frame != private_number(expected)) {
     // SQLite has added its frames to the wal-index under other numbers than the database has for them. The
     // next snapshot removes them. A statement that reads on until then gets its pages by page number [P9].
     shown_.has_own_frames = true;
@@ -75,15 +67,11 @@ void Connection::committed(const CommitMark& mark) {
     shown_.indexed = mark.sequence;
   }
   shown_.last_frame = header.max_frame;
-  shown_.change = std::max(shown_.change, header.change);
-  DatabaseView now = database_.committed_by(reader_, mark);
   shown_.view.mark = mark;
   shown_.view.committed = mark.sequence;
   shown_.cached_uncommitted = 0;  // all that it stands on is committed as well
-  shown_.view.database = now.database;
-  shown_.view.page_size = now.page_size;
-  pending_.clear();
-  write_.proposed_frames = 0;
+  shown_.view.database = now->database;
+  shown_.view.page_size = now->page_size;
 }
 
 // Commits the changes of all connections in `group` as one log entry, so that all take effect or none [B14].
@@ -91,17 +79,19 @@ void Connection::committed(const CommitMark& mark) {
 // nothing is proposed, and the commit fails with it.
 int Connection::commit_group(const std::vector<Connection*>& group, const std::vector<Connection*>& unchanged,
                              const Status& precondition) {
-  Committer::After after;
+  std::vector<CommitPart> parts;
   Status status = precondition;
   if (status) {
-    status = propose_group(group, unchanged, after);
+    status = propose_group(group, unchanged, parts);
   } else {
-    for (Connection* sibling : group) sibling->database_.turn().release(sibling);
+    for (Connection* sibling : group) sibling->writer_->release(sibling);
   }
   int rc = status ? SQLITE_OK : fail(status);
-  for (Connection* sibling : group) {
+  for (size_t i = 0; i < group.size(); i++) {
+    Connection* sibling = group[i];
+    sibling->write_.permit.loan.reset();
     if (status) {
-      sibling->committed(after.at(&sibling->database_));
+      sibling->committed(parts[i].after);
     } else {
       // SQLite's cache and wal-index have pages that were not committed. SQLite's rollback drops them; for
       // the database whose COMMIT_PHASETWO fails, the next snapshot does.
@@ -118,11 +108,10 @@ int Connection::commit_group(const std::vector<Connection*>& group, const std::v
   return rc;
 }
 
-// Proposes the changes, passes the write turns on, and waits for the outcome. `after`: the state that the
-// transaction has made of each database.
+// Proposes the changes, passes the write turns on, and waits for the outcome. `parts` begin with those of
+// `group`.
 Status Connection::propose_group(const std::vector<Connection*>& group,
-                                 const std::vector<Connection*>& unchanged, Committer::After& after) {
-  std::vector<DatabaseCommit> parts;
+                                 const std::vector<Connection*>& unchanged, std::vector<CommitPart>& parts) {
   Status status;
   for (Connection* sibling : group) {
     if (sibling->sealed_frames() != sibling->pending_.size() || sibling->write_.sealed_page_count == 0) {
@@ -133,27 +122,25 @@ Status Connection::propose_group(const std::vector<Connection*>& group,
     }
   }
   if (!status) {
-    for (Connection* sibling : group) sibling->database_.turn().release(sibling);
+    for (Connection* sibling : group) sibling->writer_->release(sibling);
     return status;
+  }
+  parts.reserve(group.size() + unchanged.size());
+  for (Connection* sibling : group) {
+    sibling->write_.proposed_frames = sibling->pending_.size();
+    parts.push_back(sibling->commit_part(sibling->pending_.take()));
   }
   // BEGIN IMMEDIATE takes WRITE on all attached databases. The next writer of an unchanged one need not wait
   // for this commit.
-  std::vector<HeldTurn> held;
-  held.reserve(unchanged.size());
-  for (Connection* sibling : unchanged) held.push_back({&sibling->database_.turn(), sibling});
-  parts.reserve(group.size());
-  for (Connection* sibling : group) parts.push_back(sibling->take_commit());
-  const HostThreads::Waiting waiting(databases_.host_threads());
-  Result<Committer::After> result =
-      databases_.committer().commit(std::move(parts), write_.term, deadline(), held);
-  if (result) after = std::move(*result);
-  return result.status();
+  for (Connection* sibling : unchanged) parts.push_back(sibling->commit_part({}));
+  const HostThreads::Waiting waiting(node_->host_threads());
+  return node_->commit(parts, {options_.timeout_ms});
 }
 
 // Answers COMMIT_PHASETWO, which SQLite sends for one database after the other. The first call commits all of
 // them, and the others return its outcome.
 int Connection::commit_phase_two() {
-  databases_.host_threads().called();
+  node_->host_threads().called();
   checkpoint_.follows_commit = true;
   if (!write_.is_decided) commit_transaction();
   write_.is_decided = false;
@@ -167,15 +154,17 @@ int Connection::commit_phase_two() {
 void Connection::commit_transaction() {
   std::vector<Connection*> group;      // what the transaction changed
   std::vector<Connection*> unchanged;  // what it locked for writing, and only read
-  bool same_term = write_.term == databases_.write_term();
+  Status precondition;
   for (Connection* sibling : writing_connections()) {
-    // A write turn of an older term is void: another leader may have written since [A1].
-    same_term = same_term && sibling->write_.term == write_.term;
+    if (sibling->node_ != node_) {
+      precondition = {Code::kNotCommitted,
+                      "this process took over the node while the transaction was open: do it again"};
+    }
     (sibling->is_sealed() ? group : unchanged).push_back(sibling);
   }
   int rc = SQLITE_OK;
   if (!group.empty()) {
-    rc = commit_group(group, unchanged, same_term ? wait_for_what_was_read(group) : base_is_lost());
+    rc = commit_group(group, unchanged, precondition ? wait_for_what_was_read(group) : precondition);
     // The log entry also proves that this node led when it read these.
     for (Connection* sibling : unchanged) {
       sibling->write_.is_decided = true;
@@ -198,8 +187,8 @@ Status Connection::wait_for_what_was_read(const std::vector<Connection*>& group)
         !sibling->shown_.view.mark.is_proposed())
       continue;
     if (std::find(group.begin(), group.end(), sibling) != group.end()) continue;
-    if (sibling->database_.wait_committed(sibling->reader_, deadline())) continue;
-    return {Code::kNotCommitted, "what the transaction read of " + sibling->database_.name() +
+    if (sibling->state_->wait_committed(deadline())) continue;
+    return {Code::kNotCommitted, "what the transaction read of " + sibling->writer_->name() +
                                      " was not committed, or not in time: so neither was the transaction"};
   }
   return Status::ok();
@@ -209,7 +198,7 @@ Status Connection::wait_for_what_was_read(const std::vector<Connection*>& group)
 std::vector<Connection*> Connection::writing_connections() {
   std::vector<Connection*> siblings;
   for (Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (&sibling->databases_ != &databases_ || sibling->write_.is_early) continue;
+    if (sibling->node_->directory() != node_->directory() || sibling->write_.is_early) continue;
     if (sibling->write_.phase == WritePhase::kOpen || sibling->write_.phase == WritePhase::kSealed)
       siblings.push_back(sibling);
   }
@@ -219,13 +208,14 @@ std::vector<Connection*> Connection::writing_connections() {
 // Ends a write transaction without changes: a majority has to confirm that this node leads, and what was read
 // has to be committed.
 int Connection::confirm_leadership() {
-  Status status = databases_.replicator().confirm_leadership(write_.term, deadline());
-  if (status && shown_.view.mark.is_proposed() && !database_.wait_committed(reader_, deadline())) {
+  CommitPart part = commit_part({});
+  Status status = node_->commit({&part, 1}, {options_.timeout_ms});
+  if (status && shown_.view.mark.is_proposed() && !state_->wait_committed(deadline())) {
     status = {Code::kNotCommitted, "what it stood on is not committed"};
   }
   if (status) return SQLITE_OK;
   return fail(kNotCommitted,
-              "the transaction changed nothing, but this node could not confirm that it leads, so what was "
+              "the transaction changed nothing, but the leader could not confirm that it leads, so what was "
               "read may be old: " +
                   status.sentence());
 }
@@ -338,16 +328,10 @@ Connection::PlainDatabases Connection::plain_databases_written() const {
 
 // Commits this database while SQLite still writes the last frame. No other replicated database takes part.
 int Connection::commit_in_phase_one() {
-  std::vector<DatabaseCommit> parts;
-  Status status;
-  if (databases_.write_term() == write_.term) {
-    parts.push_back(copy_commit());
-    Result<Committer::After> after = databases_.committer().commit(std::move(parts), write_.term, deadline());
-    status = after.status();
-    if (after) write_.early_mark = after->at(&database_);
-  } else {
-    status = base_is_lost();
-  }
+  // `pending_` keeps the frames, since SQLite may read some of them again (walRewriteChecksums).
+  CommitPart part = commit_part(pending_.frames());
+  const Status status = node_->commit({&part, 1}, {options_.timeout_ms});
+  write_.early_mark = part.after;
   write_.is_early = true;
   if (status) return SQLITE_OK;
   shown_.must_rebuild = true;

@@ -42,7 +42,7 @@ bool reads_databases(const char* sql) {
 }  // namespace
 
 bool Connection::awaits_state() const {
-  return !databases_.has_state(database_);
+  return !state_->has_state();
 }
 
 // SQLite's first look at the schema finds a database without pages, so that PRAGMA page_size and auto_vacuum
@@ -95,7 +95,7 @@ int Connection::wait_for_state() {
 }
 
 int Connection::refuse_without_state() {
-  const Status there = databases_.has_state(database_);
+  const Status there = state_->has_state();
   return fail(kNoQuorum, there ? "this node has got its data just now: try again" : there.sentence());
 }
 

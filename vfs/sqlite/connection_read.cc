@@ -48,7 +48,7 @@ bool Connection::show(const DatabaseView& view) {
   }
   shown_.must_rebuild = true;  // until the index is complete: memory may run out
   std::vector<uint32_t> page_numbers;
-  if (!database_.page_numbers(reader_, shown_.indexed, view.mark.sequence, page_numbers)) return false;
+  if (!state_->page_numbers(shown_.indexed, view.mark.sequence, page_numbers)) return false;
   for (uint32_t page_number : page_numbers) {
     shown_.indexed++;
     if (page_number != 0) index_.append(private_number(shown_.indexed), page_number);
@@ -87,8 +87,7 @@ void Connection::grant(const DatabaseView& view) {
 // Waits after a restart until this node knows that all it had acknowledged is committed [A2]. If no leader is
 // found in time, SQLite reads what there is, and a line in SQLite's error log says so.
 void Connection::wait_caught_up() {
-  if (is_second_attempt() || !databases_.waited_in_vain(std::chrono::milliseconds(options_.timeout_ms)))
-    return;
+  if (is_second_attempt() || !state_->waited_in_vain()) return;
   base::queue_log(
       "no leader was found yet after the start of this node: what is read may be older than what it knew before");
 }
@@ -98,8 +97,7 @@ void Connection::wait_caught_up() {
 // write learns at COMMIT whether this node leads.
 int Connection::wait_newest() {
   if (!options_.linearizable || is_second_attempt() || is_about_to_write()) return SQLITE_OK;
-  if (databases_.replicator().standing() == Standing::kNew) return SQLITE_OK;  // nothing is committed yet
-  Status status = databases_.replicator().read_barrier(deadline());
+  Status status = node_->read_barrier(deadline());
   if (status) return SQLITE_OK;
   // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
   return fail(kReadUnconfirmed, "read=linearizable: " + status.sentence());
@@ -118,23 +116,27 @@ void Connection::take_turn_before_snapshot() {
   if (handle() == nullptr || is_second_attempt()) return;
   const bool explicit_transaction = sqlite3_get_autocommit(handle()) == 0;
   if ((!turn_.was_refused && !explicit_transaction) || transaction_is_open()) return;
-  WriteTurn& turn = database_.turn();
+  WriteTurn& turn = writer_->turn();
   const bool writes_at_once = writing_statement() != nullptr;
   if (!explicit_transaction && !writes_at_once) return;
   const bool reads_first = explicit_transaction && !writes_at_once;
   if (reads_first) {
     turn_.opening = WritePredictor::opening(sqlite3_sql(next_running(handle())));
     turn_.writes_later =
-        database_.write_predictor().writes_later(turn_.opening) && databases_.write_term() != 0;
+        state_->write_predictor().writes_later(turn_.opening) && node_->is_writable(borrows_);
     turn_.did_without = !turn.was_passed_over(this) && !turn.holds(this) &&
-                        !database_.write_predictor().wants_turn(turn_.opening);
+                        !state_->write_predictor().wants_turn(turn_.opening);
     if (turn_.writes_later && !turn_.did_without && !turn.holds(this)) turn.step_back(this);
     // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause
     // needless conflicts [P8].
     shown_.drops_cache |= turn_.writes_later && turn_.did_without;
   }
   if (turn.was_passed_over(this)) {
-    const bool has_turn = reads_first ? wait_for_turn() : look_for_turn();
+    bool has_turn = reads_first ? wait_for_turn() : look_for_turn();
+    if (has_turn && node_->is_writable(borrows_)) {
+      has_turn = wait_for_permit(steady_clock::now() + (reads_first ? kLongTurn : kLongTurn * 0)).is_ok();
+      if (!has_turn && reads_first) writer_->release(this);
+    }
     turn_.reserved_until_end = has_turn && explicit_transaction;
   }
   turn_.reads_since = steady_clock::now();
@@ -144,14 +146,14 @@ void Connection::take_turn_before_snapshot() {
 std::vector<Connection*> Connection::others_with_turn() const {
   std::vector<Connection*> siblings = ConnectionRegistry::of(handle());
   std::erase_if(siblings, [this](Connection* sibling) {
-    return sibling == this || !sibling->database_.turn().holds(sibling);
+    return sibling == this || !sibling->writer_->turn().holds(sibling);
   });
   return siblings;
 }
 
 // True if the statement that was refused the write turn runs again, and its connection has the turn by now.
 bool Connection::is_about_to_write() const {
-  if (!turn_.was_refused || turn_.refused_statement == nullptr || !database_.turn().holds(this)) return false;
+  if (!turn_.was_refused || turn_.refused_statement == nullptr || !writer_->turn().holds(this)) return false;
   return writing_statement() == turn_.refused_statement;
 }
 
@@ -163,13 +165,13 @@ bool Connection::is_about_to_write() const {
 //   [B1];
 // - the newest commit for all others.
 DatabaseView Connection::take_view() {
-  WriteTurn& turn = database_.turn();
+  WriteTurn& turn = writer_->turn();
   read_first_ = {};
-  if (is_about_to_write()) return database_.begin_write(reader_, steady_clock::now() + kCommitStep);
+  if (is_about_to_write()) return state_->begin_write(steady_clock::now() + kCommitStep);
   if (turn_.reserved_until_end) {
     const Deadline end = steady_clock::now() + kCommitWait;
     while (turn.keep(this) && steady_clock::now() < end) {
-      const auto ahead = database_.begin_read_ahead(reader_, steady_clock::now() + kCommitStep);
+      const auto ahead = state_->begin_read_ahead(steady_clock::now() + kCommitStep);
       if (!ahead) continue;
       read_first_.only_committed = true;
       return *ahead;
@@ -177,19 +179,18 @@ DatabaseView Connection::take_view() {
   } else if (turn_.was_refused && turn_.refused_statement == nullptr && turn.holds(this)) {
     // This connection has the turn, but nobody knows whether this statement will write. If the proposals are
     // committed soon, the newest commit is the tip, and a write can follow.
-    database_.wait_drained(steady_clock::now() + kCommitStep);
+    state_->wait_drained(steady_clock::now() + kCommitStep);
   } else if (turn_.was_refused && !turn.holds(this) && !turn.has_ticket(this)) {
     turn_.was_refused = false;
   }
-  return database_.begin_read(reader_);
+  return state_->begin_read();
 }
 
 // Waits until the state that this transaction has read is committed. The transaction changed nothing, or a
 // statement failed because of what it had read: the application acts on such an answer, which cannot be taken
 // back [B15, V-A4].
 void Connection::wait_for_base() {
-  if (shown_.view.mark.is_proposed() && !read_first_.only_committed)
-    database_.wait_committed(reader_, deadline());
+  if (shown_.view.mark.is_proposed() && !read_first_.only_committed) state_->wait_committed(deadline());
 }
 
 // Grants a read lock without the database's mutex, which most reads need not take. False, and nothing is
@@ -199,26 +200,41 @@ bool Connection::show_same() {
   const bool has_other_header =
       shown_.must_rebuild || shown_.drops_cache || shown_.has_own_frames || shown_.cached_uncommitted != 0;
   if (has_other_header || turn_.was_refused || turn_.reserved_until_end ||
-      shown_.view.mark.sequence != reader_.sequence)
+      !state_->begin_same_read(shown_.view))
     return false;
-  PinnedVersion file = database_.begin_same_read(reader_);
-  if (file == nullptr) return false;
-  shown_.view.file = std::move(file);
   read_first_ = {};
   shown_.has_moved = false;
   return true;
 }
 
 int Connection::lock_read() {
+  int rc = SQLITE_NOMEM;
   try {
-    return move_snapshot();
+    rc = move_snapshot();
   } catch (const std::bad_alloc&) {
-    // SQLite does not release a lock that was refused.
-    read_held_ = false;
-    shown_.has_moved = false;
-    end_snapshot();
-    return SQLITE_NOMEM;
   }
+  if (rc == SQLITE_OK) return rc;
+  // SQLite does not release a lock that was refused.
+  read_held_ = false;
+  shown_.has_moved = false;
+  end_snapshot();
+  return rc;
+}
+
+// Moves to the node that runs in this process by now. The databases of one transaction stay together.
+void Connection::follow_node() {
+  if (is_second_attempt()) return;
+  for (const Connection* sibling : ConnectionRegistry::of(handle())) {
+    if (sibling != this && sibling->node_ == node_ && sibling->read_held_) return;
+  }
+  Result<DatabaseAccess> access = node_->successor()->access(name(), options_.timeout_ms);
+  if (!access) return;
+  writer_->release(this);
+  node_ = access->node;
+  state_ = std::move(access->state);
+  writer_ = access->write;
+  turn_ = {};
+  shown_.must_rebuild = true;  // the same epoch and sequence may be another state there [G9]
 }
 
 // Grants a read lock on the newest state that SQLite may see. If the wal-index header has to change for that,
@@ -233,13 +249,15 @@ int Connection::move_snapshot() {
   if (write_.phase != WritePhase::kNone) abandon();
   pass_on_log_lines();  // messages of the node's threads, for sqlite3_log
   write_ = {};
+  shown_.is_lost = false;
+  if (node_->successor() != nullptr) follow_node();
   turn_.was_wanted = false;
   checkpoint_.follows_commit = false;
   if (int rc = look_without_state(); rc != SQLITE_OK) return rc;
-  databases_.host_threads().called();
+  node_->host_threads().called();
   wait_caught_up();
   if (int rc = wait_newest(); rc != SQLITE_OK) return rc;
-  if (Status served = database_.availability(); !served) return fail(kSnapshotLost, served.sentence());
+  if (Status served = state_->availability(); !served) return fail(kSnapshotLost, served.sentence());
   take_turn_before_snapshot();
   read_held_ = true;
   if (show_same()) return SQLITE_OK;
@@ -247,7 +265,7 @@ int Connection::move_snapshot() {
     // The second attempt gets the state that the first one has put into the header, even if there is a newer
     // one by now. Otherwise steady commits would make SQLite begin again until it gives up with
     // SQLITE_PROTOCOL [V-B5].
-    if (std::optional<DatabaseView> again = database_.begin_read_again(reader_, shown_.view)) {
+    if (std::optional<DatabaseView> again = state_->begin_read_again(shown_.view)) {
       grant(*again);
       return SQLITE_OK;
     }
@@ -263,6 +281,7 @@ int Connection::move_snapshot() {
     // False: the whole copy was replaced, and there is a newer state.
     shown_.has_moved = show(view);
     if (shown_.has_moved) return SQLITE_OK;
+    if (Status served = state_->availability(); !served) return fail(kSnapshotLost, served.sentence());
   }
 }
 
@@ -272,18 +291,19 @@ int Connection::unlock_read() {
   if (!read_held_ || write_.phase == WritePhase::kOpen) return SQLITE_OK;
   read_held_ = false;
   if (write_.phase == WritePhase::kSealed) abandon();
+  write_.permit.loan.reset();
   if (std::exchange(write_.is_early, false)) {
     // Committed in phase one, and then a plain file failed: SQLite has rolled back what it could [V-A3].
     report_error(handle(), SQLITE_WARNING,
-                 "COMMIT failed for a plain file that took part in the transaction; in " + database_.name() +
+                 "COMMIT failed for a plain file that took part in the transaction; in " + writer_->name() +
                      " the transaction is committed");
   }
   if ((turn_.reserved_until_end || turn_.writes_later) && sqlite3_get_autocommit(handle()) != 0) {
     // The transaction is over and has written nothing, whether it had the turn or not.
     turn_.reserved_until_end = false;
     turn_.writes_later = false;
-    database_.write_predictor().only_read(turn_.opening);
-    database_.turn().release(this);
+    state_->write_predictor().only_read(turn_.opening);
+    writer_->release(this);
   }
   // After a changed header, SQLite releases the lock without having read anything.
   if (!shown_.has_moved) note_schema_was_read();
@@ -293,7 +313,7 @@ int Connection::unlock_read() {
 }
 
 void Connection::end_snapshot() {
-  database_.end_read(reader_, std::move(shown_.view.file));
+  state_->end_read(shown_.view, shown_.has_moved);
 }
 
 }  // namespace dqlite::vfs

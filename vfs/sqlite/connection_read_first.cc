@@ -52,12 +52,12 @@ void Connection::wait_for_frame(uint64_t sequence) {
   bool is_lost = false;
   for (Deadline now = begin; shown_.view.committed < sequence; now = steady_clock::now()) {
     if (is_lost || now >= begin + kCommitWait) {
-      read_first_.by_number_until = database_.fall_back(reader_);
+      read_first_.by_number_until = state_->fall_back();
       shown_.drops_cache = true;  // the header describes a newer state than SQLite was given
       break;
     }
-    shown_.view.committed = database_.wait_frame(reader_, sequence, now + kCommitStep, is_lost);
-    database_.turn().keep(this);  // [P5]
+    shown_.view.committed = state_->wait_frame(sequence, now + kCommitStep, is_lost);
+    writer_->turn().keep(this);  // [P5]
   }
   turn_.reads_since += steady_clock::now() - begin;
 }
@@ -65,31 +65,34 @@ void Connection::wait_for_frame(uint64_t sequence) {
 // Answers the WRITE lock of a transaction that has read already. Grants it with the write turn, if the
 // snapshot is the tip or can move there. SQLite calls no busy handler within a transaction, since with stock
 // SQLite a wait could not help: `wait_for_turn` calls it [V-B2].
-int Connection::write_after_reading(uint64_t term) {
-  WriteTurn& turn = database_.turn();
+int Connection::write_after_reading() {
+  WriteTurn& turn = writer_->turn();
   const steady_clock::duration thought = steady_clock::now() - turn_.reads_since;
   turn_.writes_later = true;  // no prediction any more: it writes
-  const bool has_turn = turn.take(this) || (wait_for_turn() && turn.take(this));
+  const bool is_first_here = turn.take(this) || wait_for_turn();
+  Result<Permit> permit = is_first_here ? wait_for_permit(Deadline::max()) : Status(Code::kTimeout, "");
   turn_.writes_later = false;
-  const bool is_newest = has_turn && is_as_shown() && database_.is_tip(shown_.view.mark);
+  if (!permit && permit.status().code() != Code::kTimeout) return refuse_write(permit.status());
+  const bool has_turn = permit && turn.take(this);
+  const bool is_newest = has_turn && is_as_shown() && state_->is_tip(shown_.view.mark);
   const bool may_write = is_newest || (has_turn && move_to_tip());
   if (sqlite3_get_autocommit(handle()) == 0) {
-    database_.write_predictor().wrote(turn_.opening, thought);
+    state_->write_predictor().wrote(turn_.opening, thought);
     if (!turn_.did_without) {
-      database_.write_predictor().had_turn(turn_.opening);
+      state_->write_predictor().had_turn(turn_.opening);
     } else if (has_turn) {
-      database_.write_predictor().went_without(turn_.opening, !may_write);
+      state_->write_predictor().went_without(turn_.opening, !may_write);
     }
   }
   if (may_write) {
-    begin_writing(term);
+    begin_writing(std::move(*permit));
     return SQLITE_OK;
   }
   // The application has to roll back and begin anew. Its next transaction gets the turn before it reads [B1].
   turn.step_back(this);
   turn_.was_refused = true;
   turn_.refused_statement = nullptr;
-  return has_turn ? SQLITE_BUSY_SNAPSHOT : SQLITE_BUSY;
+  return has_turn ? SQLITE_BUSY_SNAPSHOT : refuse_busy(permit.status());
 }
 
 // True if SQLite reads exactly the state that was shown last: what its wal-index header describes, or since
@@ -106,7 +109,7 @@ bool Connection::reads_older_state_elsewhere() const {
   const std::vector<Connection*> siblings = ConnectionRegistry::of(handle());
   return std::any_of(siblings.begin(), siblings.end(), [this](Connection* sibling) {
     if (sibling == this || !sibling->read_held_ || sibling->write_.phase != WritePhase::kNone) return false;
-    return !sibling->is_as_shown() || !sibling->database_.is_tip(sibling->shown_.view.mark);
+    return !sibling->is_as_shown() || !sibling->state_->is_tip(sibling->shown_.view.mark);
   });
 }
 
@@ -118,9 +121,9 @@ bool Connection::move_to_tip() {
   if (!is_as_shown() || has_moved || shown_.view.mark.page_count == 0 || reads_older_state_elsewhere())
     return false;
   shown_.cached_pages.add(1);  // SQLite always knows the size, which is in page 1
-  const Database::Changes changes = database_.changes_since(shown_.view, shown_.cached_pages);
+  const Database::Changes changes = state_->changes_since(shown_.view, shown_.cached_pages);
   if (changes.are_many || (!changes.pages.empty() && !stand_apart(changes.pages))) return false;
-  const std::optional<DatabaseView> tip = database_.move_to_tip(reader_, changes);
+  const std::optional<DatabaseView> tip = state_->move_to_tip(changes);
   if (!tip) {
     read_first_.apart.reset();
     return false;
@@ -139,7 +142,7 @@ bool Connection::stand_apart(const std::vector<uint32_t>& changed) {
   bool has_page1 = false;
   for (const uint32_t page_number : changed) {
     const Bytes before = page_as_shown(page_number);
-    const Result<SharedPage> now = database_.tip_page(page_number);
+    const Result<SharedPage> now = state_->tip_page(page_number);
     if (before.empty() || !now || *now == nullptr) return false;
     if (page_number == 1) {
       has_page1 = true;
@@ -177,8 +180,7 @@ bool Connection::note_size(ByteView before, ByteView now, Apart& apart) {
 // Returns a page as of the snapshot, which has not moved yet. Empty if the page cannot be read.
 Bytes Connection::page_as_shown(uint32_t page_number) {
   Bytes page(shown_.view.page_size);
-  const std::optional<PageImage> frame =
-      database_.newest_frame(reader_, page_number, shown_.view.mark.sequence);
+  const std::optional<PageImage> frame = state_->newest_frame(page_number, shown_.view.mark.sequence);
   if (!frame) return {};
   const int rc = frame->number != 0 ? read_frame(*frame, page) : read_file(shown_.view, page_number, 0, page);
   return rc == SQLITE_OK ? page : Bytes();
@@ -196,13 +198,12 @@ int Connection::read_by_number(uint32_t page_number, size_t within, std::span<ui
 // Reads the whole page. A transaction that stands apart gets page 1 with the size and the free list that
 // SQLite knows, and no page that refers to one beyond that size [P11, P15].
 int Connection::read_whole_by_number(uint32_t page_number, std::span<uint8_t> page) {
-  const std::optional<PageImage> frame =
-      database_.newest_frame(reader_, page_number, read_first_.by_number_until);
+  const std::optional<PageImage> frame = state_->newest_frame(page_number, read_first_.by_number_until);
   if (!frame) return fail_lost_frame();
   int rc = SQLITE_OK;
   if (frame->number != 0) {
     rc = read_frame(*frame, page);
-  } else if (page_number <= shown_.view.file->record().page_count) {
+  } else if (page_number <= shown_.view.file_page_count) {
     rc = read_file(shown_.view, page_number, 0, page);
   } else {
     std::fill(page.begin(), page.end(), uint8_t{0});
@@ -237,7 +238,7 @@ int Connection::refuse_apart() {
   if (!commits_after_plain_database()) return SQLITE_BUSY_SNAPSHOT;
   // A refusal at COMMIT would come too late for that one. After an error of this family SQLite rolls back at
   // once.
-  return fail(kSnapshotLost, "what was read of " + database_.name() + " was changed meanwhile; read again");
+  return fail(kSnapshotLost, "what was read of " + writer_->name() + " was changed meanwhile; read again");
 }
 
 // True if COMMIT would take effect in a changed database that is not replicated before it asks this one:

@@ -6,6 +6,7 @@
 // busy handler: a handler of the host releases the host's lock, and SQLite's own calls xSleep, which is
 // `sleep` here [V-B1].
 #include <algorithm>
+#include <exception>
 #include <optional>
 
 #include "codec/base/clock.h"
@@ -23,16 +24,17 @@ constexpr std::chrono::milliseconds kPassedOverWait{50};
 // A shorter wait if this connection already has the write turn of another database: the connection that has
 // this one may be waiting for that one (deadlock).
 constexpr std::chrono::milliseconds kCrossingWait{2};
-// A transaction that reads first does not wait for a writer that has had the turn for so long: the writer's
-// application may be busy between two statements.
-constexpr std::chrono::seconds kLongTurn{1};
+// Another process is waited for longer than kLongTurn: one that is stopped loses the turn before.
+constexpr std::chrono::seconds kLongLoan{3};
 
 // What this thread waits for in xSleep: a write turn or a leader. Turns live as long as the process.
 struct Expected {
-  WriteTurn* turn = nullptr;
+  NodeAccess* node = nullptr;
+  WriteAccess* writer = nullptr;      // null: it waits for a leader
   const Connection* owner = nullptr;  // of the ticket; only compared
-  DatabaseSet* leaderless = nullptr;
-  HostThreads* threads = nullptr;
+  int timeout_ms = 0;
+  bool borrows = false;
+  bool has_turn = false;  // of this process: only the permit is missing
   // Set for a transaction that reads first, which can do without the turn. The wait ends then, unless it is
   // known that other threads of the host run meanwhile (HostThreads).
   std::optional<Deadline> trial_end = std::nullopt;
@@ -41,11 +43,19 @@ struct Expected {
 };
 thread_local Expected awaited;
 
+// Waits for the turn of another process. Whatever comes of it, the next attempt asks again.
+void await_permit(Deadline end) {
+  try {
+    if (awaited.node->is_writable(awaited.borrows)) (void)awaited.writer->ask(end, awaited.timeout_ms);
+  } catch (const std::exception&) {
+  }
+}
+
 }  // namespace
 
 // Makes xSleep on this thread wait for this database's write turn.
 void Connection::expect_turn() {
-  awaited = {&database_.turn(), this, nullptr, &databases_.host_threads()};
+  awaited = {node_, writer_, this, options_.timeout_ms, borrows_};
 }
 
 // Makes xSleep on this thread an ordinary sleep again.
@@ -60,30 +70,42 @@ bool Connection::has_slept() const {
 
 bool Connection::sleep(int microseconds) {
   Deadline end = steady_clock::now() + std::chrono::microseconds(microseconds);
-  if (awaited.leaderless != nullptr) {
-    awaited.leaderless->await_leader(end);
+  if (awaited.node == nullptr) return false;
+  if (awaited.writer == nullptr) {
+    awaited.node->await_leader(end);
     return true;
   }
-  if (awaited.turn == nullptr || !awaited.turn->has_ticket(awaited.owner)) return false;
+  if (awaited.has_turn) {
+    await_permit(end);
+    return true;
+  }
+  WriteTurn& turn = awaited.writer->turn();
+  if (!turn.has_ticket(awaited.owner)) return false;
   awaited.has_slept = true;
-  HostThreads& threads = *awaited.threads;
-  const bool is_trial = awaited.trial_end.has_value() && !threads.go_on();
+  HostThreads& threads = awaited.node->host_threads();
+  const bool may_block_holder = awaited.trial_end.has_value() && !turn.is_lent();
+  const bool is_trial = may_block_holder && !threads.go_on();
   if (is_trial) end = std::min(end, *awaited.trial_end);
   // If all other threads wait in line as well, the transaction that has the turn may need this one [P17].
-  const bool is_last = awaited.trial_end.has_value() && HostThreads::is_last();
+  const bool is_last = may_block_holder && HostThreads::is_last();
   if (is_last) end = std::min(end, steady_clock::now() + kMoment);
   const HostThreads::Waiting waiting(threads);
   const HostThreads::InLine in_line;
-  const bool has_turn = awaited.turn->await(awaited.owner, end);
+  const bool has_turn = turn.await(awaited.owner, end);
+  if (has_turn && !awaited.trial_end && !awaited.node->leads_here()) {
+    turn.hold_on(awaited.owner);
+    await_permit(end);
+    turn.reserve_again(awaited.owner);
+  }
   const bool was_trial = is_trial && !threads.go_on() && steady_clock::now() >= *awaited.trial_end;
-  awaited.is_in_vain = !has_turn && (was_trial || is_last);
+  awaited.is_in_vain = !has_turn && (was_trial || is_last) && !turn.is_lent();
   if (awaited.is_in_vain) threads.waited_in_vain();
   return true;
 }
 
 // Waits for a leader in the busy handler, for a moment. False: there is none, or it gives up.
 bool Connection::wait_for_leader_in_host() {
-  awaited = {nullptr, nullptr, &databases_, nullptr};
+  awaited = {node_};
   const bool has_patience = ask_busy_handler();
   expect_nothing();
   return has_patience;
@@ -99,11 +121,11 @@ bool Connection::ask_busy_handler() {
 // Reserves the turn for a connection that was passed over in line, if the turn is free or becomes free in a
 // moment.
 bool Connection::look_for_turn() {
-  WriteTurn& turn = database_.turn();
+  WriteTurn& turn = writer_->turn();
   // While others sleep in line, the turn goes from one to the next and is never free, so this connection
   // waits with them. They sleep inside calls of SQLite, which shows that this host lets several threads in.
   const Deadline end = steady_clock::now() + (turn.sleeping() != 0 ? kMoment : kMoment * 0);
-  return turn.take_before_snapshot(this, end, database_.write_predictor().time_to_write(turn_.opening));
+  return turn.take_before_snapshot(this, end, state_->write_predictor().time_to_write(turn_.opening));
 }
 
 // Waits for the turn in the busy handler, for a transaction that reads first: before it reads, or before its
@@ -112,16 +134,42 @@ bool Connection::look_for_turn() {
 // could run. So the wait ends early where it would keep them from that (HostThreads).
 bool Connection::wait_for_turn() {
   const std::optional<Deadline> end = short_patience();
-  WriteTurn& turn = database_.turn();
+  WriteTurn& turn = writer_->turn();
   expect_turn();
-  awaited.trial_end = steady_clock::now() + databases_.host_threads().trial();
+  awaited.trial_end = steady_clock::now() + node_->host_threads().trial();
   bool has_turn = look_for_turn();
   while (!has_turn && !awaited.is_in_vain && !turn.is_held_by_this_thread() &&
-         steady_clock::now() < end.value_or(turn.held_since() + kLongTurn) && ask_busy_handler()) {
+         steady_clock::now() < end.value_or(turn.held_since() + (turn.is_lent() ? kLongLoan : kLongTurn)) &&
+         ask_busy_handler()) {
     has_turn = look_for_turn();
   }
   expect_nothing();
   return has_turn;
+}
+
+// Waits for the turn of another process in the same way, with the turn of this one, which is reserved
+// afterwards. kTimeout at `end`, or when the busy handler gives up.
+Result<Permit> Connection::wait_for_permit(Deadline end) {
+  if (node_->leads_here()) return writer_->ask({}, options_.timeout_ms);
+  end = std::min(end, short_patience().value_or(end));
+  WriteTurn& turn = writer_->turn();
+  turn.hold_on(this);
+  Result<Permit> permit = Status(Code::kTimeout, "");
+  try {
+    for (bool goes_on = true; goes_on;) {
+      const Status writable = end == Deadline::max() ? become_writable() : Status::ok();
+      permit = writable ? writer_->ask({}, options_.timeout_ms) : writable;
+      expect_turn();
+      awaited.has_turn = true;
+      if (!node_->is_writable(borrows_)) awaited = {node_};
+      goes_on = permit.status().code() == Code::kTimeout && steady_clock::now() < end && ask_busy_handler();
+    }
+  } catch (const std::exception&) {
+    permit = Status(Code::kFull, "no resources");  // memory or a thread; needs no allocation itself
+  }
+  expect_nothing();
+  turn.keep(this);
+  return permit;
 }
 
 // The time at which `wait_for_turn` gives up. None: it waits while the busy handler does and the turn passes
@@ -129,9 +177,9 @@ bool Connection::wait_for_turn() {
 std::optional<Deadline> Connection::short_patience() const {
   const Deadline now = steady_clock::now();
   const std::vector<Connection*> others = others_with_turn();
-  // Lock order: a transaction that takes the turns out of address order waits only briefly, so that two
-  // transactions cannot block each other.
-  const auto comes_later = [this](const Connection* other) { return &database_ < &other->database_; };
+  // Lock order: a transaction that takes the turns out of the order of their names waits only briefly, so
+  // that two transactions cannot block each other [G21].
+  const auto comes_later = [this](const Connection* other) { return name() < other->name(); };
   if (std::any_of(others.begin(), others.end(), comes_later)) return now + kCrossingWait;
   if (!turn_.writes_later || !others.empty()) return now + kPassedOverWait;
   return std::nullopt;

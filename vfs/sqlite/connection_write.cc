@@ -7,6 +7,7 @@
 
 #include "codec/big_endian.h"
 #include "codec/page.h"
+#include "vfs/access/loan.h"
 #include "vfs/sqlite/connection.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
@@ -73,54 +74,43 @@ bool Connection::main_is_ours() const {
 
 // --- the write turn ---
 
-// Says why this node may not write.
-int Connection::refuse_write(Standing standing) {
-  Replicator& replicator = databases_.replicator();
-  switch (standing) {
-    case Standing::kFollower:
-      return fail(kNotLeader, "this node does not lead: write on the leader, " + replicator.leader_address());
-    case Standing::kRemoved:
-      return fail(kNotLeader, replicator.fault());
-    case Standing::kFailed:
-      return fail(kNodeFailed, "this node has stopped: " + replicator.fault());
-    case Standing::kJoining: {
-      const std::string in_the_way = replicator.fault();
-      return fail(kNoQuorum, in_the_way.empty()
-                                 ? "this node is joining a cluster: wait until it is a member, "
-                                   "and write on its leader"
-                                 : in_the_way);
-    }
+// Says why this connection may not write. Others need not wait for it.
+int Connection::refuse_write(const Status& reason) {
+  writer_->release(this);
+  switch (reason.code()) {
+    case Code::kNoQuorum:
+      return fail(kNoQuorum, reason.sentence());
+    case Code::kFull:
+      return fail(SQLITE_FULL, reason.sentence());
     default:
-      return fail(kNoQuorum,
-                  "no leader is known now: a majority of the cluster's voters must be running and reachable");
+      return fail(failure_class(reason.code()) == FailureClass::kFatal ? kNodeFailed : kNotLeader,
+                  reason.sentence());
   }
 }
 
-// Finds the term in which this node may write. Makes a new node a cluster of one first, and waits for a
-// leader while none is known.
-int Connection::become_writable(uint64_t* term) {
-  *term = databases_.write_term();
-  if (*term != 0) return SQLITE_OK;
-  if (databases_.replicator().standing() == Standing::kNew) {
-    Status status = databases_.replicator().bootstrap(false, deadline());
-    // kNotLeader: another cluster misses a member at this node's address. That is not SQLITE_BUSY, after
-    // which SQLite would try again in vain.
-    const int code = status.code() == Code::kNotLeader ? kNotLeader : kNoQuorum;
-    if (!status) return fail(code, status.sentence());
-  } else if (others_with_turn().empty()) {
-    // A transaction that has another turn does not wait, since it would block those in line there.
-    databases_.wait_for_leader(std::chrono::milliseconds(options_.timeout_ms),
-                               [this] { return wait_for_leader_in_host(); });
-  }
-  *term = databases_.write_term();
-  return *term != 0 ? SQLITE_OK : refuse_write(databases_.replicator().standing());
+// Returns SQLITE_BUSY, and names whoever keeps the write turn for long, here or in another process.
+int Connection::refuse_busy(const Status& reason) {
+  const std::string sentence = reason.sentence().empty() ? writer_->why_busy() : reason.sentence();
+  return sentence.empty() ? SQLITE_BUSY : fail(SQLITE_BUSY, sentence);
+}
+
+Status Connection::become_writable() {
+  if (node_->is_writable(borrows_)) return Status::ok();
+  // A transaction that has another turn does not wait for a leader, since it would block those in line there.
+  NodeAccess::Patience patience;
+  if (others_with_turn().empty()) patience = [this] { return wait_for_leader_in_host(); };
+  return node_->become_writable(borrows_, options_.timeout_ms, patience);
+}
+
+void Connection::touch_loan() const {
+  if (write_.permit.loan != nullptr) write_.permit.loan->touch();
 }
 
 int Connection::lock_write() {
   try {
     return take_turn();
-  } catch (const std::bad_alloc&) {
-    database_.turn().release(this);
+  } catch (const std::exception&) {  // no memory, or no thread
+    writer_->release(this);
     return SQLITE_NOMEM;
   }
 }
@@ -131,22 +121,21 @@ int Connection::take_turn() {
   // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
   if (checkpoint_.is_locked) return checkpoint_now() == SQLITE_OK ? SQLITE_OK : SQLITE_BUSY_TIMEOUT;
   if (write_.phase == WritePhase::kOpen) return SQLITE_OK;
-  databases_.host_threads().called();
+  node_->host_threads().called();
   turn_.is_prompt |= has_slept();
   expect_nothing();
-  uint64_t term = 0;
-  WriteTurn& turn = database_.turn();
+  write_.permit.loan.reset();
+  WriteTurn& turn = writer_->turn();
   turn_.reserved_until_end = false;
   turn_.was_wanted = true;
-  if (int rc = become_writable(&term); rc != SQLITE_OK) {
-    turn.release(this);  // others need not wait for a connection that cannot write
-    return rc;
-  }
-  if (transaction_is_open()) return write_after_reading(term);
+  if (Status writable = become_writable(); !writable) return refuse_write(writable);
+  if (transaction_is_open()) return write_after_reading();
   const bool taken = turn.take(this, turn_.is_prompt);
+  Result<Permit> permit = taken ? writer_->ask({}, options_.timeout_ms) : Status(Code::kTimeout, "");
+  if (!permit && permit.status().code() != Code::kTimeout) return refuse_write(permit.status());
   // The cookie is 0 unless SQLite is shown a stand-in for the schema (connection_joining.cc).
-  if (taken && !shown_.must_rebuild && schema_.cookie == 0 && database_.is_tip(shown_.view.mark)) {
-    begin_writing(term);
+  if (permit && !shown_.must_rebuild && schema_.cookie == 0 && state_->is_tip(shown_.view.mark)) {
+    begin_writing(std::move(*permit));
     return SQLITE_OK;
   }
   // After SQLITE_BUSY SQLite drops its snapshot, calls the busy handler, which waits in `sleep`, and begins
@@ -157,17 +146,21 @@ int Connection::take_turn() {
   turn_.is_prompt = false;
   turn_.was_refused = true;
   turn_.refused_statement = writing_statement();
-  return SQLITE_BUSY;
+  return permit ? SQLITE_BUSY : refuse_busy(permit.status());
 }
 
-void Connection::begin_writing(uint64_t term) {
+void Connection::begin_writing(Permit permit) {
+  writer_->claim(permit);
   turn_.was_refused = false;
   turn_.writes_later = false;
   read_first_.only_committed = false;
   read_first_.was_refused = false;
-  write_ = {.phase = WritePhase::kOpen, .header_before = index_.header(), .term = term, .was_locked = true};
+  write_ = {.phase = WritePhase::kOpen,
+            .header_before = index_.header(),
+            .permit = std::move(permit),
+            .was_locked = true};
   pending_.clear();
-  reader_.writes = true;
+  state_->begin_writing();
 }
 
 // True if SQLite has decided to commit. It shows that by moving mxFrame in the header past the frames of the
@@ -215,6 +208,8 @@ void Connection::abandon() {
   write_.proposed_frames = 0;
   write_.is_early = false;
   write_.phase = WritePhase::kNone;
+  // A borrowed turn is kept for a moment: if this is a COMMIT without changes, it is confirmed under it.
+  if (write_.permit.loan != nullptr) write_.permit.loan->finish();
   const bool was_refused = std::exchange(read_first_.was_refused, false);
   if (was_refused) {
     // If this is a COMMIT, nothing was written here, and COMMIT_PHASETWO is next: it fails for the other
@@ -224,12 +219,12 @@ void Connection::abandon() {
   }
   // The next attempt gets the turn before it reads, so it need not move [B1].
   if (was_refused && read_first_.apart) {
-    if (turn_.did_without) database_.write_predictor().went_without(turn_.opening, true);
-    database_.turn().step_back(this);
+    if (turn_.did_without) state_->write_predictor().went_without(turn_.opening, true);
+    writer_->turn().step_back(this);
     turn_.was_refused = true;
     turn_.refused_statement = nullptr;
   } else {
-    database_.turn().release(this);
+    writer_->release(this);
   }
   wait_for_base();
 }
@@ -251,6 +246,8 @@ int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
   // (wal.c, walRewriteChecksums). That frame may be gone. SQLite gets zeros, since nobody checks the result
   // [V-D3].
   if (within < kFrameHeaderBytes && size < page) return SQLITE_OK;
+  if (shown_.is_lost) return fail_lost_frame();
+  touch_loan();
   PageImage frame;
   uint32_t truncate = 0;
   if (number <= shown_.last_frame) {
@@ -263,7 +260,7 @@ int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
     }
     if (sequence > shown_.view.committed)
       shown_.cached_uncommitted = std::max(shown_.cached_uncommitted, sequence);
-    frame = database_.frame(reader_, sequence);
+    frame = state_->frame(sequence);
   } else if (size_t slot = number - shown_.last_frame - 1; slot < pending_.size()) {
     frame = pending_[slot];
     if (slot + 1 == pending_.size()) truncate = write_.sealed_page_count;
@@ -287,15 +284,17 @@ int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
 
 // Says why a frame of the snapshot is gone: it was withdrawn, or the whole copy replaced.
 int Connection::fail_lost_frame() {
-  if (shown_.view.mark.is_proposed()) return fail(base_is_lost());
-  return fail(kSnapshotLost, "what was read of " + database_.name() +
-                                 " is gone: the copy was replaced by a newer one; read again");
+  if (shown_.view.mark.is_proposed() && !shown_.is_lost) return fail(base_is_lost());
+  return fail(
+      kSnapshotLost,
+      "what was read of " + writer_->name() +
+          " is gone: the copy was replaced by a newer one, or the process that ran the node has ended; read again");
 }
 
 int Connection::read_frame(const PageImage& frame, std::span<uint8_t> out) {
   Status status = frame.read(out);
   if (status) return SQLITE_OK;
-  if (status.code() == Code::kCorrupt) databases_.verifier().suspect();
+  if (status.code() == Code::kCorrupt) state_->suspect_disk();
   return fail(SQLITE_IOERR_READ, status.sentence());
 }
 
@@ -303,6 +302,7 @@ int Connection::read_frame(const PageImage& frame, std::span<uint8_t> out) {
 // walWriteOneFrame). A page that changes again within the transaction is written over its frame, without a
 // header. Before it commits, SQLite may also write headers again, with new checksums (walRewriteChecksums).
 int Connection::wal_write(const void* data, int amount, sqlite3_int64 offset) {
+  touch_loan();
   int rc = SQLITE_IOERR_NOMEM;
   try {
     rc = write_to_wal(data, amount, offset);
@@ -400,9 +400,8 @@ int Connection::lock_checkpoint() {
 int Connection::checkpoint_now() {
   if (checkpoint_.is_done) return SQLITE_OK;
   expect_nothing();
-  Result<CheckpointReport> report =
-      databases_.checkpoint_cluster(deadline(), [this] { return ask_busy_handler(); });
-  if (!report) return fail(SQLITE_BUSY, report.status().sentence());
+  const Status done = node_->checkpoint(deadline(), [this] { return ask_busy_handler(); });
+  if (!done) return fail(SQLITE_BUSY, done.sentence());
   checkpoint_.is_done = true;
   return SQLITE_OK;
 }

@@ -217,8 +217,8 @@ bool belongs_to_database(const char* path, std::string_view suffix) {
   std::string_view text = path;
   if (!text.ends_with(suffix)) return false;
   const Path database = split_path(std::string(text.substr(0, text.size() - suffix.size())));
-  DatabaseSet* databases = node_provider->find(database.directory);
-  return databases != nullptr && databases->knows(database.name);
+  NodeAccess* node = node_provider->find(database.directory);
+  return node != nullptr && node->knows(database.name);
 }
 
 // --- opening ---
@@ -249,18 +249,11 @@ Status open_main(const char* name, int flags, Connection** out) {
   Result<OpenRequest> request = read_open_request(name, node_runs);
   if (!request) return request.status();
   bool create = (flags & SQLITE_OPEN_CREATE) != 0;
-  Result<OpenedNode> node = node_provider->open(request->path.directory, request->parameters, create);
+  Result<OpenedNode> node = node_provider->open(*request, create);
   if (!node) return node.status();
-  if (!request->parameters.join) {
-    if (Status settled = settle_found_file(*node->databases, request->path.name); !settled) return settled;
-  }
-  Result<Database*> database = node->databases->open_database(request->path.name, create);
-  if (!database) return database.status();
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(node->timeout_ms);
-  if (Status placed = (*database)->keep_place(deadline); !placed) return placed;
-  Status status = node_provider->database_opened(*node->databases, **database, request->parameters);
-  if (!status) return status;
-  uint32_t page_size = (*database)->committed().page_size;
+  Result<DatabaseAccess> access = node->node->access(request->path.name, node->timeout_ms);
+  if (!access) return access.status();
+  uint32_t page_size = access->state->committed().page_size;
   if (request->page_size != 0 && page_size != 0 && page_size != request->page_size) {
     return {Code::kInvalid, "page_size=" + std::to_string(request->page_size) + " in the URI, but " +
                                 request->path.name + " has pages of " + std::to_string(page_size) +
@@ -270,7 +263,7 @@ Status open_main(const char* name, int flags, Connection** out) {
   if (request->max_transaction_mb) {
     options.max_transaction_mb = static_cast<uint64_t>(*request->max_transaction_mb);
   }
-  *out = new Connection(*node->databases, **database, options);
+  *out = new Connection(std::move(*access), options);
   return Status::ok();
 }
 
@@ -381,6 +374,17 @@ int current_time_int64(sqlite3_vfs*, sqlite3_int64* out) {
 sqlite3_vfs dqlite_vfs = {};
 
 }  // namespace
+
+Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool create, int timeout_ms,
+                    const std::function<Status(Database&)>& opened) {
+  if (!request.parameters.join) {
+    if (Status settled = settle_found_file(databases, request.path.name); !settled) return settled;
+  }
+  Result<Database*> database = databases.open_database(request.path.name, create);
+  if (!database) return database.status();
+  const Status placed = (*database)->keep_place(Clock::now() + std::chrono::milliseconds(timeout_ms));
+  return placed ? opened(**database) : placed;
+}
 
 bool is_replicated_here(const char* path) {
   return belongs_to_database(path, "");

@@ -8,6 +8,7 @@
 // SQLite calls the VFS on the application's threads. docs/architecture.md has a table of what each call does.
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "codec/base/status.h"
@@ -20,7 +21,7 @@ namespace dqlite::vfs {
 
 // The node that an open has found or started.
 struct OpenedNode {
-  DatabaseSet* databases = nullptr;
+  NodeAccess* node = nullptr;
   int timeout_ms = 5000;
 };
 
@@ -28,19 +29,19 @@ struct OpenedNode {
 class NodeProvider {
  public:
   virtual ~NodeProvider() = default;
-  // Returns the node of `directory` (absolute), and starts it if it does not run in this process. `create`: a
-  // directory that is not a node yet becomes one.
-  virtual Result<OpenedNode> open(const std::string& directory, const OpenParameters& parameters,
-                                  bool create) = 0;
-  // Returns the databases of the node of `directory`; null if it does not run in this process.
-  virtual DatabaseSet* find(const std::string& directory) = 0;
-  // Called when the node and the database are open: joins the cluster that the URI names, or adopts what the
-  // file holds.
-  virtual Status database_opened(DatabaseSet& databases, Database& database,
-                                 const OpenParameters& parameters) = 0;
+  // Returns the node of the file's directory, which has opened the database (`open_on_node`). Starts the node
+  // if no process runs it. `create`: a directory that is not a node yet becomes one.
+  virtual Result<OpenedNode> open(const OpenRequest& request, bool create) = 0;
+  // Returns the node of `directory`; null if this process has not opened it.
+  virtual NodeAccess* find(const std::string& directory) = 0;
   // True in a forked child: nothing of the node may be used.
   virtual bool forked() = 0;
 };
+
+// Opens a database in the process that runs its node. `opened` joins the cluster that the URI names, or adopts
+// what the file holds.
+Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool create, int timeout_ms,
+                    const std::function<Status(Database&)>& opened);
 
 // Registers the VFS, but not as the default one. A second call changes nothing. `provider` lives as long as
 // the process.

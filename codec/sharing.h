@@ -1,0 +1,297 @@
+// Messages with which one process uses the node of another: a guest that of its host, and a follower the
+// write turn of the leader.
+//
+// The connecting side sends `kPreamble` and a Hello. Then it sends requests, one at a time, and gets the
+// answer that is named at each, or a Failure. Every message is a frame:
+//
+//   u32 length of the body | u32 checksum32 of the body, seeded with the kind | u8 kind | body
+//
+// A body has the fields in the order of `fields`: integers little-endian, texts, bytes and lists after a u32
+// count. A later version may append fields to a message: a decoder ignores those that it does not know, and
+// leaves missing ones zero. Times are durations, since clocks differ even between containers [G41]. Pure
+// functions; any thread may call them.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "codec/bytes.h"
+
+namespace dqlite::codec::sharing {
+
+constexpr std::array<uint8_t, 8> kPreamble = {'d', 'q', 's', 'h', 'a', 'r', 'e', 0};
+// Covers the messages and the layout of the shared memory (vfs/sharing/shared_layout.h).
+constexpr uint32_t kProtocolVersion = 1;
+constexpr size_t kFrameHeadBytes = 9;
+constexpr size_t kMostBodyBytes = 64 << 20;
+
+enum class Kind : uint8_t {
+  kHello = 1,
+  kFailure,
+  kDone,
+  kTake,
+  kWaiting,
+  kTurn,
+  kInUse,
+  kPass,
+  kPages,
+  kCommit,
+  kOutcome,
+  kMap,
+  kRead,
+  kWait,
+  kCall,
+};
+
+// No answer; a refusal is the answer to the first request.
+struct Hello {
+  static constexpr Kind kKind = Kind::kHello;
+  uint32_t oldest_version = kProtocolVersion;
+  uint32_t newest_version = kProtocolVersion;
+  std::string who{};  // for sentences: "process 4711", "member 10.0.0.2:9001"
+  // A follower's cluster and its id there.
+  std::string cluster{};
+  uint64_t member = 0;
+  static void fields(auto& m, auto& each) {
+    each(m.oldest_version, m.newest_version, m.who, m.cluster, m.member);
+  }
+};
+
+struct Failure {
+  static constexpr Kind kKind = Kind::kFailure;
+  uint32_t code = 0;  // a Code
+  std::string sentence{};
+  static void fields(auto& m, auto& each) { each(m.code, m.sentence); }
+};
+
+// The answer to Map, Read, Wait and Call.
+struct Done {
+  static constexpr Kind kKind = Kind::kDone;
+  uint64_t number = 0;
+  Bytes bytes{};
+  static void fields(auto& m, auto& each) { each(m.number, m.bytes); }
+};
+
+// --- the write turn ---
+
+// Stands in line for the write turn. Answers: any number of Waiting, then Turn. kBusy: ask again.
+struct Take {
+  static constexpr Kind kKind = Kind::kTake;
+  std::string database{};
+  uint32_t timeout_ms = 0;  // of the wait for a leader
+  static void fields(auto& m, auto& each) { each(m.database, m.timeout_ms); }
+};
+
+struct Waiting {
+  static constexpr Kind kKind = Kind::kWaiting;
+  std::string reason{};  // who keeps the turn for long, or empty
+  static void fields(auto& m, auto& each) { each(m.reason); }
+};
+
+// The turn is lent until Pass or Commit, or until the link ends.
+struct Turn {
+  static constexpr Kind kKind = Kind::kTurn;
+  uint64_t loan = 0;
+  uint64_t term = 0;
+  uint64_t applied = 0;  // whatever is committed under this loan has a higher log index
+  uint64_t newest = 0;   // log index of the database's newest commit; for a follower that is the tip
+  static void fields(auto& m, auto& each) { each(m.loan, m.term, m.applied, m.newest); }
+};
+
+// The borrower's heartbeat, from Take until the loan ends. No answer.
+struct InUse {
+  static constexpr Kind kKind = Kind::kInUse;
+  uint32_t was_called = 0;  // 1: SQLite has read or written a page since the last one
+  static void fields(auto& m, auto& each) { each(m.was_called); }
+};
+
+// Ends the loan. No answer.
+struct Pass {
+  static constexpr Kind kKind = Kind::kPass;
+  static void fields(auto&, auto& each) { each(); }
+};
+
+// Frames for the next Commit, in SQLite's order. No answer.
+struct Pages {
+  static constexpr Kind kKind = Kind::kPages;
+  uint64_t loan = 0;
+  std::vector<uint32_t> numbers{};
+  Bytes content{};
+  static void fields(auto& m, auto& each) { each(m.loan, m.numbers, m.content); }
+};
+
+// Commits the pages of all these loans as one transaction, and ends the loans. Answer: Outcome. kBusy:
+// this request had no effect, and may be repeated under new loans.
+struct Commit {
+  static constexpr Kind kKind = Kind::kCommit;
+  struct Part {
+    uint64_t loan = 0;
+    uint64_t base_checksum = 0;
+    uint32_t base_page_count = 0;
+    uint32_t page_count = 0;
+    static void fields(auto& m, auto& each) {
+      each(m.loan, m.base_checksum, m.base_page_count, m.page_count);
+    }
+  };
+  std::vector<Part> parts{};
+  uint32_t timeout_ms = 0;
+  uint64_t name = 0;
+  // Not 0: the transaction was sent before, without an answer, under a Turn with this term and index.
+  uint64_t sent_term = 0;
+  uint64_t sent_after = 0;
+  static void fields(auto& m, auto& each) { each(m.parts, m.timeout_ms, m.name, m.sent_term, m.sent_after); }
+};
+
+struct Outcome {
+  static constexpr Kind kKind = Kind::kOutcome;
+  struct Mark {  // vfs::CommitMark
+    uint64_t sequence = 0;
+    uint64_t index = 0;
+    uint64_t term = 0;
+    uint32_t page_count = 0;
+    uint64_t checksum = 0;
+    uint64_t proposal = 0;
+    static void fields(auto& m, auto& each) {
+      each(m.sequence, m.index, m.term, m.page_count, m.checksum, m.proposal);
+    }
+  };
+  std::vector<Mark> marks{};  // one for each part
+  static void fields(auto& m, auto& each) { each(m.marks); }
+};
+
+// --- guests only ---
+
+// Asks for the shared memory of a database. Answer: Done, with the number of the mapping and two descriptors;
+// with one byte if the node has caught up since its start.
+struct Map {
+  static constexpr Kind kKind = Kind::kMap;
+  std::string database{};
+  static void fields(auto& m, auto& each) { each(m.database); }
+};
+
+// Asks for what is not in the shared memory. Answer: Done; for a frame with its page number, or 0.
+struct Read {
+  static constexpr Kind kKind = Kind::kRead;
+  enum What : uint32_t {
+    kPageNumbers,  // of the frames in (from, to], as u32
+    kFrame,        // `to`
+    kNewestFrame,  // of `page` in (from, to]
+    kFilePage,     // `page` in version `to` of the file
+  };
+  uint64_t mapping = 0;
+  uint32_t what = 0;
+  uint32_t page = 0;
+  uint64_t from = 0;
+  uint64_t to = 0;
+  static void fields(auto& m, auto& each) { each(m.mapping, m.what, m.page, m.from, m.to); }
+};
+
+// Answer: Done, when it is so.
+struct Wait {
+  static constexpr Kind kKind = Kind::kWait;
+  enum What : uint32_t { kCaughtUp, kHasState, kAvailable, kReadBarrier, kCheckpoint };
+  uint32_t what = 0;
+  uint32_t timeout_ms = 0;
+  std::string database{};
+  static void fields(auto& m, auto& each) { each(m.what, m.timeout_ms, m.database); }
+};
+
+// A request of the extension, such as an open or an SQL function. Answer: Done.
+struct Call {
+  static constexpr Kind kKind = Kind::kCall;
+  Bytes request{};
+  static void fields(auto& m, auto& each) { each(m.request); }
+};
+
+// Writes any structure that has `fields`.
+class FieldWriter {
+ public:
+  explicit FieldWriter(Bytes& out) : writer_(out) {}
+  void operator()(const auto&... values) { (put(values), ...); }
+
+ private:
+  void put(uint32_t value) { writer_.u32(value); }
+  void put(uint64_t value) { writer_.u64(value); }
+  void put(const std::string& text) { writer_.text(text); }
+  void put(const Bytes& bytes) { writer_.blob(bytes); }
+  template <typename T>
+  void put(const std::vector<T>& list) {
+    writer_.u32(static_cast<uint32_t>(list.size()));
+    for (const T& item : list) put(item);
+  }
+  template <typename T>
+  void put(const T& structure) {
+    T::fields(structure, *this);
+  }
+
+  Writer writer_;
+};
+
+class FieldReader {
+ public:
+  explicit FieldReader(ByteView body) : reader_(body) {}
+  void operator()(auto&... values) { ((is_over() ? void() : get(values)), ...); }
+  [[nodiscard]] bool failed() const { return reader_.failed(); }
+
+ private:
+  [[nodiscard]] bool is_over() const { return depth_ == 0 && reader_.finished(); }
+  void get(uint32_t& value) { value = reader_.u32(); }
+  void get(uint64_t& value) { value = reader_.u64(); }
+  void get(std::string& text) { text = reader_.text(); }
+  void get(Bytes& bytes) {
+    const ByteView view = reader_.blob();
+    bytes.assign(view.begin(), view.end());
+  }
+  template <typename T>
+  void get(std::vector<T>& list) {
+    for (uint32_t left = reader_.u32(); left != 0 && !failed(); left--) get(list.emplace_back());
+  }
+  template <typename T>
+  void get(T& structure) {
+    depth_++;
+    T::fields(structure, *this);
+    depth_--;
+  }
+
+  Reader reader_;
+  int depth_ = 0;  // only the message itself may lack fields
+};
+
+// A frame that has arrived. `body` points into the bytes that were parsed.
+struct Frame {
+  Kind kind{};
+  ByteView body;
+};
+
+// Fills in the head of the frame that begins at `begin`, and ends with `out`.
+void seal_frame(Bytes& out, size_t begin, Kind kind);
+// Returns the size of the frame that `input` begins with, or of a head while that is incomplete.
+Result<size_t> frame_size(ByteView input);
+// `input` has exactly that size. kCorrupt: the checksum is wrong.
+Result<Frame> open_frame(ByteView input);
+// Returns the failure that `frame` carries, or that it is not the expected message.
+Status unexpected(const Frame& frame);
+
+template <typename Message>
+void append_frame(Bytes& out, const Message& message) {
+  const size_t begin = out.size();
+  out.resize(begin + kFrameHeadBytes);
+  FieldWriter writer(out);
+  Message::fields(message, writer);
+  seal_frame(out, begin, Message::kKind);
+}
+
+template <typename Message>
+Result<Message> decode(const Frame& frame) {
+  if (frame.kind != Message::kKind) return unexpected(frame);
+  Message message;
+  FieldReader reader(frame.body);
+  Message::fields(message, reader);
+  if (reader.failed()) return Status(Code::kCorrupt, "a message of another process ends within a field");
+  return message;
+}
+
+}  // namespace dqlite::codec::sharing

@@ -1,0 +1,95 @@
+#include "vfs/access/borrower.h"
+
+#include <algorithm>
+#include <new>
+#include <utility>
+
+#include "codec/base/thread.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr std::chrono::milliseconds kTendInterval{10};
+
+}  // namespace
+
+Borrower::~Borrower() {
+  {
+    std::lock_guard lock(mutex_);
+    is_ending_ = true;
+    needed_.notify_all();
+  }
+  if (thread_.joinable()) thread_.join();
+}
+
+std::shared_ptr<Loan> Borrower::make_loan(const WriteAccess& access, int timeout_ms, WriteTurn* local) {
+  if (!thread_.joinable()) thread_ = base::start_thread("dqlite-loans", [this] { run(); });
+  auto loan =
+      std::make_shared<Loan>(links_, sharing::Take{access.name(), static_cast<uint32_t>(timeout_ms)}, local);
+  loans_.push_back(loan);
+  if (std::exchange(is_resting_, false)) needed_.notify_all();
+  return loan;
+}
+
+std::shared_ptr<Loan> Borrower::offered(const WriteAccess& access) {
+  const auto found = std::find_if(offers_.begin(), offers_.end(),
+                                  [&](const Offer& offer) { return offer.access == &access; });
+  return found == offers_.end() ? nullptr : found->loan;
+}
+
+std::shared_ptr<Loan> Borrower::offer(WriteAccess& access, int timeout_ms) {
+  std::lock_guard lock(mutex_);
+  if (std::shared_ptr<Loan> loan = offered(access)) return loan;
+  offers_.push_back({&access, make_loan(access, timeout_ms, &access.turn())});
+  return offers_.back().loan;
+}
+
+void Borrower::claim(const std::shared_ptr<Loan>& loan) {
+  loan->claim();
+  std::lock_guard lock(mutex_);
+  std::erase_if(offers_, [&](const Offer& offer) { return offer.loan == loan; });
+}
+
+void Borrower::withdraw(const WriteAccess& access) {
+  std::shared_ptr<Loan> loan;  // ends after the mutex is released
+  std::lock_guard lock(mutex_);
+  loan = offered(access);
+  std::erase_if(offers_, [&](const Offer& offer) { return offer.loan == loan; });
+}
+
+void Borrower::tend(const WriteAccess& access) {
+  std::unique_lock lock(mutex_);
+  const std::shared_ptr<Loan> loan = offered(access);
+  lock.unlock();
+  try {
+    if (loan != nullptr) loan->tend(idle_);
+  } catch (const std::bad_alloc&) {
+    // The thread does it later.
+  }
+}
+
+// Rests only after an interval without any loan, so that a steady writer need not wake it.
+void Borrower::run() {
+  std::unique_lock lock(mutex_);
+  while (!needed_.wait_for(lock, kTendInterval, [this] { return is_ending_; })) {
+    is_resting_ = loans_.empty();
+    needed_.wait(lock, [this] { return is_ending_ || !is_resting_; });
+    std::erase_if(offers_, [](const Offer& offer) {
+      return offer.loan.use_count() == 1 && offer.loan->asked_at() == Deadline::min();
+    });
+    std::erase_if(loans_, [](const std::weak_ptr<Loan>& loan) { return loan.expired(); });
+    for (size_t i = 0, count = loans_.size(); i < count; i++) {
+      std::shared_ptr<Loan> loan = loans_[i].lock();
+      lock.unlock();
+      try {
+        if (loan != nullptr) loan->tend(idle_);
+      } catch (const std::bad_alloc&) {
+        // The next interval tries again.
+      }
+      loan.reset();
+      lock.lock();
+    }
+  }
+}
+
+}  // namespace dqlite::vfs

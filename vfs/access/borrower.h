@@ -1,0 +1,75 @@
+// Borrows write turns from one other process, the host or the leader, and has transactions committed there.
+//
+// A COMMIT without an answer is sent again under its name and a new loan. The turn is exclusive, so the old
+// loan has ended by then, and the leader can look up what became of the name (vfs/commit/outcomes.h). No
+// transaction is committed twice, and its outcome is known as soon as anybody leads [G12, G46, G48].
+//
+// Any thread. A thread of its own, `dqlite-loans`, tends the loans while there are any.
+#pragma once
+
+#include <condition_variable>
+#include <memory>
+#include <mutex>
+#include <span>
+#include <thread>
+#include <vector>
+
+#include "vfs/access/loan.h"
+#include "vfs/access/write_access.h"
+
+namespace dqlite::vfs {
+
+class Borrower {
+ public:
+  // `idle`: see Loan::tend.
+  explicit Borrower(Dialer& dialer, Clock::duration idle = Clock::duration::max())
+      : links_(dialer), idle_(idle) {}
+  ~Borrower();
+  Borrower(const Borrower&) = delete;
+  Borrower& operator=(const Borrower&) = delete;
+
+  [[nodiscard]] LinkPool& links() { return links_; }
+
+  // Returns the loan that the next writer of `access` will use, which may not be lent yet.
+  std::shared_ptr<Loan> offer(WriteAccess& access, int timeout_ms);
+  // Takes the loan out of the offers, for its transaction alone.
+  void claim(const std::shared_ptr<Loan>& loan);
+  // Ends the offer of `access`, if there is one.
+  void withdraw(const WriteAccess& access);
+  // Gives the offer of `access` back if it is lent and nobody here has the local turn.
+  void tend(const WriteAccess& access);
+
+  // Implements NodeAccess::commit. The marks have the lender's sequences.
+  Status commit(std::span<CommitPart> parts, CommitTerms terms);
+
+ private:
+  struct Offer {
+    const WriteAccess* access = nullptr;
+    std::shared_ptr<Loan> loan;
+  };
+
+  // These two require mutex_.
+  std::shared_ptr<Loan> make_loan(const WriteAccess& access, int timeout_ms, WriteTurn* local);
+  std::shared_ptr<Loan> offered(const WriteAccess& access);
+  void run();
+
+  // borrower_commit.cc
+  Result<uint64_t> next_name();
+  Status attempt_until_decided(std::span<CommitPart> parts, CommitTerms& terms);
+  Status borrow_again(std::span<CommitPart> parts, int timeout_ms, Deadline deadline);
+  Status attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadline& deadline);
+  Status receive_outcome(std::unique_ptr<Link> link, std::span<CommitPart> parts, Deadline deadline);
+
+  LinkPool links_;
+  const Clock::duration idle_;
+  std::mutex mutex_;  // guards what follows
+  std::condition_variable needed_;
+  std::vector<Offer> offers_;
+  std::vector<std::weak_ptr<Loan>> loans_;
+  uint64_t name_ = 0;  // the last one
+  bool is_resting_ = false;
+  bool is_ending_ = false;
+  std::thread thread_;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,157 @@
+// The COMMIT of a transaction that has borrowed its write turns.
+#include <algorithm>
+#include <exception>
+
+#include "codec/base/random.h"
+#include "vfs/access/borrower.h"
+#include "vfs/commit/outcomes.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr size_t kPagesBytes = 256 << 10;  // in one message
+// The lender answers by itself when the time is over. This is for the way back, and for a busy machine.
+constexpr std::chrono::seconds kAnswerMargin{1};
+// The lender's time counts from its last progress, which is taken to be a megabyte a second at least.
+constexpr std::chrono::microseconds kTimePerByte{1};
+constexpr std::chrono::milliseconds kLookForLender{20};
+
+// Queues the frames, and sends all but the last ones. kBusy: the link is broken.
+Status send_frames(Link& link, uint64_t loan, std::span<const PageImage> frames, Clock::duration patience) {
+  while (!frames.empty()) {
+    const size_t size = frames.front().size();
+    const size_t count = std::min(frames.size(), kPagesBytes / size);
+    sharing::Pages pages{loan, std::vector<uint32_t>(count), Bytes(count * size)};
+    for (size_t i = 0; i < count; i++) {
+      pages.numbers[i] = frames[i].number;
+      if (Status read = frames[i].read(std::span(pages.content).subspan(i * size, size)); !read) return read;
+    }
+    link.queue(pages);
+    frames = frames.subspan(count);
+    if (!frames.empty() && !link.flush(Clock::now() + patience)) return {Code::kBusy, ""};
+  }
+  return Status::ok();
+}
+
+Status given_up(const CommitTerms& terms, const std::string& reason) {
+  if (terms.sent_term == 0)
+    return {Code::kNotCommitted, "nothing of the transaction was committed: " + reason};
+  return {Code::kUnknown, "the transaction was sent, and may still be committed (" + reason +
+                              "). Look within BEGIN IMMEDIATE before you repeat it"};
+}
+
+}  // namespace
+
+Result<uint64_t> Borrower::next_name() {
+  std::lock_guard lock(mutex_);
+  if (name_ == 0) {
+    Result<uint64_t> first = base::random_number();
+    if (!first) return first;
+    name_ = *first;
+  }
+  return ++name_ | Outcomes::kNameBit;
+}
+
+Status Borrower::commit(std::span<CommitPart> parts, CommitTerms terms) {
+  // The next writer of this process may stand in line over there already.
+  for (CommitPart& part : parts) part.access->turn().release(part.change.holder);
+  if (terms.name == 0) {
+    const Result<uint64_t> name = next_name();
+    if (!name) return given_up(terms, name.status().sentence());
+    terms.name = *name;
+  }
+  try {
+    return attempt_until_decided(parts, terms);
+  } catch (const std::exception&) {
+    if (terms.sent_term == 0) throw;
+    return {Code::kUnknown, "no memory"};  // must not look like a refusal
+  }
+}
+
+Status Borrower::attempt_until_decided(std::span<CommitPart> parts, CommitTerms& terms) {
+  Deadline deadline = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
+  for (;;) {
+    const bool is_repeat = terms.sent_term != 0;
+    Status status = attempt(parts, terms, deadline);
+    for (CommitPart& part : parts) part.permit = {};
+    if (status.code() != Code::kBusy && status.code() != Code::kUnknown) return status;
+    const bool is_answer = !status.sentence().empty();
+    if (is_answer) LinkPool::pause(deadline);
+    const bool has_time = Clock::now() < deadline;
+    if (is_answer && status.code() == Code::kUnknown && (is_repeat || !has_time)) return status;
+    if (has_time) status = borrow_again(parts, terms.timeout_ms, deadline);
+    if (!status)
+      return given_up(terms, status.sentence().empty() ? links_.dialer().silence() : status.sentence());
+  }
+}
+
+// Borrows in the order of the names, so that two such transactions cannot block each other [G21].
+Status Borrower::borrow_again(std::span<CommitPart> parts, int timeout_ms, Deadline deadline) {
+  std::vector<CommitPart*> ordered;
+  for (CommitPart& part : parts) ordered.push_back(&part);
+  std::sort(ordered.begin(), ordered.end(),
+            [](const CommitPart* a, const CommitPart* b) { return a->access->name() < b->access->name(); });
+  for (CommitPart* part : ordered) {
+    {
+      std::lock_guard lock(mutex_);
+      part->permit.loan = make_loan(*part->access, timeout_ms, nullptr);
+    }
+    const Result<sharing::Turn> turn = part->permit.loan->await(deadline);
+    if (!turn) return turn.status();
+  }
+  return Status::ok();
+}
+
+// Sends the transaction once. kBusy: this attempt had no effect. kUnknown: it may have, and `terms` says so
+// from then on. Both have no sentence if the lender gave none. The time of sending is added to `deadline`.
+Status Borrower::attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadline& deadline) {
+  sharing::Commit request{{}, 0, terms.name, terms.sent_term, terms.sent_after};
+  sharing::Turn turn;
+  size_t bytes = 0;
+  for (const CommitPart& part : parts) {
+    turn = part.permit.loan == nullptr ? sharing::Turn{} : part.permit.loan->turn();
+    if (turn.loan == 0) return {Code::kBusy, ""};
+    const DatabaseCommit& change = part.change;
+    request.parts.push_back(
+        {turn.loan, change.base.mark.checksum, change.base.mark.page_count, change.page_count});
+    if (!change.frames.empty()) bytes += change.frames.size() * change.frames.front().size();
+  }
+  std::unique_ptr<Link> link = parts.front().permit.loan->take_link();
+  if (link == nullptr) return {Code::kBusy, ""};
+  const auto left = std::max(std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()),
+                             std::chrono::milliseconds(0));
+  request.timeout_ms = static_cast<uint32_t>(left.count());
+  for (size_t i = 0; i < parts.size(); i++) {
+    Status sent = send_frames(*link, request.parts[i].loan, parts[i].change.frames, left + kAnswerMargin);
+    if (!sent) return terms.sent_term == 0 ? sent : Status(Code::kBusy, sent.sentence());
+  }
+  if (!link->send(request, Clock::now() + left + kAnswerMargin)) return {Code::kBusy, ""};
+  if (terms.sent_term == 0 && bytes > kPagesBytes) deadline = Clock::now() + left;
+  const CommitTerms before = terms;
+  if (bytes != 0) {
+    if (terms.sent_term == 0) terms.sent_after = turn.applied;
+    terms.sent_term = std::max(terms.sent_term, turn.term);
+  }
+  Status status = receive_outcome(std::move(link), parts,
+                                  deadline + kAnswerMargin + static_cast<int64_t>(bytes) * kTimePerByte);
+  if (status.code() == Code::kBusy) terms = before;
+  return status;
+}
+
+Status Borrower::receive_outcome(std::unique_ptr<Link> link, std::span<CommitPart> parts, Deadline deadline) {
+  Result<sharing::Frame> frame = link->receive(Clock::now() + kLookForLender);
+  while (!frame && !link->is_broken() && links_.is_current(*link) && Clock::now() < deadline)
+    frame = link->receive(Clock::now() + kLookForLender);
+  if (!frame) return {Code::kUnknown, ""};
+  const Result<sharing::Outcome> outcome = sharing::decode<sharing::Outcome>(*frame);
+  if (outcome ? outcome->marks.size() != parts.size() : frame->kind != sharing::Kind::kFailure)
+    return {Code::kUnknown, ""};
+  links_.put_back(std::move(link));
+  for (size_t i = 0; outcome && i < parts.size(); i++) {
+    const sharing::Outcome::Mark& mark = outcome->marks[i];
+    parts[i].after = {mark.sequence, mark.index, mark.term, mark.page_count, mark.checksum, mark.proposal};
+  }
+  return outcome.status();
+}
+
+}  // namespace dqlite::vfs

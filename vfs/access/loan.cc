@@ -1,0 +1,123 @@
+#include "vfs/access/loan.h"
+
+#include <algorithm>
+#include <new>
+
+namespace dqlite::vfs {
+namespace {
+
+// How often a waiting loan looks whether another process has taken the lender's place.
+constexpr std::chrono::milliseconds kLookForPeer{20};
+// A lender sends Waiting more often than this.
+constexpr std::chrono::milliseconds kLenderSilence{500};
+// How long a place in line is kept for a statement that does not come back, since its busy handler sleeps by
+// itself or has given up [G57].
+constexpr std::chrono::milliseconds kPlaceKept{500};
+
+}  // namespace
+
+Result<sharing::Turn> Loan::await(Deadline deadline) {
+  std::lock_guard lock(mutex_);
+  Deadline now = Clock::now();
+  if (asked_at() == Deadline::min()) asked_at_ = now;
+  deadline = std::max(deadline, asked_at() + kFirstAnswer);
+  do {
+    if (link_ != nullptr && (link_->is_broken() || !links_.is_current(*link_))) link_.reset();
+    Status status = link_ == nullptr ? send_request(deadline) : Status::ok();
+    if (status && turn_.loan == 0) status = receive_answer(std::min(deadline, now + kLookForPeer));
+    used_at_ = now = Clock::now();
+    if (status && turn_.loan != 0) return turn_;
+    if (status) {
+      beat(now);
+    } else if (status.code() == Code::kBusy || status.code() == Code::kTimeout) {
+      reason_ = status.sentence();
+      LinkPool::pause(deadline);
+    } else {
+      asked_at_ = Deadline::min();
+      return status;
+    }
+  } while (Clock::now() < deadline);
+  const bool is_silent = link_ != nullptr && now >= heard_at_ + kLenderSilence;
+  return Status(Code::kTimeout, is_silent ? links_.dialer().silence() : reason_);
+}
+
+Status Loan::send_request(Deadline deadline) {
+  turn_ = {};
+  Result<std::unique_ptr<Link>> link = links_.take(deadline);
+  if (!link) return link.status();
+  if (!(*link)->send(request_, deadline)) {
+    links_.clear();
+    return {Code::kBusy, reason_};
+  }
+  link_ = std::move(*link);
+  heard_at_ = beaten_at_ = Clock::now();
+  return Status::ok();
+}
+
+// Returns ok also while there is no answer. After a failure the loan is not in line.
+Status Loan::receive_answer(Deadline deadline) {
+  const Result<sharing::Frame> frame = link_->receive(deadline);
+  if (!frame) {
+    if (!link_->is_broken()) return Status::ok();
+    link_.reset();
+    links_.clear();
+    return {Code::kBusy, reason_};
+  }
+  heard_at_ = link_->last_heard();
+  if (frame->kind == sharing::Kind::kWaiting) {
+    if (const auto waiting = sharing::decode<sharing::Waiting>(*frame)) reason_ = waiting->reason;
+    return Status::ok();
+  }
+  const Result<sharing::Turn> turn = sharing::decode<sharing::Turn>(*frame);
+  if (turn) {
+    turn_ = *turn;
+    lent_at_ = heard_at_;
+  } else {
+    links_.put_back(std::move(link_));
+  }
+  return turn.status();
+}
+
+void Loan::beat(Deadline now) {
+  if (now < beaten_at_ + kHeartbeat) return;
+  beaten_at_ = now;
+  const bool was_called = was_called_.exchange(false);
+  if (was_called) used_at_ = now;
+  (void)link_->send(sharing::InUse{was_called ? 1U : 0U}, now);  // a broken link says so later
+}
+
+void Loan::tend(Clock::duration idle) {
+  const std::unique_lock lock(mutex_, std::try_to_lock);
+  if (!lock.owns_lock()) return;
+  const Deadline now = Clock::now();
+  WriteTurn* local = local_;
+  const bool is_wanted = local != nullptr ? local->is_in_use() : !is_finished_;
+  if (!is_wanted && link_ != nullptr && turn_.loan == 0 && !receive_answer(now)) return give_back();
+  const bool is_lent = link_ != nullptr && turn_.loan != 0;
+  if (link_ != nullptr) beat(now);
+  if (is_lent ? !is_wanted || now - used_at_ >= idle : !is_wanted && now >= used_at_ + kPlaceKept)
+    give_back();
+}
+
+void Loan::give_back() noexcept {
+  asked_at_ = Deadline::min();
+  try {
+    if (link_ != nullptr && turn_.loan != 0 && link_->send(sharing::Pass{}, Clock::now()))
+      links_.put_back(std::move(link_));
+  } catch (const std::bad_alloc&) {
+    // The end of the link says the same.
+  }
+  link_.reset();
+}
+
+sharing::Turn Loan::turn() {
+  std::lock_guard lock(mutex_);
+  return link_ != nullptr && !link_->is_broken() && links_.is_current(*link_) ? turn_ : sharing::Turn{};
+}
+
+std::unique_ptr<Link> Loan::take_link() {
+  std::lock_guard lock(mutex_);
+  return std::move(link_);
+}
+
+}  // namespace dqlite::vfs

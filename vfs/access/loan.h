@@ -1,0 +1,76 @@
+// The write turn of one database, borrowed from another process for one transaction.
+//
+// A loan has a link to itself. It sends Take, and then heartbeats until it ends: the lender takes the turn
+// away from a borrower that is silent (vfs/sharing/stand_in.h). Nothing rests on these times but who waits: a
+// transaction whose loan has ended borrows again at COMMIT, and succeeds if nobody wrote in between.
+//
+// The thread that has the local write turn calls `await`; the Borrower's thread calls `tend`.
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "vfs/database/write_turn.h"
+#include "vfs/link/link_pool.h"
+
+namespace dqlite::vfs {
+
+class Loan {
+ public:
+  // How long a new loan is waited for even inside a lock call of SQLite, where other threads of an
+  // interpreter cannot run. Without that a connection that has no busy handler could never write.
+  static constexpr std::chrono::milliseconds kFirstAnswer{50};
+  static constexpr std::chrono::milliseconds kHeartbeat{200};
+
+  // `local`: the turn whose holder will use the loan; null: it is claimed from the beginning.
+  Loan(LinkPool& links, sharing::Take request, WriteTurn* local)
+      : links_(links), request_(std::move(request)), local_(local) {}
+  ~Loan() { give_back(); }
+  Loan(const Loan&) = delete;
+  Loan& operator=(const Loan&) = delete;
+
+  // Waits until the turn is lent, by whichever process lends it by then. kTimeout: not yet.
+  Result<sharing::Turn> await(Deadline deadline);
+  // What was lent, if the loan has not ended as far as is known here; else its `loan` is 0.
+  [[nodiscard]] sharing::Turn turn();
+  [[nodiscard]] Deadline asked_at() const { return asked_at_; }
+  [[nodiscard]] Deadline lent_at() const { return lent_at_; }
+
+  // Called when a transaction begins to write, when SQLite reads or writes a page for it, and when it has
+  // released WRITE without changes.
+  void claim() { local_ = nullptr; }
+  void touch() { was_called_.store(true, std::memory_order_relaxed); }
+  void finish() { is_finished_ = true; }
+
+  // Sends a heartbeat if one is due, and gives back a turn that nobody uses [G23], or for which SQLite was not
+  // called during `idle`. Never waits.
+  void tend(Clock::duration idle);
+  // Returns the link for a COMMIT, which ends the loan. Null: it has ended already.
+  std::unique_ptr<Link> take_link();
+
+ private:
+  Status send_request(Deadline deadline);
+  Status receive_answer(Deadline deadline);
+  void beat(Deadline now);
+  void give_back() noexcept;
+
+  LinkPool& links_;
+  const sharing::Take request_;
+  std::atomic<WriteTurn*> local_;
+  std::atomic<bool> was_called_{false};
+  std::atomic<bool> is_finished_{false};
+  std::atomic<Deadline> asked_at_{Deadline::min()};  // min: nobody waits for it
+  std::atomic<Deadline> lent_at_{Deadline::min()};
+
+  std::mutex mutex_;            // guards what follows; held while `await` waits
+  std::unique_ptr<Link> link_;  // null: not in line
+  sharing::Turn turn_;
+  std::string reason_;  // why it waits
+  Deadline heard_at_;
+  Deadline beaten_at_;
+  Deadline used_at_;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,177 @@
+#include "vfs/access/own_node.h"
+
+#include <algorithm>
+
+#include "vfs/access/own_state.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// How long a follower keeps the whole cluster waiting until it has the leader's tip [G58]. The time doubles
+// with each miss, or a follower with a slow disk could never write beside a busy leader.
+constexpr std::chrono::milliseconds kCatchUpTime{50};
+constexpr int kMostDoublings = 4;
+
+Database& database_of(const CommitPart& part) {
+  return static_cast<OwnWriter*>(part.access)->database();
+}
+
+}  // namespace
+
+Result<Permit> OwnWriter::ask(Deadline deadline, int timeout_ms) {
+  const uint64_t term = databases_.write_term();
+  if (term == 0) return borrow(deadline, timeout_ms);
+  if (has_borrowed_ && has_borrowed_.exchange(false)) borrower_->withdraw(*this);
+  return Permit{term};
+}
+
+Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms) {
+  if (borrower_ == nullptr || databases_.replicator().standing() != Standing::kFollower)
+    return Status(Code::kTimeout, "");
+  const auto behind = [this] {
+    return Status(Code::kTimeout, "this node can write when it has caught up with the leader in " + name());
+  };
+  if (!database_.wait_published(lacked_, deadline)) return behind();
+  has_borrowed_ = true;
+  std::shared_ptr<Loan> loan = borrower_->offer(*this, timeout_ms);
+  const Result<sharing::Turn> turn = loan->await(deadline);
+  if (!turn) return turn.status();
+  const Deadline given_up = loan->lent_at() + kCatchUpTime * (1 << std::min<int>(misses_, kMostDoublings));
+  deadline = std::max(deadline, loan->asked_at() + Loan::kFirstAnswer);
+  if (database_.wait_published(turn->newest, std::min(deadline, given_up))) {
+    misses_ = 0;
+    return Permit{turn->term, std::move(loan)};
+  }
+  if (Clock::now() >= given_up) {
+    lacked_ = turn->newest;
+    misses_++;
+    borrower_->withdraw(*this);
+  }
+  return behind();
+}
+
+void OwnWriter::claim(const Permit& permit) {
+  if (permit.loan != nullptr) borrower_->claim(permit.loan);
+}
+
+void OwnWriter::release(WriteTurn::Owner owner) {
+  turn().release(owner);
+  if (has_borrowed_) borrower_->tend(*this);
+}
+
+void OwnNode::borrow_from(Dialer& leader, Clock::duration idle) {
+  borrower_ = std::make_unique<Borrower>(leader, idle);
+}
+
+OwnWriter& OwnNode::writer(Database& database) {
+  std::lock_guard lock(mutex_);
+  return writers_.try_emplace(&database, databases_, database, borrower_).first->second;
+}
+
+Result<DatabaseAccess> OwnNode::access(const std::string& name, int timeout_ms) {
+  const Result<Database*> database = databases_.open_database(name, false);
+  if (!database) return database.status();
+  return DatabaseAccess{this, std::make_unique<OwnState>(databases_, **database, timeout_ms),
+                        &writer(**database)};
+}
+
+FrameList OwnNode::frame_list() {
+  return {databases_.files(), databases_.paths().node_directory, databases_.limits().memory_bytes};
+}
+
+bool OwnNode::is_writable(bool borrows) {
+  if (databases_.write_term() != 0) return true;
+  return borrows && borrower_ != nullptr && databases_.replicator().standing() == Standing::kFollower;
+}
+
+Status OwnNode::become_writable(bool borrows, int timeout_ms, const Patience& patience) {
+  const std::chrono::milliseconds timeout(timeout_ms);
+  if (databases_.replicator().standing() == Standing::kNew) {
+    Status status = databases_.replicator().bootstrap(false, Clock::now() + timeout);
+    // kNotLeader: another cluster misses a member at this node's address. It would not help to try again.
+    if (!status)
+      return status.code() == Code::kNotLeader ? status : Status(Code::kNoQuorum, status.sentence());
+  } else if (patience) {
+    databases_.wait_for_leader(timeout, patience);
+  }
+  if (is_writable(borrows)) return Status::ok();
+  Status refusal = refuse_write();
+  return is_writable(borrows) ? Status::ok() : refusal;  // a leader may have appeared in between
+}
+
+// Says why this node may not write.
+Status OwnNode::refuse_write() {
+  Replicator& replicator = databases_.replicator();
+  switch (replicator.standing()) {
+    case Standing::kFollower:
+      return {Code::kNotLeader,
+              "this node does not lead: write on the leader, " + replicator.leader_address()};
+    case Standing::kRemoved:
+      return {Code::kNotLeader, replicator.fault()};
+    case Standing::kFailed:
+      return {Code::kPoisoned, "this node has stopped: " + replicator.fault()};
+    case Standing::kJoining: {
+      const std::string in_the_way = replicator.fault();
+      return {Code::kNoQuorum,
+              in_the_way.empty() ? "this node is joining a cluster: wait until it is a member" : in_the_way};
+    }
+    default:
+      return {Code::kNoQuorum,
+              "no leader is known now: a majority of the cluster's voters must be running and reachable"};
+  }
+}
+
+// A follower returns when it has applied the entry itself, so that whoever reads here next sees it [G42]. If
+// it cannot in time, the transaction is committed all the same [G47].
+Status OwnNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
+  const auto is_borrowed = [](const CommitPart& part) { return part.permit.loan != nullptr; };
+  if (std::none_of(parts.begin(), parts.end(), is_borrowed)) return commit_here(parts, terms);
+  if (Status status = borrower_->commit(parts, terms); !status) return status;
+  const Deadline applied_by = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
+  for (CommitPart& part : parts) {
+    if (part.change.frames.empty()) continue;
+    database_of(part).wait_published(part.after.index, applied_by);
+    part.after = database_of(part).mark_at(part.after.index);
+  }
+  return Status::ok();
+}
+
+Status OwnNode::commit_here(std::span<CommitPart> parts, const CommitTerms& terms) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
+  const uint64_t term = parts.front().permit.term;
+  // A write turn of an older term is void: another leader may have written since [A1].
+  bool is_void = term != databases_.write_term();
+  std::vector<DatabaseCommit> changes;
+  std::vector<HeldTurn> unchanged;
+  for (CommitPart& part : parts) {
+    is_void |= part.permit.term != term;
+    part.change.database = &database_of(part);
+    if (part.change.frames.empty()) {
+      unchanged.push_back({&part.access->turn(), part.change.holder});
+    } else {
+      changes.push_back(std::move(part.change));
+    }
+  }
+  if (is_void || changes.empty()) {
+    for (CommitPart& part : parts) part.access->turn().release(part.change.holder);
+    return changes.empty() ? databases_.replicator().confirm_leadership(term, deadline) : base_is_lost();
+  }
+  const Result<Committer::After> after =
+      databases_.committer().commit(std::move(changes), term, deadline, unchanged, terms.name);
+  if (!after) return after.status();
+  for (CommitPart& part : parts) {
+    if (const auto found = after->find(&database_of(part)); found != after->end()) part.after = found->second;
+  }
+  return Status::ok();
+}
+
+Status OwnNode::read_barrier(Deadline deadline) {
+  if (databases_.replicator().standing() == Standing::kNew) return Status::ok();  // nothing is committed yet
+  return databases_.replicator().read_barrier(deadline);
+}
+
+Status OwnNode::checkpoint(Deadline deadline, const Patience& patience) {
+  return databases_.checkpoint_cluster(deadline, patience).status();
+}
+
+}  // namespace dqlite::vfs

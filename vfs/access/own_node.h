@@ -1,0 +1,74 @@
+// The node that runs in this process, as its connections and the stand-ins of others use it. While it leads
+// they commit here; on a follower they borrow the write turn from the leader. Any thread.
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <memory>
+#include <mutex>
+
+#include "vfs/access/borrower.h"
+#include "vfs/access/node_access.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::vfs {
+
+class OwnWriter final : public WriteAccess {
+ public:
+  OwnWriter(DatabaseSet& databases, Database& database, const std::unique_ptr<Borrower>& borrower)
+      : databases_(databases), database_(database), borrower_(borrower) {}
+
+  [[nodiscard]] Database& database() { return database_; }
+  [[nodiscard]] const std::string& name() const override { return database_.name(); }
+  [[nodiscard]] WriteTurn& turn() override { return database_.turn(); }
+  Result<Permit> ask(Deadline deadline, int timeout_ms) override;
+  void claim(const Permit& permit) override;
+  void release(WriteTurn::Owner owner) override;
+
+ private:
+  Result<Permit> borrow(Deadline deadline, int timeout_ms);
+
+  DatabaseSet& databases_;
+  Database& database_;
+  const std::unique_ptr<Borrower>& borrower_;
+  std::atomic<bool> has_borrowed_{false};  // there may be an offer
+  // The entry that this node lacked when it gave the turn back, and how often in a row it did so.
+  std::atomic<uint64_t> lacked_{0};
+  std::atomic<int> misses_{0};
+};
+
+class OwnNode final : public NodeAccess {
+ public:
+  explicit OwnNode(DatabaseSet& databases) : databases_(databases) {}
+
+  // Lets this node write as a follower. `leader` reaches whoever leads, which may be this node by the time
+  // of a COMMIT. `idle`: see Loan::tend. Called before the first connection.
+  void borrow_from(Dialer& leader, Clock::duration idle);
+  [[nodiscard]] DatabaseSet& databases() { return databases_; }
+  [[nodiscard]] OwnWriter& writer(Database& database);
+
+  Result<DatabaseAccess> access(const std::string& name, int timeout_ms) override;
+  [[nodiscard]] const std::string& directory() const override { return databases_.paths().directory; }
+  bool knows(const std::string& name) override { return databases_.knows(name); }
+  FrameList frame_list() override;
+  HostThreads& host_threads() override { return databases_.host_threads(); }
+  NodeAccess* successor() override { return nullptr; }
+  bool leads_here() override { return databases_.write_term() != 0; }
+  bool is_writable(bool borrows) override;
+  Status become_writable(bool borrows, int timeout_ms, const Patience& patience) override;
+  void await_leader(Deadline deadline) override { databases_.await_leader(deadline); }
+  Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
+  Status read_barrier(Deadline deadline) override;
+  Status checkpoint(Deadline deadline, const Patience& patience) override;
+
+ private:
+  Status refuse_write();
+  Status commit_here(std::span<CommitPart> parts, const CommitTerms& terms);
+
+  DatabaseSet& databases_;
+  std::mutex mutex_;  // guards writers_
+  std::map<Database*, OwnWriter> writers_;
+  std::unique_ptr<Borrower> borrower_;  // null: a follower refuses writes
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,63 @@
+// How one connection reads its database: in the memory of its own process (OwnState), or in that of the host
+// (SharedState). It holds one snapshot at most. One thread at a time.
+//
+// A method without a comment does what the one of that name in vfs/database/database.h does.
+#pragma once
+
+#include <chrono>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "vfs/database/database.h"
+
+namespace dqlite::vfs {
+
+class StateAccess {
+ public:
+  virtual ~StateAccess() = default;
+
+  // --- before a snapshot ---
+  virtual Status has_state() = 0;     // DatabaseSet::has_state
+  virtual bool waited_in_vain() = 0;  // DatabaseSet::waited_in_vain
+  virtual Status availability() = 0;
+  virtual DatabaseView committed() = 0;
+  virtual Result<SharedPage> newest_page(uint32_t page_number) = 0;
+  virtual WritePredictor& write_predictor() = 0;
+
+  // --- snapshots ---
+  virtual DatabaseView begin_read() = 0;
+  // Holds `shown` again if it is the last snapshot, and still the newest commit.
+  virtual bool begin_same_read(DatabaseView& shown) = 0;
+  virtual std::optional<DatabaseView> begin_read_again(const DatabaseView& shown) = 0;
+  virtual DatabaseView begin_write(Deadline deadline) = 0;
+  virtual std::optional<DatabaseView> begin_read_ahead(Deadline deadline) = 0;
+  // `comes_again`: SQLite's second attempt follows.
+  virtual void end_read(DatabaseView& shown, bool comes_again) = 0;
+
+  // --- pages of the snapshot ---
+  virtual bool page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) = 0;
+  virtual PageImage frame(uint64_t sequence) = 0;
+  virtual std::optional<PageImage> newest_frame(uint32_t page_number, uint64_t until) = 0;
+  // kBusy: the page is gone.
+  virtual Status read_file(const DatabaseView& shown, uint32_t page_number, std::span<uint8_t> out) = 0;
+  // Called when a frame in a spill file is rotten.
+  virtual void suspect_disk() = 0;
+
+  // --- the tip ---
+  virtual bool is_tip(const CommitMark& mark) = 0;
+  virtual Result<SharedPage> tip_page(uint32_t page_number) = 0;
+  virtual Database::Changes changes_since(const DatabaseView& shown, const PageSet& known) = 0;
+  virtual std::optional<DatabaseView> move_to_tip(const Database::Changes& changes) = 0;
+  virtual uint64_t wait_frame(uint64_t sequence, Deadline deadline, bool& is_lost) = 0;
+  virtual uint64_t fall_back() = 0;
+  virtual bool wait_committed(Deadline deadline) = 0;
+  virtual bool wait_drained(Deadline deadline) = 0;
+  // Called when SQLite gets WRITE: frames after the snapshot may be the connection's own.
+  virtual void begin_writing() = 0;
+  // Returns nothing if the snapshot cannot move to `mark`, since another host committed it.
+  virtual std::optional<DatabaseView> committed_by(const CommitMark& mark) = 0;
+};
+
+}  // namespace dqlite::vfs

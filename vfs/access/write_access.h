@@ -1,0 +1,68 @@
+// How the connections of this process get to write to one database, and what they bring to a COMMIT.
+//
+// There are two lines. A connection first takes the write turn of its process. In the leader's host that is
+// all; elsewhere it then borrows the turn of the next process on the way there:
+//
+//   guest ──borrows──▶ its host, a follower ──borrows──▶ the leader's host
+//
+// So whatever concerns threads, interpreter locks and connections of one thread is settled within a process
+// [G22]. Any thread; an object lives as long as its node.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "vfs/commit/committer.h"
+#include "vfs/database/write_turn.h"
+
+namespace dqlite::vfs {
+
+class Loan;
+
+// The right to commit on the tip. A loan ends with the last copy of its permit.
+struct Permit {
+  uint64_t term = 0;
+  std::shared_ptr<Loan> loan{};  // null: this process leads
+};
+
+class WriteAccess {
+ public:
+  virtual ~WriteAccess() = default;
+  [[nodiscard]] virtual const std::string& name() const = 0;
+  [[nodiscard]] virtual WriteTurn& turn() = 0;
+  // Says who keeps `turn` for long, or nothing.
+  [[nodiscard]] std::string why_busy() {
+    const std::string holder = turn().long_holder();
+    return holder.empty() ? holder : name() + " is locked by a write transaction of " + holder;
+  }
+
+  // Returns a permit for the holder of `turn`; the tip is there to be read then. Waits until `deadline`, and
+  // for a first answer a moment longer (Loan::kFirstAnswer). kTimeout: not yet, and the place in line stays;
+  // the sentence may be empty. `timeout_ms`: the connection's.
+  virtual Result<Permit> ask(Deadline deadline, int timeout_ms) = 0;
+  // Called when a transaction begins to write under that permit: the next `ask` borrows anew.
+  virtual void claim(const Permit& permit) = 0;
+  // Releases `turn`, and a loan that nobody here has a use for.
+  virtual void release(WriteTurn::Owner owner) = 0;
+};
+
+// One database of a transaction.
+struct CommitPart {
+  WriteAccess* access = nullptr;
+  Permit permit{};
+  DatabaseCommit change{};  // without frames if the database was only locked
+  // The state after the commit. Its sequence is 0 if its frames cannot be found on this node.
+  CommitMark after{};
+};
+
+struct CommitTerms {
+  int timeout_ms = 0;
+  // Those of a transaction of another process: see codec::sharing::Commit.
+  uint64_t name = 0;
+  uint64_t sent_term = 0;
+  uint64_t sent_after = 0;
+};
+
+}  // namespace dqlite::vfs

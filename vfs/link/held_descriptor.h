@@ -1,0 +1,36 @@
+// Owns a socket or a piece of shared memory, in a process whose program knows nothing of it.
+//
+// A forked child closes all of them, or it would keep its parent's snapshots and write turns alive [G17]. A
+// program may close all its descriptors and get their numbers again for other files: those are neither
+// written to nor closed [G43]. Any thread.
+#pragma once
+
+#include <cstdint>
+
+#include "codec/base/descriptors.h"
+
+namespace dqlite::vfs {
+
+class HeldDescriptor {
+ public:
+  // Closes `descriptor` if it throws.
+  explicit HeldDescriptor(int descriptor);
+  HeldDescriptor(HeldDescriptor&& other) noexcept;
+  HeldDescriptor& operator=(HeldDescriptor&&) = delete;
+  ~HeldDescriptor();
+
+  // Negative in a forked child.
+  [[nodiscard]] int number() const { return slot_->descriptor(); }
+  // False if the number belongs to another file by now, or to none.
+  [[nodiscard]] bool is_ours() const;
+
+  // Takes no lock.
+  static void close_all_after_fork();
+
+ private:
+  base::Descriptors::Slot* slot_ = nullptr;
+  uint64_t device_ = 0;
+  uint64_t inode_ = 0;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,46 @@
+#include "vfs/link/link_pool.h"
+
+#include <algorithm>
+#include <new>
+#include <thread>
+
+namespace dqlite::vfs {
+
+void LinkPool::pause(Deadline deadline) {
+  std::this_thread::sleep_until(std::min(deadline, Clock::now() + std::chrono::milliseconds(4)));
+}
+
+Result<std::unique_ptr<Link>> LinkPool::take(Deadline deadline) {
+  {
+    std::lock_guard lock(mutex_);
+    while (!idle_.empty()) {
+      std::unique_ptr<Link> link = std::move(idle_.back());
+      idle_.pop_back();
+      if (is_current(*link)) return link;
+    }
+  }
+  for (;; pause(deadline)) {
+    const uint64_t peer = dialer_.peer();
+    Result<std::unique_ptr<Link>> link = dialer_.dial(deadline);
+    if (link) (*link)->peer = peer;
+    if (failure_class(link.status().code()) != FailureClass::kTemporary) return link;
+    if (Clock::now() >= deadline) return Status(Code::kTimeout, link.status().sentence());
+  }
+}
+
+void LinkPool::put_back(std::unique_ptr<Link> link) noexcept {
+  if (link->is_broken()) return;
+  try {
+    std::lock_guard lock(mutex_);
+    if (idle_.size() < kMostIdle) idle_.push_back(std::move(link));
+  } catch (const std::bad_alloc&) {
+    // The link is closed.
+  }
+}
+
+void LinkPool::clear() {
+  std::lock_guard lock(mutex_);
+  idle_.clear();
+}
+
+}  // namespace dqlite::vfs

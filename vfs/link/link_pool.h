@@ -1,0 +1,51 @@
+// The links of this process to one other: the host of its node, or the leader. Each has a thread over there,
+// so links are used again. Any thread.
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "vfs/link/link.h"
+
+namespace dqlite::vfs {
+
+// Finds the other process. The extension implements this. Any thread.
+class Dialer {
+ public:
+  virtual ~Dialer() = default;
+  // A number that rises whenever another process may have taken its place: the life of the host, which rises
+  // by 1 before each new host answers anybody, or the term of the leader (0 while none is known). Cheap.
+  [[nodiscard]] virtual uint64_t peer() = 0;
+  // Connects. A temporary failure (FailureClass) is tried again soon, and a connection that is under way at
+  // `deadline` goes on for the next call. Other failures are the application's answer.
+  virtual Result<std::unique_ptr<Link>> dial(Deadline deadline) = 0;
+  // Says who does not answer, and what to do.
+  [[nodiscard]] virtual std::string silence() = 0;
+};
+
+class LinkPool {
+ public:
+  explicit LinkPool(Dialer& dialer) : dialer_(dialer) {}
+
+  [[nodiscard]] Dialer& dialer() { return dialer_; }
+  [[nodiscard]] bool is_current(const Link& link) { return link.peer == dialer_.peer(); }
+  // Returns an idle link or a new one. kTimeout: nobody was there until `deadline`.
+  Result<std::unique_ptr<Link>> take(Deadline deadline);
+  // Takes back a link on which no answer is due.
+  void put_back(std::unique_ptr<Link> link) noexcept;
+  void clear();
+
+  // Waits a moment before the next attempt: nothing tells when another process is ready.
+  static void pause(Deadline deadline);
+
+ private:
+  static constexpr size_t kMostIdle = 32;
+
+  Dialer& dialer_;
+  std::mutex mutex_;  // guards idle_
+  std::vector<std::unique_ptr<Link>> idle_;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,106 @@
+#include "vfs/sharing/guest_database.h"
+
+#include "vfs/file/file_lock.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// The watching thread does not wait long for an answer, since it has to take over if the host ends.
+constexpr std::chrono::milliseconds kFollowTime{100};
+
+}  // namespace
+
+Result<Permit> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
+  std::shared_ptr<Loan> loan = node_.borrower().offer(*this, timeout_ms);
+  const Result<sharing::Turn> turn = loan->await(deadline);
+  if (!turn) return turn.status();
+  unanswered_life_ = UINT64_MAX;
+  return Permit{turn->term, std::move(loan)};  // the term comes with the turn [G66]
+}
+
+void GuestDatabase::release(WriteTurn::Owner owner) {
+  turn_.release(owner);
+  node_.borrower().tend(*this);
+}
+
+std::shared_ptr<Mapping> GuestDatabase::newest() {
+  std::lock_guard lock(mutex_);
+  return newest_;
+}
+
+void GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline) {
+  const Result<std::shared_ptr<Mapping>> next = node_.map(name_, deadline);
+  if (!next) return;
+  unanswered_life_ = UINT64_MAX;
+  std::lock_guard lock(mutex_);
+  if (newest_ != outdated && newest_->is_current()) return;  // another thread was faster
+  // A life that this process has missed may have shown more than the one before.
+  const bool follows = (*next)->link()->life() <= newest_->link()->life() + 1;
+  if (follows && newest_ == shown_ && !shown_->may_be_behind && shown_->published().is_retired == 0)
+    (*next)->may_be_behind = false;
+  (*next)->published().writable.write_predictor.learn_from(shown_->published().writable.write_predictor);
+  shown_->pin_file_in(*next);
+  newest_ = *next;
+}
+
+std::shared_ptr<Mapping> GuestDatabase::move_on() {
+  std::lock_guard lock(mutex_);
+  if (newest_ != shown_ &&
+      (newest_->is_caught_up || newest_->state().newest.index >= shown_->state().newest.index)) {
+    superseded_.push_back(shown_);
+    std::exchange(shown_, newest_)->is_superseded = true;
+  }
+  std::erase_if(superseded_, [](const std::weak_ptr<Mapping>& old) {
+    const std::shared_ptr<Mapping> mapping = old.lock();
+    return mapping == nullptr || mapping->discard();
+  });
+  return shown_;
+}
+
+std::shared_ptr<Mapping> GuestDatabase::mapping(int timeout_ms) {
+  const std::shared_ptr<Mapping> known = newest();
+  const uint64_t life = node_.life();
+  if (!known->is_current() && unanswered_life_ != life) {
+    renew(known, Clock::now() + std::max(std::chrono::milliseconds(timeout_ms), kFollowTime));
+    if (newest() == known) unanswered_life_ = life;
+  }
+  return move_on();
+}
+
+bool GuestDatabase::waited_in_vain(int timeout_ms) {
+  const std::shared_ptr<Mapping> known = newest();
+  if (!known->may_be_behind) return false;
+  const Status status =
+      node_.wait(sharing::Wait::kCaughtUp, "", Clock::now() + std::chrono::milliseconds(timeout_ms));
+  if (status && known->is_current()) known->is_caught_up = true;
+  // A host that does not answer is waited for once.
+  if (known->is_caught_up || status.code() == Code::kTimeout) known->may_be_behind = false;
+  return !status && status.code() != Code::kBusy;
+}
+
+bool GuestDatabase::follow(const std::shared_ptr<ReadLink>& link) {
+  std::shared_ptr<Mapping> known = newest();
+  if (!known->is_current() || known->link() != link) renew(known, Clock::now() + kFollowTime);
+  known = newest();
+  // A node that was restored or recovered may never reach the old index.
+  if (move_on() != known && node_.wait(sharing::Wait::kCaughtUp, "", Clock::now(), [] { return false; }))
+    known->is_caught_up = known->is_current();
+  std::lock_guard lock(mutex_);
+  return shown_->is_current() && superseded_.empty();
+}
+
+void GuestDatabase::teach(WritePredictor& other) {
+  other.learn_from(newest()->published().writable.write_predictor);
+}
+
+void GuestDatabase::stop_guarding() {
+  (void)newest()->file().lock(kGuestByte, 1, LockKind::kNone);  // else it goes with the process
+}
+
+void GuestDatabase::discard() {
+  std::lock_guard lock(mutex_);
+  shown_->discard();
+  newest_->discard();
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,57 @@
+// One database in a guest: the write turn among its threads, and the life of a host that its snapshots read.
+//
+// A new host may know less than the last one had shown, until the cluster has confirmed its log. So snapshots
+// begin in the old memory, which nobody changes, until the new one has at least as much: reads neither pause
+// nor go back [G11]. Nothing newer can be missed meanwhile, since every snapshot looks at the number of the
+// life first [G59]. Any thread; the mutex is not held over a message.
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "vfs/sharing/guest_node.h"
+#include "vfs/sharing/mapping.h"
+
+namespace dqlite::vfs {
+
+class GuestDatabase final : public WriteAccess {
+ public:
+  GuestDatabase(GuestNode& node, std::string name, std::shared_ptr<Mapping> mapping)
+      : node_(node), name_(std::move(name)), shown_(mapping), newest_(std::move(mapping)) {}
+
+  [[nodiscard]] const std::string& name() const override { return name_; }
+  [[nodiscard]] WriteTurn& turn() override { return turn_; }
+  Result<Permit> ask(Deadline deadline, int timeout_ms) override;
+  void claim(const Permit& permit) override { node_.borrower().claim(permit.loan); }
+  void release(WriteTurn::Owner owner) override;
+
+  // Returns where the next snapshot begins. Waits for a new host that does not answer, but only once.
+  std::shared_ptr<Mapping> mapping(int timeout_ms);
+  // See DatabaseSet::waited_in_vain.
+  bool waited_in_vain(int timeout_ms);
+  // Does the same ahead of the connections, and frees old lives. False: there is more to do later.
+  bool follow(const std::shared_ptr<ReadLink>& link);
+
+  void teach(WritePredictor& other);
+  void stop_guarding();
+  // Frees all memory. Called when no connection is left, and none can come.
+  void discard();
+
+ private:
+  std::shared_ptr<Mapping> newest();
+  void renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline);
+  std::shared_ptr<Mapping> move_on();
+
+  GuestNode& node_;
+  const std::string name_;
+  WriteTurn turn_;
+  std::atomic<uint64_t> unanswered_life_{UINT64_MAX};
+  std::mutex mutex_;  // guards what follows
+  std::shared_ptr<Mapping> shown_;
+  std::shared_ptr<Mapping> newest_;
+  std::vector<std::weak_ptr<Mapping>> superseded_;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,195 @@
+#include "vfs/sharing/guest_node.h"
+
+#include <algorithm>
+
+#include "vfs/sharing/guest_database.h"
+#include "vfs/sharing/shared_state.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr std::chrono::milliseconds kGuestStep{20};
+// The host answers by itself when the time of a request is over. This is for a busy machine.
+constexpr std::chrono::seconds kHostMargin{1};
+
+Status guest_is_stopped() {
+  return {Code::kPoisoned,
+          "this node has stopped: it was told to end, by dqlite_stop() or by the end of the process"};
+}
+
+}  // namespace
+
+GuestNode::GuestNode(Files& files, NodePaths paths, Dialer& host)
+    : files_(files), paths_(std::move(paths)), host_(host), borrower_(host) {}
+
+GuestNode::~GuestNode() = default;
+
+Result<DatabaseAccess> GuestNode::access(const std::string& name, int timeout_ms) {
+  std::unique_lock lock(mutex_);
+  if (connections_ == 0) {
+    lock.unlock();
+    return successor()->access(name, timeout_ms);
+  }
+  connections_++;
+  SharedState::Presence presence(this);
+  auto known = databases_.find(name);
+  const bool is_new = known == databases_.end();
+  lock.unlock();
+  if (is_new) {
+    Result<std::shared_ptr<Mapping>> mapping =
+        map(name, Clock::now() + std::chrono::milliseconds(timeout_ms) + kHostMargin);
+    if (!mapping) return mapping.status();
+    auto database = std::make_unique<GuestDatabase>(*this, name, std::move(*mapping));
+    std::lock_guard again(mutex_);
+    known = databases_.try_emplace(name, std::move(database)).first;
+  }
+  GuestDatabase& database = *known->second;
+  return DatabaseAccess{this, std::make_unique<SharedState>(std::move(presence), database, timeout_ms),
+                        &database};
+}
+
+// A process that has become the host stops being its own guest, so that it pays nothing when it is alone.
+void GuestNode::connection_left() {
+  std::lock_guard lock(mutex_);
+  if (--connections_ != 0) return;
+  if (read_link_ != nullptr) read_link_->shut_down();
+  for (const auto& [name, database] : databases_) database->discard();
+  borrower_.links().clear();
+}
+
+void GuestNode::supersede(NodeAccess& own) {
+  for (GuestDatabase* database : databases()) {
+    const Result<DatabaseAccess> access = own.access(database->name(), 0);
+    if (access) database->teach(access->state->write_predictor());
+  }
+  if (successor_.exchange(&own) == nullptr) connection_left();
+}
+
+void GuestNode::stop() {
+  is_stopped_ = true;
+  borrower_.links().clear();
+  std::lock_guard lock(mutex_);
+  if (read_link_ != nullptr) read_link_->shut_down();
+  for (const auto& [name, database] : databases_) database->stop_guarding();
+}
+
+bool GuestNode::knows(const std::string& name) {
+  std::lock_guard lock(mutex_);
+  return databases_.contains(name);
+}
+
+std::vector<GuestDatabase*> GuestNode::databases() {
+  std::lock_guard lock(mutex_);
+  std::vector<GuestDatabase*> all;
+  all.reserve(databases_.size());
+  for (const auto& [name, database] : databases_) all.push_back(database.get());
+  return all;
+}
+
+Result<std::shared_ptr<ReadLink>> GuestNode::read_link(Deadline deadline) {
+  for (;; LinkPool::pause(deadline)) {
+    std::lock_guard lock(mutex_);
+    if (is_stopped_ || connections_ == 0) return guest_is_stopped();
+    if (read_link_ != nullptr && read_link_->life() == life() && !read_link_->wait_ended(Clock::now()))
+      return read_link_;
+    if (std::exchange(read_link_, nullptr) != nullptr) borrower_.links().clear();
+    Result<std::unique_ptr<Link>> link = borrower_.links().take(Clock::now());
+    if (link) {
+      (void)(*link)->flush(Clock::now());  // the greeting; a link that has ended says so later
+      return read_link_ = std::make_shared<ReadLink>(std::move(*link));
+    }
+    if (link.status().code() != Code::kTimeout || Clock::now() >= deadline) return link.status();
+  }
+}
+
+Result<std::shared_ptr<Mapping>> GuestNode::map(const std::string& name, Deadline deadline) {
+  for (;; LinkPool::pause(deadline)) {
+    const Result<std::shared_ptr<ReadLink>> link = read_link(deadline);
+    if (!link) return link.status();
+    Result<std::shared_ptr<Mapping>> mapping =
+        Mapping::open(host_, *link, files_, paths_.directory, name, deadline);
+    if (mapping && (*mapping)->is_current()) return mapping;
+    const bool is_unanswered = mapping || mapping.status().code() == Code::kTimeout;
+    if (!is_unanswered && mapping.status().code() != Code::kBusy) return mapping;
+    if (Clock::now() >= deadline)
+      return is_unanswered ? Status(Code::kTimeout, host_.silence()) : mapping.status();
+  }
+}
+
+bool GuestNode::watch_host(Deadline deadline) {
+  do {
+    const Result<std::shared_ptr<ReadLink>> link = read_link(Clock::now());
+    if (!link) return false;
+    bool is_settled = true;
+    for (GuestDatabase* database : databases()) is_settled &= database->follow(*link);
+    const Deadline next = Clock::now() + (is_settled ? kHostMargin : 5 * kGuestStep);
+    if ((*link)->wait_ended(std::min(deadline, next))) return false;
+  } while (Clock::now() < deadline);
+  return true;
+}
+
+template <typename Request>
+Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline,
+                                     const std::function<bool()>& goes_on) {
+  LinkPool& links = borrower_.links();
+  std::unique_ptr<Link> link;
+  Status waiting;
+  do {
+    if (is_stopped_) return guest_is_stopped();
+    const Deadline step = std::min(deadline, Clock::now() + kGuestStep);
+    if (link == nullptr) {
+      Result<std::unique_ptr<Link>> taken = links.take(step);
+      waiting = taken.status();
+      if (!taken && waiting.code() != Code::kTimeout) return waiting;
+      if (!taken || !(*taken)->send(request, deadline)) continue;
+      link = std::move(*taken);
+    }
+    if (const Result<sharing::Frame> frame = link->receive(step)) {
+      Result<sharing::Done> done = sharing::decode<sharing::Done>(*frame);
+      links.put_back(std::move(link));
+      return done;
+    }
+    if (link->is_broken())
+      return Status(Code::kUnknown, "the process that ran the node ended before it answered");
+  } while (Clock::now() < deadline && (!goes_on || goes_on()));
+  return waiting ? Status(Code::kTimeout, host_.silence()) : waiting;
+}
+
+Result<Bytes> GuestNode::call(ByteView request, Deadline deadline, const std::function<bool()>& goes_on) {
+  Result<sharing::Done> done = ask(sharing::Call{Bytes(request.begin(), request.end())}, deadline, goes_on);
+  if (!done) return done.status();
+  return std::move(done->bytes);
+}
+
+Status GuestNode::wait(sharing::Wait::What what, const std::string& database, Deadline deadline,
+                       const std::function<bool()>& goes_on) {
+  const Deadline end = deadline + kHostMargin;
+  for (;; LinkPool::pause(end)) {
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()).count();
+    const sharing::Wait request{what, static_cast<uint32_t>(std::max<int64_t>(left, 0)), database};
+    Status status = ask(request, end, goes_on).status();
+    if (status.code() != Code::kUnknown) return status;
+    if (Clock::now() >= end || (goes_on && !goes_on())) return {Code::kTimeout, status.sentence()};
+  }
+}
+
+Status GuestNode::become_writable(bool, int, const Patience&) {
+  return is_stopped_ ? guest_is_stopped() : Status::ok();
+}
+
+Status GuestNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
+  if (!is_stopped_) return borrower_.commit(parts, terms);
+  for (CommitPart& part : parts) part.access->release(part.change.holder);
+  return {Code::kNotCommitted, guest_is_stopped().sentence()};
+}
+
+// The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.
+Status GuestNode::checkpoint(Deadline deadline, const Patience& patience) {
+  bool has_patience = static_cast<bool>(patience);
+  return wait(sharing::Wait::kCheckpoint, "", deadline, [&] {
+    has_patience = has_patience && patience();
+    return true;
+  });
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,89 @@
+// A node that another process of this machine runs, as a guest uses it: connections read its shared memory,
+// and borrow its write turn. The object goes on over changes of the host. Any thread.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "vfs/access/borrower.h"
+#include "vfs/access/node_access.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::vfs {
+
+class GuestDatabase;
+class Mapping;
+class ReadLink;
+
+class GuestNode final : public NodeAccess {
+ public:
+  // `host` reaches the door of whichever process runs the node.
+  GuestNode(Files& files, NodePaths paths, Dialer& host);
+  ~GuestNode() override;
+
+  // --- for the extension ---
+  // Has LenderService::call answer `request`, and waits for a host if there is none. kTimeout: there was none
+  // by `deadline`, or it did not answer by then or while `goes_on`, which is asked every 20 ms. kUnknown: it
+  // ended before it answered.
+  Result<Bytes> call(ByteView request, Deadline deadline, const std::function<bool()>& goes_on = {});
+  // Keeps in touch with the host until `deadline`: moves the databases to a new life, and frees old ones. One
+  // thread calls this again and again. False, at once: no host is there, or it has just ended.
+  bool watch_host(Deadline deadline);
+  // Called when this process is the host, and its node has caught up: connections move there. `watch_host` is
+  // not needed from then on.
+  void supersede(NodeAccess& own);
+  // Takes this process out of the node, as dqlite_stop() does: writes are refused, reads go on as far as they
+  // can, and the files are not guarded.
+  void stop();
+
+  Result<DatabaseAccess> access(const std::string& name, int timeout_ms) override;
+  [[nodiscard]] const std::string& directory() const override { return paths_.directory; }
+  bool knows(const std::string& name) override;
+  FrameList frame_list() override {
+    return {files_, paths_.node_directory, TransactionLimits{}.memory_bytes};
+  }
+  HostThreads& host_threads() override { return host_threads_; }
+  NodeAccess* successor() override { return successor_; }
+  bool leads_here() override { return false; }
+  bool is_writable(bool) override { return !is_stopped_; }
+  Status become_writable(bool borrows, int timeout_ms, const Patience& patience) override;
+  void await_leader(Deadline) override {}  // the stand-in does
+  Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
+  Status read_barrier(Deadline deadline) override { return wait(sharing::Wait::kReadBarrier, "", deadline); }
+  Status checkpoint(Deadline deadline, const Patience& patience) override;
+
+  // --- for its databases ---
+  [[nodiscard]] Borrower& borrower() { return borrower_; }
+  [[nodiscard]] uint64_t life() { return host_.peer(); }
+  Result<std::shared_ptr<Mapping>> map(const std::string& name, Deadline deadline);
+  // Asks the host, and the next one if that ends meanwhile. kTimeout: none answered.
+  Status wait(sharing::Wait::What what, const std::string& database, Deadline deadline,
+              const std::function<bool()>& goes_on = {});
+  // Called when a connection is closed or has moved.
+  void connection_left();
+
+ private:
+  Result<std::shared_ptr<ReadLink>> read_link(Deadline deadline);
+  template <typename Request>
+  Result<sharing::Done> ask(const Request& request, Deadline deadline, const std::function<bool()>& goes_on);
+  std::vector<GuestDatabase*> databases();
+
+  Files& files_;
+  const NodePaths paths_;
+  Dialer& host_;
+  HostThreads host_threads_;
+  std::atomic<NodeAccess*> successor_{nullptr};
+  std::atomic<bool> is_stopped_{false};
+  std::mutex mutex_;  // guards the next three
+  std::shared_ptr<ReadLink> read_link_;
+  std::map<std::string, std::unique_ptr<GuestDatabase>> databases_;
+  int connections_ = 1;  // and 1 until `supersede`
+  Borrower borrower_;    // last: its thread uses the databases' turns
+};
+
+}  // namespace dqlite::vfs

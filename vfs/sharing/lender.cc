@@ -1,0 +1,132 @@
+#include "vfs/sharing/lender.h"
+
+#include <exception>
+#include <system_error>
+
+#include "codec/base/patient_memory.h"
+#include "codec/base/thread.h"
+#include "vfs/sharing/publisher.h"
+#include "vfs/sharing/stand_in.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// Links from the network are refused beyond so many: strangers can make them, and each takes a thread.
+constexpr size_t kMostLinks = 1000;
+
+}  // namespace
+
+std::atomic<int> Lender::silence_ms{2000};
+
+LentTurn::LentTurn(Lender& owner, OwnWriter& access, std::string borrower)
+    : lender(owner), writer(access), who(std::move(borrower)) {
+  std::lock_guard lock(lender.mutex_);
+  lender.turns_++;
+}
+
+LentTurn::~LentTurn() {
+  permit = {};
+  writer.release(this);
+  std::lock_guard lock(lender.mutex_);
+  if (--lender.turns_ == 0 && lender.is_leaving()) lender.changed_.notify_all();
+}
+
+void Lender::admit(int descriptor, Bytes first_bytes, Origin origin) noexcept {
+  try {
+    HeldDescriptor socket(descriptor);
+    std::list<Served> one(1);
+    Served& served = one.front();
+    served.link = std::make_unique<Link>(std::move(socket), std::move(first_bytes));
+    std::lock_guard lock(mutex_);
+    join_ended();
+    if (is_closed_ || (origin == Origin::kMember && served_.size() >= kMostLinks)) return;
+    try {
+      served.thread =
+          base::start_thread("dqlite-standin", [this, &served, origin] { serve(served, origin); });
+      served_.splice(served_.end(), one);
+    } catch (const std::system_error& error) {  // [G44]
+      const std::string reason = "the process that runs the node can start no thread for another one: ";
+      (void)served.link->send(sharing::Failure{static_cast<uint32_t>(Code::kBusy), reason + error.what()},
+                              Clock::now());
+    }
+  } catch (const std::exception&) {
+    // The socket is closed, and the other side tries again.
+  }
+}
+
+void Lender::serve(Served& served, Origin origin) {
+  base::have_thread_data();
+  try {
+    StandIn(*this, *served.link, origin).run();
+  } catch (const std::exception&) {
+    // Memory has run out. The other side treats the end of the link as it would the end of this process.
+  }
+  served.link->shut_down();
+  std::lock_guard lock(mutex_);
+  served.link.reset();
+  changed_.notify_all();
+}
+
+void Lender::join_ended() {
+  served_.remove_if([](Served& served) {
+    if (served.link == nullptr) served.thread.join();
+    return served.link == nullptr;
+  });
+}
+
+void Lender::count_guest(int change) {
+  std::lock_guard lock(mutex_);
+  guests_ += change;
+  changed_.notify_all();
+}
+
+size_t Lender::guest_count() {
+  std::lock_guard lock(mutex_);
+  return static_cast<size_t>(guests_);
+}
+
+bool Lender::wait_no_guests(Deadline deadline) {
+  std::unique_lock lock(mutex_);
+  return changed_.wait_until(lock, deadline, [this] { return guests_ == 0; });
+}
+
+void Lender::leave(Deadline deadline) {
+  std::unique_lock lock(mutex_);
+  is_leaving_ = true;
+  changed_.wait_until(lock, deadline, [this] { return turns_ == 0; });
+}
+
+bool Lender::close(Deadline deadline) {
+  std::unique_lock lock(mutex_);
+  is_leaving_ = is_closed_ = true;
+  join_ended();
+  for (Served& served : served_) served.link->shut_down();
+  return changed_.wait_until(lock, deadline, [this] {
+    join_ended();
+    return served_.empty();
+  });
+}
+
+Result<std::shared_ptr<Publisher>> Lender::publisher(Database& database) {
+  std::lock_guard lock(publishing_);
+  std::weak_ptr<Publisher>& known = publishers_[&database];
+  if (std::shared_ptr<Publisher> running = known.lock(); running && !running->is_retired()) return running;
+  Result<std::shared_ptr<Publisher>> started =
+      Publisher::start(database, node_.databases().paths().node_directory);
+  if (started) known = *started;
+  return started;
+}
+
+uint64_t Lender::deposit(std::unique_ptr<LentTurn> turn) {
+  std::lock_guard lock(mutex_);
+  loans_[++last_loan_] = std::move(turn);
+  return last_loan_;
+}
+
+std::unique_ptr<LentTurn> Lender::take_out(uint64_t loan) {
+  std::lock_guard lock(mutex_);
+  auto found = loans_.extract(loan);
+  return found ? std::move(found.mapped()) : nullptr;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,113 @@
+// Serves other processes with the node of this one: guests, and followers that borrow the write turn. Each
+// link gets a StandIn on a thread of its own, `dqlite-standin`. Any thread.
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <list>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <thread>
+
+#include "vfs/access/own_node.h"
+#include "vfs/link/link.h"
+
+namespace dqlite::vfs {
+
+class Lender;
+class Publisher;
+
+enum class Origin : uint8_t {
+  kGuest,
+  kOwnProcess,  // connections of a guest that has become the host, until they have moved
+  kMember,      // may only borrow the write turn, and only from a leader
+};
+
+// What the extension decides for a Lender. Called on the threads of stand-ins.
+class LenderService {
+ public:
+  virtual ~LenderService() = default;
+  // Judges the greeting of a follower. kBusy: it may ask again.
+  virtual Status admit_member(const sharing::Hello& hello) = 0;
+  // Answers GuestNode::call. `is_gone`: true when nobody waits for the answer any more.
+  virtual Result<Bytes> call(ByteView request, const std::function<bool()>& is_gone) = 0;
+};
+
+// A place in line for another process, and then its write turn. Passes the turn on when it is destroyed.
+struct LentTurn {
+  LentTurn(Lender& owner, OwnWriter& access, std::string borrower);
+  ~LentTurn();
+  LentTurn(const LentTurn&) = delete;
+  LentTurn& operator=(const LentTurn&) = delete;
+
+  Lender& lender;
+  OwnWriter& writer;
+  const std::string who;
+  Permit permit;
+};
+
+class Lender {
+ public:
+  // How long a borrower may be silent before it loses its turn, or its place in line. A writer in line waits
+  // 5 s by default. Tests change it.
+  static std::atomic<int> silence_ms;
+
+  Lender(OwnNode& node, LenderService& service) : node_(node), service_(service) {}
+  ~Lender() { close(Deadline::max()); }
+  Lender(const Lender&) = delete;
+  Lender& operator=(const Lender&) = delete;
+
+  // Takes over a connected socket, and what was read from it. Never waits.
+  void admit(int descriptor, Bytes first_bytes, Origin origin) noexcept;
+  // Number of other processes that read a database here.
+  [[nodiscard]] size_t guest_count();
+  // Waits until there is none. False: there are some at `deadline`.
+  bool wait_no_guests(Deadline deadline);
+
+  // Lends no more turns, and waits until those that are lent and their COMMITs have ended. Whoever asks from
+  // now on waits for the next host or leader.
+  void leave(Deadline deadline);
+  // Ends all links, by which guests learn that the host has gone, and waits for the stand-ins. False: some
+  // still run at `deadline`.
+  bool close(Deadline deadline);
+
+  // --- for stand-ins ---
+  [[nodiscard]] OwnNode& node() { return node_; }
+  [[nodiscard]] LenderService& service() { return service_; }
+  [[nodiscard]] bool is_leaving() const { return is_leaving_; }
+  void count_guest(int change);
+  Result<std::shared_ptr<Publisher>> publisher(Database& database);
+  // Keeps a turn under a new number, until one stand-in takes it out: its own, or the one that commits a
+  // transaction over several databases. Null: another one was first.
+  uint64_t deposit(std::unique_ptr<LentTurn> turn);
+  std::unique_ptr<LentTurn> take_out(uint64_t loan);
+
+ private:
+  friend struct LentTurn;
+  struct Served {
+    std::unique_ptr<Link> link;  // null: the thread is at its end
+    std::thread thread;
+  };
+
+  void serve(Served& served, Origin origin);
+  void join_ended();  // call with mutex_ held
+
+  OwnNode& node_;
+  LenderService& service_;
+  std::atomic<bool> is_leaving_{false};
+  std::mutex publishing_;  // guards publishers_; taken before a database's mutex
+  std::map<Database*, std::weak_ptr<Publisher>> publishers_;
+  std::mutex mutex_;  // guards what follows
+  std::condition_variable changed_;
+  std::list<Served> served_;
+  std::map<uint64_t, std::unique_ptr<LentTurn>> loans_;
+  uint64_t last_loan_ = 0;
+  int turns_ = 0;  // LentTurn objects
+  int guests_ = 0;
+  bool is_closed_ = false;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,246 @@
+#include "vfs/sharing/mapping.h"
+
+#include <algorithm>
+#include <cstring>
+#include <new>
+
+#include "codec/checksum.h"
+#include "codec/page.h"
+#include "vfs/file/file_lock.h"
+#include "vfs/file/page_cache.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr uint64_t kPageNumbersAtOnce = 1 << 20;
+// The number of all guests' files in the PageCache. The hash tells their pages apart.
+constexpr uint64_t kGuestFiles = UINT64_MAX;
+
+uint64_t next_first_epoch() {
+  static std::atomic<uint64_t> count{0};
+  return ++count << 32;
+}
+
+}  // namespace
+
+Mapping::Mapping(Dialer& host, std::shared_ptr<ReadLink> link, SharedMemory memory, SharedMemory slots)
+    : host_(host),
+      link_(std::move(link)),
+      memory_(std::move(memory)),
+      slots_(std::move(slots)),
+      published_(memory_.as<Published>()),
+      first_epoch_(next_first_epoch()) {}
+
+Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_ptr<ReadLink>& link,
+                                               Files& files, const std::string& directory,
+                                               const std::string& name, Deadline deadline) {
+  std::vector<HeldDescriptor> descriptors;
+  const Result<sharing::Done> done = link->call(sharing::Map{name}, deadline, descriptors);
+  if (!done) return done.status();
+  if (descriptors.size() != 2)
+    return Status(Code::kFull, "no file descriptor is left for " + name + ": close some, or raise ulimit -n");
+  Result<SharedMemory> memory =
+      SharedMemory::map(descriptors[0], sizeof(Published), Published::kWritableBytes);
+  if (!memory) return memory.status();
+  Result<SharedMemory> slots = SharedMemory::map(descriptors[1], sizeof(ReaderSlots));
+  if (!slots) return slots.status();
+  Result<std::shared_ptr<DataFile>> file = files.open_database(directory + "/" + name, false);
+  if (!file) return file.status();
+  if (Status guarded = (*file)->lock(kGuestByte, 1, LockKind::kRead); !guarded) return guarded;
+  auto mapping = std::make_shared<Mapping>(host, link, std::move(*memory), std::move(*slots));
+  mapping->number_ = done->number;
+  mapping->name_ = name;
+  mapping->file_ = std::move(*file);
+  mapping->is_caught_up = !done->bytes.empty();
+  mapping->may_be_behind = done->bytes.empty();
+  return mapping;
+}
+
+Mapping::Slot Mapping::take_slot(const std::shared_ptr<Mapping>& mapping) {
+  std::lock_guard lock(mapping->mutex_);
+  std::vector<bool>& is_taken = mapping->is_taken_;
+  const auto free =
+      static_cast<size_t>(std::find(is_taken.begin(), is_taken.end(), false) - is_taken.begin());
+  if (free == ReaderSlots::kSlots) throw std::bad_alloc();
+  is_taken.resize(std::max(is_taken.size(), free + 1));
+  is_taken[free] = true;
+  ReaderSlots& all = mapping->slots_.as<ReaderSlots>();
+  all.used = static_cast<uint32_t>(is_taken.size());
+  return {&all.slots[free], FreeSlot{mapping}};
+}
+
+void Mapping::FreeSlot::operator()(ReaderSlot* slot) const {
+  slot->active = false;
+  std::lock_guard lock(mapping->mutex_);
+  mapping->is_taken_[static_cast<size_t>(slot - mapping->slots_.as<ReaderSlots>().slots.data())] = false;
+}
+
+PublishedState Mapping::state() const {
+  for (;;) {
+    const uint64_t number = published_.number;
+    const PublishedState state = published_.states[number % Published::kStates];
+    std::atomic_thread_fence(std::memory_order_acquire);
+    if (published_.number - number < Published::kStates - 1) return state;
+  }
+}
+
+bool Mapping::hold(ReaderSlot& slot, const PublishedState& state, uint64_t sequence) const {
+  slot.writes.store(false, std::memory_order_relaxed);
+  slot.withdrawals.store(state.withdrawals, std::memory_order_relaxed);
+  slot.committed.store(state.newest.sequence, std::memory_order_relaxed);
+  slot.backfill.store(state.backfill, std::memory_order_relaxed);
+  slot.sequence.store(sequence, std::memory_order_relaxed);
+  slot.file_version.store(state.file_version, std::memory_order_relaxed);
+  slot.active = true;
+  return published_.number == state.number && !is_superseded;
+}
+
+// Called after the copy.
+bool Mapping::is_in_ring(uint64_t sequence, size_t ring_size) const {
+  std::atomic_thread_fence(std::memory_order_acquire);
+  return published_.high_water < sequence + ring_size;
+}
+
+Status Mapping::check_valid(const ReaderSlot& slot, uint64_t sequence) const {
+  return sequence <= published_.valid_until(slot.withdrawals, slot.committed) ? Status::ok() : lost();
+}
+
+Status Mapping::lost() const {
+  return {Code::kBusy, "what was read of " + name_ +
+                           " is gone, with the process that ran the node or with its copy: read again"};
+}
+
+Result<sharing::Done> Mapping::ask(sharing::Read request, int timeout_ms) {
+  request.mapping = number_;
+  std::vector<HeldDescriptor> none;
+  Result<sharing::Done> done =
+      link_->call(request, Clock::now() + std::chrono::milliseconds(timeout_ms), none);
+  if (published_.is_retired != 0) return lost();
+  if (done.status().code() != Code::kTimeout) return done;
+  return link_->wait_ended(Clock::now()) ? lost() : Status(Code::kBusy, host_.silence());
+}
+
+bool Mapping::ring_page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) const {
+  if (from >= to) return true;
+  if (!is_in_ring(from + 1, Published::kFrames)) return false;
+  out.resize(to - from);
+  for (size_t i = 0; i < out.size(); i++)
+    out[i] = published_.page_numbers[(from + 1 + i) % Published::kFrames].load(std::memory_order_relaxed);
+  return is_in_ring(from + 1, Published::kFrames);
+}
+
+Status Mapping::page_numbers(const ReaderSlot& slot, uint64_t from, uint64_t to, std::vector<uint32_t>& out,
+                             int timeout_ms) {
+  if (ring_page_numbers(from, to, out)) return check_valid(slot, to);
+  for (out.clear(); from < to; from += kPageNumbersAtOnce) {
+    const uint64_t end = std::min(to, from + kPageNumbersAtOnce);
+    const Result<sharing::Done> done =
+        ask({.what = sharing::Read::kPageNumbers, .from = from, .to = end}, timeout_ms);
+    if (!done) return done.status();
+    if (done->bytes.size() != (end - from) * sizeof(uint32_t)) return lost();
+    for (codec::Reader reader(done->bytes); !reader.finished();) out.push_back(reader.u32());
+  }
+  return check_valid(slot, to);
+}
+
+Result<PageImage> Mapping::ask_frame(const ReaderSlot& slot, const sharing::Read& request, uint32_t page_size,
+                                     int timeout_ms) {
+  Result<sharing::Done> done = ask(request, timeout_ms);
+  if (!done) return done.status();
+  if (Status valid = check_valid(slot, request.to); !valid) return valid;
+  done->bytes.resize(page_size);
+  return PageImage(static_cast<uint32_t>(done->number),
+                   std::make_shared<const Bytes>(std::move(done->bytes)));
+}
+
+Result<PageImage> Mapping::frame(const ReaderSlot& slot, uint64_t sequence, uint32_t page_size,
+                                 int timeout_ms) {
+  if (published_.has_content[sequence % Published::kFrames]) {
+    const uint8_t* place = published_.place(sequence, page_size);
+    PageImage frame(published_.page_numbers[sequence % Published::kFrames],
+                    std::make_shared<const Bytes>(place, place + page_size));
+    if (is_in_ring(sequence, Published::places(page_size))) {
+      if (Status valid = check_valid(slot, sequence); !valid) return valid;
+      return frame;
+    }
+  }
+  return ask_frame(slot, {.what = sharing::Read::kFrame, .to = sequence}, page_size, timeout_ms);
+}
+
+Result<PageImage> Mapping::newest_frame(const ReaderSlot& slot, uint32_t page_number, uint64_t until,
+                                        uint32_t page_size, int timeout_ms) {
+  const uint64_t backfill = slot.backfill;
+  uint64_t sequence = until;
+  while (sequence > backfill && until - sequence < Published::kFrames &&
+         published_.page_numbers[sequence % Published::kFrames].load(std::memory_order_relaxed) !=
+             page_number)
+    sequence--;
+  if (!is_in_ring(sequence, Published::kFrames))
+    return ask_frame(slot, {0, sharing::Read::kNewestFrame, page_number, backfill, until}, page_size,
+                     timeout_ms);
+  if (Status valid = check_valid(slot, until); !valid) return valid;
+  if (sequence <= backfill) return PageImage();
+  Result<PageImage> found = frame(slot, sequence, page_size, timeout_ms);
+  return found && found->number == 0 ? lost() : found;
+}
+
+bool Mapping::read_checked(uint32_t page_number, uint64_t hash, std::span<uint8_t> out) {
+  PageCache& cache = PageCache::shared();
+  if (hash != 0 && cache.read(kGuestFiles, page_number, hash, out)) return true;
+  const Result<size_t> got = file_->read(uint64_t{page_number - 1} * out.size(), out);
+  if (!got || *got != out.size()) return false;
+  if (page_number == 1) codec::make_canonical_page1(out);
+  if (codec::page_hash(page_number, out) != hash) return false;
+  cache.missed(kGuestFiles, page_number, hash, out);
+  return true;
+}
+
+Status Mapping::ask_file(uint64_t file_version, uint32_t page_number, std::span<uint8_t> out,
+                         int timeout_ms) {
+  const Result<sharing::Done> done =
+      ask({0, sharing::Read::kFilePage, page_number, 0, file_version}, timeout_ms);
+  if (!done) return done.status();
+  if (done->bytes.size() != out.size()) return lost();
+  std::copy(done->bytes.begin(), done->bytes.end(), out.begin());
+  return Status::ok();
+}
+
+Status Mapping::read_file(const ReaderSlot& slot, uint32_t page_number, std::span<uint8_t> out,
+                          int timeout_ms) {
+  const std::span<PublishedFilePage> pages = memory_.after<Published, PublishedFilePage>();
+  std::optional<uint64_t> hash;
+  if (page_number < pages.size()) {
+    hash = pages[page_number].hash;
+    if (pages[page_number].written_at > slot.backfill) hash.reset();
+  }
+  if (hash && read_checked(page_number, *hash, out)) return Status::ok();
+  Status asked = ask_file(slot.file_version, page_number, out, timeout_ms);
+  if (asked || !hash) return asked;
+  std::unique_lock lock(mutex_);
+  const std::shared_ptr<Slot> pin = pin_;
+  lock.unlock();
+  const bool is_kept = pin != nullptr && pin->get_deleter().mapping->ask_file((*pin)->file_version,
+                                                                              page_number, out, timeout_ms);
+  return is_kept && codec::page_hash(page_number, out) == *hash ? Status::ok() : asked;
+}
+
+void Mapping::pin_file_in(const std::shared_ptr<Mapping>& next) {
+  auto pin = std::make_shared<Slot>(take_slot(next));
+  for (PublishedState state = next->state(); !next->hold(**pin, state, state.backfill);)
+    state = next->state();
+  std::lock_guard lock(mutex_);
+  pin_.swap(pin);
+}
+
+bool Mapping::discard() {
+  std::shared_ptr<Slot> pin;  // freed after the mutex is released
+  std::lock_guard lock(mutex_);
+  const auto slots = std::span(slots_.as<ReaderSlots>().slots).first(is_taken_.size());
+  if (std::any_of(slots.begin(), slots.end(), [](const ReaderSlot& slot) { return slot.active.load(); }))
+    return false;
+  pin.swap(pin_);
+  memory_.discard();
+  return true;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,120 @@
+// A guest's view of one database in one life of a host: the shared memory (shared_layout.h), the database
+// file, and the link on which it asks for the rest. All that needs no message goes on when the host has ended.
+// Any thread.
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <vector>
+
+#include "vfs/link/link_pool.h"
+#include "vfs/os/files.h"
+#include "vfs/sharing/shared_layout.h"
+#include "vfs/sharing/shared_memory.h"
+
+namespace dqlite::vfs {
+
+// The link that all mappings of one life share. The host keeps their snapshots as long as it is open.
+class ReadLink {
+ public:
+  explicit ReadLink(std::unique_ptr<Link> link) : link_(std::move(link)) {}
+
+  [[nodiscard]] uint64_t life() const { return link_->peer; }
+  bool wait_ended(Deadline deadline) { return link_->wait_ended(deadline); }
+  void shut_down() { link_->shut_down(); }
+  // kTimeout: the host is gone or silent.
+  Result<sharing::Done> call(const auto& request, Deadline deadline,
+                             std::vector<HeldDescriptor>& descriptors) {
+    std::lock_guard lock(mutex_);
+    if (is_answer_due_ && !link_->receive(deadline)) return Status(Code::kTimeout, "");
+    is_answer_due_ = true;
+    (void)link_->send(request, deadline);  // a refusal may be there to read
+    const Result<sharing::Frame> frame = link_->receive(deadline);
+    if (!frame) return Status(Code::kTimeout, "");
+    is_answer_due_ = false;
+    descriptors = link_->take_descriptors();
+    return sharing::decode<sharing::Done>(*frame);
+  }
+
+ private:
+  const std::unique_ptr<Link> link_;
+  std::mutex mutex_;  // held over a call
+  bool is_answer_due_ = false;
+};
+
+class Mapping {
+ public:
+  // A slot of this guest, which is free again when the object is destroyed.
+  struct FreeSlot {
+    std::shared_ptr<Mapping> mapping;
+    void operator()(ReaderSlot* slot) const;
+  };
+  using Slot = std::unique_ptr<ReaderSlot, FreeSlot>;
+  // Throws std::bad_alloc if there is none left.
+  static Slot take_slot(const std::shared_ptr<Mapping>& mapping);
+
+  static Result<std::shared_ptr<Mapping>> open(Dialer& host, const std::shared_ptr<ReadLink>& link,
+                                               Files& files, const std::string& directory,
+                                               const std::string& name, Deadline deadline);
+  Mapping(Dialer& host, std::shared_ptr<ReadLink> link, SharedMemory memory, SharedMemory slots);
+
+  [[nodiscard]] Published& published() const { return published_; }
+  [[nodiscard]] const std::shared_ptr<ReadLink>& link() const { return link_; }
+  [[nodiscard]] DataFile& file() const { return *file_; }
+  // True if nothing newer can have been committed on this node than is shown here. Cheap.
+  [[nodiscard]] bool is_current() const {
+    return !is_superseded && published_.is_retired == 0 && link_->life() == host_.peer();
+  }
+  // No other mapping of this process has an epoch near this one [G9].
+  [[nodiscard]] uint64_t first_epoch() const { return first_epoch_; }
+
+  [[nodiscard]] PublishedState state() const;
+  // Lets `slot` hold the frames of `state` up to `sequence`. False: there is a newer state.
+  bool hold(ReaderSlot& slot, const PublishedState& state, uint64_t sequence) const;
+
+  // These read for the snapshot of `slot`: see StateAccess. kBusy: it is lost.
+  Status page_numbers(const ReaderSlot& slot, uint64_t from, uint64_t to, std::vector<uint32_t>& out,
+                      int timeout_ms);
+  Result<PageImage> frame(const ReaderSlot& slot, uint64_t sequence, uint32_t page_size, int timeout_ms);
+  Result<PageImage> newest_frame(const ReaderSlot& slot, uint32_t page_number, uint64_t until,
+                                 uint32_t page_size, int timeout_ms);
+  Status read_file(const ReaderSlot& slot, uint32_t page_number, std::span<uint8_t> out, int timeout_ms);
+  // Like `page_numbers`, without a message.
+  bool ring_page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) const;
+
+  // Has the next host keep the file as it is, for the snapshots that are open here [G8].
+  void pin_file_in(const std::shared_ptr<Mapping>& next);
+  // Frees the memory of a superseded mapping, even if idle connections still refer to it [G64]. False: a
+  // snapshot is open.
+  bool discard();
+
+  std::atomic<bool> is_superseded{false};  // no snapshot begins here any more
+  std::atomic<bool> is_caught_up{false};   // the host has all that the node ever acknowledged [A2]
+  std::atomic<bool> may_be_behind{true};   // reads wait for that, since no earlier life stands in
+
+ private:
+  [[nodiscard]] bool is_in_ring(uint64_t sequence, size_t ring_size) const;
+  [[nodiscard]] Status check_valid(const ReaderSlot& slot, uint64_t sequence) const;
+  [[nodiscard]] Status lost() const;
+  Result<sharing::Done> ask(sharing::Read request, int timeout_ms);
+  Result<PageImage> ask_frame(const ReaderSlot& slot, const sharing::Read& request, uint32_t page_size,
+                              int timeout_ms);
+  Status ask_file(uint64_t file_version, uint32_t page_number, std::span<uint8_t> out, int timeout_ms);
+  bool read_checked(uint32_t page_number, uint64_t hash, std::span<uint8_t> out);
+
+  Dialer& host_;
+  const std::shared_ptr<ReadLink> link_;
+  SharedMemory memory_;
+  const SharedMemory slots_;
+  Published& published_;
+  const uint64_t first_epoch_;
+  uint64_t number_ = 0;  // at the host
+  std::string name_;
+  std::shared_ptr<DataFile> file_;
+  std::mutex mutex_;  // guards what follows
+  std::vector<bool> is_taken_;
+  std::shared_ptr<Slot> pin_;  // in the next mapping
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,227 @@
+#include "vfs/sharing/publisher.h"
+
+#include <algorithm>
+#include <cstring>
+#include <new>
+
+namespace dqlite::vfs {
+namespace {
+
+// Room for pages that the file may gain. Those beyond it are read by message.
+constexpr size_t kFileGrowth = 1 << 20;
+// Changes that are published for nobody. That costs about as much as to begin anew for the next guest.
+constexpr uint64_t kMostChangesUnread = 10000;
+
+Result<sharing::Done> frame_answer(const PageImage& frame) {
+  sharing::Done done{frame.number, Bytes(frame.size())};
+  if (frame.number == 0) return done;
+  if (Status read = frame.read(done.bytes); !read) return read;
+  return done;
+}
+
+Status gone_from(const Database& database) {
+  return {Code::kBusy, "what was read of " + database.name() + " is gone: read again"};
+}
+
+}  // namespace
+
+Publisher::Publisher(Database& database, HeldDescriptor descriptor, SharedMemory memory)
+    : database_(database),
+      descriptor_(std::move(descriptor)),
+      memory_(std::move(memory)),
+      published_(memory_.as<Published>()) {}
+
+// A checkpoint that runs meanwhile does no harm. Every snapshot of a guest is at or above its target, and so
+// has a frame for each page that it writes.
+Result<std::shared_ptr<Publisher>> Publisher::start(Database& database, const std::string& node_directory) {
+  const size_t pages = 2 * size_t{database.committed().mark.page_count} + kFileGrowth;
+  Result<HeldDescriptor> descriptor =
+      SharedMemory::create(sizeof(Published) + pages * sizeof(PublishedFilePage), node_directory);
+  if (!descriptor) return descriptor.status();
+  Result<SharedMemory> memory = SharedMemory::map(*descriptor, sizeof(Published));
+  if (!memory) return memory.status();
+  auto publisher = std::make_shared<Publisher>(database, std::move(*descriptor), std::move(*memory));
+  publisher->published_.writable.write_predictor.learn_from(database.write_predictor());
+  std::lock_guard lock(publisher->file_mutex_);
+  database.observe(publisher);
+  const DatabaseView view = database.committed();
+  publisher->file_page_count_ = std::max(view.file_page_count, view.mark.page_count);
+  for (uint32_t page = publisher->file_page_count_; page != 0; page--) publisher->note_file_page(page, 0);
+  return publisher;
+}
+
+void Publisher::note_file_page(uint32_t page_number, uint64_t written_at) {
+  const std::span<PublishedFilePage> pages = memory_.after<Published, PublishedFilePage>();
+  if (page_number >= pages.size()) return;
+  pages[page_number].written_at.store(written_at, std::memory_order_relaxed);
+  pages[page_number].hash.store(database_.versions().file().expected_hash(page_number),
+                                std::memory_order_release);
+}
+
+void Publisher::file_changed(const std::vector<PageImage>& pages, const CommitMark& target) noexcept {
+  std::lock_guard lock(file_mutex_);
+  for (const PageImage& page : pages) note_file_page(page.number, target.sequence);
+  for (; file_page_count_ > target.page_count; file_page_count_--)
+    note_file_page(file_page_count_, target.sequence);
+  file_page_count_ = target.page_count;
+}
+
+void Publisher::add_version(const PinnedVersion& file) {
+  std::lock_guard lock(mutex_);
+  if (!versions_.empty()) versions_.rbegin()->second.replaced_at = Clock::now();
+  versions_[++state_.file_version].file = file;
+  file_ = file.get();
+  state_.database = file->record().database;
+  state_.page_size = file->record().page_size;
+  state_.file_page_count = file->record().page_count;
+}
+
+// Brings the ring from the last tip to the present one, which is lower after a withdrawal.
+void Publisher::add_frames(const MemoryWal& wal) {
+  const uint64_t tip = wal.tip().sequence;
+  if (tip < state_.tip.sequence) {
+    published_.last_kept[++state_.withdrawals % Published::kStates] = tip;
+    published_.withdrawals = state_.withdrawals;
+  }
+  if (tip > published_.high_water) published_.high_water = tip;
+  std::atomic_thread_fence(std::memory_order_release);
+  const uint64_t known =
+      std::max({state_.tip.sequence, wal.checkpointed(), tip - std::min<uint64_t>(tip, Published::kFrames)});
+  for (uint64_t sequence = known + 1; sequence <= tip; sequence++) {
+    const PageImage frame = wal.holds(sequence) ? wal.frame(sequence) : PageImage();
+    const SharedPage page = frame.bytes();
+    const bool fits = page != nullptr && page->size() == state_.page_size &&
+                      tip - sequence < Published::places(state_.page_size);
+    published_.page_numbers[sequence % Published::kFrames].store(frame.number, std::memory_order_relaxed);
+    published_.has_content[sequence % Published::kFrames].store(fits, std::memory_order_relaxed);
+    if (fits) std::memcpy(published_.place(sequence, state_.page_size), page->data(), page->size());
+  }
+}
+
+bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is_served) noexcept {
+  try {
+    if (file.get() != file_) add_version(file);
+  } catch (const std::bad_alloc&) {
+    return false;
+  }
+  const bool is_decision =
+      wal.newest().index != state_.newest.index || wal.tip().sequence < state_.tip.sequence;
+  add_frames(wal);
+  state_.number++;
+  state_.newest = wal.newest();
+  state_.tip = wal.tip();
+  state_.backfill = wal.checkpointed();
+  state_.is_served = is_served;
+  state_.is_schema_proposed = wal.has_proposed_schema();
+  state_.is_page1_proposed = wal.is_proposed(1);
+  published_.states[state_.number % Published::kStates] = state_;
+  published_.number = state_.number;
+  if (is_decision) SharedMemory::wake(published_.writable.is_awaited);
+  std::lock_guard lock(mutex_);
+  changes_unread_ = guests_.empty() ? changes_unread_ + 1 : 0;
+  return changes_unread_ < kMostChangesUnread;
+}
+
+void Publisher::retire() noexcept {
+  published_.is_retired = 1;
+  SharedMemory::wake(published_.writable.is_awaited);
+  std::lock_guard lock(mutex_);
+  versions_.clear();
+}
+
+void Publisher::add_guest(const void* key, std::string who, SharedMemory slots) {
+  std::lock_guard lock(mutex_);
+  guests_.push_back({key, std::move(who), std::move(slots)});
+}
+
+void Publisher::remove_guest(const void* key) {
+  {
+    std::lock_guard lock(mutex_);
+    guests_.remove_if([key](const Guest& guest) { return guest.key == key; });
+  }
+  database_.release_unread();
+}
+
+// A slot that changes meanwhile may show a mixture. Its new snapshot is of the newest state, for which
+// nothing has to be kept.
+template <typename Visit>
+void Publisher::visit_slots(Visit visit) {
+  for (const Guest& guest : guests_) {
+    const ReaderSlots& all = guest.slots.as<ReaderSlots>();
+    for (const ReaderSlot& slot :
+         std::span(all.slots).first(std::min(all.used.load(), ReaderSlots::kSlots))) {
+      if (!slot.active) continue;
+      const auto version = versions_.find(slot.file_version);
+      if (version != versions_.end()) visit(guest, slot, version->second);
+    }
+  }
+}
+
+void Publisher::visit_readers(const std::function<void(ReadSnapshot&)>& visit) {
+  std::lock_guard lock(mutex_);
+  for (auto& [number, version] : versions_) version.is_read = number == state_.file_version;
+  visit_slots([&](const Guest&, const ReaderSlot& slot, Version& version) {
+    version.is_read = true;
+    ReadSnapshot reader;
+    reader.active = true;
+    reader.writes = slot.writes.load();  // before the sequence, which a COMMIT raises first
+    reader.backfill = slot.backfill;
+    reader.sequence = slot.sequence;
+    reader.valid = published_.valid_until(slot.withdrawals, slot.committed);
+    visit(reader);
+  });
+  std::erase_if(versions_, [](const auto& numbered) { return !numbered.second.is_read; });
+}
+
+std::string Publisher::longest_reader(Deadline& since) {
+  std::lock_guard lock(mutex_);
+  std::string who;
+  const Deadline just_now = Clock::now() - std::chrono::milliseconds(1);
+  visit_slots([&](const Guest& guest, const ReaderSlot& slot, const Version& version) {
+    const bool is_old = slot.sequence < state_.newest.sequence;
+    const Deadline overtaken = is_old ? std::min(version.replaced_at, just_now) : Deadline::max();
+    if (overtaken >= since) return;
+    since = overtaken;
+    who = guest.who;
+  });
+  return who;
+}
+
+// The guest checks afterwards that nothing was withdrawn or retired meanwhile.
+Result<sharing::Done> Publisher::read(const sharing::Read& request) {
+  ReadSnapshot reader;
+  reader.backfill = request.from;
+  switch (request.what) {
+    case sharing::Read::kPageNumbers: {
+      std::vector<uint32_t> numbers;
+      if (!database_.page_numbers(reader, request.from, request.to, numbers)) break;
+      sharing::Done done;
+      for (const uint32_t number : numbers) codec::Writer(done.bytes).u32(number);
+      return done;
+    }
+    case sharing::Read::kFrame:
+      return frame_answer(database_.frame(reader, request.to));
+    case sharing::Read::kNewestFrame:
+      if (const auto frame = database_.newest_frame(reader, request.page, request.to))
+        return frame_answer(*frame);
+      break;
+    case sharing::Read::kFilePage:
+      return read_file(request.to, request.page);
+    default:
+      break;
+  }
+  return gone_from(database_);
+}
+
+Result<sharing::Done> Publisher::read_file(uint64_t file_version, uint32_t page_number) {
+  std::unique_lock lock(mutex_);
+  const auto version = versions_.find(file_version);
+  if (version == versions_.end()) return gone_from(database_);
+  const PinnedVersion file = version->second.file;
+  lock.unlock();
+  sharing::Done done{page_number, Bytes(file->record().page_size)};
+  if (Status read = database_.read_file(*file, page_number, done.bytes); !read) return read;
+  return done;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,75 @@
+// The host's side of the shared memory of one database (shared_layout.h): copies each new state and its frames
+// there, and answers for what is not.
+//
+// A publisher is made for the first guest. It retires when the copy is replaced, or when nobody has read for
+// a while, so that a process alone pays nothing. Any thread; `mutex_` is taken after the database's.
+#pragma once
+
+#include <list>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "vfs/database/database.h"
+#include "vfs/link/link.h"
+#include "vfs/sharing/shared_layout.h"
+#include "vfs/sharing/shared_memory.h"
+
+namespace dqlite::vfs {
+
+class Publisher final : public DatabaseObserver {
+ public:
+  static Result<std::shared_ptr<Publisher>> start(Database& database, const std::string& node_directory);
+  Publisher(Database& database, HeldDescriptor descriptor, SharedMemory memory);
+
+  [[nodiscard]] Database& database() { return database_; }
+  [[nodiscard]] int descriptor() const { return descriptor_.number(); }
+  [[nodiscard]] bool is_retired() const { return published_.is_retired != 0; }
+
+  // Keeps what the ReaderSlots in `slots` hold, until `remove_guest` is called with the same `key`.
+  void add_guest(const void* key, std::string who, SharedMemory slots);
+  void remove_guest(const void* key);
+  Result<sharing::Done> read(const sharing::Read& request);
+
+  bool changed(const MemoryWal& wal, const PinnedVersion& file, bool is_served) noexcept override;
+  void file_changed(const std::vector<PageImage>& pages, const CommitMark& target) noexcept override;
+  void retire() noexcept override;
+  void visit_readers(const std::function<void(ReadSnapshot&)>& visit) override;
+  std::string longest_reader(Deadline& since) override;
+
+ private:
+  struct Guest {
+    const void* key = nullptr;
+    std::string who;
+    SharedMemory slots;
+  };
+  struct Version {
+    PinnedVersion file;
+    Deadline replaced_at = Deadline::max();
+    bool is_read = false;
+  };
+
+  void add_version(const PinnedVersion& file);
+  void add_frames(const MemoryWal& wal);
+  void note_file_page(uint32_t page_number, uint64_t written_at);  // call with file_mutex_ held
+  template <typename Visit>
+  void visit_slots(Visit visit);  // call with mutex_ held
+  Result<sharing::Done> read_file(uint64_t file_version, uint32_t page_number);
+
+  Database& database_;
+  const HeldDescriptor descriptor_;
+  const SharedMemory memory_;
+  Published& published_;
+  // The next three are guarded by the database's mutex.
+  PublishedState state_;
+  const FileVersion* file_ = nullptr;
+  uint64_t changes_unread_ = 0;
+  std::mutex file_mutex_;  // guards changes of the PublishedFilePages, and file_page_count_
+  uint32_t file_page_count_ = 0;
+  std::mutex mutex_;  // guards what follows
+  std::list<Guest> guests_;
+  std::map<uint64_t, Version> versions_;  // the newest one, and those that slots name
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,76 @@
+#include "vfs/sharing/shared_memory.h"
+
+#include <fcntl.h>
+#include <linux/futex.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <climits>
+#include <cstring>
+#include <utility>
+
+namespace dqlite::vfs {
+namespace {
+
+Status no_shared_memory(int error) {
+  return {Code::kFull, std::string("no memory can be shared with other processes: ") + std::strerror(error)};
+}
+
+}  // namespace
+
+Result<HeldDescriptor> SharedMemory::create(size_t size, const std::string& directory) {
+  int descriptor = ::memfd_create("dqlite", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+  const bool is_file = descriptor < 0;
+  if (is_file) descriptor = ::open(directory.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+  if (descriptor < 0) return no_shared_memory(errno);
+  HeldDescriptor held(descriptor);
+  const auto length = static_cast<off_t>(size);
+  // A hole in a file would be SIGBUS on a full disk.
+  if ((is_file ? ::fallocate(descriptor, 0, 0, length) : ::ftruncate(descriptor, length)) != 0)
+    return no_shared_memory(errno);
+  if (!is_file) ::fcntl(descriptor, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_SEAL);
+  return held;
+}
+
+Result<SharedMemory> SharedMemory::map(const HeldDescriptor& descriptor, size_t least, size_t writable) {
+  struct stat file {};
+  if (::fstat(descriptor.number(), &file) != 0) return no_shared_memory(errno);
+  const auto size = static_cast<size_t>(file.st_size);
+  if (size < least) return no_shared_memory(EINVAL);
+  void* address = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor.number(), 0);
+  if (address == MAP_FAILED) return no_shared_memory(errno);
+  const std::span<uint8_t> bytes(static_cast<uint8_t*>(address), size);
+  ::madvise(address, size, MADV_DONTFORK);
+  ::madvise(address, size, MADV_DONTDUMP);  // others wait while a core file is written
+  if (writable < size) ::mprotect(bytes.data() + writable, size - writable, PROT_READ);
+  return SharedMemory(bytes);
+}
+
+SharedMemory::SharedMemory(SharedMemory&& other) noexcept : bytes_(std::exchange(other.bytes_, {})) {}
+
+SharedMemory::~SharedMemory() {
+  if (!bytes_.empty()) ::munmap(bytes_.data(), bytes_.size());
+}
+
+void SharedMemory::discard() {
+  // A plain system call: sanitizers take mmap() for a write to memory that other threads read.
+  ::syscall(SYS_mmap, bytes_.data(), bytes_.size(), PROT_READ | PROT_WRITE,
+            MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, off_t{0});
+}
+
+void SharedMemory::wait(std::atomic<uint32_t>& word, uint32_t ticket, Deadline deadline) {
+  const int64_t left = std::chrono::nanoseconds(deadline - Clock::now()).count();
+  const timespec timeout{left / std::nano::den, left % std::nano::den};
+  if (left > 0) ::syscall(SYS_futex, &word, FUTEX_WAIT, ticket, &timeout);
+}
+
+void SharedMemory::wake(std::atomic<uint32_t>& word) {
+  if ((word.load() & 1) == 0) return;
+  word++;
+  ::syscall(SYS_futex, &word, FUTEX_WAKE, INT_MAX);
+}
+
+}  // namespace dqlite::vfs

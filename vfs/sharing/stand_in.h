@@ -1,0 +1,77 @@
+// Acts for another process at one link: stands in line for the write turn, has it and commits, as a thread of
+// the application would; and answers what a guest cannot find in the shared memory.
+//
+// Safety rests on no lease. Pages are committed only under a turn that is held at that moment, and only if
+// they stand on the tip [G14, G15]. Nothing begins before the last byte of a COMMIT [G16]. Whatever a
+// stand-in holds ends with its link, and it ends the link of a borrower that is silent [G24, G63].
+#pragma once
+
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "vfs/sharing/lender.h"
+
+namespace dqlite::vfs {
+
+class StandIn {
+ public:
+  StandIn(Lender& lender, Link& link, Origin origin)
+      : lender_(lender), databases_(lender.node().databases()), link_(link), origin_(origin) {}
+  ~StandIn();
+  StandIn(const StandIn&) = delete;
+  StandIn& operator=(const StandIn&) = delete;
+
+  // Returns when the link has ended.
+  void run();
+
+ private:
+  using Turns = std::vector<std::unique_ptr<LentTurn>>;
+
+  // stand_in.cc
+  Status greet();
+  bool handle(const sharing::Frame& frame);
+  template <typename Request>
+  bool handle_as(const sharing::Frame& frame);
+  template <typename Message>
+  bool answer(const Result<Message>& result) {
+    return result ? link_.send(*result, silence_ends(Clock::now())).is_ok() : refuse(result.status());
+  }
+  bool refuse(const Status& reason);
+  static Deadline silence_ends(Deadline begin);
+  Result<Database*> open(const std::string& name);
+  // Each `serve` answers one request. False: the link is to end.
+  bool serve(const sharing::Map& request);
+  bool serve(const sharing::Read& request);
+  bool serve(const sharing::Wait& request);
+  bool serve(const sharing::Call& request);
+
+  // stand_in_write.cc
+  bool serve(const sharing::Take& request);
+  bool serve(const sharing::InUse& request);
+  bool serve(const sharing::Pass& request);
+  bool serve(const sharing::Pages& request);
+  bool serve(const sharing::Commit& request);
+  Status stand_in_line(LentTurn& lent, int timeout_ms);
+  Status become_writable(LentTurn& lent, int timeout_ms);
+  Result<Permit> permit_for(LentTurn& lent, Deadline deadline, int timeout_ms);
+  bool keep_in_touch(const std::string& reason);
+  void end_loan();
+  Result<sharing::Outcome> commit(const sharing::Commit& request, const Turns& turns);
+  Status commit_as_leader(std::span<CommitPart> parts, const CommitTerms& terms);
+  Result<uint64_t> find_earlier(std::span<CommitPart> parts, const CommitTerms& terms);
+
+  Lender& lender_;
+  DatabaseSet& databases_;
+  Link& link_;
+  const Origin origin_;
+  std::string who_;
+  std::map<uint64_t, std::shared_ptr<Publisher>> mappings_;
+  uint64_t last_mapping_ = 0;
+  uint64_t loan_ = 0;                     // 0: no turn is lent on this link
+  std::weak_ptr<Loan> borrowed_;          // from the leader, for that one
+  std::map<uint64_t, FrameList> frames_;  // for the next COMMIT, by loan
+  Status frames_kept_;
+};
+
+}  // namespace dqlite::vfs
