@@ -1,6 +1,7 @@
 #include "extension/running_node.h"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <tuple>
@@ -155,8 +156,29 @@ Status RunningNode::start(const vfs::OpenParameters& parameters) {
   limits.idle_ms = parameters.idle_ms.value_or(limits.idle_ms);
   gateway_ = std::make_unique<Gateway>(limits);
   if (Status status = start_consensus(std::move(*file)); !status) return status;
+  start_lending(limits.idle_ms);
   if (!listen_.empty()) gateway_->begin(*this);
   return Status::ok();
+}
+
+void RunningNode::start_lending(int idle_ms) {
+  leader_dialer_ = std::make_unique<LeaderDialer>(*node_);
+  access_ = std::make_unique<vfs::OwnNode>(*databases_);
+  access_->borrow_from(*leader_dialer_, milliseconds(idle_ms));
+  lender_ = std::make_unique<vfs::Lender>(*access_, lender_service_);
+  lends_ = true;
+}
+
+// Followers are served whatever `clients` says. One that comes too early tries again.
+void RunningNode::connection_arrived(int descriptor, Bytes first_bytes) {
+  if (!is_borrower(first_bytes)) {
+    gateway_->client_arrived(descriptor, std::move(first_bytes));
+  } else if (lends_) {
+    tune_for_loans(descriptor);
+    lender_->admit(descriptor, std::move(first_bytes), vfs::Origin::kMember);
+  } else {
+    ::close(descriptor);
+  }
 }
 
 Status RunningNode::remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters) {
@@ -196,7 +218,6 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   if (!databases) return databases.status();
   databases_ = std::move(*databases);
   databases_->attach(replicator_);
-  access_ = std::make_unique<vfs::OwnNode>(*databases_);
   machine_ = std::make_unique<ReplicatedDatabases>(*databases_);
   raft::NodeOptions options;
   options.directory = node_directory();
@@ -207,8 +228,8 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   options.roles.grace_ms = identity.grace_ms;
   options.failure_domain = identity.failure_domain;
   options.weight = identity.weight;
-  options.client_arrived = [gateway = gateway_.get()](int descriptor, Bytes first_bytes) {
-    gateway->client_arrived(descriptor, std::move(first_bytes));
+  options.client_arrived = [this](int descriptor, Bytes first_bytes) {
+    connection_arrived(descriptor, std::move(first_bytes));
   };
   options.log_leaves_free = [databases = databases_.get()] { return databases->checkpoint_space(); };
   const bool is_new = file->identity().node_id == 0 && file->identity().join_target.empty();

@@ -16,6 +16,8 @@
 #include "extension/gateway/gateway.h"
 #include "extension/node_replicator.h"
 #include "extension/replicated_databases.h"
+#include "extension/sharing/leader_dialer.h"
+#include "extension/sharing/lender_service.h"
 #include "raft/node.h"
 #include "vfs/access/own_node.h"
 #include "vfs/replica/database_set.h"
@@ -34,6 +36,7 @@ class RunningNode {
   [[nodiscard]] const std::string& directory() const { return directory_; }
   [[nodiscard]] vfs::DatabaseSet& databases() { return *databases_; }
   [[nodiscard]] vfs::OwnNode& access() { return *access_; }
+  [[nodiscard]] vfs::Lender& lender() { return *lender_; }
   [[nodiscard]] raft::Node& node() { return *node_; }
   [[nodiscard]] const std::string& listen() const { return listen_; }
   [[nodiscard]] int timeout_ms() const { return timeout_ms_; }
@@ -73,6 +76,8 @@ class RunningNode {
   Status start(const vfs::OpenParameters& parameters);
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
+  void start_lending(int idle_ms);
+  void connection_arrived(int descriptor, Bytes first_bytes);
   void note_doubt(const vfs::OpenParameters& parameters);
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] std::string node_directory() const;
@@ -88,11 +93,15 @@ class RunningNode {
   // Members in the order in which they are created; each uses those above it.
   NodeReplicator replicator_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
-  std::unique_ptr<vfs::OwnNode> access_;
   std::unique_ptr<ReplicatedDatabases> machine_;
   std::unique_ptr<Gateway> gateway_;  // node_ hands clients over; served once the objects below exist
   std::unique_ptr<raft::Node> node_;
   std::unique_ptr<ClusterBootstrap> cluster_bootstrap_;
+  std::unique_ptr<LeaderDialer> leader_dialer_;
+  std::unique_ptr<vfs::OwnNode> access_;
+  NodeLenderService lender_service_{*this};
+  std::unique_ptr<vfs::Lender> lender_;
+  std::atomic<bool> lends_{false};  // lender_ is there, for the loop thread
   std::atomic<bool> stopped_{false};
 };
 

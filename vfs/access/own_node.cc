@@ -28,6 +28,7 @@ Result<Permit> OwnWriter::ask(Deadline deadline, int timeout_ms) {
 Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms) {
   if (borrower_ == nullptr || databases_.replicator().standing() != Standing::kFollower)
     return Status(Code::kTimeout, "");
+  if (Status obstacle = borrower_->links().dialer().obstacle(); !obstacle) return obstacle;
   const auto behind = [this] {
     return Status(Code::kTimeout, "this node can write when it has caught up with the leader in " + name());
   };
@@ -38,7 +39,7 @@ Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms) {
   if (!turn) return turn.status();
   const Deadline given_up = loan->lent_at() + kCatchUpTime * (1 << std::min<int>(misses_, kMostDoublings));
   deadline = std::max(deadline, loan->asked_at() + Loan::kFirstAnswer);
-  if (database_.wait_published(turn->newest, std::min(deadline, given_up))) {
+  if (wait_applied(turn->newest, std::min(deadline, given_up))) {
     misses_ = 0;
     return Permit{turn->term, std::move(loan)};
   }
@@ -48,6 +49,12 @@ Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms) {
     borrower_->withdraw(*this);
   }
   return behind();
+}
+
+bool OwnWriter::wait_applied(uint64_t index, Deadline deadline) {
+  if (database_.committed().mark.index >= index) return true;
+  databases_.replicator().expect_entry(index);
+  return database_.wait_published(index, deadline);
 }
 
 void OwnWriter::claim(const Permit& permit) {
@@ -116,8 +123,7 @@ Status OwnNode::refuse_write() {
               in_the_way.empty() ? "this node is joining a cluster: wait until it is a member" : in_the_way};
     }
     default:
-      return {Code::kNoQuorum,
-              "no leader is known now: a majority of the cluster's voters must be running and reachable"};
+      return {Code::kNoQuorum, kNoLeader};
   }
 }
 
@@ -130,7 +136,7 @@ Status OwnNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
   const Deadline applied_by = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
   for (CommitPart& part : parts) {
     if (part.change.frames.empty()) continue;
-    database_of(part).wait_published(part.after.index, applied_by);
+    static_cast<OwnWriter*>(part.access)->wait_applied(part.after.index, applied_by);
     part.after = database_of(part).mark_at(part.after.index);
   }
   return Status::ok();

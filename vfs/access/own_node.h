@@ -24,6 +24,8 @@ class OwnWriter final : public WriteAccess {
   Result<Permit> ask(Deadline deadline, int timeout_ms) override;
   void claim(const Permit& permit) override;
   void release(WriteTurn::Owner owner) override;
+  // Waits until this node has applied the entry `index` of the database. False: it has not by `deadline`.
+  bool wait_applied(uint64_t index, Deadline deadline);
 
  private:
   Result<Permit> borrow(Deadline deadline, int timeout_ms);

@@ -24,6 +24,10 @@ class Outcomes {
   void announced(uint64_t name, uint64_t index, uint64_t term) { announced_ = {name, index + 1, term}; }
   // Called for each command, before it takes effect.
   void applying(uint64_t index, uint64_t term);
+  // Called for each entry, also for one without a command.
+  void applied(uint64_t index) {
+    if (!has_begun_) skipped_to(index);
+  }
   // Called when the log goes on after `index`, whose entries were not applied here.
   void skipped_to(uint64_t index);
 

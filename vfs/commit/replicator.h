@@ -44,6 +44,9 @@ enum class Standing : uint8_t {
   kFailed,      // the node stopped acknowledging
 };
 
+inline constexpr const char* kNoLeader =
+    "no leader is known now: a majority of the cluster's voters must be running and reachable";
+
 class Replicator {
  public:
   virtual ~Replicator() = default;
@@ -56,6 +59,8 @@ class Replicator {
   virtual void propose(ReplicatedProposal proposal) = 0;
   // Tells the followers at once what is committed: one of them waits for that [G49]. Never waits.
   virtual void tell_commit() {}
+  // Has this follower apply entries up to `index` without delay. Never waits.
+  virtual void expect_entry(uint64_t /*index*/) {}
   // Confirms that this node led `term` at a moment after the call began: a read barrier [A7].
   virtual Status confirm_leadership(uint64_t term, Deadline deadline) = 0;
   // Returns when this node has applied all that was committed anywhere before the call.

@@ -18,6 +18,8 @@ class Dialer {
   // A number that rises whenever another process may have taken its place: the life of the host, which rises
   // by 1 before each new host answers anybody, or the term of the leader (0 while none is known). Cheap.
   [[nodiscard]] virtual uint64_t peer() = 0;
+  // Returns why no write turn can be borrowed there, however long one waits.
+  virtual Status obstacle() { return Status::ok(); }
   // Connects. A temporary failure (FailureClass) is tried again soon, and a connection that is under way at
   // `deadline` goes on for the next call. Other failures are the application's answer.
   virtual Result<std::unique_ptr<Link>> dial(Deadline deadline) = 0;

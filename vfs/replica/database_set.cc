@@ -318,6 +318,7 @@ uint64_t DatabaseSet::checkpoint_space() {
 
 void DatabaseSet::applied(uint64_t index, uint64_t term) {
   stage_.enter_term(term);
+  outcomes_.applied(index);
   if (!stage_.empty()) committer_->retry_aborts(write_term());
   if (leaderless_.load() != Deadline::min()) leaderless_.store(Deadline::min());  // somebody leads, or did
   std::lock_guard lock(mutex_);

@@ -72,8 +72,7 @@ Status StandIn::become_writable(LentTurn& lent, int timeout_ms) {
   lent.writer.release(&lent);
   return node.become_writable(true, timeout_ms, [&] {
     node.await_leader(Clock::now() + kStepInLine);
-    return keep_in_touch(
-        "no leader is known now: a majority of the cluster's voters must be running and reachable");
+    return keep_in_touch(kNoLeader);
   });
 }
 

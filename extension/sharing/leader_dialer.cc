@@ -1,0 +1,109 @@
+#include "extension/sharing/leader_dialer.h"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <condition_variable>
+#include <mutex>
+#include <optional>
+
+#include "codec/base/thread.h"
+#include "extension/gateway/host_connector.h"
+#include "vfs/commit/replicator.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr std::chrono::seconds kDialTime{10};
+constexpr std::chrono::milliseconds kLookForLeader{20};
+
+Result<vfs::HeldDescriptor> connect_for_loans(const std::string& address) noexcept {
+  try {
+    const Result<int> socket = connect_to(address, Clock::now() + kDialTime, {});
+    if (!socket)
+      return Status(Code::kNoQuorum, "the leader cannot be reached: " + socket.status().sentence());
+    tune_for_loans(*socket);
+    return vfs::HeldDescriptor(*socket);
+  } catch (const std::exception&) {
+    return Status(Code::kFull, "no memory");
+  }
+}
+
+}  // namespace
+
+// The attempt for the leader of one term. That for an older one is ignored when it ends.
+struct LeaderDialer::Attempts {
+  std::mutex mutex;
+  std::condition_variable ended;
+  uint64_t term = 0;  // 0: none is under way, or waits to be taken
+  std::optional<Result<vfs::HeldDescriptor>> result;
+};
+
+bool is_borrower(ByteView first_bytes) {
+  const size_t known = std::min(first_bytes.size(), codec::sharing::kPreamble.size());
+  return known != 0 &&
+         std::equal(first_bytes.data(), first_bytes.data() + known, codec::sharing::kPreamble.begin());
+}
+
+void tune_for_loans(int socket) {
+  const int yes = 1;
+  const int seconds = 10;
+  ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
+  ::setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &yes, sizeof(yes));
+  ::setsockopt(socket, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof(seconds));
+  ::setsockopt(socket, IPPROTO_TCP, TCP_KEEPINTVL, &seconds, sizeof(seconds));
+}
+
+LeaderDialer::LeaderDialer(raft::Node& node) : node_(node), attempts_(std::make_shared<Attempts>()) {}
+
+Status LeaderDialer::obstacle() {
+  const raft::NodeStatus status = node_.status();
+  for (const raft::MemberStatus& member : status.members) {
+    const bool is_spare = member.is_self && member.member.role == raft::MemberRole::kSpare;
+    if (!is_spare && (!member.is_leader || member.lends.value_or(true))) continue;
+    return {Code::kNotLeader, "this node does not lead: write on the leader, " + status.leader_address +
+                                  (is_spare ? " (a spare has no data to write on)"
+                                            : " (its version takes no writes from other nodes)")};
+  }
+  return Status::ok();
+}
+
+Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
+  const uint64_t term = peer();
+  const raft::NodeStatus status = node_.status();
+  if (status.standing == raft::Standing::kStopped || status.standing == raft::Standing::kPoisoned)
+    return Status(Code::kPoisoned, "this node has stopped");
+  if (term == 0 || status.leader_address.empty()) return Status(Code::kNoQuorum, silence());
+  std::unique_lock lock(attempts_->mutex);
+  if (attempts_->term != term) {
+    base::start_thread("dqlite-dial", [attempts = attempts_, term, address = status.leader_address] {
+      Result<vfs::HeldDescriptor> socket = connect_for_loans(address);
+      std::lock_guard ended(attempts->mutex);
+      if (attempts->term == term) attempts->result.emplace(std::move(socket));
+      attempts->ended.notify_all();
+    }).detach();
+    attempts_->term = term;
+    attempts_->result.reset();
+  }
+  attempts_->ended.wait_until(lock, std::min(deadline, Clock::now() + kLookForLeader),
+                              [&] { return attempts_->result || attempts_->term != term; });
+  std::optional<Result<vfs::HeldDescriptor>>& result = attempts_->result;
+  if (!result || attempts_->term != term) return Status(Code::kTimeout, silence());
+  Result<vfs::HeldDescriptor> socket = std::move(*result);
+  result.reset();
+  attempts_->term = 0;
+  if (!socket) return socket.status();
+  const codec::sharing::Hello hello{.who = "member " + status.identity.listen,
+                                    .cluster = status.identity.cluster_id.text(),
+                                    .member = status.identity.node_id};
+  return std::make_unique<vfs::Link>(std::move(*socket), hello);
+}
+
+std::string LeaderDialer::silence() {
+  const std::string leader = node_.status().leader_address;
+  return leader.empty() ? vfs::kNoLeader : "the leader, " + leader + ", does not answer";
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,22 @@
+#include "extension/sharing/lender_service.h"
+
+#include <algorithm>
+
+#include "extension/running_node.h"
+
+namespace dqlite::extension {
+
+Status NodeLenderService::admit_member(const codec::sharing::Hello& hello) {
+  const raft::NodeStatus status = node_.node().status();
+  const auto is_it = [&](const raft::MemberStatus& member) { return member.member.id == hello.member; };
+  const bool is_member = hello.cluster == status.identity.cluster_id.text() &&
+                         std::any_of(status.members.begin(), status.members.end(), is_it);
+  if (is_member) return Status::ok();
+  return {Code::kBusy, node_.listen() + " does not know this node as a member of its cluster"};
+}
+
+Result<Bytes> NodeLenderService::call(ByteView, const std::function<bool()>&) {
+  return Status(Code::kUnsupported, "the process that runs the node does not know this request");
+}
+
+}  // namespace dqlite::extension

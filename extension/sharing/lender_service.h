@@ -1,0 +1,22 @@
+// What a node does for other processes beside reads and writes: admits followers, and answers the calls of
+// guests. Called on the threads of stand-ins.
+#pragma once
+
+#include "vfs/sharing/lender.h"
+
+namespace dqlite::extension {
+
+class RunningNode;
+
+class NodeLenderService final : public vfs::LenderService {
+ public:
+  explicit NodeLenderService(RunningNode& node) : node_(node) {}
+
+  Status admit_member(const codec::sharing::Hello& hello) override;
+  Result<Bytes> call(ByteView request, const std::function<bool()>& is_gone) override;
+
+ private:
+  RunningNode& node_;
+};
+
+}  // namespace dqlite::extension
