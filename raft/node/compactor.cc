@@ -27,18 +27,30 @@ void Compactor::ask(std::function<void()> done) {
   ask();
 }
 
+// Followers know of each other from the leader's reports. A wrong guess costs a snapshot, and nothing else.
+Index Compactor::held_by_all() const {
+  Index held = core_.durable_index();
+  for (const Member& member : core_.configuration().members) {
+    if (member.id == core_.self() || member.role == MemberRole::kSpare) continue;
+    held = std::min(held, core_.peer_record_for(member.id).promised.index);
+  }
+  return held;
+}
+
 void Compactor::maybe_begin() {
   if (!asked_ || busy_) return;
   asked_ = false;
   busy_ = true;
   served_.swap(waiting_);
   served_with_room_.swap(waiting_for_room_);
-  reader_.post([this, is_wanted = has_followers_()] {
+  reader_.post([this, is_wanted = has_followers_(), held = held_by_all()] {
+    constexpr uint64_t kShortTailShare = 16;
     const Index durable = machine_.durable_point().index;
     const Result<uint64_t> free = log_->free_bytes();
     const bool has_room = is_wanted && !log_->is_short_of_space();
     const uint64_t tail_bytes = !has_room ? 0 : free ? std::min(tail_bytes_, *free / 2) : tail_bytes_;
-    const Index tail = log_->tail_begin(tail_bytes);
+    const Index short_tail = std::min(held, log_->tail_begin(tail_bytes_ / kShortTailShare));
+    const Index tail = std::max(log_->tail_begin(tail_bytes), short_tail);
     loop_.post([this, target = std::min(durable, tail)] { found_target(target); });
   });
 }

@@ -1,7 +1,8 @@
 // Drops the log's prefix up to the state machine's durable point. A tail of the log stays for followers that
 // were away for a while, and so does what a snapshot under way will need. The tail takes at most half as much
 // as is free on the disk. There is no tail while the disk has no space for the log's next segment, or while
-// no other member gets the log.
+// no other member gets the log. Of entries that all members have, only a sixteenth of the tail stays: the
+// node's next process reads the whole log before it serves.
 //
 // The reader asks for the durable point and removes the files, as both may block [C7]; the core is told when
 // that is done. Loop thread.
@@ -41,6 +42,7 @@ class Compactor {
   void fail_all(const Status& reason);
 
  private:
+  [[nodiscard]] Index held_by_all() const;
   void found_target(Index target);
   void compacted(const LogStart& start);
   void finish();
