@@ -18,7 +18,7 @@ def mutation(name, file, *texts):
 
 # --- directories that were set back ---
 TESTIMONY = "raft/core/peer_record.cc"
-mutation("nobody is told what it had promised", TESTIMONY, ".promised = known == promises.end() ? Promise() : known->second}", ".promised = {}}")
+mutation("nobody is told what it had promised", TESTIMONY, ".promised = known == promises.end() ? Promise() : known->second,", ".promised = {},")
 mutation("a member that was set back goes on voting", TESTIMONY, "  is_set_back = true;\n  out.set_back", "  out.set_back")
 mutation("a vote is given before the others were heard", TESTIMONY, "  return unheard().empty();", "  return true;")
 mutation("what was heard to be committed is not asked of a candidate", TESTIMONY,
@@ -30,6 +30,13 @@ mutation("a restarted follower counts with what it once had", "raft/core/progres
          "  match = commit_told = match_at_heartbeat = 0;", "  commit_told = match_at_heartbeat = 0;")
 mutation("what was heard to be committed is forgotten with the process", "raft/node/peer_records.cc",
          "  if (is_noting_heard_ || !is_missing_here || heard == noted_) return;", "  if (heard.in != UINT64_MAX) return;")
+
+# --- a leader whose process is replaced ---
+RESUME = "raft/core/resume.cc"
+mutation("a restarted leader campaigns before the others were heard", RESUME, " || !is_settled()", "")
+mutation("entries are returned to a version that does not know the message", RESUME, " || takes_nothing_back.contains(to)", "")
+mutation("returned entries may have any term", RESUME, "entry.id() != EntryId{++index, term}", "entry.index != ++index")
+mutation("a node has left while a segment is being prepared", "raft/node.cc", "  if (!driver_.wait_log_closed(deadline)) return false;\n", "")
 
 # --- elections ---
 ELECTION = "raft/core/election.cc"

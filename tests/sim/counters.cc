@@ -51,6 +51,8 @@ const char* Counters::name(Count count) {
       "disks set back",
       "found to be set back",
       "lost writes told",
+      "processes replaced",
+      "entries returned",
   };
   return kNames.at(static_cast<size_t>(count));
 }

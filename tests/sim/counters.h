@@ -55,6 +55,8 @@ enum class Count : uint8_t {
   kSetBacks,
   kSetBacksFoundOut,
   kLossesTold,
+  kProcessesReplaced,
+  kEntriesReturned,
   kEnd,
 };
 

@@ -53,6 +53,7 @@ enum class Fault : uint8_t {
   kSetBack,
   // Several disks, or all, go back once: more than the other hosts can make up for.
   kSetBackMany,
+  kReplace,  // the next process of the machine takes the node over
   kEnd,
 };
 

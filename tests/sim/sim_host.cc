@@ -8,6 +8,7 @@ namespace dqlite::raft::sim {
 namespace {
 
 constexpr char kDirectory[] = "n";
+constexpr Micros kOpening = 10 * kMillisecond;  // until a process that takes over has opened the node
 
 LogOptions log_options(const NodeOptions& options, const ClusterId& cluster) {
   LogOptions result;
@@ -169,7 +170,8 @@ void SimHost::end(End how, bool in_the_middle) {
     const auto survival = static_cast<test::FaultDisk::Survival>(random.below(3));
     disk.power_loss(survival, random.next());
   }
-  world.network.detach(*process_);
+  world.network.detach(*process_, has_successor_);
+  if (std::exchange(has_successor_, false)) world.timeline.after(kOpening, [this] { start(); });
   process_->machine().die();
   ended_.push_back(std::move(process_));
   is_paused_ = is_stopping_ = false;
@@ -179,6 +181,14 @@ void SimHost::stop_in_order() {
   if (!is_running() || is_stopping_) return;
   is_stopping_ = true;
   process_->stop_in_order();
+}
+
+void SimHost::replace_process(bool in_order) {
+  if (!is_running() || is_stopping_) return;
+  world.counters[Count::kProcessesReplaced]++;
+  has_successor_ = is_stopping_ = true;
+  if (!in_order) return end(End::kKill, false);
+  process_->shut_down();
 }
 
 void SimHost::resume() {

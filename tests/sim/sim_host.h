@@ -63,6 +63,8 @@ class SimHost {
   // `in_the_middle`: the work that is due is begun and cut off.
   void end(End how, bool in_the_middle);
   void stop_in_order();
+  // Ends the process without a hand-over, and starts the next one a moment later, as when a guest takes over.
+  void replace_process(bool in_order);
   void pause() { is_paused_ = true; }
   void resume();
   void move_to(const std::string& place) { next_address_ = place; }
@@ -149,6 +151,7 @@ class SimHost {
   Index confirmed_to_ = 0;  // last entry that it confirmed before it was set back
   bool is_found_ = false;   // the damage was found, and is being repaired
   bool is_stopping_ = false;
+  bool has_successor_ = false;
   bool is_full_ = false;
   bool disk_failed_ = false;  // since the process started
   uint64_t crash_start_at_ = 0;

@@ -23,7 +23,7 @@ void SimNetwork::attach(const std::string& address, NetworkHost& process) {
   lives_[process.life()] = &process;
 }
 
-void SimNetwork::detach(NetworkHost& process) {
+void SimNetwork::detach(NetworkHost& process, bool is_noticed) {
   std::erase_if(addresses_, [&](const auto& item) { return item.second == &process; });
   lives_.erase(process.life());
   const uint64_t life = process.life();
@@ -31,7 +31,7 @@ void SimNetwork::detach(NetworkHost& process) {
   const NodeId gone = process.greeting(0).node_id;
   for (const auto& [id, other] : lives_) {
     NetworkHost* told = other;
-    told->arrive(random_.below(kLinkLossAfter), [this, told, gone, life] {
+    told->arrive(is_noticed ? plan_.delay : random_.below(kLinkLossAfter), [this, told, gone, life] {
       heard_[told->life()].erase(life);
       told->link_lost(gone);
     });

@@ -51,7 +51,8 @@ class SimNetwork {
 
   // --- processes ---
   void attach(const std::string& address, NetworkHost& process);
-  void detach(NetworkHost& process);
+  // `is_noticed`: the others see at once that its connections are closed.
+  void detach(NetworkHost& process, bool is_noticed);
   // Sends a message of the algorithm, or a request. `expected`: the member believed to be there, or 0.
   void send(NetworkHost& from, const std::string& address, NodeId expected, Bytes frame, bool is_request);
   [[nodiscard]] bool is_connected(const NetworkHost& from, const std::string& address) const;

@@ -210,6 +210,7 @@ bool SimProcess::send(const Message& message) {
   const auto peer = peers_.find(message.to);
   if (poisoned_ || peer == peers_.end()) return false;
   host_.world.checker.sent(host(), message, *log_);
+  if (std::holds_alternative<ReturnedEntries>(message.body)) host_.world.counters[Count::kEntriesReturned]++;
   if (host_.world.trace.is_printed()) host_.world.trace.line(host(), describe(message));
   host_.world.network.send(*this, peer->second, message.to, net::encode(message), false);
   return true;

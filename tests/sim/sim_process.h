@@ -63,13 +63,17 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   }
   void handle_frame(net::ConnectionId from, NodeId sender, const net::Frame& frame) override;
   void link_lost(NodeId peer) override;
-  void link_judged(NodeId peer, const Status& status) override { link_status_[peer] = status; }
+  void link_judged(NodeId peer, const Status& status) override {
+    link_status_[peer] = status;
+    request_turn();
+  }
 
   // --- its life ---
   void begin();  // starts the ticks
   void become_member(const MemberFiles& files);
   void begin_joining();
   void stop_in_order();
+  void shut_down();  // in order, and without a hand-over
   // Does the first work that is due on one of its executors. False: none is.
   bool work_now();
   // Makes many ticks at once, or none for a while.
@@ -123,7 +127,6 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void note_logged();
   void observe();
   void observe_commits();
-  void shut_down();
   void wait_for_writer();
 
   static constexpr Index kNoIndex = UINT64_MAX;

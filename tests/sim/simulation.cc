@@ -91,6 +91,7 @@ void Simulation::happen(Fault fault, Random& random) {
   cluster_.world.trace.note(host.number(), name(fault));
   if (fault == Fault::kSetBack) return set_back(host, random);
   if (fault == Fault::kSetBackMany) return set_back_many(random);
+  if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
   if (fault <= Fault::kPause) return harm_process(fault, host, random);
   if (fault <= Fault::kHungDisk) return harm_disk(fault, host, random);
   if (fault <= Fault::kClog) return harm_network(fault, host, random);
