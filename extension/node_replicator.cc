@@ -73,7 +73,12 @@ void NodeReplicator::propose(vfs::ReplicatedProposal proposal) {
     translated.bases.push_back({base.database, {base.index, base.term}, base.proposal});
   }
   translated.payload = std::move(proposal.payload);
+  translated.preface = std::move(proposal.preface);
   opened->propose(std::move(translated));
+}
+
+void NodeReplicator::tell_commit() {
+  if (raft::Node* opened = node()) opened->tell_commit();
 }
 
 Status NodeReplicator::confirm_leadership(uint64_t term, Deadline deadline) {

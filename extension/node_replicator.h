@@ -26,6 +26,7 @@ class NodeReplicator : public vfs::Replicator {
   vfs::Standing standing() override;
   Status bootstrap(bool adopted, Deadline deadline) override;
   void propose(vfs::ReplicatedProposal proposal) override;
+  void tell_commit() override;
   Status confirm_leadership(uint64_t term, Deadline deadline) override;
   Status read_barrier(Deadline deadline) override;
   uint64_t durable_index() override;
