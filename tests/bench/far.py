@@ -8,6 +8,8 @@ import contextlib
 import fcntl
 import os
 import select
+import socket
+import statistics
 import struct
 import subprocess
 import threading
@@ -25,7 +27,7 @@ class FarNetwork:
 
     def __init__(self, round_trip_ms):
         self._delay = round_trip_ms / 2000
-        holder = Process("unshare", "--net", "sh", "-c", "echo ready; exec cat")
+        self._holder = holder = Process("unshare", "--net", "sh", "-c", "echo ready; exec cat")
         # Command prefix that runs a program in this network.
         self.enter = ("nsenter", f"--net=/proc/{holder.pid()}/ns/net")
         ends = [self._tunnel("here0"), self._tunnel("there0")]
@@ -35,6 +37,19 @@ class FarNetwork:
             run(*before, "ip", "link", "set", device, "up")
         run(*self.enter, "ip", "link", "set", "lo", "up")
         threading.Thread(target=self._carry, args=ends, daemon=True).start()
+
+    def measure_round_trip_us(self):
+        """Returns what a round trip takes, with the time of this process: a refused connection is one."""
+        def once():
+            with socket.socket() as probe:
+                begin = time.monotonic()
+                probe.connect_ex((self.there, 1))
+                return 1e6 * (time.monotonic() - begin)
+        return statistics.median(once() for _ in range(30))
+
+    def end(self):
+        run("ip", "link", "delete", "here0")
+        self._holder.kill()
 
     @staticmethod
     def _tunnel(name):

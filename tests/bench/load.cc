@@ -23,6 +23,7 @@ namespace {
 // Longest pause before another attempt. Without a pause a refused thread takes the processor from the one
 // that it waits for.
 constexpr int kLongestPauseUs = 1000;
+constexpr int kNotCommitted = SQLITE_IOERR | (42 << 8);
 
 struct Figures {
   int64_t done = 0;
@@ -92,7 +93,7 @@ class Worker {
     int times;
   };
 
-  // Runs the whole transaction. Returns false if another writer blocked it.
+  // Runs the whole transaction. Returns false if another writer blocked it, or a host was lost.
   bool attempt() {
     for (const Step& step : steps_) {
       if (step.statement == nullptr) {
@@ -102,7 +103,7 @@ class Worker {
       for (int i = 0; i < step.times; i++) {
         bind(step.statement);
         int code = sqlite3_step(step.statement);
-        bool busy = (code & 0xff) == SQLITE_BUSY;
+        bool busy = (code & 0xff) == SQLITE_BUSY || sqlite3_extended_errcode(db_) == kNotCommitted;
         if (!busy) check(db_, code, sqlite3_sql(step.statement));
         sqlite3_reset(step.statement);
         if (busy) {

@@ -12,6 +12,10 @@ def number(value):
     return f"{value:.2f}" if abs(value) < 10 else f"{value:.1f}"
 
 
+def ratios(values, name, base):
+    return [own / max(other, 1e-9) for own, other in zip(values[name], values[base])]
+
+
 def spread(values):
     """Returns the median of all rounds, and their range."""
     middle = number(statistics.median(values))

@@ -8,16 +8,14 @@ computed within a round, so that a slow moment of the machine affects both sides
 from costs import spent
 from far import FarNetwork
 from process import Process, start_measure, start_node
+from report import ratios
+from sharing_rows import SHARING_ROWS
 from subjects import (INSERT, ONE_INSERT_OF_A_THOUSAND, READ_THEN_WRITE, READ_WORK_WRITE, SELECT, THOUSAND_INSERTS, UPDATE,
                       Clients, Dqlite, Etcd, Extension, Stock, WithoutOne)
 
 
 def column(figures, field):
     return {name: [getattr(one, field) for one in rounds] for name, rounds in figures.items()}
-
-
-def ratios(values, name, base):
-    return [own / max(other, 1e-9) for own, other in zip(values[name], values[base])]
 
 
 def latency(bench, table):
@@ -257,7 +255,8 @@ def sizes_of_databases(bench, table):
 def followers(bench, table):
     """Commit latency when a follower is in trouble: one writer, p50 in us"""
     near = bench.the(Extension)
-    far = Extension(bench.root / "far", far=FarNetwork(round_trip_ms=50))
+    network = FarNetwork(round_trip_ms=50)
+    far = Extension(bench.root / "far", far=network)
     subjects = {"all well": near, "one follower stopped": WithoutOne(near.driver, near.nodes), "one follower 50 ms away": far}
     p50 = {name: [] for name in subjects}
     for name in bench.in_rounds(tuple(subjects)):
@@ -267,6 +266,7 @@ def followers(bench, table):
         if name != "all well":
             table.want("beside all well", ratios(p50, name, "all well"), at_most=1.2)
     far.end()
+    network.end()
 
 
 def restart(bench, table):
@@ -294,4 +294,4 @@ def restart(bench, table):
 
 ROWS = {function.__name__: function for function in (latency, writers, clients, deferred, read_first, read_first_beside_others,
                                                      read_first_and_append, sizes_of_rows, selects, mixed, bytes_written, costs,
-                                                     sizes_of_databases, followers, restart)}
+                                                     sizes_of_databases, followers, restart, *SHARING_ROWS)}

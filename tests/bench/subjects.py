@@ -58,8 +58,15 @@ class Subject:
 
     def load(self, seconds, *groups):
         """Runs groups of (threads, statements, bytes) at the same time, and returns the Figures of each."""
+        self.begin_load(seconds, *groups)
+        return self.figures(seconds)
+
+    def begin_load(self, seconds, *groups):
         line = " | ".join(f"{threads} {size} {statements}" for threads, statements, size in groups)
-        numbers = [float(word) for word in self.driver.ask(f"load {seconds * 1000:.0f} | {line}").split()]
+        self.driver.tell(f"load {seconds * 1000:.0f} | {line}")
+
+    def figures(self, seconds):
+        numbers = [float(word) for word in self.driver.read().split()]
         return [Figures(numbers[i] / seconds, *numbers[i:i + 6]) for i in range(0, len(numbers), 6)]
 
     def processes(self):
@@ -79,7 +86,8 @@ class Stock(Subject):
     durability = "WAL, synchronous=FULL: each commit synced on one disk; there is no other copy"
 
     def __init__(self, root):
-        driver = start_measure(f"file:{root}/stock.db", stock=True)
+        self.uri = f"file:{root}/stock.db"
+        driver = start_measure(self.uri, stock=True)
         for text in ("PRAGMA journal_mode = WAL", TABLE, FILL):
             driver.ask("sql " + text)
         assert driver.ask("sql PRAGMA synchronous") == "2"
@@ -93,6 +101,7 @@ class Extension(Subject):
 
     def __init__(self, root, fill=FILL, far=None):
         root.mkdir(exist_ok=True)
+        self.uri = f"file:{root}/n1/app.db?vfs=dqlite"
         nodes = start_cluster(root, ["n1", "n2", "n3"], far)
         if fill:
             nodes[0].ask("sql " + fill)
