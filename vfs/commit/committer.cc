@@ -219,8 +219,9 @@ Status Committer::fate(const Pending& pending, bool unknown, const Status& reaso
   if (unknown && !pending.is_of_set) {
     return {Code::kUnknown, "the outcome of the transaction is unknown: " + reason.sentence()};
   }
-  const bool full = reason.code() == Code::kFull;
-  return {full ? Code::kFull : Code::kNotCommitted,
+  // A borrower sends its transaction again if it was refused only since leadership is handed over.
+  const bool keeps_code = reason.code() == Code::kFull || (reason.code() == Code::kBusy && pending.name != 0);
+  return {keeps_code ? reason.code() : Code::kNotCommitted,
           "the transaction was not committed: " + reason.sentence()};
 }
 

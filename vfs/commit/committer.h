@@ -70,7 +70,7 @@ class Committer {
   //
   // kNotCommitted and kFull: certainly without effect. kUnknown: may or may not be committed. Other codes say
   // why the pages could not be read. With fragments, the time until `deadline` counts from the last progress.
-  // `name`: see vfs/commit/outcomes.h; 0: none.
+  // `name`: see vfs/commit/outcomes.h; 0: none. With a name, kBusy is without effect, too.
   Result<After> commit(std::vector<DatabaseCommit> parts, uint64_t term, Deadline deadline,
                        const std::vector<HeldTurn>& unchanged = {}, uint64_t name = 0);
 

@@ -13,6 +13,8 @@ namespace {
 
 // Links from the network are refused beyond so many: strangers can make them, and each takes a thread.
 constexpr size_t kMostLinks = 1000;
+// How long writers are held up for a change of leader that nobody asked for.
+constexpr std::chrono::seconds kHandOverTime{1};
 
 }  // namespace
 
@@ -115,6 +117,26 @@ Result<std::shared_ptr<Publisher>> Lender::publisher(Database& database) {
       Publisher::start(database, node_.databases().paths().node_directory);
   if (started) known = *started;
   return started;
+}
+
+// Has all write turns meanwhile, so that no open transaction fails.
+void Lender::committed_for(uint64_t member) {
+  DatabaseSet& databases = node_.databases();
+  std::unique_lock lock(mutex_);
+  const uint64_t chosen = locality_.committed(member, databases.write_term(),
+                                              databases.committer().committed_count(), Clock::now());
+  lock.unlock();
+  if (chosen == 0) return;
+  const Deadline deadline = Clock::now() + kHandOverTime;
+  std::list<LentTurn> turns;
+  for (Database* database : databases.databases()) {
+    const LentTurn& held = turns.emplace_back(*this, node_.writer(*database), "the change of leader");
+    WriteTurn& turn = database->turn();
+    turn.stand_in(&held, held.who);
+    const bool has_turn = turn.take(&held) || (turn.await(&held, deadline) && turn.take(&held));
+    if (!has_turn || !database->wait_drained(deadline)) return;
+  }
+  service_.hand_over(chosen, deadline);
 }
 
 uint64_t Lender::deposit(std::unique_ptr<LentTurn> turn) {

@@ -14,6 +14,7 @@
 
 #include "vfs/access/own_node.h"
 #include "vfs/link/link.h"
+#include "vfs/sharing/write_locality.h"
 
 namespace dqlite::vfs {
 
@@ -32,6 +33,8 @@ class LenderService {
   virtual ~LenderService() = default;
   // Judges the greeting of a follower. kBusy: it may ask again.
   virtual Status admit_member(const sharing::Hello& hello) = 0;
+  // Hands leadership to a member that does most of the writing, if it votes.
+  virtual void hand_over(uint64_t /*member*/, Deadline) {}
   // Answers GuestNode::call. `is_gone`: true when nobody waits for the answer any more.
   virtual Result<Bytes> call(ByteView request, const std::function<bool()>& is_gone) = 0;
 };
@@ -84,6 +87,8 @@ class Lender {
   // transaction over several databases. Null: another one was first.
   uint64_t deposit(std::unique_ptr<LentTurn> turn);
   std::unique_ptr<LentTurn> take_out(uint64_t loan);
+  // Called after a transaction of a follower. May hand leadership over, and wait for that.
+  void committed_for(uint64_t member);
 
  private:
   friend struct LentTurn;
@@ -104,6 +109,7 @@ class Lender {
   std::condition_variable changed_;
   std::list<Served> served_;
   std::map<uint64_t, std::unique_ptr<LentTurn>> loans_;
+  WriteLocality locality_;
   uint64_t last_loan_ = 0;
   int turns_ = 0;  // LentTurn objects
   int guests_ = 0;

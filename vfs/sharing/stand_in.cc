@@ -53,6 +53,7 @@ void StandIn::run() {
 Status StandIn::greet() {
   const Result<sharing::Hello> hello = link_.receive_greeting(Clock::now() + kGreetingTime);
   if (!hello) return {Code::kBusy, "the greeting did not arrive: " + hello.status().sentence()};
+  member_ = hello->member;
   who_ = hello->who.substr(0, kLongestWho);
   if (hello->oldest_version > sharing::kProtocolVersion ||
       hello->newest_version < sharing::kProtocolVersion) {

@@ -66,6 +66,7 @@ class StandIn {
   Link& link_;
   const Origin origin_;
   std::string who_;
+  uint64_t member_ = 0;
   std::map<uint64_t, std::shared_ptr<Publisher>> mappings_;
   uint64_t last_mapping_ = 0;
   uint64_t loan_ = 0;                     // 0: no turn is lent on this link

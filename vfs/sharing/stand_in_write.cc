@@ -134,9 +134,13 @@ bool StandIn::serve(const sharing::Commit& request) {
   if (request.parts.empty() || (request.name & Outcomes::kNameBit) == 0) return false;
   Turns turns;  // they keep a host that leaves waiting until the answer is sent
   for (const sharing::Commit::Part& part : request.parts) turns.push_back(lender_.take_out(part.loan));
-  const bool is_answered = answer(commit(request, turns));
-  if (origin_ == Origin::kMember) databases_.replicator().tell_commit();
+  const Result<sharing::Outcome> outcome = commit(request, turns);
+  const bool is_followers = outcome && origin_ == Origin::kMember && !frames_.empty();
+  if (is_followers) databases_.replicator().tell_commit();
+  const bool is_answered = answer(outcome);
+  turns.clear();
   end_loan();
+  if (is_followers) lender_.committed_for(member_);
   return is_answered;
 }
 
