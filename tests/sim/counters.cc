@@ -53,6 +53,12 @@ const char* Counters::name(Count count) {
       "lost writes told",
       "processes replaced",
       "entries returned",
+      "borrowed writes acked",
+      "borrowed writes refused",
+      "commits after their loan",
+      "names found",
+      "names certainly absent",
+      "names forgotten",
   };
   return kNames.at(static_cast<size_t>(count));
 }

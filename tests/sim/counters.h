@@ -57,6 +57,12 @@ enum class Count : uint8_t {
   kLossesTold,
   kProcessesReplaced,
   kEntriesReturned,
+  kBorrowedAcked,
+  kBorrowedRefused,
+  kLateCommits,
+  kNamesFound,
+  kNamesAbsent,
+  kNamesForgotten,
   kEnd,
 };
 

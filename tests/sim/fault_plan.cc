@@ -43,6 +43,7 @@ constexpr std::array<const char*, kFaults> kNames{
     "set-back",
     "set-back-many",
     "replace",
+    "borrow",
 };
 
 // Range of the mean time between two events of a class, and how many seeds of a thousand have that class.
@@ -52,7 +53,7 @@ struct Usual {
   Micros most;
   uint64_t seeds;
 };
-constexpr std::array<Usual, 26> kUsual{{
+constexpr std::array<Usual, 27> kUsual{{
     {Fault::kKill, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kPowerLoss, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kCrashInTheMiddle, 2 * kSecond, 15 * kSecond, 500},
@@ -79,6 +80,7 @@ constexpr std::array<Usual, 26> kUsual{{
     {Fault::kSetBack, 500 * kMillisecond, 3 * kSecond, 300},
     {Fault::kSetBackMany, 200 * kMillisecond, 1 * kSecond, 100},
     {Fault::kReplace, 300 * kMillisecond, 4 * kSecond, 400},
+    {Fault::kBorrow, 40 * kMillisecond, 600 * kMillisecond, 600},
 }};
 
 // Faults that a seed with set-back-many may have besides. With hosts that are away as well, or members that

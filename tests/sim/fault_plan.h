@@ -54,6 +54,7 @@ enum class Fault : uint8_t {
   // Several disks, or all, go back once: more than the other hosts can make up for.
   kSetBackMany,
   kReplace,  // the next process of the machine takes the node over
+  kBorrow,   // a transaction borrows the write turn
   kEnd,
 };
 

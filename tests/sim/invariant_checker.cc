@@ -31,6 +31,7 @@ Bytes encode(const Write& write, size_t padding) {
   writer.u64(write.stream);
   writer.u64(write.base.index);
   writer.u64(write.base.term);
+  writer.u64(write.announces);
   bytes.resize(bytes.size() + padding, static_cast<uint8_t>(write.id));
   return bytes;
 }
@@ -43,6 +44,7 @@ Write decode_write(const SharedBytes& payload) {
   write.stream = reader.u64();
   write.base.index = reader.u64();
   write.base.term = reader.u64();
+  write.announces = reader.u64();
   return write;
 }
 
@@ -77,6 +79,11 @@ void InvariantChecker::committed(int host, EntryId entry, Term known_in) {
   const auto known = entries_.find(entry);
   if (known == entries_.end() || known->second.write == 0) return;
   const uint64_t write = known->second.write;
+  write_committed(write, entry);
+  if (const auto name = names_.find(write); name != names_.end()) write_committed(name->second, entry);
+}
+
+void InvariantChecker::write_committed(uint64_t write, EntryId entry) {
   if (!committed_writes_.try_emplace(write, entry.index).second) {
     fail("write " + std::to_string(write) + " was committed twice, the second time as " + text(entry));
   }
@@ -161,6 +168,12 @@ void InvariantChecker::sent(int host, const Message& message, const Log& log) {
 }
 
 // --- writes ---
+
+uint64_t InvariantChecker::new_attempt(uint64_t name) {
+  const uint64_t attempt = new_write();
+  names_[attempt] = name;
+  return attempt;
+}
 
 void InvariantChecker::acked(uint64_t write, Index index) {
   acked_.try_emplace(write, index);

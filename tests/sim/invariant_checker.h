@@ -9,6 +9,7 @@
 //   no ack before durable      what a message promises is on the disk of its sender
 //   applied <= durable         no state machine is ahead of its node's log
 //   fates                      an acknowledged write is there for ever, a dropped one never, none twice
+//   names                      the same for a named transaction, however often its COMMIT was repeated
 #pragma once
 
 #include <map>
@@ -28,9 +29,10 @@ uint64_t hash_of(const Entry& entry);
 
 // Write of a client, as the payload of an entry.
 struct Write {
-  uint64_t id = 0;      // 0: the command of a node itself
-  uint64_t stream = 0;  // 0: depends on nothing
-  EntryId base;         // the newest entry of the stream when the write was computed
+  uint64_t id = 0;         // 0: the command of a node itself
+  uint64_t stream = 0;     // 0: depends on nothing
+  EntryId base;            // the newest entry of the stream when the write was computed
+  uint64_t announces = 0;  // of a preface: the name of the transaction in the next entry
 };
 Bytes encode(const Write& write, size_t padding);
 Write decode_write(const SharedBytes& payload);
@@ -58,6 +60,8 @@ class InvariantChecker {
 
   // --- writes ---
   uint64_t new_write() { return next_write_++; }
+  // Returns a write that commits the write `name` as well.
+  uint64_t new_attempt(uint64_t name);
   void acked(uint64_t write, Index index);
   void dropped(uint64_t write);  // certainly without effect
   // Checks that all acknowledged writes are there. Called at the end, when a majority has applied everything
@@ -85,6 +89,7 @@ class InvariantChecker {
     Term term;
     Term known_in;  // term of the first node that was seen to know it
   };
+  void write_committed(uint64_t write, EntryId entry);
   void check_vote(NodeId node, Term term, NodeId candidate, const Log& log);
 
   Trace& trace_;
@@ -99,6 +104,7 @@ class InvariantChecker {
   std::map<uint64_t, Index> acked_;
   std::map<uint64_t, Index> lost_;  // acknowledged, but no longer on any disk
   std::unordered_map<uint64_t, bool> dropped_;
+  std::map<uint64_t, uint64_t> names_;  // by attempt
   uint64_t next_write_ = 1;
   Index highest_acked_ = 0;
 };

@@ -138,6 +138,11 @@ Result<std::unique_ptr<SnapshotSink>> SimMachine::begin_install(EntryId last, ui
   return std::unique_ptr<SnapshotSink>(std::make_unique<Sink>(*this, last, size_bytes));
 }
 
+EntryId SimMachine::newest(uint64_t stream) const {
+  const auto found = state_.streams.find(stream);
+  return found == state_.streams.end() ? EntryId() : found->second;
+}
+
 bool SimMachine::checkpoint() {
   if (storage_.checkpoint.last == state_.last) return false;
   storage_.checkpoint = state_;

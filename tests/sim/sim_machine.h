@@ -63,6 +63,7 @@ class SimMachine final : public StateMachine {
   // False: there is nothing new.
   bool checkpoint();
   [[nodiscard]] const MachineState& state() const { return state_; }
+  [[nodiscard]] EntryId newest(uint64_t stream) const;
   // Term in which it may write, or 0.
   [[nodiscard]] Term leads() const { return leads_; }
   // Makes that many of a thousand installs find no space.

@@ -46,6 +46,17 @@ NetworkHost* SimNetwork::find(uint64_t life) const {
   return found == lives_.end() ? nullptr : found->second;
 }
 
+NetworkHost* SimNetwork::process_at(const std::string& address) const {
+  const auto found = addresses_.find(address);
+  return found == addresses_.end() ? nullptr : found->second;
+}
+
+std::optional<Micros> SimNetwork::passage(int from, int to) {
+  if (is_cut(from, to) || chance(plan_.loss)) return std::nullopt;
+  const Micros held_up = chance(plan_.reorder / 4) ? random_.below(kSecond) : 0;
+  return earliest_arrival(from, to) + held_up - timeline_.now();
+}
+
 // --- faults ---
 
 void SimNetwork::cut(int a, int b) {
@@ -57,11 +68,16 @@ void SimNetwork::clog(int from, int to, Micros duration) {
   clogged_until_[{from, to}] = timeline_.now() + duration;
 }
 
-// Time until a message arrives. Messages stay in order, as on one connection, unless the plan reorders them.
-Micros SimNetwork::transit(int from, int to) {
+Micros SimNetwork::earliest_arrival(int from, int to) {
   Micros arrival = timeline_.now() + plan_.delay + random_.below(plan_.jitter + 1);
   if (const auto clog = clogged_until_.find({from, to}); clog != clogged_until_.end())
     arrival = std::max(arrival, clog->second);
+  return arrival;
+}
+
+// Time until a message arrives. Messages stay in order, as on one connection, unless the plan reorders them.
+Micros SimNetwork::transit(int from, int to) {
+  Micros arrival = earliest_arrival(from, to);
   Micros& last = last_arrival_[{from, to}];
   if (chance(plan_.reorder)) {
     if (arrival + random_.below(20 * kMillisecond) < last) counters_[Count::kMessagesReordered]++;

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -63,6 +64,9 @@ class SimNetwork {
   [[nodiscard]] bool hears(const NetworkHost& host, uint64_t instance, uint64_t boot_nonce) const;
   // Answers a request.
   void reply(NetworkHost& from, net::ConnectionId to, Bytes frame);
+  [[nodiscard]] NetworkHost* process_at(const std::string& address) const;
+  // Time that a message takes on a connection of its own, where others may overtake it. Nothing: it is lost.
+  std::optional<Micros> passage(int from, int to);
 
   // --- faults ---
   void set_plan(const NetworkPlan& plan) { plan_ = plan; }
@@ -97,6 +101,7 @@ class SimNetwork {
 
   bool chance(uint64_t per_thousand) { return per_thousand > 0 && random_.below(1000) < per_thousand; }
   [[nodiscard]] NetworkHost* find(uint64_t life) const;
+  Micros earliest_arrival(int from, int to);
   Micros transit(int from, int to);
   void deliver(const std::shared_ptr<Parcel>& parcel);
   void hand_over(NetworkHost& to, const Parcel& parcel);

@@ -46,7 +46,10 @@ SimProcess::SimProcess(SimHost& host)
           {[this](const Entry& entry) { handle_applied(entry); },
            [this](uint64_t write, Index index) { handle_own_fate(write, Result<Index>(index)); },
            [this](uint64_t write, const Status& reason) { handle_own_fate(write, Result<Index>(reason)); },
-           [this] { host_.world.counters[Count::kSnapshotsInstalled]++; }}),
+           [this] {
+             host_.world.counters[Count::kSnapshotsInstalled]++;
+             lender_.installed(machine_.state().last.index);
+           }}),
       reader_(executor(reader_executor_, [this] { return host_.latency(host_.plan.read); })),
       writer_(executor(writer_executor_, [this] { return host_.disk_latency(); }),
               {[this] { log_progressed(); },
@@ -118,6 +121,7 @@ void SimProcess::turn() {
   if (!poisoned_) member_->turn();
   if (!poisoned_) member_->wake_threads();
   settle_questions();
+  lender_.serve_line();
   if (!poisoned_) observe();
 }
 

@@ -12,6 +12,7 @@
 #include "raft/node/member_runtime.h"
 #include "tests/sim/sim_executor.h"
 #include "tests/sim/sim_host.h"
+#include "tests/sim/sim_lender.h"
 
 namespace dqlite::raft::sim {
 
@@ -90,6 +91,12 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   Result<Index> change(const std::function<Result<Index>(Core&)>& change);
   void make_checkpoint();
 
+  // --- borrowed write turns ---
+  void propose(const Proposal& proposal);
+  void tell_commit();
+  [[nodiscard]] SimLender& lender() { return lender_; }
+  [[nodiscard]] std::string leader_address() const;  // empty: none is known
+
   [[nodiscard]] const MemberRuntime* member() const { return member_.get(); }
   // Valid for a member only.
   [[nodiscard]] const Core& core() const { return member_->core(); }
@@ -153,6 +160,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   std::vector<Read> reads_;
   std::vector<StatusCompletion> transfers_;
   std::vector<MemberCompletion> changes_;
+  SimLender lender_{host_.world, *this};
 
   // --- what was observed ---
   std::map<Index, Term> logged_;

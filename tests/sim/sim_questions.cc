@@ -26,15 +26,30 @@ void SimProcess::write(uint64_t stream, size_t padding) {
   Proposal proposal;
   proposal.id = write.id;
   if (stream != 0) {
-    const auto newest = machine_.state().streams.find(stream);
-    if (newest != machine_.state().streams.end()) write.base = newest->second;
+    write.base = machine_.newest(stream);
     proposal.term = term;
     proposal.bases = {{stream, write.base}};
   }
   proposal.payload = std::make_shared<const Bytes>(encode(write, padding));
+  propose(proposal);
+}
+
+void SimProcess::propose(const Proposal& proposal) {
   post([this, proposal] {
     if (!poisoned_) member_->propose(proposal);
   });
+}
+
+void SimProcess::tell_commit() {
+  post([this] {
+    if (!poisoned_) member_->tell_commit();
+  });
+}
+
+std::string SimProcess::leader_address() const {
+  if (leads()) return host_.address;
+  const auto found = peers_.find(shared_.leader.load());
+  return found == peers_.end() ? "" : found->second;
 }
 
 void SimProcess::write_anywhere(size_t padding, Micros patience) {
@@ -95,6 +110,7 @@ void SimProcess::make_checkpoint() {
 
 void SimProcess::handle_own_fate(uint64_t write, const Result<Index>& fate) {
   if (write == 0) return;
+  lender_.decided(write, fate);
   InvariantChecker& checker = host_.world.checker;
   Counters& counters = host_.world.counters;
   const Code code = fate.status().code();
@@ -116,6 +132,7 @@ void SimProcess::handle_applied(const Entry& entry) {
                              text(entry.id()));
   host_.world.checker.committed(host(), entry.id(), core().term());
   host_.world.checker.applied(host(), entry, machine_.state().hash);
+  lender_.applied(entry);
 }
 
 void SimProcess::settle_questions() {

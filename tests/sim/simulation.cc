@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "tests/sim/sim_borrower.h"
+
 namespace dqlite::raft::sim {
 
 namespace {
@@ -229,6 +231,9 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
       return;
     case Fault::kForward:
       return process->write_anywhere(random.below(200), random.below(3 * kSecond) + 10 * kMillisecond);
+    case Fault::kBorrow:
+      SimBorrower::begin(host, random.below(kStillUnderWay));
+      return;
     case Fault::kRead:
       return process->confirm_leadership();
     default:
