@@ -81,6 +81,10 @@ void NodeReplicator::tell_commit() {
   if (raft::Node* opened = node()) opened->tell_commit();
 }
 
+void NodeReplicator::expect_entry(uint64_t index) {
+  if (raft::Node* opened = node()) opened->expect_entry(index);
+}
+
 Status NodeReplicator::confirm_leadership(uint64_t term, Deadline deadline) {
   raft::Node* opened = node();
   return opened == nullptr ? not_open_yet() : opened->confirm_leadership(term, deadline);

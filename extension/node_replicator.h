@@ -27,6 +27,7 @@ class NodeReplicator : public vfs::Replicator {
   Status bootstrap(bool adopted, Deadline deadline) override;
   void propose(vfs::ReplicatedProposal proposal) override;
   void tell_commit() override;
+  void expect_entry(uint64_t index) override;
   Status confirm_leadership(uint64_t term, Deadline deadline) override;
   Status read_barrier(Deadline deadline) override;
   uint64_t durable_index() override;
