@@ -422,12 +422,12 @@ mutation("the next writer waits for the commit of the one before", COMMITTER,
          "  if (Status status = wait(*pending, deadline); !status) return status;\n  }\n  for")
 mutation("of two databases one keeps what the other did not take", PARTS,
          "      withdraw(*pending, id);\n      return base_is_lost();", "      return base_is_lost();")
-mutation("a database that was locked in an old term counts as locked", COMMIT,
-         "    same_term = same_term && sibling->write_.term == write_.term;\n", "")
+mutation("a database that was locked in an old term counts as locked", "vfs/access/own_node.cc",
+         "    is_void |= part.permit.term != term;\n", "")
 mutation("a snapshot moves beside an older one of another database", "vfs/sqlite/connection_read_first.cc",
          " || reads_older_state_elsewhere()", "")
 mutation("what was only read of another database may vanish", COMMIT,
-         "same_term ? wait_for_what_was_read(group) : base_is_lost()", "same_term ? Status::ok() : base_is_lost()")
+         "precondition ? wait_for_what_was_read(group) : precondition", "precondition")
 mutation("a commit without changes does not wait for what it read", COMMIT,
          "if (status && shown_.view.mark.is_proposed() &&", "if (false &&")
 mutation("a connection keeps the index of what was not committed", COMMIT,
@@ -435,4 +435,4 @@ mutation("a connection keeps the index of what was not committed", COMMIT,
 mutation("whoever has the turn sees what is not committed, also in a SELECT", "vfs/sqlite/connection_read.cc",
          "return writing_statement() == turn_.refused_statement;", "return true;")
 mutation("a ROLLBACK tells of rows that may never be", "vfs/sqlite/connection_write.cc",
-         "    database_.turn().release(this);\n  }\n  wait_for_base();\n", "    database_.turn().release(this);\n  }\n")
+         "    writer_->release(this);\n  }\n  wait_for_base();\n", "    writer_->release(this);\n  }\n")
