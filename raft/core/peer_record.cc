@@ -107,6 +107,9 @@ void Core::State::greeted(NodeId peer, const std::optional<PeerRecord>& peer_rec
     told_ends[peer] = peer_record->last;
     hear_committed(peer_record->committed);
     check_promise(peer_record->promised, peer);
+    // A restarted leader that lacks a committed entry does not even ask for votes.
+    if (is_new_process && peer == leader && peer_record->term == term)
+      return_entries(peer, peer_record->last);
   }
   answer_held_requests();
 }
