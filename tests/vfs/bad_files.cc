@@ -8,15 +8,22 @@ class BadFile : public ForwardingFile {
       : ForwardingFile(std::move(below)), files_(files) {}
 
   Result<size_t> read(uint64_t offset, std::span<uint8_t> out) override {
+    files_.hook_("read");
     if (Status status = files_.check_readable(offset, offset + out.size()); !status) return status;
     return ForwardingFile::read(offset, out);
   }
   Status write(uint64_t offset, ByteView bytes) override {
+    files_.hook_("write");
     Status status = ForwardingFile::write(offset, bytes);
     if (status) files_.written(offset, offset + bytes.size());
     return status;
   }
+  Result<FileInfo> info() override {
+    files_.hook_("info");
+    return ForwardingFile::info();
+  }
   Status sync() override {
+    files_.hook_("sync");
     if (files_.fails_syncs_) return {Code::kIo, "fsync failed on request"};
     return ForwardingFile::sync();
   }

@@ -3,8 +3,10 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <mutex>
 #include <set>
+#include <string_view>
 
 #include "tests/vfs/forwarding_files.h"
 
@@ -24,6 +26,10 @@ class BadFiles : public ForwardingFiles {
   // Returns how often a file was read from the disk.
   [[nodiscard]] int readings() const { return readings_; }
   void fail_syncs() { fails_syncs_ = true; }
+  // Sets what happens before each call of a database file, which is "read", "write", "sync" or "info".
+  // Called before the first file is opened.
+  using Hook = std::function<void(std::string_view call)>;
+  void before_calls(Hook hook) { hook_ = std::move(hook); }
 
   Result<std::shared_ptr<DataFile>> open_database(const std::string& path, bool create) override;
 
@@ -32,6 +38,7 @@ class BadFiles : public ForwardingFiles {
   Status check_readable(uint64_t begin, uint64_t end);
   void written(uint64_t begin, uint64_t end);
 
+  Hook hook_ = [](std::string_view) {};
   std::mutex mutex_;  // guards what follows
   std::set<uint64_t> unreadable_;
   std::atomic<bool> fails_syncs_{false};

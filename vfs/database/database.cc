@@ -93,13 +93,15 @@ Status Database::check_page(uint32_t page_number) {
   DatabaseFile& file = versions_.file();
   // Whatever is read after a failure may come from the kernel's cache, and not from the disk.
   if (!file.failure()) return {Code::kPoisoned, file.failure().sentence()};
+  if (Status placed = keep_place_now(); placed.code() == Code::kCorrupt) return placed;
   Bytes page(file.record().page_size);
   return file.read(page_number, page);
 }
 
-Status Database::repair(uint32_t page_number, ByteView page) {
+Status Database::repair(const std::vector<PageImage>& pages) {
   std::lock_guard work(file_work_);
-  return versions_.file().repair(page_number, page);
+  if (Status placed = keep_place_now(); placed.code() == Code::kCorrupt) return placed;
+  return versions_.file().repair(pages);
 }
 
 Status Database::create(uint64_t id, uint32_t page_size, uint64_t index, uint64_t term) {

@@ -140,10 +140,11 @@ class Database {
   // Returns the content of a page that has this hash, if it is the newest one or the file's. Any thread.
   Result<Bytes> find_page(uint32_t page_number, uint64_t hash);
   // Compares the file's page with what the last checkpoint wrote. kPoisoned: the file has failed. This call
-  // and `repair` wait for a running checkpoint. Any thread but the applier's.
+  // and `repair` wait for a running checkpoint, and fail if another program wrote over the file: a repair of
+  // its first and last page would hide that. Any thread but the applier's.
   Status check_page(uint32_t page_number);
-  // Rewrites a rotten page of the file. kInvalid: `page` is not the content that it had.
-  Status repair(uint32_t page_number, ByteView page);
+  // Rewrites rotten pages of the file. kInvalid: one of them is not the content that it had.
+  Status repair(const std::vector<PageImage>& pages);
 
   // --- the tip (database_tip.cc) ---
   // Returns the tip, and lets `reader` hold it, for a connection that has the write turn and is about to

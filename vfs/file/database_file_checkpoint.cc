@@ -153,6 +153,7 @@ Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
   Status status = state.file->sync();
   // After a failed sync nobody knows what the disk holds, whatever the kernel's cache returns [A12].
   if (!status) return state.failure = status;
+  state.is_replacing = false;
   auto info = state.file->info();
   if (info) (void)state.records->write_end(state.slot, record, *info);
   return Status::ok();
@@ -162,6 +163,7 @@ Status DatabaseFile::begin_replacing() {
   State& state = *state_;
   if (!state.failure) return state.failure;
   if (Status status = state.begin_repair(); !status) return status;
+  state.is_replacing = true;
   return state.set_size(uint64_t{state.record.page_count} * state.record.page_size);
 }
 
@@ -229,6 +231,11 @@ Result<CheckpointCost> DatabaseFile::State::move_to(const CheckpointRecord& next
     failure = status;
     return status;
   }
+  try {
+    (void)check_page1();  // tells the rot watcher if another program wrote over the file during the copy
+  } catch (const std::bad_alloc&) {
+    // The next checkpoint reads the page, too.
+  }
   return cost;
 }
 
@@ -271,6 +278,8 @@ Status DatabaseFile::State::carry_out(const CheckpointRecord& next, NewPages& pa
   try {
     done = write_journal(mark, journalled, cost.bytes);
     if (done) done = records->write(other(slot), next);
+    // The syncs took a while, and the copy would hide what another program did meanwhile.
+    if (done && !is_replacing) done = check_kept();
     if (done) {
       if (pages.before_copy) pages.before_copy();
       begin_copy(pages_in_motion(record, next, pages.numbers));
@@ -305,6 +314,7 @@ void DatabaseFile::State::moved_to(const CheckpointRecord& next, PageSums sums_a
   const RecordSlot old_slot = slot;
   slot = other(slot);
   record = next;
+  is_replacing = false;
   found = {next.page_count == 0, next.page_size, next.page_count};
   end_copy(next.page_size, next.page_count, std::move(sums_after));
   // If the removal is lost, the stamp shows that this record is old, and the next checkpoint overwrites it.
@@ -398,7 +408,9 @@ Status DatabaseFile::State::copy_pages(const CheckpointRecord& next, NewPages& p
     i += count;
   }
   if (next.page_count != 0 && (pages.numbers.empty() || pages.numbers.front() != 1)) {
-    if (Status status = write_page1(*file, path, stamp, next.page_size); !status) return status;
+    // kCorrupt: another program has just truncated the file. Its pages are rotten then, and can be repaired.
+    Status stamped = write_page1(*file, path, stamp, next.page_size);
+    if (!stamped && stamped.code() != Code::kCorrupt) return stamped;
     cost.pages++;
     cost.bytes += size;
   }

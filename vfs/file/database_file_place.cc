@@ -85,6 +85,7 @@ Result<bool> DatabaseFile::State::keep_place() {
   }
   has_copy = true;
   if (Status put = put_copy_back(); !put) return put;
+  if (Status kept = check_kept(); !kept) return kept;
   return true;
 }
 
@@ -119,8 +120,8 @@ Status DatabaseFile::State::save_copy() {
     const std::span<uint8_t> part = std::span(run).first(std::min<uint64_t>(run.size(), size - offset));
     auto got = read_old(offset, part, record.page_size);
     if (!got) return got.status();
-    if (*got != part.size()) return {Code::kCorrupt, "it ends at byte " + std::to_string(offset + *got)};
-    if (Status status = (*copy)->write(offset, part); !status) return status;
+    if (Status status = (*copy)->write(offset, part.first(*got)); !status) return status;
+    if (*got != part.size()) break;  // it was truncated, too: `check_kept` finds that in the copy
     (*copy)->begin_write_back();
   }
   if (Status status = (*copy)->sync(); !status) return status;

@@ -16,6 +16,9 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr std::chrono::seconds kAnswerTime{10};
+// A batch is written when it has this many pages, or when its first page has waited for this time.
+constexpr size_t kRepairBatchPages = 64;
+constexpr std::chrono::milliseconds kRepairBatchTime{500};
 
 }  // namespace
 
@@ -57,7 +60,8 @@ void Repairer::resync(Database& database, const Status& reason) {
 bool Repairer::add_difference(Database& database, const Status& reason) {
   std::lock_guard lock(mutex_);
   if (stopping_) return false;
-  const bool is_new = differences_.try_emplace(&database, Difference{reason, Deadline::max()}).second;
+  const auto [known, is_new] = differences_.try_emplace(&database, Difference{reason, Deadline::max()});
+  known->second.reports++;
   if (!is_new) return false;
   start_thread();
   is_in_doubt_ = true;
@@ -120,10 +124,11 @@ bool Repairer::wait_for_work() {
 }
 
 void Repairer::repair_all() {
-  for (std::optional<Page> page = next_after({}); page; page = next_after(page)) {
-    if (repair_page(*page->first, page->second)) forget(*page);
-  }
   resync_all();
+  for (std::optional<Page> page = next_after({}); page; page = next_after(page)) {
+    page = repair_batch(*page);
+    resync_all();
+  }
   std::lock_guard lock(mutex_);
   if (!stopping_ && is_in_doubt_) tell_doubt();
 }
@@ -135,13 +140,19 @@ void Repairer::resync_all() {
     differences = differences_;
   }
   for (auto& [database, difference] : differences) {
+    if (std::chrono::steady_clock::now() < difference.retry_at) continue;
     const bool is_renewed = resync_copy(*database, difference);
     std::lock_guard lock(mutex_);
-    if (is_renewed) {
-      differences_.erase(database);
-    } else {
-      differences_[database] = difference;
+    Difference& known = differences_.at(database);
+    if (!is_renewed) {
+      known.leads_since = difference.leads_since;
+      known.retry_at = std::chrono::steady_clock::now() + kRetryInterval;
+      continue;
     }
+    // The new copy may be quarantined already, as by the end of a transaction whose first fragments were
+    // skipped. If it was reported meanwhile, the next round looks again.
+    if (known.reports == difference.reports) differences_.erase(database);
+    has_news_ = true;
   }
 }
 
@@ -156,6 +167,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   const Status resynced = Resync(databases_, database, goes_on).run();
   if (resynced) {
     base::queue_log(path + " was got anew from another member, and is served again");
+    databases_.verifier().suspect();  // whatever damaged the file may have gone on while pages travelled
     return true;
   }
   const auto now = std::chrono::steady_clock::now();
@@ -192,34 +204,57 @@ void Repairer::resync_overwritten(Database& database, const Status& reason) {
   if (answer || answer.status().code() == Code::kNotFound) databases_.quarantine(database, reason);
 }
 
-bool Repairer::repair_page(Database& database, uint32_t page_number) {
-  DatabaseFile& file = database.versions().file();
-  if (const Status placed = database.keep_place(); placed.code() == Code::kCorrupt) {
-    resync_overwritten(database, placed);
-    return false;
+// Returns the last page that was looked at.
+Repairer::Page Repairer::repair_batch(Page first) {
+  Database& database = *first.first;
+  const auto end = std::chrono::steady_clock::now() + kRepairBatchTime;
+  Batch batch;
+  Page last = first;
+  for (std::optional<Page> page = first; page && page->first == &database; page = next_after(page)) {
+    if (!fetch_page(database, page->second, batch)) return {&database, UINT32_MAX};
+    last = *page;
+    if (batch.size() == kRepairBatchPages || std::chrono::steady_clock::now() >= end) break;
   }
-  // A checkpoint may have replaced the page meanwhile.
+  write_batch(database, batch);
+  return last;
+}
+
+// Adds the page to `batch`, if it is still rotten and a member has it. False: this file cannot be repaired
+// page by page.
+bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch) {
+  DatabaseFile& file = database.versions().file();
   const Status present = database.check_page(page_number);
-  if (present) return true;
+  if (present) {  // a checkpoint or a new copy has replaced the page
+    forget({&database, page_number});
+    return true;
+  }
   if (present.code() == Code::kPoisoned) {
     databases_.replicator().copy_differs(present.in(file.path() + " cannot be repaired"));
     return false;
   }
-  Bytes page(database.versions().current()->record().page_size);
+  if (database.is_overwritten()) {
+    resync_overwritten(database, present);
+    return false;
+  }
   const uint64_t hash = file.expected_hash(page_number);
   if (hash == 0) {
-    page.assign(page.size(), 0);
-  } else {
-    Result<Bytes> found =
-        databases_.replicator().ask_others(encode_page_question({database.id(), page_number, hash}),
-                                           std::chrono::steady_clock::now() + kAnswerTime);
-    if (!found) return false;
-    page = std::move(*found);
+    batch.emplace_back(page_number, nullptr);
+    return true;
   }
-  if (!database.repair(page_number, page)) return false;
-  base::queue_log("page " + std::to_string(page_number) + " of " + file.path() +
-                  " was repaired with the content that another member has");
+  Result<Bytes> found =
+      databases_.replicator().ask_others(encode_page_question({database.id(), page_number, hash}),
+                                         std::chrono::steady_clock::now() + kAnswerTime);
+  if (found) batch.emplace_back(page_number, std::make_shared<const Bytes>(std::move(*found)));
   return true;
+}
+
+void Repairer::write_batch(Database& database, const Batch& batch) {
+  if (batch.empty() || !database.repair(batch)) return;
+  for (const PageImage& page : batch) {
+    forget({&database, page.number});
+    base::queue_log("page " + std::to_string(page.number) + " of " + database.versions().file().path() +
+                    " was repaired with the content that another member has");
+  }
 }
 
 }  // namespace dqlite::vfs

@@ -10,7 +10,7 @@
 // A copy that differs, and nobody can tell where, is quarantined until another one has taken its place
 // (vfs/replica/resync.h). If there is no other member, the node stops. A file that another program wrote over
 // is treated in the same way, once another member has answered: page by page would take long, and nobody may
-// have the old ones any more.
+// have the old ones any more. Copies go before pages, since nothing of them is served meanwhile.
 #pragma once
 
 #include <chrono>
@@ -21,6 +21,7 @@
 #include <set>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "vfs/replica/verification.h"
 
@@ -54,8 +55,12 @@ class Repairer {
     Status reason;
     // Since when this node has led nevertheless; max: it does not lead.
     std::chrono::steady_clock::time_point leads_since;
+    std::chrono::steady_clock::time_point retry_at{};
+    uint64_t reports = 0;
   };
   using Page = std::pair<Database*, uint32_t>;
+  // Pages of one database that have arrived, and are written with one sync.
+  using Batch = std::vector<PageImage>;
 
   // True if no other page was known to be rotten.
   bool add(const Page& page);
@@ -63,7 +68,9 @@ class Repairer {
   bool wait_for_work();
   void repair_all();
   std::optional<Page> next_after(const std::optional<Page>& page);
-  bool repair_page(Database& database, uint32_t page_number);
+  Page repair_batch(Page first);
+  bool fetch_page(Database& database, uint32_t page_number, Batch& batch);
+  void write_batch(Database& database, const Batch& batch);
   void resync_overwritten(Database& database, const Status& reason);
   void forget(const Page& page);
   bool add_difference(Database& database, const Status& reason);

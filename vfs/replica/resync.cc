@@ -76,6 +76,8 @@ Status Resync::find_rotten() {
       rotten[number] = !file.read_run(static_cast<uint32_t>(number), std::span(run).first(size));
     }
   }
+  // An older copy of the same database may differ in page 1 only by its stamp, which no hash covers.
+  if (record.page_count != 0 && database_.is_overwritten()) rotten[1] = true;
   rotten_ = std::move(rotten);
   return Status::ok();
 }

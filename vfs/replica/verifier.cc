@@ -4,6 +4,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <new>
 #include <system_error>
 #include <utility>
@@ -25,6 +26,11 @@ void lower_priority() {
   constexpr int kWhenIdle = 3 << 13;  // IOPRIO_CLASS_IDLE
   (void)::setpriority(PRIO_PROCESS, static_cast<id_t>(::syscall(SYS_gettid)), 19);
   (void)::syscall(SYS_ioprio_set, kOneThread, 0, kWhenIdle);
+}
+
+// False for a copy that was not read since it is quarantined: it may have been replaced by now.
+bool differs_somewhere(const CopyFinding& finding) {
+  return finding.status.code() == Code::kCorrupt && finding.wrong_pages == 0 && finding.index != 0;
 }
 
 // Gives an answer. If there is no memory for it, the asker is told so; if there is none for that either, it
@@ -66,7 +72,7 @@ void Verifier::ask(ByteView bytes, Answer answer) {
 
 void Verifier::suspect() {
   const auto add = [this] {
-    is_suspicious_ = is_suspicious_ || (!is_reading_ && steady_clock::now() >= calm_until_);
+    is_suspicious_ = is_suspicious_ || !is_reading_ || std::this_thread::get_id() != thread_.get_id();
   };
   add_work(add, [](const Result<Bytes>&) {});
 }
@@ -92,6 +98,18 @@ void Verifier::stop() {
   if (thread_.joinable()) thread_.join();
 }
 
+bool Verifier::is_reading_due() const {
+  return !waiting_.empty() || (is_suspicious_ && steady_clock::now() >= calm_until_);
+}
+
+// May return without work.
+void Verifier::wait_for_work(std::unique_lock<std::mutex>& lock) {
+  if (stopping_ || is_reading_due() || !short_questions_.empty()) return;
+  if (!is_suspicious_ && exports_.empty()) return wake_.wait(lock);
+  const steady_clock::time_point tidy_at = steady_clock::now() + StateExports::kIdleTime;
+  wake_.wait_until(lock, is_suspicious_ ? std::min(calm_until_, tidy_at) : tidy_at);
+}
+
 void Verifier::run() {
   base::wait_for_memory();
   lower_priority();
@@ -100,22 +118,16 @@ void Verifier::run() {
     bool reads = false;
     {
       std::unique_lock lock(mutex_);
-      const auto is_called = [this] {
-        return stopping_ || is_suspicious_ || !waiting_.empty() || !short_questions_.empty();
-      };
-      if (exports_.empty()) {
-        wake_.wait(lock, is_called);
-      } else {
-        wake_.wait_for(lock, StateExports::kIdleTime, is_called);
-      }
+      wait_for_work(lock);
       if (stopping_) return;
-      reads = std::exchange(is_suspicious_, false) || !waiting_.empty();
+      reads = is_reading_due();
       is_reading_ = reads;
-      if (reads) calm_until_ = steady_clock::now() + kCalm;
+      if (reads) is_suspicious_ = false;
       askers.swap(waiting_);
     }
     answer_short();
     exports_.tidy();
+    const auto begin = steady_clock::now();
     if (reads) {
       Result<Bytes> answer = Status(Code::kFull, "out of memory");
       give([&](Result<Bytes> read) { answer = std::move(read); }, [this] { return read_all(); });
@@ -123,6 +135,8 @@ void Verifier::run() {
     }
     std::lock_guard lock(mutex_);
     is_reading_ = false;
+    const auto end = steady_clock::now();
+    if (reads) calm_until_ = end + std::min<steady_clock::duration>(kCalmFactor * (end - begin), kCalm);
   }
 }
 
@@ -134,10 +148,8 @@ Result<Bytes> Verifier::read_all() {
     const auto read = [&] { return verify_copy(*database, [this] { return rest(); }); };
     CopyFinding finding = read();
     // Read once more, before the whole copy is given up.
-    if (finding.status.code() == Code::kCorrupt && finding.wrong_pages == 0) finding = read();
-    if (finding.status.code() == Code::kCorrupt && finding.wrong_pages == 0) {
-      databases_.quarantine(*database, finding.status);
-    }
+    if (differs_somewhere(finding)) finding = read();
+    if (differs_somewhere(finding)) databases_.quarantine(*database, finding.status);
     findings.push_back(std::move(finding));
   }
   return encode_findings(findings);

@@ -27,8 +27,9 @@ class DatabaseSet;
 
 class Verifier {
  public:
-  // Shortest time between two readings that nobody asked for: each takes time of the disk and room in the
-  // kernel's cache.
+  // A reading that nobody asked for waits kCalmFactor times as long as the last one took, and kCalm at most:
+  // each takes time of the disk and room in the kernel's cache.
+  static constexpr int kCalmFactor = 20;
   static constexpr std::chrono::minutes kCalm{10};
 
   using Answer = std::function<void(Result<Bytes>)>;
@@ -45,7 +46,7 @@ class Verifier {
   // refused; not at all if the verifier stops before, and never after `stop` has returned.
   void ask(ByteView question, Answer answer);
   // Called when somebody met a rotten page: where there is one there may be more. Causes a reading that
-  // nobody asked for, unless one is under way or was begun not long ago.
+  // nobody asked for, unless it was a reading that met the page.
   void suspect();
   // Ends the thread after the step that it is in, and waits for that.
   void stop();
@@ -60,6 +61,8 @@ class Verifier {
   void add_work(const std::function<void()>& add, const Answer& answer);
   [[nodiscard]] Status refusal();
   void run();
+  [[nodiscard]] bool is_reading_due() const;  // call with mutex_ held
+  void wait_for_work(std::unique_lock<std::mutex>& lock);
   Result<Bytes> read_all();
   void answer_short();
   Result<Bytes> find_answer(const Question& question);

@@ -103,6 +103,15 @@ TEST(Repairer, B9_a_read_that_meets_rot_fails_once_and_has_it_repaired) {
   STRCMP_EQUAL("180000", sql.value("SELECT sum(length(x)) FROM t").c_str());
 }
 
+TEST(Repairer, B9_a_second_damage_lets_the_file_be_read_again) {
+  for (const uint32_t first : {11U, 30U}) {
+    spoil(*node, first);
+    spoil(*node, first + 20);
+    node->databases().verifier().suspect();
+    CHECK(comes_true([this] { return is_healed() && is_well(); }));
+  }
+}
+
 TEST(Repairer, a_page_that_only_newer_states_of_the_other_have_is_taken_from_below_them) {
   Sql writer(*other);
   writer.run("UPDATE t SET x = randomblob(3000)");
@@ -128,10 +137,10 @@ TEST(Repairer, B9_stays_in_doubt_while_nobody_has_the_page_and_goes_on_when_some
 
 TEST(Repairer, nothing_but_what_the_checkpoint_wrote_gets_into_the_file) {
   const std::string before = file_content(file_of(*node));
-  Bytes page(4096, uint8_t{7});
-  CHECK(node->database().repair(11, page).code() == Code::kInvalid);
-  CHECK(node->database().repair(0, page).code() == Code::kInvalid);
-  CHECK(node->database().repair(100000, page).code() == Code::kInvalid);
+  const auto page = std::make_shared<const Bytes>(4096, uint8_t{7});
+  CHECK(node->database().repair({PageImage(11, page)}).code() == Code::kInvalid);
+  CHECK(node->database().repair({PageImage(0, page)}).code() == Code::kInvalid);
+  CHECK(node->database().repair({PageImage(100000, page)}).code() == Code::kInvalid);
   CHECK(before == file_content(file_of(*node)));
 }
 

@@ -26,6 +26,9 @@ using namespace dqlite::vfs::test;
 TEST_GROUP(Resync) {
   TemporaryDirectory directory;
   TemporaryDirectory leader_directory;
+  BadFiles node_files;
+  std::mutex step_mutex;  // guards `step`
+  std::function<bool(std::string_view)> step;
   std::unique_ptr<TestNode> node;    // gets the leader's log in `catch_up`
   std::unique_ptr<TestNode> leader;  // writes that log
 
@@ -45,7 +48,11 @@ TEST_GROUP(Resync) {
     }
     TransactionLimits limits;
     limits.fragment_bytes = 20000;
-    node = std::make_unique<TestNode>(directory.path(), log);
+    node_files.before_calls([this](std::string_view call) {
+      std::lock_guard lock(step_mutex);
+      if (step && step(call)) step = nullptr;
+    });
+    node = std::make_unique<TestNode>(directory.path(), log, TransactionLimits(), node_files);
     leader = std::make_unique<TestNode>(leader_directory.path(), log, limits);
     node->cluster().set_other(&leader->databases());
   }
@@ -54,6 +61,43 @@ TEST_GROUP(Resync) {
     leader.reset();
   }
 
+  // Runs `action` before each call of the node's database files, until it returns true.
+  void interleave(std::function<bool(std::string_view)> action) {
+    std::lock_guard lock(step_mutex);
+    step = std::move(action);
+  }
+  bool was_interleaved() {
+    std::lock_guard lock(step_mutex);
+    return !step;
+  }
+  std::string file_path() const {
+    return directory.path() + "/app.db";
+  }
+  // Truncates the node's file before its `count`th call of this kind from now on.
+  void truncate_before(std::string_view kind, int count, uint64_t pages) {
+    interleave([this, kind, count, pages](std::string_view call) mutable {
+      if (call != kind || --count > 0) return false;
+      std::filesystem::resize_file(file_path(), 4096 * pages);
+      return true;
+    });
+  }
+  // Waits until the file is the leader's, without a read by which the node would learn of damage.
+  void check_heals() {
+    const std::string expected = file_content(leader->directory() + "/app.db");
+    CHECK(comes_true(
+        [&] { return was_interleaved() && file_content(file_path()) == expected && is_served(); }));
+    STRCMP_EQUAL("", node->cluster().difference().c_str());
+    check_whole();
+  }
+  // Lets the node checkpoint a change of two rows, during which its file is truncated.
+  void truncate_in_checkpoint(std::string_view kind, int count, uint64_t pages) {
+    Sql(*leader).run("UPDATE t SET x = randomblob(3000) WHERE id IN (3, 5)");
+    catch_up();
+    CHECK(comes_true([this] { return is_equal(); }));
+    truncate_before(kind, count, pages);
+    leader->checkpoint();
+    catch_up();
+  }
   void spoil(uint32_t page_number) const {
     int descriptor = ::open((node->directory() + "/app.db").c_str(), O_RDWR);
     CHECK_EQUAL(3, ::pwrite(descriptor, "rot", 3, 4096L * (page_number - 1) + 200));
@@ -115,6 +159,7 @@ TEST(Resync, A9_a_file_that_another_program_wrote_over_while_the_cluster_went_on
   const std::string file = node->directory() + "/app.db";
   Sql writer(*leader);
   for (const bool is_cut : {false, true}) {
+    const size_t told = node->cluster().doubts().size();
     if (is_cut) {
       std::filesystem::resize_file(file, 4096L * 10);
     } else {
@@ -124,7 +169,6 @@ TEST(Resync, A9_a_file_that_another_program_wrote_over_while_the_cluster_went_on
       writer.run("UPDATE t SET x = randomblob(3000) WHERE id < 30");
       leader->checkpoint();  // no member has the old pages any more
     }
-    const size_t told = node->cluster().doubts().size();
     CHECK(comes_true([this, told] {
       (void)node->database().keep_place();
       return node->cluster().doubts().size() > told && was_told("another program wrote over");
@@ -134,6 +178,73 @@ TEST(Resync, A9_a_file_that_another_program_wrote_over_while_the_cluster_went_on
     check_whole();
     STRCMP_EQUAL("", node->cluster().difference().c_str());
   }
+}
+
+TEST(Resync, B9_a_copy_that_is_quarantined_again_as_soon_as_it_is_served_comes_anew_again) {
+  Database& database = node->database();
+  const Status reason(Code::kCorrupt, "it differs");
+  catch_up();
+  database.quarantine(reason.sentence());
+  // The replacement ends with a look at the file.
+  interleave([this, &database, reason](std::string_view) {
+    if (!database.availability()) return false;
+    node->databases().quarantine(database, reason);
+    return true;
+  });
+  node->databases().quarantine(database, reason);
+  check_heals();
+}
+
+TEST(Resync, A9_a_file_that_is_overwritten_right_after_a_look_is_not_repaired_page_by_page) {
+  catch_up();
+  CHECK(node->database().keep_place().is_ok());
+  std::filesystem::resize_file(file_path(), 4096L * 60);
+  node->databases().verifier().suspect();
+  check_heals();
+  CHECK(was_told("another program wrote over"));
+}
+
+TEST(Resync, A9_an_older_copy_of_the_same_database_is_written_over_the_file) {
+  const std::string older = file_content(file_path());
+  Sql(*leader).run("UPDATE t SET x = randomblob(3000) WHERE id = 3");
+  leader->checkpoint();
+  catch_up();
+  check_heals();
+  std::fstream(file_path(), std::ios::binary | std::ios::in | std::ios::out) << older;
+  node->databases().verifier().suspect();
+  check_heals();
+}
+
+TEST(Resync, A9_a_file_that_is_truncated_and_deleted) {
+  catch_up();
+  std::filesystem::resize_file(file_path(), 4096L * 10);
+  std::filesystem::remove(file_path());
+  node->databases().quarantine(node->database(), {Code::kCorrupt, "it differs"});
+  check_heals();
+}
+
+TEST(Resync, A9_a_file_that_is_truncated_while_its_new_copy_is_written) {
+  catch_up();
+  Sql(*leader).run("UPDATE t SET x = randomblob(3000) WHERE id = 3");
+  leader->checkpoint();
+  truncate_before("write", 1, 20);
+  node->databases().quarantine(node->database(), {Code::kCorrupt, "it differs"});
+  check_heals();
+}
+
+TEST(Resync, A9_a_file_that_is_truncated_while_a_checkpoint_writes_its_journal) {
+  truncate_in_checkpoint("read", 3, 20);  // after the header and page 1
+  check_heals();
+}
+
+TEST(Resync, A9_a_file_that_is_emptied_while_a_checkpoint_copies_pages) {
+  truncate_in_checkpoint("write", 2, 0);
+  check_heals();
+}
+
+TEST(Resync, A9_a_file_that_is_emptied_before_a_checkpoint_stamps_it) {
+  truncate_in_checkpoint("read", 7, 0);  // the header twice, page 1, and three pages for the journal
+  check_heals();
 }
 
 TEST(Resync, B9_until_then_the_others_go_on_and_this_one_says_why_it_does_not) {
