@@ -45,6 +45,7 @@ TEST(NodeDoubt, B9_a_leader_in_doubt_hands_over_to_the_one_that_is_in_none) {
 }
 
 TEST(NodeDoubt, B9_a_leader_in_doubt_like_all_others_hands_over_when_one_of_them_is_well) {
+  for (TestNode* each : {&a, &b, &c}) each->options.tick_ms = 10;  // this takes hundreds of ticks
   found_three(a, b, c);
   for (TestNode* each : {&b, &c, &a}) each->node->set_doubt("rot");
   CHECK(eventually([this] { return warns(a, "rot") && warns(b, "rot") && warns(c, "rot"); }));
@@ -55,6 +56,7 @@ TEST(NodeDoubt, B9_a_leader_in_doubt_like_all_others_hands_over_when_one_of_them
 }
 
 TEST(NodeDoubt, B9_where_all_are_in_doubt_one_leads_after_a_while) {
+  for (TestNode* each : {&a, &b, &c}) each->options.tick_ms = 10;  // this takes hundreds of ticks
   found_three(a, b, c);
   for (TestNode* each : {&b, &c}) each->node->set_doubt("rot");
   CHECK(eventually([this] { return warns(b, "rot") && warns(c, "rot"); }));

@@ -15,7 +15,7 @@ using Commands = std::vector<std::string>;
 namespace {
 
 Deadline soon() {
-  return Clock::now() + std::chrono::milliseconds(300);
+  return Clock::now() + std::chrono::milliseconds(600);
 }
 
 // Tries to join until the time-out gives this reason. On a slow disk, storing the target alone may take

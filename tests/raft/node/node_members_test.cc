@@ -49,7 +49,7 @@ TEST_GROUP(NodeMembers) {
   static void wait_silent(const TestNode& leader, NodeId id) {
     CHECK(eventually([&] {
       for (const MemberStatus& member : leader.node->status().members) {
-        if (member.member.id == id) return member.last_contact_ms > 300;
+        if (member.member.id == id) return member.last_contact_ms > 600;
       }
       return false;
     }));
@@ -169,7 +169,7 @@ TEST(NodeMembers, M14_a_change_that_would_leave_no_living_majority_is_refused) {
   const NodeId dead = id_of(c);
   c.kill();
   wait_silent(a, dead);
-  const auto soon = [] { return Clock::now() + std::chrono::milliseconds(200); };
+  const auto soon = [] { return Clock::now() + std::chrono::milliseconds(600); };
   FAILS_WITH(Code::kNoQuorum, "1 of 2 voters would answer",
              a.node->change_members(removal_of(living), soon()).status());
   FAILS_WITH(Code::kNoQuorum, "1 of 2 voters would answer",
@@ -245,13 +245,13 @@ TEST(NodeMembers, a_node_without_a_cluster_changes_nobody) {
 
 TEST(NodeMembers, a_silent_voter_is_replaced_by_the_standby_and_comes_back_as_one) {
   for (TestNode* node : {&a, &b, &c}) {
-    node->options.roles.grace_ms = 500;
+    node->options.roles.grace_ms = 1000;
     node->options.failure_domain = "here";
     node->options.weight = 3;
   }
   found_three(a, b, c);
   TestNode d;
-  d.options.roles.grace_ms = 500;
+  d.options.roles.grace_ms = 1000;
   d.start();
   d.join(a);
   const NodeId fourth = id_of(d);

@@ -19,10 +19,11 @@ bool eventually(const std::function<bool()>& condition) {
   return true;
 }
 
-TestNode::TestNode() {
+// The directory is in memory: with ticks this short, one slow sync of a busy disk would depose a leader.
+TestNode::TestNode() : directory(TemporaryDirectory::Place::kMemory) {
   options.directory = directory.path() + "/dqlite-node";
   options.listen = "127.0.0.1:0";
-  options.tick_ms = 10;
+  options.tick_ms = 20;
   options.skipped_terms_below = 1;  // each election raises the term by one
   options.segment_bytes = 1 << 20;
 }
