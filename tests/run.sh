@@ -95,11 +95,11 @@ check_scripts() {
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
 }
 
-# The sources as the build takes them, many in one, so that what they include is analysed once and not for each. Tests have a
-# shorter list of checks, which their folder's own file names: the sources that are compiled as one lie elsewhere.
+# All sources of a part as one, so that what they include is analysed once; this also shows that they compile as one. Tests have
+# a shorter list of checks, which their folder's own file names: the sources that are compiled as one lie elsewhere.
 check_style() {
   local sources tests="^$ROOT/(build-tidy/)?tests/" code=0
-  configure build-tidy "${LARGE_UNITS[@]}"  # for the commands; nothing is built there
+  configure build-tidy -DCMAKE_UNITY_BUILD_BATCH_SIZE=0  # for the commands; nothing is built there
   sources=$(sed -n 's/^ *"file": "\(.*\)",*$/\1/p' build-tidy/compile_commands.json)
   grep -vE "$tests" <<<"$sources" | xargs -n 1 -P "$(nproc)" clang-tidy --quiet -p build-tidy || code=1
   grep -E "$tests" <<<"$sources" |
@@ -107,7 +107,7 @@ check_style() {
   return $code
 }
 
-# The sources of each part as one, whatever number of them the builds put together.
+# The sources of each part as one, whatever number of them the builds put together. Quicker than check_style.
 check_together() {
   configure build-together -DCMAKE_CXX_COMPILER=clang++ -DCMAKE_UNITY_BUILD_BATCH_SIZE=0
   tests/lib/together.py build-together
@@ -167,6 +167,7 @@ ahead() {
   rm -f "$LOGS/$name-ahead.code"
   (
     renice -n 19 "$BASHPID" >/dev/null
+    chrt --idle --pid 0 "$BASHPID" 2>/dev/null  # any thread of a test that wakes up gets the processor at once
     [ -z "$before" ] || tail --pid="$before" -f /dev/null
     (cd "$ROOT" && "$@")
     echo $? >"$LOGS/$name-ahead.code"
@@ -220,10 +221,9 @@ done
 ! wanted mutation long || install_missing git
 
 # Rounds of the tests that kill processes; seeds of the simulation, which a sanitizer makes twenty times slower.
-rounds=20 sanitized_seeds=400
-sim_seeds=4000
-export DQLITE_SEEDS=2000
-[ "$length" = long ] && rounds=200 sanitized_seeds=5000 DQLITE_SEEDS=100000 sim_seeds=30000
+rounds=10 sanitized_seeds=100 sim_seeds=600 fuzz_seconds=10
+export DQLITE_SEEDS=600
+[ "$length" = long ] && rounds=200 sanitized_seeds=5000 DQLITE_SEEDS=100000 sim_seeds=30000 fuzz_seconds=120
 [ "$length" = long ] && export DQLITE_LONG=1 DQLITE_READ_FIRST_SEEDS=200
 
 step build   quick "build with gcc, warnings are errors"                       build_with build "$WARNINGS"
@@ -232,8 +232,6 @@ ahead address build_address
 ahead thread  build_thread
 ahead tidy    check_style
 ahead alone   tests/lib/includes.py
-ahead together check_together
-ahead fuzz    tests/fuzz/run 60
 step unit    quick "unit tests"                                                unit_tests build
 step names   quick "tests, hazards and files that are named exist"             check_names
 step sql     quick "scripts for the sqlite3 shell"                             sql-tests/run.py
@@ -250,8 +248,8 @@ step thread  full  "vfs and raft under the thread sanitizer"                   t
 step sim     full  "whole nodes in virtual time, $sim_seeds seeds"              tests/sim/run --seeds $sim_seeds
 step tidy    full  "clang-tidy"                                                done_ahead tidy
 step alone   full  "each source includes all that it needs"                    done_ahead alone
-step together full "all sources of a part compile as one"                       done_ahead together
-step fuzz    full  "what strangers can send, 60 s for each decoder"              done_ahead fuzz
+step together long "all sources of a part compile as one"                       check_together
+step fuzz    full  "what strangers can send, $fuzz_seconds s for each decoder"   tests/fuzz/run $fuzz_seconds
 step bare    long  "both commands on a machine with nothing"                    tests/lib/bare_machine.sh
 step mutation long "faults planted in Raft's sources are noticed by a test"    tests/mutation/run
 

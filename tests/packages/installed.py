@@ -15,7 +15,7 @@ from processes import PYTHON, ScratchTest, free_port, wait_until
 HERE = pathlib.Path(__file__).resolve().parent
 PACKAGES = REPOSITORY / "build" / "test-packages"
 TOOLS = REPOSITORY / "build" / "package-tools" / "node_modules"
-NODE = TOOLS / ".bin" / "node"
+NODE = TOOLS / ".bin" / "node" if (TOOLS / "node").exists() else REPOSITORY / "build" / "javascript" / "node" / "bin" / "node"
 VERSION = re.search(r"project\(dqlite VERSION ([0-9.]+)", (REPOSITORY / "CMakeLists.txt").read_text())[1]
 WHEEL = PACKAGES / f"sqlite_quorum-{VERSION}-py3-none-manylinux_2_31_{platform.machine()}.whl"
 NPM_PACKAGE = PACKAGES / f"sqlite-quorum-{VERSION}.tgz"

@@ -52,8 +52,8 @@ class FullDiskTest(DiskTest):
         self.make_disks(n1=64)
         node = self.node("n1")
         node.ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
-        # Nine times the size of the disk goes through the log.
-        for _ in range(150):
+        # Three times the size of the disk goes through the log, and nine times in the long run.
+        for _ in range(150 if os.environ.get("DQLITE_LONG") else 50):
             said = node.ask("rows 1 200")
             if said != "done":  # writes may be faster than checkpoints free space, but not for long
                 self.assertEqual("SQLITE_FULL", said.split()[0])

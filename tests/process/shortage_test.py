@@ -155,7 +155,8 @@ resource.setrlimit(resource.RLIMIT_AS, (size + 100000, resource.RLIM_INFINITY))"
             self.open(node)
         self.assertEqual([], self.sql(first, "CREATE TABLE t(x)"))
         address = first.uri.partition("listen=")[2]
+        self.run_in(second, f"patient, node = node, connect({second.uri.replace('timeout=20000', 'timeout=2000')!r})")
         self.run_in(second, "limit = resource.getrlimit(resource.RLIMIT_NPROC); resource.setrlimit(resource.RLIMIT_NPROC, (1, limit[1]))")
         self.assertIn("(", self.sql(second, "SELECT dqlite_join('localhost:1')"))
-        self.run_in(second, "resource.setrlimit(resource.RLIMIT_NPROC, limit)")
+        self.run_in(second, "resource.setrlimit(resource.RLIMIT_NPROC, limit); node = patient")
         self.assertEqual([[address]], self.sql(second, f"SELECT dqlite_join('{address}')"))
