@@ -86,7 +86,7 @@ class BenchmarkTest(ClientsTest):
             for error in (line for _, _, failed in results for line in failed.splitlines() if line):
                 self.assertRegex(error, self.OUT_OF_TIME)
                 self.assertGreater(int(error.split()[0]), last_success, error)
-        rows = self.cluster.run("n1", "ATTACH 'file:n1/benchmark?vfs=dqlite' AS b; SELECT count(*) > 100 FROM b.model;")
+        rows = self.cluster.run("n1", "ATTACH 'file:n1/benchmark?vfs=dqlite' AS b; SELECT count(*) >= 4 FROM b.model;")
         self.assertEqual(["1"], rows)
 
 

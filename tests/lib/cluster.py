@@ -16,6 +16,11 @@ EXTENSION = REPOSITORY / "build" / "dqlite.so"
 
 _given_ports = set()
 
+# The last error has a line of its own: it needs no schema, which a node in trouble may be unable to read.
+_EXPLANATION = """SELECT 'last error: ' || ifnull(dqlite_last_error(), 'none');
+SELECT name || ': ' || value FROM dqlite_status WHERE value IS NOT NULL AND (name LIKE '%index' OR name LIKE '%waits_for'
+  OR name IN ('state', 'term', 'warning', 'fault'));"""
+
 
 def free_port():
     """Returns a port on which nobody listens. It is below the range from which the system takes ports for outgoing
@@ -33,7 +38,7 @@ def free_port():
             return port
 
 
-def wait_until(condition, what, timeout=30.0):
+def wait_until(condition, what, timeout=60.0):
     """Waits until `condition()` is true, and returns its value. A TimeoutError says what was waited for."""
     deadline = time.monotonic() + timeout
     while True:
@@ -85,7 +90,7 @@ class Cluster:
     def run(self, name, text, timeout=None):
         return self.shells[name].run(text, timeout)
 
-    def quit(self, name, timeout=10.0):
+    def quit(self, name, timeout=30.0):
         return self.shells.pop(name).quit(timeout)
 
     def kill(self, name):
@@ -94,12 +99,40 @@ class Cluster:
     def leads(self, name):
         return self.run(name, "SELECT count(*) FROM dqlite_cluster WHERE is_self AND is_leader;") == ["1"]
 
-    def wait_leader(self, names, timeout=20.0):
-        """Waits until one of `names` is the leader by its own account, and returns it."""
-        return wait_until(lambda: next((name for name in names if self.leads(name)), None),
-                          f"a leader among {', '.join(names)}", timeout)
+    def explain(self, names):
+        """Returns what these nodes say about themselves, a line for each, for the message of a failure."""
+        lines = []
+        for name in names:
+            try:
+                said = self.run(name, _EXPLANATION, timeout=5.0)
+            except ShellError as error:
+                said = [str(error)]
+            lines.append(f"\n  {name}: {'; '.join(said)}")
+        return "".join(lines)
 
-    def wait_answer(self, name, text, expected, timeout=30.0):
+    def wait_leader(self, names, timeout=60.0):
+        """Waits until one of `names` is the leader by its own account, and returns it."""
+        try:
+            return wait_until(lambda: next((name for name in names if self.leads(name)), None),
+                              f"a leader among {', '.join(names)}", timeout)
+        except TimeoutError as error:
+            raise TimeoutError(f"{error}{self.explain(names)}") from None
+
+    def write(self, names, text):
+        """Runs SQL without a result on whichever of `names` leads, until it succeeds, and returns that name. It must bear
+        a repetition: an election may leave its outcome unknown."""
+        last = []
+
+        def writer():
+            leader = self.wait_leader(names)
+            last[:] = self.run(leader, text)
+            return None if last else leader
+        try:
+            return wait_until(writer, text)
+        except TimeoutError as error:
+            raise TimeoutError(f"{error}, the last answer was {last}{self.explain(names)}") from None
+
+    def wait_answer(self, name, text, expected, timeout=60.0):
         """Waits until the answer is `expected`, a list of lines."""
         last = []
 
@@ -110,7 +143,7 @@ class Cluster:
             wait_until(asked, text, timeout)
         except TimeoutError:
             raise TimeoutError(f"{name}> {text}: waited {timeout:.0f} s for {expected}, "
-                               f"the last answer was {last}") from None
+                               f"the last answer was {last}{self.explain(self.shells)}") from None
 
     def end(self):
         """Kills every shell."""

@@ -19,6 +19,7 @@ class CrashTest(WritersTest):
         self.found("n1")
         for name in NAMES:
             self.begin(name)
+        self.wait_until_all_vote()
         self.wait_for_progress()
         for _ in range(int(os.environ.get("DQLITE_CRASH_ROUNDS", "20"))):
             victims = dice.sample(NAMES, dice.choice((1, 1, 1, 2, 3)))

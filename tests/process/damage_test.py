@@ -32,7 +32,7 @@ class DamageTest(ScratchTest):
             cluster.open(name, f"listen={cluster.address(name)}&join={cluster.address('n1')}")
         cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
         for row in range(ROWS):
-            cluster.run("n1", f"INSERT INTO t VALUES({row}, 'word {row}');")
+            cluster.write(cluster.shells, f"REPLACE INTO t VALUES({row}, 'word {row}');")
         cluster.wait_answer("n3", "SELECT count(*) FROM t;", [str(ROWS)])
         # The node is killed, so that its file has less than its log.
         cluster.kill("n3")
@@ -42,8 +42,7 @@ class DamageTest(ScratchTest):
                             "AND value IS NOT NULL;", ["0"])
         cluster.wait_answer("n3", "SELECT count(*) FROM t;", [str(ROWS)])
         self.assertTrue((segment.parent / ("damaged-" + segment.name)).exists())
-        leader = cluster.wait_leader(["n1", "n2", "n3"])
-        cluster.run(leader, "INSERT INTO t VALUES(1000, 'after the repair');")
+        cluster.write(cluster.shells, "REPLACE INTO t VALUES(1000, 'after the repair');")
         cluster.wait_answer("n3", "SELECT count(*) FROM t;", [str(ROWS + 1)])
         self.assertEqual(["ok"], cluster.run("n3", "PRAGMA integrity_check;"))
         for name in ("n3", "n2", "n1"):

@@ -358,8 +358,8 @@ class EndingTest(OneNode):
 
     def test_who_has_the_turn_goes_on_while_many_are_in_line(self):
         holder = self.client()
+        others = [self.client() for _ in range(60)]  # first, or the holder would be idle meanwhile
         holder.execute("BEGIN IMMEDIATE")
-        others = [self.client() for _ in range(60)]
         for x, other in enumerate(others):
             other.request(EXEC_SQL, number(0) + text(f"INSERT INTO t(x) VALUES({x})"))
         for _ in range(20):

@@ -8,17 +8,17 @@ NAMES = ("n1", "n2", "n3")
 SUMS = "SELECT count(*), sum(length(x)) FROM t;"
 # 40 fragments, and more pages than fit in memory.
 FILL = ("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 40) "
-        "INSERT INTO t SELECT i, randomblob(1000000) FROM n;")
+        "REPLACE INTO t SELECT i, randomblob(1000000) FROM n;")
 
 
 class LargeTest(ScratchTest):
     def setUp(self):
         super().setUp()
-        self.cluster = Cluster(self.directory)
+        self.cluster = Cluster(self.directory, timeout=100)
         self.addCleanup(self.cluster.end)
         for name in NAMES:
             join = "" if name == "n1" else f"&join={self.cluster.address('n1')}"
-            self.cluster.open(name, f"listen={self.cluster.address(name)}{join}")
+            self.cluster.open(name, f"listen={self.cluster.address(name)}&timeout=60s{join}")
             if name == "n1":
                 self.cluster.run("n1", "CREATE TABLE t(id INTEGER PRIMARY KEY, x); INSERT INTO t VALUES(1000, 'old');")
         self.wait_for_voters("n1")
@@ -29,14 +29,34 @@ class LargeTest(ScratchTest):
     def applied(self, name):
         return int(self.cluster.run(name, "SELECT value FROM dqlite_status WHERE name = 'applied_index';")[0])
 
-    def send_parts(self, leader, follower):
-        """Starts the COMMIT of a large transaction on `leader`, and returns when `follower` has some
-        of its fragments."""
+    def send_parts(self):
+        """Starts the COMMIT of a large transaction. Returns the leader and the followers, when the first of these has
+        some of its fragments."""
+        leader = self.cluster.wait_leader(NAMES)
+        follower, other = (name for name in NAMES if name != leader)
         self.cluster.run(leader, "BEGIN;")
         self.cluster.run(leader, FILL)
         before = self.applied(follower)
         self.cluster.shells[leader].send("COMMIT;")
         wait_until(lambda: self.applied(follower) >= before + 10, "some parts")
+        return leader, (follower, other)
+
+    def settled_sums(self, names):
+        """Returns SUMS when the fate of every transaction is known: a leader may write only then."""
+        sums, = self.cluster.run(self.cluster.write(names, "PRAGMA user_version = 1;"), SUMS)
+        self.assertIn(sums, ("1|3", "41|40000003"))  # the last entry may have been on its way
+        return sums
+
+    def kill_leader_between_parts(self):
+        """Returns the killed node and the others; None, with all as before, if the kill came after the last entry."""
+        killed, others = self.send_parts()
+        self.cluster.kill(killed)
+        if self.settled_sums(others) == "1|3":
+            return killed, others
+        self.cluster.write(others, "DELETE FROM t WHERE id < 1000;")
+        self.cluster.reopen(killed)
+        self.check_equal("1|3")
+        return None
 
     def check_equal(self, expected):
         for name in NAMES:
@@ -48,32 +68,26 @@ class LargeTest(ScratchTest):
         self.assertEqual(1, len(digests))
 
     def test_A3_a_leader_that_is_killed_between_parts_leaves_no_trace_of_them(self):
-        self.send_parts("n1", "n2")
-        self.cluster.kill("n1")
-        leader = self.cluster.wait_leader(("n2", "n3"))
-        self.assertEqual(["1|3"], self.cluster.run(leader, SUMS))
-        self.cluster.run(leader, "UPDATE t SET x = 'new row';")
-        self.cluster.reopen("n1")
+        killed, others = wait_until(self.kill_leader_between_parts, "a kill between parts")
+        leader = self.cluster.write(others, "UPDATE t SET x = 'new row';")
+        self.cluster.reopen(killed)
         self.wait_for_voters(leader)
         self.check_equal("1|7")
         # The lost transaction does not block the next one.
-        self.assertEqual([], self.cluster.run(leader, FILL))
+        self.cluster.write(NAMES, FILL)
         self.check_equal("41|40000007")
 
     def test_A3_a_follower_that_is_killed_between_parts_gets_all_of_them_again(self):
-        self.send_parts("n1", "n2")
-        self.cluster.kill("n2")
-        self.cluster.reopen("n2")
-        self.assertEqual([], self.cluster.shells["n1"].answer())
+        leader, (follower, _) = self.send_parts()
+        self.cluster.kill(follower)
+        self.cluster.reopen(follower)
+        self.assertEqual([], self.cluster.shells[leader].answer())
         self.check_equal("41|40000003")
 
     def test_A3_all_nodes_are_killed_between_parts(self):
-        self.send_parts("n1", "n3")
+        self.send_parts()
         for name in NAMES:
             self.cluster.kill(name)
         for name in NAMES:
             self.cluster.reopen(name)
-        leader = self.cluster.wait_leader(NAMES)
-        rows = self.cluster.run(leader, SUMS)
-        self.assertIn(rows, (["1|3"], ["41|40000003"]))  # the last entry may have been on its way
-        self.check_equal(rows[0])
+        self.check_equal(self.settled_sums(NAMES))

@@ -48,7 +48,8 @@ for line in sys.stdin:
         self.wait_voters(4)
 
     def transfer(self, name):
-        self.assertEqual(f"answer {self.address(name)}", self.ask(f"SELECT dqlite_transfer('{self.address(name)}')"))
+        """A transfer is given up if its target has not taken over within an election time-out."""
+        wait_until(lambda: self.ask(f"SELECT dqlite_transfer('{self.address(name)}')") == f"answer {self.address(name)}", f"{name} to lead")
 
 
 class MembersTest(Members):

@@ -176,6 +176,7 @@ class PipelineTest(ScratchTest):
         for name in NAMES[1:]:
             self.begin(name)
         for name in NAMES:
+            wait_until(lambda: self.nodes[name].ask("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == ["3"], "all to vote")
             self.nodes[name].tell("go")
         troubles = []
         for _ in range(max(1, int(os.environ.get("DQLITE_CRASH_ROUNDS", "20")) // 10)):

@@ -69,6 +69,10 @@ class Worker:
         self.tell("report")
         return json.loads(self.wait_for("report"))
 
+    def voters(self):
+        self.tell("voters")
+        return int(self.wait_for("voters"))
+
     def kill(self):
         self._process.kill()
         self._process.wait()
@@ -84,7 +88,7 @@ class Worker:
         finally:
             self._process.send_signal(signal.SIGCONT)
 
-    def quit(self, timeout=10.0):
+    def quit(self, timeout=30.0):
         self.tell("quit")
         code = self._process.wait(timeout)
         self._reader.join()
@@ -190,6 +194,10 @@ class WritersTest(ScratchTest):
         self.all_workers.append(worker)
         worker.wait_for("up")
         worker.tell("go")
+
+    def wait_until_all_vote(self):
+        """Members get their votes some time after they have joined. Before, the cluster stops with its founder."""
+        wait_until(lambda: all(worker.voters() == len(self.workers) for worker in self.workers.values()), "all to vote")
 
     def acknowledged(self):
         return sum(len(worker.acknowledged) for worker in self.all_workers)

@@ -17,10 +17,10 @@ class RecoverTest(ScratchTest):
 
     def begin_three(self):
         cluster = self.cluster
-        cluster.open("n1", f"listen={cluster.address('n1')}&timeout=2000")
+        cluster.open("n1", f"listen={cluster.address('n1')}")
         cluster.run("n1", "CREATE TABLE t(id INTEGER PRIMARY KEY, word TEXT);")
         for name in ("n2", "n3"):
-            cluster.open(name, f"listen={cluster.address(name)}&join={cluster.address('n1')}&timeout=2000")
+            cluster.open(name, f"listen={cluster.address(name)}&join={cluster.address('n1')}")
         cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
 
     def status(self, node, name):
@@ -30,10 +30,10 @@ class RecoverTest(ScratchTest):
         cluster = self.cluster
         self.begin_three()
         for row in range(ROWS):
-            self.assertEqual([], cluster.run("n1", f"INSERT INTO t VALUES({row}, 'word {row}');"))
+            leader = cluster.write(cluster.shells, f"REPLACE INTO t VALUES({row}, 'word {row}');")
         # n3 must have the entries, but need not know that they are committed.
-        cluster.wait_answer("n3", "SELECT value FROM dqlite_status WHERE name = 'last_index';",
-                            self.status("n1", "last_index"))
+        last, = self.status(leader, "last_index")
+        cluster.wait_answer("n3", f"SELECT value >= {last} FROM dqlite_status WHERE name = 'last_index';", ["1"])
         cluster.kill("n1")
         cluster.kill("n2")
         before = self.status("n3", "cluster_id")
@@ -45,7 +45,7 @@ class RecoverTest(ScratchTest):
         # A new node can join. An old one is refused until its directory is empty.
         cluster.open("n4", f"listen={cluster.address('n4')}&join={cluster.address('n3')}")
         cluster.wait_answer("n4", "SELECT count(*) FROM t WHERE id = 1000;", ["1"])
-        cluster.reopen("n2")
+        cluster.open("n2", "timeout=1000")  # its first read waits this long for a leader
         cluster.wait_answer("n2", "SELECT count(*) FROM dqlite_cluster WHERE problem LIKE "
                             "'%was made a new cluster of its own%empty its directory%';", ["1"])
         cluster.quit("n2")
@@ -57,8 +57,7 @@ class RecoverTest(ScratchTest):
         # The cluster has three voters again, so one of them may fail.
         cluster.wait_answer("n3", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
         cluster.kill("n3")
-        leader = cluster.wait_leader(["n2", "n4"])
-        self.assertEqual([], cluster.run(leader, "INSERT INTO t VALUES(3000, 'without n3');"))
+        cluster.write(["n2", "n4"], "REPLACE INTO t VALUES(3000, 'without n3');")
 
     def test_a_survivor_killed_right_after_the_decision_is_the_new_cluster(self):
         cluster = self.cluster

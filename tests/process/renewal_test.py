@@ -15,7 +15,7 @@ class RenewalTest(ScratchTest):
         super().setUp()
         self.cluster = cluster = Cluster(self.directory)
         self.addCleanup(cluster.end)
-        cluster.open("n1", f"listen={cluster.address('n1')}")
+        cluster.open("n1", f"listen={cluster.address('n1')}&timeout=20s")
         cluster.run("n1", "CREATE TABLE t(id INTEGER PRIMARY KEY, x); "
                     "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < "
                     f"{ROWS}) INSERT INTO t SELECT i, randomblob(3000) FROM n;")
@@ -34,13 +34,13 @@ class RenewalTest(ScratchTest):
                     file.seek(4096 * page + 300)
                     file.write(b"rot")
             # After this checkpoint no node has the old pages any more.
-            cluster.run("n1", "UPDATE t SET x = randomblob(3000); SELECT dqlite_checkpoint();")
+            cluster.run(cluster.write(["n1", "n2"], "UPDATE t SET x = randomblob(3000);"), "SELECT dqlite_checkpoint();")
             cluster.wait_answer("n2", "SELECT count(*) FROM dqlite_status WHERE name = 'wal_frames' AND value = 0;", ["1"])
         finally:
             cluster.shells[name].go_on()
 
     def check_equal(self, name):
-        newest = self.cluster.run("n1", "SELECT sum(length(x)), max(hex(substr(x, 1, 8))) FROM t;")
+        newest = self.cluster.run(self.cluster.wait_leader(self.cluster.shells), "SELECT sum(length(x)), max(hex(substr(x, 1, 8))) FROM t;")
         self.cluster.wait_answer(name, "SELECT sum(length(x)), max(hex(substr(x, 1, 8))) FROM t;", newest)
         self.cluster.wait_answer(name, "SELECT count(*) FROM dqlite_status WHERE name IN ('warning', 'fault') "
                                  "AND value IS NOT NULL;", ["0"])
@@ -51,7 +51,7 @@ class RenewalTest(ScratchTest):
     def test_a_follower_gets_its_copy_anew_by_itself(self):
         self.rot_under_a_change("n3")
         self.check_equal("n3")
-        self.cluster.run("n1", "DELETE FROM t WHERE id % 2;")
+        self.cluster.write(self.cluster.shells, "DELETE FROM t WHERE id % 2;")
         self.check_equal("n3")
 
     def check_all(self, names, row):
@@ -64,13 +64,6 @@ class RenewalTest(ScratchTest):
             wait_until(lambda: self.stock(f"{name}/app.db", f"SELECT count(*) FROM t WHERE id = {row}") == ["1"],
                        f"the file of {name}")
         self.assertEqual(["ok|3"], self.cluster.run(names[0], "SELECT result, count(*) FROM dqlite_verify GROUP BY 1;"))
-
-    def write(self, names, row):
-        """Writes a row on whichever node leads."""
-        def is_written():
-            leader = self.cluster.wait_leader(names)
-            return not self.cluster.run(leader, f"INSERT OR REPLACE INTO t VALUES({row}, 'later');")
-        wait_until(is_written, "a commit")
 
     def test_a_file_that_others_write_over_is_got_anew_on_a_follower_and_on_the_leader(self):
         names = ["n1", "n2", "n3"]
@@ -85,7 +78,7 @@ class RenewalTest(ScratchTest):
             # After this no node has the overwritten pages any more.
             for _ in range(2):
                 row += 1
-                self.write(names, row)
+                self.cluster.write(names, f"REPLACE INTO t VALUES({row}, 'later');")
                 self.cluster.run(self.cluster.wait_leader(names), "UPDATE t SET x = randomblob(3000) WHERE id < 500; "
                                  "SELECT dqlite_checkpoint();")
             self.check_all(names, row)

@@ -26,6 +26,7 @@ class SetBackTest(WritersTest):
         self.found("n1")
         for name in ("n1", "n2", "n3"):
             self.begin(name)
+        self.wait_until_all_vote()
         self.wait_for_progress()
         for name in NAMES:
             rows = self.check()

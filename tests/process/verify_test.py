@@ -51,10 +51,19 @@ print(indexes == sorted(indexes), indexes[0] < indexes[-1])
         self.addCleanup(lambda: self.writer.send_signal(signal.SIGCONT))
         said = self.other("""
 os.kill(int(sys.argv[3]), 19)  # SIGSTOP
-threading.Timer(0.3, node.interrupt).start()
+tasks = f"/proc/{sys.argv[3]}/task"
+def runs(task):
+    try: return "(stopped)" not in open(f"{tasks}/{task}/status").read()
+    except OSError: return False
+while any(map(runs, os.listdir(tasks))): time.sleep(0.01)
+ended = threading.Event()
+def interrupt():  # again and again: before the statement has begun it has no effect
+    while not ended.wait(0.3): node.interrupt()
+threading.Thread(target=interrupt).start()
 begin = time.monotonic()
 try: node.execute("SELECT * FROM dqlite_verify").fetchall()
 except sqlite3.OperationalError as error: print(error.sqlite_errorname)
+ended.set()
 print(time.monotonic() - begin < 25)
 os.kill(int(sys.argv[3]), 18)
 """)

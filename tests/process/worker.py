@@ -12,8 +12,8 @@ process prints one line for each event:
 If the outcome is unknown, the thread finds it out in the documented way before it goes on: on the leader it runs BEGIN
 IMMEDIATE, looks for the id, writes it if it is missing, and commits.
 
-Commands on standard input: `report` stops the writers and answers `report JSON`, `go` lets them write again, and
-`quit` ends the process in an orderly way.
+Commands on standard input: `report` stops the writers and answers `report JSON`, `go` lets them write again,
+`voters` answers `voters NUMBER`, and `quit` ends the process in an orderly way.
 """
 
 import hashlib
@@ -123,6 +123,9 @@ def main():
             for event in idle:
                 event.wait()
             report(connection)
+        elif command == "voters":
+            count, = connection.execute("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'").fetchone()
+            say(f"voters {count}")
         elif command == "quit":
             return
 
