@@ -10,6 +10,7 @@
 
 #include "extension/cluster_table.h"
 #include "extension/connection_node.h"
+#include "extension/fork_handlers.h"
 #include "extension/gateway/remote_functions.h"
 #include "extension/host_sqlite.h"
 #include "extension/node_registry.h"
@@ -117,6 +118,7 @@ int load(sqlite3* handle, char** message, const sqlite3_api_routines* api) {
     if (message != nullptr) *message = api->mprintf("dqlite needs virtual tables, and %s", reason.c_str());
     return SQLITE_ERROR;
   }
+  install_fork_handlers();
   if (int rc = vfs::register_vfs(node_registry()); rc != SQLITE_OK) {
     return failed(message, "the VFS cannot be registered", rc);
   }

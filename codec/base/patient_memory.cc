@@ -5,6 +5,8 @@
 #include <new>
 #include <thread>
 
+#include "codec/base/fork.h"
+
 namespace dqlite::base {
 
 namespace {
@@ -39,6 +41,7 @@ void have_thread_data() {
 }
 
 void wait_for_memory() {
+  const NoFork no_fork;  // the static has a lock
   static const bool is_installed = [] {
     handler_before = std::set_new_handler(find_memory);
     return true;

@@ -51,13 +51,12 @@ class TestProvider : public NodeProvider {
 
   Result<OpenedNode> open(const OpenRequest& request, bool create) override;
   NodeAccess* find(const std::string& directory) override;
-  bool forked() override { return forked_; }
+  bool forked() override { return false; }
 
   void add(TestNode* node);
   void remove(TestNode* node);
   // Gives connections to files of `directory` this node, as another process would have it; null ends that.
   void set_guest(const std::string& directory, NodeAccess* guest);
-  void pretend_fork(bool forked) { forked_ = forked; }
   // Makes the next open fail as if the system could start no thread.
   void refuse_thread() { refuses_thread_ = true; }
 
@@ -67,7 +66,6 @@ class TestProvider : public NodeProvider {
   std::mutex mutex_;
   std::map<std::string, NodeAccess*> guests_;
   std::vector<TestNode*> nodes_;
-  bool forked_ = false;
   std::atomic<bool> refuses_thread_{false};
 };
 

@@ -3,12 +3,13 @@
 #include <algorithm>
 #include <new>
 
+#include "codec/base/fork.h"
+
 namespace dqlite::vfs {
 
 PageCache& PageCache::shared() {
-  // Leaked on purpose: databases may be read while the host's static objects are destroyed.
-  static PageCache& instance = *new PageCache;
-  return instance;
+  static constinit base::ProcessLocal<PageCache> instance;
+  return instance.get();
 }
 
 bool PageCache::read(uint64_t file, uint32_t page_number, uint64_t hash, std::span<uint8_t> out) {

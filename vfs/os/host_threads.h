@@ -60,12 +60,21 @@ class HostThreads {
     if (trials_.load() > 0) trials_--;
   }
 
+  // Called in a forked child, on its only thread.
+  static void reset_after_fork() {
+    threads_known = is_known ? 1 : 0;
+    threads_in_line = 0;
+  }
+
   static constexpr int kTrials = 3;
   static constexpr std::chrono::milliseconds kTrial{10};
 
  private:
   struct Known {
-    Known() { threads_known++; }
+    Known() {
+      threads_known++;
+      is_known = true;
+    }
     ~Known() { threads_known--; }
     Known(const Known&) = delete;
     Known& operator=(const Known&) = delete;
@@ -74,6 +83,7 @@ class HostThreads {
   // Counted for the whole process: a thread that waits at another node cannot help here either.
   static inline std::atomic<int> threads_known{0};
   static inline std::atomic<int> threads_in_line{0};
+  static inline thread_local bool is_known = false;
 
   std::atomic<bool> go_on_{false};
   alignas(64) std::atomic<int> waiting_{0};  // on another cache line than what every call reads

@@ -13,6 +13,7 @@
 #include <system_error>
 
 #include "codec/base/descriptors.h"
+#include "codec/base/fork.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "vfs/os/files.h"
@@ -23,10 +24,7 @@ namespace {
 constexpr mode_t kMode = 0644;  // SQLite's for a new database; the umask applies
 
 // Leaked on purpose: files may be closed after the static destructors have run.
-base::Descriptors& open_files() {
-  static auto* files = new base::Descriptors;
-  return *files;
-}
+base::Descriptors& open_files = *new base::Descriptors;
 
 Status failed_call(const char* call, const std::string& path, int error) {
   return {base::code_of(error), std::string(call) + " of " + path +
@@ -83,7 +81,7 @@ class PosixFile : public DataFile {
   // `is_database`: the file may be unlinked while it is open, and vfs/file/database_file_place.cc restores
   // its name.
   PosixFile(std::string path, int descriptor, bool is_database = false)
-      : path_(std::move(path)), is_database_(is_database), slot_(open_files().add(descriptor)) {}
+      : path_(std::move(path)), is_database_(is_database), slot_(open_files.add(descriptor)) {}
 
   ~PosixFile() override {
     const int opened = descriptor();
@@ -221,6 +219,7 @@ class PosixFiles : public Files {
     if (::stat(path.c_str(), &info) == 0) {
       if (auto known = find(info)) return std::shared_ptr<DataFile>(known);
     }
+    const base::NoFork no_fork;  // a child with this descriptor would keep its locks alive
     const int descriptor = create ? open_or_create(path, 0) : base::open_file(path, O_RDWR);
     if (descriptor < 0) return failed_open(path, errno);
     auto opened = std::make_shared<PosixFile>(path, descriptor, true);
@@ -321,7 +320,7 @@ class PosixFiles : public Files {
   }
 
   void close_after_fork() override {
-    open_files().close_all();
+    open_files.close_all();
     base::close_node_files_after_fork();
   }
 
@@ -361,30 +360,34 @@ class PosixFiles : public Files {
   }
 
   std::shared_ptr<PosixFile> find(const struct stat& info) {
-    std::lock_guard<std::mutex> guard(mutex_);
-    auto known = databases_.find(Key(info.st_dev, info.st_ino));
-    return known == databases_.end() || known->second->is_the_parents() ? nullptr : known->second;
+    Inodes& inodes = inodes_.get();
+    std::lock_guard<std::mutex> guard(inodes.mutex);
+    auto known = inodes.databases.find(Key(info.st_dev, info.st_ino));
+    return known == inodes.databases.end() ? nullptr : known->second;
   }
 
   // Keeps the first descriptor of an inode, if two threads opened it at once; the other one stays open
-  // unused. In a forked child an inherited entry, which is closed, gives way to the new one, so that the
-  // child can open nodes of its own.
+  // unused.
   std::shared_ptr<DataFile> remember(const struct stat& info, std::shared_ptr<PosixFile> opened) {
-    std::lock_guard<std::mutex> guard(mutex_);
-    auto [known, is_new] = databases_.emplace(Key(info.st_dev, info.st_ino), opened);
-    if (!is_new && known->second->is_the_parents()) std::swap(known->second, opened);
-    if (!is_new) unused_.push_back(std::move(opened));
+    Inodes& inodes = inodes_.get();
+    std::lock_guard<std::mutex> guard(inodes.mutex);
+    auto [known, is_new] = inodes.databases.emplace(Key(info.st_dev, info.st_ino), opened);
+    if (!is_new) inodes.unused.push_back(std::move(opened));
     return known->second;
   }
 
   void keep_for_ever(std::shared_ptr<PosixFile> opened) {
-    std::lock_guard<std::mutex> guard(mutex_);
-    unused_.push_back(std::move(opened));
+    Inodes& inodes = inodes_.get();
+    std::lock_guard<std::mutex> guard(inodes.mutex);
+    inodes.unused.push_back(std::move(opened));
   }
 
-  std::mutex mutex_;  // guards databases_ and unused_; no system call is made under it
-  std::map<Key, std::shared_ptr<PosixFile>> databases_;
-  std::vector<std::shared_ptr<PosixFile>> unused_;
+  struct Inodes {
+    std::mutex mutex;  // guards the others; no system call is made under it
+    std::map<Key, std::shared_ptr<PosixFile>> databases;
+    std::vector<std::shared_ptr<PosixFile>> unused;
+  };
+  base::ProcessLocal<Inodes> inodes_;  // a forked child needs descriptors of its own, for locks of its own
 };
 
 }  // namespace

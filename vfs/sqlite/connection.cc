@@ -25,19 +25,24 @@ constexpr sqlite3_int64 kSizeWithoutState = 2 * codec::kMaxPageSize;
 
 }  // namespace
 
-Connection::Connection(DatabaseAccess access, const ConnectionOptions& options)
+Connection::Connection(DatabaseAccess access, const ConnectionOptions& options, OpenRequest request)
     : node_(access.node),
       state_(std::move(access.state)),
       writer_(access.write),
       options_(options),
       last_thread_(std::this_thread::get_id()),
-      pending_(node_->frame_list()) {
+      pending_(node_->frame_list()),
+      request_(std::move(request)) {
   ConnectionRegistry::add(this);
 }
 
 Connection::~Connection() {
   ConnectionRegistry::remove(this);
-  writer_->release(this);
+  if (is_inherited()) {
+    leak_inherited();
+  } else {
+    writer_->release(this);
+  }
 }
 
 // The end of an operation that begins now and may take the time-out of the URI.
@@ -229,7 +234,7 @@ int Connection::shm_map(int region, int, int, void volatile** out) {
 }
 
 int Connection::shm_unmap() {
-  if (read_held_) unlock_read();
+  if (read_held_ && !is_inherited()) unlock_read();
   index_.release();
   is_mapped_ = false;
   return SQLITE_OK;
@@ -253,6 +258,16 @@ int Connection::shm_lock(int offset, int count, int flags) {
     return lock ? lock_checkpoint() : unlock_checkpoint();
   // Refused: sqlite3_snapshot_open, which shares the checkpoint lock [V-D11], and WAL recovery.
   return lock ? SQLITE_BUSY : SQLITE_OK;
+}
+
+// Follows SQLite to the end of the parent's transaction. Under WRITE, SQLite may exchange its read lock for
+// another one [V-D8], and needs one to roll back.
+bool Connection::shm_lock_inherited(int offset, int flags) {
+  const bool lock = (flags & SQLITE_SHM_LOCK) != 0;
+  if (lock && write_.phase != WritePhase::kOpen) return false;
+  if (offset >= kFirstReadLock && (flags & SQLITE_SHM_SHARED) != 0) read_held_ = lock;
+  if (offset == kWriteLock && !lock) write_.phase = WritePhase::kNone;
+  return true;
 }
 
 }  // namespace dqlite::vfs

@@ -33,6 +33,7 @@
 #include "vfs/database/read_first.h"
 #include "vfs/pages/frame_list.h"
 #include "vfs/pages/wal_index.h"
+#include "vfs/sqlite/open_request.h"
 #include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::vfs {
@@ -46,7 +47,7 @@ struct ConnectionOptions {
 
 class Connection {
  public:
-  Connection(DatabaseAccess access, const ConnectionOptions& options);
+  Connection(DatabaseAccess access, const ConnectionOptions& options, OpenRequest request);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -102,6 +103,20 @@ class Connection {
   void write_on_leader_only() { borrows_ = false; }
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
   [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
+
+  // --- in a forked child (connection_fork.cc) ---
+  // Called by the child's fork handler. Until `reopen`, locks may be released and the connection closed, and
+  // nothing may be called that needs the node.
+  void inherit() { is_inherited_ = true; }
+  static void reset_thread_after_fork();
+  // Any thread may call these two.
+  [[nodiscard]] bool is_inherited() const { return is_inherited_.load(std::memory_order_relaxed); }
+  [[nodiscard]] const OpenRequest& request() const { return request_; }
+  // kRefused, with what to do, while a transaction of the parent is open.
+  [[nodiscard]] Status check_reopen() const;
+  void reopen(DatabaseAccess access);
+  // Answers xShmLock if that needs no node; false otherwise.
+  bool shm_lock_inherited(int offset, int flags);
 
  private:
   // A transaction that reads first does not wait for a writer that has had the turn for so long: the writer's
@@ -208,6 +223,9 @@ class Connection {
   int fail(int code, const std::string& sentence);
   int read_page(const DatabaseView& view, std::span<uint8_t> out, sqlite3_int64 offset, size_t& done);
   int read_file(const DatabaseView& view, uint32_t page_number, size_t within, std::span<uint8_t> out);
+
+  // connection_fork.cc
+  void leak_inherited();
 
   // connection_read.cc: which state SQLite sees
   int lock_read();
@@ -322,6 +340,7 @@ class Connection {
   std::unique_ptr<StateAccess> state_;
   WriteAccess* writer_;
   bool borrows_ = true;  // the write turn from the leader, on a follower
+  std::atomic<bool> is_inherited_{false};
   const ConnectionOptions options_;
   std::atomic<sqlite3**> handle_{nullptr};    // from SQLITE_FCNTL_PDB; SQLite may change what it points to
   std::atomic<std::thread::id> last_thread_;  // that took or released a lock
@@ -338,6 +357,7 @@ class Connection {
   FrameList pending_;               // frames of the open write transaction
   uint32_t pending_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
   CheckpointState checkpoint_;
+  const OpenRequest request_;  // with which a forked child opens the database again
 };
 
 }  // namespace dqlite::vfs

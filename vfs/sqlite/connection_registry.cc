@@ -14,14 +14,11 @@ namespace {
 
 struct Registry {
   std::mutex mutex;
-  std::vector<Connection*> connections;
+  std::vector<Connection*> list;
 };
 
 // The registry is leaked on purpose: connections may be closed while the host's static objects are destroyed.
-Registry& registry() {
-  static Registry& instance = *new Registry;
-  return instance;
-}
+Registry& all_connections = *new Registry;
 
 bool runs_attach(sqlite3* handle) {
   for (sqlite3_stmt* statement = next_running(handle); statement != nullptr;
@@ -65,27 +62,37 @@ std::string first_word(const char* sql) {
 }
 
 void ConnectionRegistry::add(Connection* connection) {
-  std::lock_guard lock(registry().mutex);
-  registry().connections.push_back(connection);
+  std::lock_guard lock(all_connections.mutex);
+  all_connections.list.push_back(connection);
 }
 
 void ConnectionRegistry::remove(Connection* connection) {
-  std::lock_guard lock(registry().mutex);
-  std::erase(registry().connections, connection);
+  std::lock_guard lock(all_connections.mutex);
+  std::erase(all_connections.list, connection);
 }
 
-std::vector<Connection*> ConnectionRegistry::of(sqlite3* handle) {
+std::vector<Connection*> ConnectionRegistry::of(sqlite3* handle, bool inherited) {
   std::vector<Connection*> found;
-  std::lock_guard lock(registry().mutex);
-  for (Connection* connection : registry().connections) {
-    if (connection->handle() == handle) found.push_back(connection);
+  std::lock_guard lock(all_connections.mutex);
+  for (Connection* connection : all_connections.list) {
+    if (connection->handle() == handle && connection->is_inherited() == inherited)
+      found.push_back(connection);
   }
   return found;
 }
 
+bool ConnectionRegistry::has_inherited(const Path& path) {
+  std::lock_guard lock(all_connections.mutex);
+  return std::any_of(
+      all_connections.list.begin(), all_connections.list.end(), [&](const Connection* connection) {
+        const Path& own = connection->request().path;
+        return connection->is_inherited() && own.name == path.name && own.directory == path.directory;
+      });
+}
+
 bool ConnectionRegistry::inside_attach() {
-  std::lock_guard lock(registry().mutex);
-  for (Connection* connection : registry().connections) {
+  std::lock_guard lock(all_connections.mutex);
+  for (Connection* connection : all_connections.list) {
     sqlite3* handle = connection->handle();
     if (handle == nullptr) continue;
     // If SQLite was built without mutexes, sqlite3_db_mutex returns an invalid address.
@@ -103,6 +110,20 @@ bool ConnectionRegistry::inside_attach() {
     if (attaching) return true;
   }
   return false;
+}
+
+void ConnectionRegistry::before_fork() {
+  all_connections.mutex.lock();
+}
+
+void ConnectionRegistry::after_fork_in_parent() {
+  all_connections.mutex.unlock();
+}
+
+void ConnectionRegistry::after_fork_in_child() {
+  for (Connection* connection : all_connections.list) connection->inherit();
+  all_connections.mutex.unlock();
+  Connection::reset_thread_after_fork();
 }
 
 }  // namespace dqlite::vfs

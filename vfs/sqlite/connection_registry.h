@@ -12,6 +12,7 @@
 namespace dqlite::vfs {
 
 class Connection;
+struct Path;
 
 // Returns the running statement of a handle that comes after `statement`; null if there is none. Without
 // `statement`, the first one.
@@ -24,11 +25,19 @@ class ConnectionRegistry {
  public:
   static void add(Connection* connection);
   static void remove(Connection* connection);
-  // Returns the connections of one handle: to its main database and to attached ones.
-  static std::vector<Connection*> of(sqlite3* handle);
+  // Returns the connections of one handle: to its main database and to attached ones, in the order of
+  // their opening. `inherited`: those that a forked child has not reopened yet, instead of the others.
+  static std::vector<Connection*> of(sqlite3* handle, bool inherited = false);
+  // True if a connection to that file is inherited.
+  static bool has_inherited(const Path& path);
   // True if the calling thread is inside an ATTACH or VACUUM of a handle that has a replicated database.
   // SQLite opens the new file with the main database's VFS (attach.c), although nobody asked for that [V-C1].
   static bool inside_attach();
+
+  // The mutex is held over a fork, since the child needs the list: all connections become inherited ones.
+  static void before_fork();
+  static void after_fork_in_parent();
+  static void after_fork_in_child();
 };
 
 }  // namespace dqlite::vfs

@@ -5,6 +5,7 @@
 #include <mutex>
 #include <new>
 
+#include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "vfs/sqlite/connection_registry.h"
 
@@ -41,11 +42,9 @@ bool is_new_run(sqlite3* connection) {
   return is_new;
 }
 
-// The errors are leaked on purpose: threads of the host may still fail while its static objects are
-// destroyed.
 Errors& errors() {
-  static Errors& instance = *new Errors;
-  return instance;
+  static constinit base::ProcessLocal<Errors> instance;
+  return instance.get();
 }
 
 }  // namespace
@@ -74,8 +73,12 @@ std::string last_error(sqlite3* connection) {
 }
 
 void forget_errors(sqlite3* connection) {
-  std::lock_guard lock(errors().mutex);
-  errors().by_connection.erase(connection);
+  try {
+    std::lock_guard lock(errors().mutex);
+    errors().by_connection.erase(connection);
+  } catch (const std::bad_alloc&) {
+    // This process has kept no error yet.
+  }
 }
 
 void pass_on_log_lines() {

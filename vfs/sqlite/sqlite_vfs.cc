@@ -7,6 +7,7 @@
 #include <string>
 #include <system_error>
 
+#include "codec/base/fork.h"
 #include "codec/base/patient_memory.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/environment.h"
@@ -46,28 +47,30 @@ int guarded(Function&& function) noexcept {
   }
 }
 
-// True in a forked child, with an error for the application. Each call that can wait for the node's threads
-// asks this first: a child has none of them.
-bool unusable_after_fork(sqlite3_file* file) {
-  if (!node_provider->forked()) return false;
-  report_error(connection(file).handle(), SQLITE_MISUSE,
-               "this connection was opened before fork(): the child has no node; open a connection of its "
-               "own to another directory, or fork before the first open");
-  return true;
+[[gnu::cold]] bool reopen_or_report(sqlite3* handle) {
+  return guarded([&] {
+           const Status status = reopen_inherited(handle);
+           if (!status) report_error(handle, SQLITE_IOERR, status.sentence());
+           return status ? SQLITE_OK : SQLITE_IOERR;
+         }) == SQLITE_OK;
+}
+
+// Each call that needs the node asks this first, so that a connection which a forked child has inherited is
+// opened again. False, with a sentence for the application, if it cannot be.
+bool reach_node(sqlite3_file* file) {
+  return !connection(file).is_inherited() || reopen_or_report(connection(file).handle());
 }
 
 // --- the main file ---
 
 int main_close(sqlite3_file* file) {
-  // The connection is leaked in a forked child: one of its mutexes may be locked by a thread that does not
-  // exist there.
-  if (!node_provider->forked()) delete &connection(file);
+  delete &connection(file);
   reinterpret_cast<ConnectionFile*>(file)->connection = nullptr;
   return SQLITE_OK;
 }
 
 int main_read(sqlite3_file* file, void* out, int amount, sqlite3_int64 offset) {
-  if (unusable_after_fork(file)) return SQLITE_IOERR_READ;
+  if (!reach_node(file)) return SQLITE_IOERR_READ;
   return guarded([&] { return connection(file).read(out, amount, offset); });
 }
 
@@ -86,13 +89,14 @@ int main_sync(sqlite3_file*, int) {
 }
 
 int main_file_size(sqlite3_file* file, sqlite3_int64* size) {
-  if (unusable_after_fork(file)) return SQLITE_IOERR_FSTAT;
+  if (!reach_node(file)) return SQLITE_IOERR_FSTAT;
   return guarded([&] { return connection(file).file_size(size); });
 }
 
-// The locks of rollback mode do nothing here, except EXCLUSIVE.
+// The locks of rollback mode do nothing here, except EXCLUSIVE. After SHARED, SQLite asks for the WAL by
+// its name, which the node must know.
 int main_lock(sqlite3_file* file, int level) {
-  if (level < SQLITE_LOCK_EXCLUSIVE) return SQLITE_OK;
+  if (level < SQLITE_LOCK_EXCLUSIVE) return reach_node(file) ? SQLITE_OK : SQLITE_IOERR_LOCK;
   return guarded([&] { return connection(file).refuse_exclusive(); });
 }
 
@@ -106,7 +110,7 @@ int main_check_reserved_lock(sqlite3_file*, int* result) {
 }
 
 int main_file_control(sqlite3_file* file, int operation, void* argument) {
-  if (operation == SQLITE_FCNTL_COMMIT_PHASETWO && unusable_after_fork(file)) return kNodeFailed;
+  if (operation == SQLITE_FCNTL_COMMIT_PHASETWO && !reach_node(file)) return SQLITE_IOERR_WRITE;
   return guarded([&] { return connection(file).file_control(operation, argument); });
 }
 
@@ -120,12 +124,15 @@ int device_characteristics(sqlite3_file*) {
 }
 
 int main_shm_map(sqlite3_file* file, int region, int size, int extend, void volatile** out) {
-  if (unusable_after_fork(file)) return SQLITE_IOERR_SHMMAP;
+  if (!reach_node(file)) return SQLITE_IOERR_SHMMAP;
   return guarded([&] { return connection(file).shm_map(region, size, extend, out); });
 }
 
 int main_shm_lock(sqlite3_file* file, int offset, int count, int flags) {
-  if (unusable_after_fork(file)) return SQLITE_IOERR_SHMLOCK;
+  if (connection(file).is_inherited()) {
+    if (connection(file).shm_lock_inherited(offset, flags)) return SQLITE_OK;
+    if (!reach_node(file)) return SQLITE_IOERR_SHMLOCK;
+  }
   return guarded([&] { return connection(file).shm_lock(offset, count, flags); });
 }
 
@@ -133,7 +140,6 @@ int main_shm_lock(sqlite3_file* file, int offset, int count, int flags) {
 void main_shm_barrier(sqlite3_file*) {}
 
 int main_shm_unmap(sqlite3_file* file, int) {
-  if (node_provider->forked()) return SQLITE_OK;
   return guarded([&] { return connection(file).shm_unmap(); });
 }
 
@@ -164,12 +170,12 @@ int wal_close(sqlite3_file*) {
 }
 
 int wal_read(sqlite3_file* file, void* out, int amount, sqlite3_int64 offset) {
-  if (unusable_after_fork(file)) return SQLITE_IOERR_READ;
+  if (!reach_node(file)) return SQLITE_IOERR_READ;
   return guarded([&] { return connection(file).wal_read(out, amount, offset); });
 }
 
 int wal_write(sqlite3_file* file, const void* data, int amount, sqlite3_int64 offset) {
-  if (unusable_after_fork(file)) return SQLITE_IOERR_WRITE;
+  if (!reach_node(file)) return SQLITE_IOERR_WRITE;
   return guarded([&] { return connection(file).wal_write(data, amount, offset); });
 }
 
@@ -230,7 +236,7 @@ int refuse_open(int code, const std::string& sentence) {
 
 // True if ATTACH or VACUUM INTO has passed the VFS on for a file that did not ask for it, and that the node
 // does not have [V-C1].
-bool is_inherited(const char* name) {
+bool is_passed_on(const char* name) {
   const UriParameters uri(name);
   if (uri.find("vfs") || uri.find("listen") || uri.find("join") || environment_names(name)) return false;
   return !is_replicated_here(name) && !is_mistaken_uri(name) && ConnectionRegistry::inside_attach();
@@ -239,6 +245,7 @@ bool is_inherited(const char* name) {
 // Lets SQLite complete or undo what another program left unfinished in a file, before a new node adopts it.
 Status settle_found_file(DatabaseSet& databases, const std::string& name) {
   if (databases.knows(name) || databases.replicator().standing() != Standing::kNew) return Status::ok();
+  const base::NoFork no_fork;  // a child would inherit what SQLite remembers of its locks on the file
   return settle_with_sqlite(databases.paths().directory + "/" + name);
 }
 
@@ -263,7 +270,8 @@ Status open_main(const char* name, int flags, Connection** out) {
   if (request->max_transaction_mb) {
     options.max_transaction_mb = static_cast<uint64_t>(*request->max_transaction_mb);
   }
-  *out = new Connection(std::move(*access), options);
+  request->parameters.doubt.clear();  // was logged
+  *out = new Connection(std::move(*access), options, std::move(*request));
   return Status::ok();
 }
 
@@ -286,12 +294,8 @@ int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int
   }
   return guarded([&] {
     if ((flags & SQLITE_OPEN_SUPER_JOURNAL) != 0) Connection::super_journal_opened(name);
-    if (name == nullptr || (flags & SQLITE_OPEN_MAIN_DB) == 0 || is_inherited(name)) {
+    if (name == nullptr || (flags & SQLITE_OPEN_MAIN_DB) == 0 || is_passed_on(name)) {
       return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
-    }
-    if (node_provider->forked()) {
-      return refuse_open(SQLITE_CANTOPEN,
-                         "this process was forked from one with a running node: dqlite cannot be used in it");
     }
     return open_replicated(name, file, flags, out_flags);
   });
@@ -325,7 +329,7 @@ int access_file(sqlite3_vfs*, const char* name, int flags, int* result) {
 }
 
 int sleep_for(sqlite3_vfs*, int microseconds) {
-  if (!node_provider->forked() && Connection::sleep(microseconds)) return microseconds;
+  if (Connection::sleep(microseconds)) return microseconds;
   return host_vfs->xSleep(host_vfs, microseconds);
 }
 
@@ -387,7 +391,25 @@ Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool cre
 }
 
 bool is_replicated_here(const char* path) {
-  return belongs_to_database(path, "");
+  return belongs_to_database(path, "") ||
+         (base::fork_generation != 0 && ConnectionRegistry::has_inherited(split_path(path)));
+}
+
+// The databases are opened in their first order, so that the same URI gives the node its parameters. Nothing is
+// created: the directory may have been removed since [G33].
+Status reopen_inherited(sqlite3* handle) {
+  const std::vector<Connection*> inherited = ConnectionRegistry::of(handle, true);
+  for (const Connection* each : inherited) {
+    if (Status status = each->check_reopen(); !status) return status;
+  }
+  for (Connection* each : inherited) {
+    const std::string& name = each->request().path.name;
+    const Result<OpenedNode> node = node_provider->open(each->request(), false);
+    Result<DatabaseAccess> access = node ? node->node->access(name, node->timeout_ms) : node.status();
+    if (!access) return access.status().in(name + " cannot be opened again after fork()");
+    each->reopen(std::move(*access));
+  }
+  return Status::ok();
 }
 
 Connection* connection_of(sqlite3_file* file) {

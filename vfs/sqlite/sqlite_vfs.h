@@ -50,6 +50,10 @@ int register_vfs(NodeProvider& provider);
 // True if a node of this process has the database file `path`.
 bool is_replicated_here(const char* path);
 
+// Opens the databases of a handle again if this process has inherited it through fork(). Called before the node
+// of a connection is used outside the VFS. kRefused: a transaction of the parent is open.
+Status reopen_inherited(sqlite3* handle);
+
 // Returns the connection behind an open main file of this VFS; null for any other file.
 Connection* connection_of(sqlite3_file* file);
 // Returns the connection of a database of `handle`: "main", or a name that ATTACH gave it. Null if it is not

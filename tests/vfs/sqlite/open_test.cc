@@ -19,7 +19,6 @@ TEST_GROUP(Open) {
     node = std::make_unique<TestNode>(directory.path());
   }
   void teardown() override {
-    TestProvider::instance().pretend_fork(false);
     node.reset();
   }
 
@@ -281,19 +280,4 @@ TEST(Open, no_wal_or_shm_file_is_ever_made) {
   sql.run("CREATE TABLE t(x); INSERT INTO t VALUES(1)");
   node->checkpoint();
   for (const char* suffix : {"-wal", "-shm", "-journal"}) CHECK_FALSE(there("app.db" + std::string(suffix)));
-}
-
-TEST(Open, B6_in_a_forked_child_every_use_gets_an_error_and_nothing_hangs) {
-  auto sql = std::make_unique<Sql>(*node);
-  sql->run("CREATE TABLE t(x); INSERT INTO t VALUES(1)");
-  sqlite3_stmt* select = nullptr;
-  sqlite3_prepare_v2(sql->handle(), "SELECT x FROM t", -1, &select, nullptr);
-  TestProvider::instance().pretend_fork(true);
-  CHECK_EQUAL(SQLITE_IOERR, sqlite3_step(select) & 0xff);
-  sqlite3_finalize(select);
-  CHECK_EQUAL(SQLITE_IOERR, sql->attempt("INSERT INTO t VALUES(2)") & 0xff);
-  Sql another("file:" + directory.path() + "/app.db?vfs=dqlite");
-  CHECK_EQUAL(SQLITE_CANTOPEN, another.open_result() & 0xff);
-  TestProvider::instance().pretend_fork(false);
-  STRCMP_EQUAL("1", sql->value("SELECT count(*) FROM t").c_str());
 }

@@ -1,0 +1,14 @@
+// What happens around fork() [B6, G17, G19].
+//
+// The child closes the descriptors of its parent's nodes at once, or it would keep their locks, ports, snapshots
+// and write turns alive. It starts no thread and waits for nothing, since it may only want to exec. From then on
+// it is a process without nodes. Its first open, or the first use of a connection that it has inherited
+// (vfs/sqlite/connection_fork.cc), makes it a guest, or the host if there is none.
+#pragma once
+
+namespace dqlite::extension {
+
+// Called when the library is loaded; a second call does nothing.
+void install_fork_handlers();
+
+}  // namespace dqlite::extension

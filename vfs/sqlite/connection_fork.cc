@@ -1,0 +1,50 @@
+// A connection that a forked child has inherited.
+//
+// Its node, snapshot and permit are the parent's. Their threads and shared memory are missing here, and their
+// mutexes may be locked, so they are neither used nor destroyed [G18, G19]. The wal-index and SQLite's cache are
+// plain memory. So the connection needs only another way to its database, once SQLite holds no lock.
+#include <memory>
+#include <utility>
+
+#include "vfs/sqlite/connection.h"
+
+namespace dqlite::vfs {
+
+void Connection::reset_thread_after_fork() {
+  expect_nothing();
+  HostThreads::reset_after_fork();
+}
+
+Status Connection::check_reopen() const {
+  if (!read_held_ && write_.phase == WritePhase::kNone) return Status::ok();
+  if (write_.phase == WritePhase::kNone && !write_.was_locked && sqlite3_get_autocommit(handle()) != 0) {
+    return {Code::kRefused,
+            "a statement of this connection was begun before fork() and is the parent's: reset it, or close "
+            "its cursor"};
+  }
+  return {Code::kRefused,
+          "this transaction was begun before fork() and is the parent's: ROLLBACK, and begin a new one"};
+}
+
+// Empties the pointers to the parent's objects without running a destructor.
+void Connection::leak_inherited() {
+  std::construct_at(&state_);
+  std::construct_at(&shown_.view.file);
+  std::construct_at(&write_.permit.loan);
+}
+
+void Connection::reopen(DatabaseAccess access) {
+  leak_inherited();
+  node_ = access.node;
+  state_ = std::move(access.state);
+  writer_ = access.write;
+  turn_ = {};
+  write_ = {};
+  read_first_ = {};
+  pending_.clear();
+  shown_.has_moved = false;
+  shown_.must_rebuild = true;
+  is_inherited_ = false;
+}
+
+}  // namespace dqlite::vfs
