@@ -47,7 +47,7 @@ struct ConnectionOptions {
 
 class Connection {
  public:
-  Connection(DatabaseAccess access, const ConnectionOptions& options, OpenRequest request);
+  Connection(DatabaseAccess access, const ConnectionOptions& options, OpenRequest request = {});
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
