@@ -15,24 +15,26 @@ import time
 import transcript
 from cluster import EXTENSION, REPOSITORY
 from pages import page_transcript
+from settings import settings_of
 from sqlite_shell import exit_on_signals
 
 HERE = pathlib.Path(__file__).resolve().parent
 
 
 def scripts(parts):
-    """(name, text) of every script wanted, the transcripts of the manual among them."""
+    """(name, text, setting) of every script wanted, the transcripts of the manual among them."""
     found = [(str(path.relative_to(HERE).with_suffix("")), path.read_text()) for path in sorted(HERE.rglob("*.test"))]
     found.append(("readme", page_transcript(REPOSITORY / "README.md")))
     found.append(("reference", page_transcript(REPOSITORY / "docs" / "reference.md")))
-    return [(name, text) for name, text in found if not parts or any(part in name for part in parts)]
+    runs = [(name + suffix, text, setting) for name, text in found for suffix, setting in settings_of(name, text).items()]
+    return [run for run in runs if not parts or any(part in run[0] for part in parts)]
 
 
-def run_script(name, text, extension, keep):
+def run_script(text, setting, extension, keep):
     """Returns (seconds, problem); the problem is empty if all went as expected."""
     start, problem = time.monotonic(), ""
     directory = tempfile.mkdtemp(prefix="sql-test-")
-    interpreter = transcript.Interpreter(pathlib.Path(directory), extension)
+    interpreter = transcript.Interpreter(pathlib.Path(directory), extension, setting)
     try:
         interpreter.run(transcript.parse(text))
     except transcript.Failed as failure:
@@ -58,7 +60,7 @@ def main():
     failed = 0
     pool = concurrent.futures.ThreadPoolExecutor(given.jobs)
     try:
-        running = [(name, pool.submit(run_script, name, text, given.dqlite, given.keep)) for name, text in wanted]
+        running = [(name, pool.submit(run_script, text, setting, given.dqlite, given.keep)) for name, text, setting in wanted]
         for name, future in running:
             seconds, problem = future.result()
             print(f"{'FAILED' if problem else 'ok    '}  {name}  ({seconds:.1f} s)", flush=True)

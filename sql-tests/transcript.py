@@ -62,8 +62,8 @@ def parse(text):
 class Interpreter:
     """Runs the steps of one script in a directory of its own. `close` ends all its processes."""
 
-    def __init__(self, directory, extension):
-        self.cluster = Cluster(directory, extension)
+    def __init__(self, directory, extension, setting=Cluster):
+        self.cluster = setting(directory, extension)
         self._directory = directory
         self._aliases = {}
         self._pids = {}  # of shells that are gone, too

@@ -1,0 +1,43 @@
+"""The settings in which a script runs once more, unchanged: its nodes are used by guests, or are followers."""
+
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "lib"))
+from cluster import Cluster, ShellError  # noqa: E402
+
+# Scripts of one_node that are left out of a setting, and why.
+NOT_ON_A_FOLLOWER = {
+    "adopt": "a file with data of its own begins a cluster, and cannot join one",
+    "exec": "it is about a new node without network; three_nodes/from_anywhere has followers",
+    "functions": "it expects to be the leader and the only member",
+    "members": "it is about the only member of a cluster",
+    "refusals": "it is about opens, with a listen= of its own",
+    "stock_writer": "only a node without others may take what plain SQLite wrote",
+    "uri": "it is about opens, and founds its cluster before the first `node`",
+}
+
+
+class FollowerCluster(Cluster):
+    """Each node joins an empty cluster, whose leader the script does not see. The node has no vote, so it never leads."""
+
+    def open(self, name: str, parameters: str = "") -> list[str]:
+        leader = f"{name}_leader"
+        if leader not in self.shells:
+            said = super().open(leader, f"listen={self.address(leader)}&voters=1&timeout=60s")
+            if said + self.run(leader, "SELECT dqlite_found();") != [self.address(leader)]:
+                raise ShellError(f"{leader} has not founded a cluster: {said}")
+        network = f"listen={self.address(name)}&join={self.address(leader)}"
+        said = super().open(name, parameters if network in parameters else f"{parameters}&{network}")
+        self.wait_answer(name, "SELECT value FROM dqlite_status WHERE name IN ('state', 'is_caught_up') ORDER BY name;", ["1", "follower"])
+        return said
+
+
+def settings_of(script: str, text: str) -> dict[str, type[Cluster]]:
+    """Returns the settings of a script, by what they add to its name."""
+    folder, _, name = script.partition("/")
+    settings: dict[str, type[Cluster]] = {"": Cluster}
+    is_repeated = folder == "one_node" and "\nnode " in text
+    if is_repeated and name not in NOT_ON_A_FOLLOWER:
+        settings[" on a follower"] = FollowerCluster
+    return settings
