@@ -41,7 +41,7 @@ class Demonstration:
                 (f"import {len(self.lines):,} lines of UnicodeData.txt through the leader", self.import_lines),
                 ("build an index and a full-text index on them", self.build_indexes),
                 ("the same content on all three nodes", self.compare),
-                ("a write on another node is refused", self.write_elsewhere),
+                ("write through a follower; the leader has it", self.write_elsewhere),
                 ("kill -9 the leader; another one takes over", self.kill_leader),
                 ("write through the new leader", self.write_more),
                 ("start the old leader again; it catches up", self.bring_back),
@@ -90,9 +90,8 @@ class Demonstration:
 
     def write_elsewhere(self):
         other = next(name for name in NODES if name != self.leader)
-        said = " ".join(self.cluster.run(other, "DELETE FROM character;"))
-        if "attempt to write a readonly database" not in said:
-            raise StepFailed(f"{other} was not refused; it said: {said}")
+        expect(self.cluster.run(other, "UPDATE character SET comment = 'melts' WHERE code = '2603';"), [], f"UPDATE on {other}")
+        self.cluster.wait_answer(self.leader, "SELECT name FROM character WHERE comment = 'melts';", ["SNOWMAN"])
         expect(self.cluster.run(other, "SELECT dqlite_leader();"), [self.cluster.address(self.leader)], "the leader's address")
 
     def kill_leader(self):

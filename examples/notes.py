@@ -4,7 +4,7 @@
     notes.py DIRECTORY HOST:PORT [--join HOST:PORT] [TEXT]
 
 Run it on three machines (or thrice on one, with three directories and ports), the second and third with
-`--join` and the first one's address. Each shows the notes; with TEXT it adds one, if this node leads.
+`--join` and the first one's address. Each shows the notes; with TEXT it adds one.
 It stays until Enter is pressed, for a node is up only as long as its process.
 """
 
@@ -14,7 +14,6 @@ import sqlite3
 import sys
 
 EXTENSION = pathlib.Path(__file__).resolve().parents[1] / "build" / "dqlite"
-NOT_LEADER = 8 | 40 << 8
 OUTCOME_UNKNOWN = 10 | 41 << 8
 
 
@@ -35,9 +34,6 @@ def add(database, text):
             database.execute("CREATE TABLE IF NOT EXISTS note(id INTEGER PRIMARY KEY, text TEXT, at TEXT)")
             database.execute("INSERT INTO note(text, at) VALUES(?, datetime('now'))", (text,))
     except sqlite3.OperationalError as error:
-        if error.sqlite_errorcode == NOT_LEADER:
-            leader, = database.execute("SELECT dqlite_leader()").fetchone()
-            return f"not added: write on the leader, {leader}"
         reason, = database.execute("SELECT dqlite_last_error()").fetchone()
         if error.sqlite_errorcode == OUTCOME_UNKNOWN:
             return f"may or may not have been added: {reason}"

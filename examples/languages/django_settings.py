@@ -2,7 +2,7 @@
 
     DQLITE_URI='file:/var/lib/app/app.db?vfs=dqlite&listen=10.0.0.1:9001' django-admin migrate --settings=django_settings
 
-Migrations and all that writes run on the leader. One process is a node: let the server have threads, not processes.
+Migrations run once, on any machine. The server may have any number of processes and threads.
 """
 
 import os

@@ -31,8 +31,7 @@ func main() {
 	database, err := sql.Open("dqlite", uri)
 	check(err)
 	if len(os.Args) > 3 {
-		// On the leader, from any node.
-		_, err = database.Exec("SELECT dqlite_exec('INSERT INTO note(text) VALUES(?)', ?)", os.Args[3])
+		_, err = database.Exec("INSERT INTO note(text) VALUES(?)", os.Args[3])
 		check(err)
 	}
 	notes, err := database.Query("SELECT id, text FROM note ORDER BY id")

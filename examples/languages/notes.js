@@ -14,8 +14,7 @@ function fail (error) {
 load(new sqlite3.Database(':memory:', fail)).then(() => {
   const database = new sqlite3.Database(process.env.DQLITE_DATABASE, fail)
   database.serialize(() => {
-    // On the leader, from any node.
-    if (text) database.get("SELECT dqlite_exec('INSERT INTO note(text) VALUES(?)', ?)", text, fail)
+    if (text) database.run('INSERT INTO note(text) VALUES(?)', text, fail)
     database.each('SELECT id, text FROM note ORDER BY id', (error, note) => {
       fail(error)
       console.log(`${note.id}: ${note.text}`)

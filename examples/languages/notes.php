@@ -9,9 +9,8 @@ $loader = new SQLite3(':memory:');
 $loader->loadExtension($extension) || exit(1);
 $database = new PDO("sqlite:$uri");  // the extension stays loaded: from here on the URI is all there is to it
 if ($text !== null) {
-    $add = $database->prepare("SELECT dqlite_exec('INSERT INTO note(text) VALUES(?)', ?)");  // on the leader, from any node
+    $add = $database->prepare('INSERT INTO note(text) VALUES(?)');
     $add->execute([$text]);
-    $add->fetchAll();
 }
 foreach ($database->query('SELECT id, text FROM note ORDER BY id') as $note) {
     echo "$note[id]: $note[text]\n";

@@ -11,7 +11,6 @@ $loader->sqlite_load_extension($extension);
 
 # The extension stays loaded: from here on the URI is all there is to it.
 my $database = DBI->connect("dbi:SQLite:uri=$uri", '', '', { RaiseError => 1 });
-# On the leader, from any node.
-$database->selectall_arrayref("SELECT dqlite_exec('INSERT INTO note(text) VALUES(?)', ?)", undef, $text) if defined $text;
+$database->do('INSERT INTO note(text) VALUES(?)', undef, $text) if defined $text;
 print "$_->[0]: $_->[1]\n" for @{ $database->selectall_arrayref('SELECT id, text FROM note ORDER BY id') };
 $database->disconnect;

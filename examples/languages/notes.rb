@@ -10,6 +10,5 @@ loader.load_extension(extension)
 # The extension stays loaded: from here on the URI is all there is to it.
 flags = SQLite3::Constants::Open
 database = SQLite3::Database.new(uri, flags: flags::READWRITE | flags::CREATE | flags::URI)
-# On the leader, from any node.
-database.execute("SELECT dqlite_exec('INSERT INTO note(text) VALUES(?)', ?)", [text]) if text
+database.execute('INSERT INTO note(text) VALUES(?)', [text]) if text
 database.execute('SELECT id, text FROM note ORDER BY id') { |id, note| puts "#{id}: #{note}" }

@@ -9,8 +9,7 @@ const text = process.argv[2]
 
 load(new Database(':memory:')) // for the whole process
 const database = new Database(process.env.DQLITE_DATABASE)
-// On the leader, from any node.
-if (text) database.prepare("SELECT dqlite_exec('INSERT INTO note(text) VALUES(?)', ?)").all(text)
+if (text) database.prepare('INSERT INTO note(text) VALUES(?)').run(text)
 for (const note of database.prepare('SELECT id, text FROM note ORDER BY id').all()) {
   console.log(`${note.id}: ${note.text}`)
 }

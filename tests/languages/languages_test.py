@@ -1,4 +1,4 @@
-"""One program in each language: a node that joins, reads, writes on the leader, and ends in an orderly way."""
+"""One program in each language: a node that joins, reads, writes, and ends in an orderly way."""
 
 import os
 import subprocess
@@ -60,8 +60,7 @@ class LanguagesTest(LaunchingTest):
         self.assertEqual(["ada", "ok"], self.stock("n2/app.db", "SELECT username FROM auth_user; PRAGMA integrity_check"))
 
     def test_django_answers_a_balancer(self):
-        """A follower is up and does not lead. A write there has no effect, so the balancer may send
-        it to another node."""
+        """A follower is up, does not lead, and takes a write."""
         (self.directory / "n2").mkdir()
         environment = dict(os.environ, PYTHONPATH=f"{PROGRAMS}:{REPOSITORY / 'examples' / 'web'}", DJANGO_SETTINGS_MODULE="django_settings",
                            DQLITE_URI=f"file:{self.directory}/n2/app.db?vfs=dqlite&timeout=60s&listen={self.cluster.address('n2')}"
@@ -82,4 +81,5 @@ urlpatterns = [path("", write)]
 while Client().get("/up").status_code != 200: time.sleep(0.05)  # it is not up while its leader is silent
 print(*(Client().get(page).status_code for page in ("/leader", "/")))
 """], env=environment, capture_output=True, text=True, timeout=120)
-        self.assertEqual("503 503\n", said.stdout, said.stderr)
+        self.assertEqual("503 200\n", said.stdout, said.stderr)
+        self.cluster.wait_answer("n1", "SELECT count(*) FROM note WHERE text = 'from Django';", ["1"])

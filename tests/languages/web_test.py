@@ -82,11 +82,6 @@ class WebTest(ScratchTest):
         self.answers[text] = ask(port, body=text)[0]
         return self.answers[text]
 
-    def only_the_leader_writes(self) -> bool:
-        """False, too, if an election comes in between."""
-        leader = self.leader()
-        return [self.post(port) for port in self.ports] == [201 if number == leader else 503 for number in range(3)]
-
     def notes_up_to_the_last(self) -> list[str]:
         """Returns the leader's notes; none while it lacks the one that was sent last."""
         notes = re.findall(r"note-\d+", ask(self.ports[self.leader()])[1])
@@ -96,7 +91,7 @@ class WebTest(ScratchTest):
         wait_until(lambda: all(ask(port, "/up")[0] == 200 for port in self.ports), "all are up", PATIENCE_S)
         self.query("CREATE TABLE IF NOT EXISTS note(id INTEGER PRIMARY KEY, text TEXT)")
         wait_until(lambda: "3" in self.query("SELECT count(*) AS voters FROM dqlite_cluster WHERE role = ''voter''"), "three voters", PATIENCE_S)
-        wait_until(self.only_the_leader_writes, "201 from the leader and 503 from the others", PATIENCE_S)
+        wait_until(lambda: [self.post(port) for port in self.ports] == [201] * 3, "201 from every machine", PATIENCE_S)
         balancer = self.start_balancer()
         wait_until(lambda: ask(balancer)[0] == 200, "the balancer", PATIENCE_S)
         wait_until(lambda: self.post(balancer) == 201, "the balancer to know the leader", PATIENCE_S)

@@ -2,7 +2,6 @@
 
 from processes import ScratchTest, free_port
 
-NOT_LEADER = 8 | 40 << 8
 NO_QUORUM = 5 | 40 << 8
 LEADERSHIP_LOST = 10 | 41 << 8
 
@@ -17,18 +16,18 @@ class ErrorsTest(ScratchTest):
         process = self.start("""
 node = connect(sys.argv[1])
 print(node.execute("SELECT dqlite_role(id, 'voter') FROM dqlite_cluster WHERE is_self").fetchone()[0], flush=True)
-for line in sys.stdin:
-    code, sentence = refusal(node, line)
-    print(code, sentence, flush=True)
-""", f"file:n2/app.db?vfs=dqlite&listen=127.0.0.1:{port}&join=127.0.0.1:{join}")
+node.execute("INSERT INTO t VALUES('on the follower')")
+print("written", flush=True)
+sys.stdin.readline()
+""", f"file:n2/app.db?vfs=dqlite&listen=127.0.0.1:{port}&join=127.0.0.1:{join}&timeout=30s")
         self.assertEqual("voter\n", process.stdout.readline())
         return process
 
-    def test_the_codes_of_a_follower_and_of_a_leader_without_a_majority(self):
+    def test_the_codes_of_a_leader_without_a_majority(self):
         ports = [free_port(), free_port()]
         first = self.start("""
-node = connect(sys.argv[1])
-node.execute("CREATE TABLE t(x)")
+connect(sys.argv[1]).execute("CREATE TABLE t(x)")
+node = connect(sys.argv[1] + "&timeout=300")
 print("up", flush=True)
 sys.stdin.readline()
 node.execute("PRAGMA busy_timeout = 100")
@@ -39,13 +38,10 @@ while (refused := refusal(node, "INSERT INTO t VALUES('refused')"))[0] == 10 | 4
 print(*refused, flush=True)
 print(node.execute("SELECT dqlite_last_error()").fetchone()[0], flush=True)
 print(node.execute("SELECT count(*) FROM t").fetchone(), flush=True)
-""", f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{ports[0]}&timeout=300")
+""", f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{ports[0]}")
         self.assertEqual("up\n", first.stdout.readline())
         second = self.second_voter(ports[1], ports[0])
-        for statement in ("INSERT INTO t VALUES('no')\n", "BEGIN IMMEDIATE\n", "DROP TABLE t\n"):
-            second.stdin.write(statement)
-            second.stdin.flush()
-            self.assertEqual(f"{NOT_LEADER} attempt to write a readonly database\n", second.stdout.readline())
+        self.assertEqual("written\n", second.stdout.readline())
         second.kill()
         second.wait()
         first.stdin.write("now\n")
@@ -55,7 +51,7 @@ print(node.execute("SELECT count(*) FROM t").fetchone(), flush=True)
         code, _, _ = first.stdout.readline().partition(" ")
         self.assertEqual(NO_QUORUM, int(code))
         self.assertGreater(len(first.stdout.readline()), 20)
-        self.assertEqual("(0,)\n", first.stdout.readline())
+        self.assertEqual("(1,)\n", first.stdout.readline())
 
     def test_a_second_writer_waits_as_long_as_its_busy_timeout_says(self):
         said = self.program("""

@@ -94,6 +94,7 @@ print("up", flush=True)
 while True:
     try:
         node.execute("INSERT INTO t VALUES('x', 'y')")
+        print(0, flush=True)
     except sqlite3.Error as error:
         print(error.sqlite_errorcode, flush=True)
         time.sleep(0.001)
@@ -107,12 +108,12 @@ while True:
         reader.start()
         for name in ("n1", "n2", "n1", "n3"):
             self.transfer(name)
-            time.sleep(0.1)  # lets both write for a moment
+            codes.discard(0)
+            wait_until(lambda: 0 in codes, f"a row from n1 while {name} leads")
         writer.kill()
         reader.join()
-        # NOT_LEADER, NO_QUORUM, LEADERSHIP_LOST, NOT_COMMITTED
-        self.assertEqual(set(), codes - {10248, 10245, 10506, 10762})
-        self.assertIn(10248, codes)
+        # NO_QUORUM, LEADERSHIP_LOST, NOT_COMMITTED
+        self.assertEqual(set(), codes - {0, 10245, 10506, 10762})
 
 
 class RolesTest(Members):

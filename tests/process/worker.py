@@ -2,14 +2,14 @@
 
     worker.py EXTENSION URI NAME
 
-While this node leads, two threads write rows with ids of their own. Each row is a transaction over two databases. The
+Two threads write rows with ids of their own. Each row is a transaction over two databases. The
 process prints one line for each event:
 
     try ID    a transaction with this id has begun, and may take effect from now on
     ok ID     COMMIT returned without an error
     no ID     the transaction certainly had no effect; the id will be tried again
 
-If the outcome is unknown, the thread finds it out in the documented way before it goes on: on the leader it runs BEGIN
+If the outcome is unknown, the thread finds it out in the documented way before it goes on: it runs BEGIN
 IMMEDIATE, looks for the id, writes it if it is missing, and commits.
 
 Commands on standard input: `report` stops the writers and answers `report JSON`, `go` lets them write again,
@@ -86,7 +86,7 @@ class Writer(threading.Thread):
                     connection.execute("ROLLBACK")
                 if error.sqlite_errorcode == LEADERSHIP_LOST:
                     return row
-                time.sleep(0.02)  # another node leads, or none
+                time.sleep(0.02)  # nobody leads, or the leader takes no writes from here
         if is_unknown:
             return row
         say(f"no {row}")

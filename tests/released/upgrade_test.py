@@ -14,6 +14,7 @@ from states import HERE
 
 NAMES = ("n1", "n2", "n3")
 COMMITS = sorted(path.parent.name for path in HERE.glob("*/states.json"))
+WITHOUT_SHARING = "ab23dff"  # has neither guests nor writes on followers
 
 
 def released(commit):
@@ -77,6 +78,23 @@ class MixedTest(ScratchTest):
         wait_until(lambda: "but this node is new" in str(cluster.run("n1", "SELECT value FROM dqlite_status WHERE name = 'warning';")),
                    "the others miss it")
         self.assertIn("readonly", str(cluster.run("n1", "CREATE TABLE t(x);")))
+
+    def test_a_follower_writes_only_under_a_leader_that_lends_its_turn(self):
+        cluster, run = self.cluster, self.cluster.run
+        self.open("n1", released(WITHOUT_SHARING))
+        run("n1", "CREATE TABLE t(x);")
+        self.open("n2", EXTENSION, "n1")
+        self.assertIn("readonly", str(run("n2", "INSERT INTO t VALUES('refused');")))
+        self.assertIn(f"write on the leader, {cluster.address('n1')}", run("n2", "SELECT dqlite_last_error();")[0])
+        self.assertEqual([], run("n1", "INSERT INTO t VALUES('old leader');"))
+        self.open("n3", EXTENSION, "n1")
+        cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
+        cluster.wait_answer("n1", "SELECT dqlite_role(1, 'standby');", ["standby"])
+        for name in ("n2", "n3"):
+            cluster.wait_answer(name, f"SELECT dqlite_leader() != '{cluster.address('n1')}';", ["1"])
+            self.assertEqual([], run(name, f"INSERT INTO t VALUES('{name}');"))
+        self.assertIn("readonly", str(run("n1", "INSERT INTO t VALUES('refused');")))
+        cluster.wait_answer("n1", "SELECT x FROM t;", ["old leader", "n2", "n3"])
 
     def check_both_ways(self, old, new):
         cluster = self.cluster
