@@ -1,6 +1,7 @@
 // Which state SQLite is shown when it takes a read lock (`move_snapshot`).
 
 #include <algorithm>
+#include <array>
 #include <new>
 #include <string>
 #include <utility>
@@ -14,6 +15,20 @@
 namespace dqlite::vfs {
 
 using std::chrono::steady_clock;
+
+namespace {
+
+// Sets most frames to page 0 that a later one of the same page hides. Writers change the same few pages again
+// and again, and each frame makes the page's chain in the wal-index longer. Only for committed frames: the
+// index never goes back before those.
+void drop_replaced(std::span<uint32_t> page_numbers) {
+  std::array<uint32_t, 64> seen{};
+  for (auto page = page_numbers.rbegin(); page != page_numbers.rend(); ++page) {
+    if (std::exchange(seen[*page % seen.size()], *page) == *page) *page = 0;
+  }
+}
+
+}  // namespace
 
 std::atomic<uint64_t> Connection::renumber_after{32768};
 
@@ -49,6 +64,8 @@ bool Connection::show(const DatabaseView& view) {
   shown_.must_rebuild = true;  // until the index is complete: memory may run out
   std::vector<uint32_t> page_numbers;
   if (!state_->page_numbers(shown_.indexed, view.mark.sequence, page_numbers)) return false;
+  const uint64_t committed = view.committed - std::min(view.committed, shown_.indexed);
+  drop_replaced(std::span(page_numbers).first(std::min<uint64_t>(committed, page_numbers.size())));
   for (uint32_t page_number : page_numbers) {
     shown_.indexed++;
     if (page_number != 0) index_.append(private_number(shown_.indexed), page_number);
