@@ -80,6 +80,7 @@ Status Borrower::attempt_until_decided(std::span<CommitPart> parts, CommitTerms&
     const bool has_time = Clock::now() < deadline;
     if (is_answer && status.code() == Code::kUnknown && (is_repeat || !has_time)) return status;
     if (has_time) status = borrow_again(parts, terms.timeout_ms, deadline);
+    if (terms.is_gone && terms.is_gone()) return {Code::kUnknown, ""};
     if (!status)
       return given_up(terms, status.sentence().empty() ? links_.dialer().silence() : status.sentence());
   }

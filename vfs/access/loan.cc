@@ -45,10 +45,7 @@ Status Loan::send_request(Deadline deadline) {
   turn_ = {};
   Result<std::unique_ptr<Link>> link = links_.take(deadline);
   if (!link) return link.status();
-  if (!(*link)->send(request_, deadline)) {
-    links_.clear();
-    return {Code::kBusy, reason_};
-  }
+  (void)(*link)->send(request_, deadline);  // the answer tells, and may be there although this fails [G44]
   link_ = std::move(*link);
   heard_at_ = beaten_at_ = Clock::now();
   return Status::ok();
@@ -91,7 +88,7 @@ void Loan::tend(Clock::duration idle) {
   if (!lock.owns_lock()) return;
   const Deadline now = Clock::now();
   WriteTurn* local = local_;
-  const bool is_wanted = local != nullptr ? local->is_in_use() : !is_finished_;
+  const bool is_wanted = local != nullptr ? local->is_in_use() : now < wanted_until_.load();
   if (!is_wanted && link_ != nullptr && turn_.loan == 0 && !receive_answer(now)) return give_back();
   const bool is_lent = link_ != nullptr && turn_.loan != 0;
   if (link_ != nullptr) beat(now);

@@ -23,6 +23,9 @@ class Loan {
   // interpreter cannot run. Without that a connection that has no busy handler could never write.
   static constexpr std::chrono::milliseconds kFirstAnswer{50};
   static constexpr std::chrono::milliseconds kHeartbeat{200};
+  // How long a loan outlasts SQLite's WRITE lock at most. The confirmation of a COMMIT without changes, or the
+  // end of the snapshot, follows at once; only a ROLLBACK beside a statement that reads on lets it run out.
+  static constexpr std::chrono::milliseconds kAfterFinish{500};
 
   // `local`: the turn whose holder will use the loan; null: it is claimed from the beginning.
   Loan(LinkPool& links, sharing::Take request, WriteTurn* local)
@@ -42,7 +45,7 @@ class Loan {
   // released WRITE without changes.
   void claim() { local_ = nullptr; }
   void touch() { was_called_.store(true, std::memory_order_relaxed); }
-  void finish() { is_finished_ = true; }
+  void finish() { wanted_until_ = Clock::now() + kAfterFinish; }
 
   // Sends a heartbeat if one is due, and gives back a turn that nobody uses [G23], or for which SQLite was not
   // called during `idle`. Never waits.
@@ -60,8 +63,8 @@ class Loan {
   const sharing::Take request_;
   std::atomic<WriteTurn*> local_;
   std::atomic<bool> was_called_{false};
-  std::atomic<bool> is_finished_{false};
-  std::atomic<Deadline> asked_at_{Deadline::min()};  // min: nobody waits for it
+  std::atomic<Deadline> wanted_until_{Deadline::max()};  // once it is claimed
+  std::atomic<Deadline> asked_at_{Deadline::min()};      // min: nobody waits for it
   std::atomic<Deadline> lent_at_{Deadline::min()};
 
   std::mutex mutex_;            // guards what follows; held while `await` waits

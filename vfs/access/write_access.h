@@ -9,6 +9,7 @@
 // [G22]. Any thread; an object lives as long as its node.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -63,6 +64,8 @@ struct CommitTerms {
   uint64_t name = 0;
   uint64_t sent_term = 0;
   uint64_t sent_after = 0;
+  // True if that process has lost its link. It may repeat the transaction then, so this one must not.
+  std::function<bool()> is_gone{};
 };
 
 }  // namespace dqlite::vfs

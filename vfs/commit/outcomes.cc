@@ -5,7 +5,7 @@
 namespace dqlite::vfs {
 
 void Outcomes::applying(uint64_t index, uint64_t term) {
-  if (!has_begun_) skipped_to(index - 1);
+  applied(index);
   if (announced_.index != index || announced_.term != term) return;
   std::lock_guard lock(mutex_);
   committed_.push_back(announced_);

@@ -26,7 +26,7 @@ class Outcomes {
   void applying(uint64_t index, uint64_t term);
   // Called for each entry, also for one without a command.
   void applied(uint64_t index) {
-    if (!has_begun_) skipped_to(index);
+    if (!has_begun_) skipped_to(index - 1);
   }
   // Called when the log goes on after `index`, whose entries were not applied here.
   void skipped_to(uint64_t index);

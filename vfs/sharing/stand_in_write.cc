@@ -167,7 +167,7 @@ Result<sharing::Outcome> StandIn::commit(const sharing::Commit& request, const T
       return Status(Code::kInvalid, "a commit without a size");
   }
   const CommitTerms terms{static_cast<int>(request.timeout_ms), request.name, request.sent_term,
-                          request.sent_after};
+                          request.sent_after, [this] { return link_.wait_ended(Clock::now()); }};
   const Status status = borrowed != 0 ? lender_.node().commit(parts, terms) : commit_as_leader(parts, terms);
   if (!status) return status;
   sharing::Outcome outcome;

@@ -37,6 +37,7 @@ Connection::Connection(DatabaseAccess access, const ConnectionOptions& options, 
 }
 
 Connection::~Connection() {
+  forget_expected();
   ConnectionRegistry::remove(this);
   if (is_inherited()) {
     leak_inherited();

@@ -279,6 +279,7 @@ class Connection {
   // connection_wait.cc: waiting for the write turn and for a leader
   void expect_turn();
   static void expect_nothing();
+  void forget_expected() const;
   [[nodiscard]] bool has_slept() const;
   bool look_for_turn();
   bool wait_for_turn();

@@ -63,6 +63,10 @@ void Connection::expect_nothing() {
   awaited = {};
 }
 
+void Connection::forget_expected() const {
+  if (awaited.owner == this) expect_nothing();
+}
+
 // True if this connection has waited in xSleep since `expect_turn`.
 bool Connection::has_slept() const {
   return awaited.owner == this && awaited.has_slept;

@@ -208,8 +208,6 @@ void Connection::abandon() {
   write_.proposed_frames = 0;
   write_.is_early = false;
   write_.phase = WritePhase::kNone;
-  // A borrowed turn is kept for a moment: if this is a COMMIT without changes, it is confirmed under it.
-  if (write_.permit.loan != nullptr) write_.permit.loan->finish();
   const bool was_refused = std::exchange(read_first_.was_refused, false);
   if (was_refused) {
     // If this is a COMMIT, nothing was written here, and COMMIT_PHASETWO is next: it fails for the other
@@ -227,6 +225,8 @@ void Connection::abandon() {
     writer_->release(this);
   }
   wait_for_base();
+  // A borrowed turn is kept for a moment: if this is a COMMIT without changes, it is confirmed under it.
+  if (write_.permit.loan != nullptr) write_.permit.loan->finish();
 }
 
 // --- the WAL file ---
