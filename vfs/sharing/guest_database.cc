@@ -14,7 +14,7 @@ Result<Permit> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
   std::shared_ptr<Loan> loan = node_.borrower().offer(*this, timeout_ms);
   const Result<sharing::Turn> turn = loan->await(deadline);
   if (!turn) return turn.status();
-  unanswered_life_ = UINT64_MAX;
+  node_.note_answer();
   return Permit{turn->term, std::move(loan)};  // the term comes with the turn [G66]
 }
 
@@ -28,19 +28,32 @@ std::shared_ptr<Mapping> GuestDatabase::newest() {
   return newest_;
 }
 
-void GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline) {
-  const Result<std::shared_ptr<Mapping>> next = node_.map(name_, deadline);
-  if (!next) return;
-  unanswered_life_ = UINT64_MAX;
+Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline) {
+  const Result<std::shared_ptr<Mapping>> mapped = node_.map(name_, deadline);
+  move_on();  // the last life may have caught up since anybody looked
   std::lock_guard lock(mutex_);
-  if (newest_ != outdated && newest_->is_current()) return;  // another thread was faster
+  const Code code = mapped.status().code();
+  if (code != Code::kTimeout) refusal_ = code == Code::kPoisoned ? Status::ok() : mapped.status();
+  if (!mapped) return mapped.status();
+  silent_at_ = UINT64_MAX;
+  const std::shared_ptr<Mapping>& next = *mapped;
+  const bool is_older = next->link()->life() < newest_->link()->life() || next->published().is_retired != 0;
+  if (newest_ != outdated && (newest_->is_current() || is_older)) return Status::ok();  // another was faster
   // A life that this process has missed may have shown more than the one before.
-  const bool follows = (*next)->link()->life() <= newest_->link()->life() + 1;
-  if (follows && newest_ == shown_ && !shown_->may_be_behind && shown_->published().is_retired == 0)
-    (*next)->may_be_behind = false;
-  (*next)->published().writable.write_predictor.learn_from(shown_->published().writable.write_predictor);
-  shown_->pin_file_in(*next);
-  newest_ = *next;
+  const bool follows = next->link()->life() <= newest_->link()->life() + 1;
+  if (follows && !newest_->may_be_behind && newest_->published().is_retired == 0) next->may_be_behind = false;
+  next->published().writable.write_predictor.learn_from(shown_->published().writable.write_predictor);
+  shown_->pin_file_in(next);
+  for (const std::weak_ptr<Mapping>& old : superseded_) {
+    if (const std::shared_ptr<Mapping> mapping = old.lock()) mapping->pin_file_in(next);
+  }
+  newest_ = next;
+  return Status::ok();
+}
+
+Status GuestDatabase::refusal() {
+  std::lock_guard lock(mutex_);
+  return newest_->is_current() ? Status::ok() : refusal_;
 }
 
 std::shared_ptr<Mapping> GuestDatabase::move_on() {
@@ -59,10 +72,10 @@ std::shared_ptr<Mapping> GuestDatabase::move_on() {
 
 std::shared_ptr<Mapping> GuestDatabase::mapping(int timeout_ms) {
   const std::shared_ptr<Mapping> known = newest();
-  const uint64_t life = node_.life();
-  if (!known->is_current() && unanswered_life_ != life) {
-    renew(known, Clock::now() + std::max(std::chrono::milliseconds(timeout_ms), kFollowTime));
-    if (newest() == known) unanswered_life_ = life;
+  const uint64_t signs = node_.signs_of_life();
+  if (!known->is_current() && silent_at_ != signs) {
+    const Deadline deadline = Clock::now() + std::max(std::chrono::milliseconds(timeout_ms), kFollowTime);
+    if (!renew(known, deadline) && Clock::now() >= deadline) silent_at_ = signs;
   }
   return move_on();
 }
@@ -80,7 +93,7 @@ bool GuestDatabase::waited_in_vain(int timeout_ms) {
 
 bool GuestDatabase::follow(const std::shared_ptr<ReadLink>& link) {
   std::shared_ptr<Mapping> known = newest();
-  if (!known->is_current() || known->link() != link) renew(known, Clock::now() + kFollowTime);
+  if (!known->is_current() || known->link() != link) (void)renew(known, Clock::now() + kFollowTime);
   known = newest();
   // A node that was restored or recovered may never reach the old index.
   if (move_on() != known && node_.wait(sharing::Wait::kCaughtUp, "", Clock::now(), [] { return false; }))

@@ -29,6 +29,8 @@ class GuestDatabase final : public WriteAccess {
 
   // Returns where the next snapshot begins. Waits for a new host that does not answer, but only once.
   std::shared_ptr<Mapping> mapping(int timeout_ms);
+  // Returns why the memory of a host that answers cannot be read. The old one may lack its commits.
+  Status refusal();
   // See DatabaseSet::waited_in_vain.
   bool waited_in_vain(int timeout_ms);
   // Does the same ahead of the connections, and frees old lives. False: there is more to do later.
@@ -41,17 +43,18 @@ class GuestDatabase final : public WriteAccess {
 
  private:
   std::shared_ptr<Mapping> newest();
-  void renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline);
+  Status renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline);
   std::shared_ptr<Mapping> move_on();
 
   GuestNode& node_;
   const std::string name_;
   WriteTurn turn_;
-  std::atomic<uint64_t> unanswered_life_{UINT64_MAX};
-  std::mutex mutex_;  // guards what follows
+  std::atomic<uint64_t> silent_at_{UINT64_MAX};  // GuestNode::signs_of_life before the last wait in vain
+  std::mutex mutex_;                             // guards what follows
   std::shared_ptr<Mapping> shown_;
   std::shared_ptr<Mapping> newest_;
   std::vector<std::weak_ptr<Mapping>> superseded_;
+  Status refusal_;
 };
 
 }  // namespace dqlite::vfs

@@ -141,12 +141,20 @@ Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline,
       Result<std::unique_ptr<Link>> taken = links.take(step);
       waiting = taken.status();
       if (!taken && waiting.code() != Code::kTimeout) return waiting;
-      if (!taken || !(*taken)->send(request, deadline)) continue;
+      if (!taken) continue;
+      if (!(*taken)->send(request, deadline)) {
+        // A host without a thread for the link has refused and closed it [G44].
+        if (const auto refusal = (*taken)->receive(Clock::now())) return sharing::unexpected(*refusal);
+        links.clear();
+        LinkPool::pause(step);
+        continue;
+      }
       link = std::move(*taken);
     }
     if (const Result<sharing::Frame> frame = link->receive(step)) {
       Result<sharing::Done> done = sharing::decode<sharing::Done>(*frame);
       links.put_back(std::move(link));
+      if (done) note_answer();
       return done;
     }
     if (link->is_broken())
@@ -178,9 +186,13 @@ Status GuestNode::become_writable(bool, int, const Patience&) {
 }
 
 Status GuestNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
-  if (!is_stopped_) return borrower_.commit(parts, terms);
-  for (CommitPart& part : parts) part.access->release(part.change.holder);
-  return {Code::kNotCommitted, guest_is_stopped().sentence()};
+  if (is_stopped_) {
+    for (CommitPart& part : parts) part.access->release(part.change.holder);
+    return {Code::kNotCommitted, guest_is_stopped().sentence()};
+  }
+  Status status = borrower_.commit(parts, terms);
+  if (status) note_answer();
+  return status;
 }
 
 // The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.

@@ -60,6 +60,9 @@ class GuestNode final : public NodeAccess {
   // --- for its databases ---
   [[nodiscard]] Borrower& borrower() { return borrower_; }
   [[nodiscard]] uint64_t life() { return host_.peer(); }
+  // A number that rises with each new host and each answer: a host that was silent is worth asking again.
+  [[nodiscard]] uint64_t signs_of_life() { return life() + answers_; }
+  void note_answer() { answers_++; }
   Result<std::shared_ptr<Mapping>> map(const std::string& name, Deadline deadline);
   // Asks the host, and the next one if that ends meanwhile. kTimeout: none answered.
   Status wait(sharing::Wait::What what, const std::string& database, Deadline deadline,
@@ -79,6 +82,7 @@ class GuestNode final : public NodeAccess {
   HostThreads host_threads_;
   std::atomic<NodeAccess*> successor_{nullptr};
   std::atomic<bool> is_stopped_{false};
+  std::atomic<uint64_t> answers_{0};
   std::mutex mutex_;  // guards the next three
   std::shared_ptr<ReadLink> read_link_;
   std::map<std::string, std::unique_ptr<GuestDatabase>> databases_;

@@ -28,8 +28,10 @@ class ReadLink {
                              std::vector<HeldDescriptor>& descriptors) {
     std::lock_guard lock(mutex_);
     if (is_answer_due_ && !link_->receive(deadline)) return Status(Code::kTimeout, "");
-    is_answer_due_ = true;
+    is_answer_due_ = false;
+    link_->take_descriptors();             // those of a late answer
     (void)link_->send(request, deadline);  // a refusal may be there to read
+    is_answer_due_ = true;
     const Result<sharing::Frame> frame = link_->receive(deadline);
     if (!frame) return Status(Code::kTimeout, "");
     is_answer_due_ = false;

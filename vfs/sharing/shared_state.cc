@@ -53,10 +53,16 @@ DatabaseView SharedState::view(const PublishedState& state, const CommitMark& ma
   return view;
 }
 
+// An empty database may be that of a node which joins. Without a host the last answer holds.
 Status SharedState::has_state() {
   has_state_ = has_state_ || newest_state().newest.page_count != 0;
   if (has_state_ || !node_->is_writable(true)) return Status::ok();
-  return node_->wait(sharing::Wait::kHasState, database_.name(), Clock::now());
+  if (said_of_state_ && mapping().is_current() && mapping().link()->wait_ended(Clock::now()))
+    return *said_of_state_;
+  const std::chrono::milliseconds patience(said_of_state_ ? 0 : timeout_ms_);
+  Status answer = node_->wait(sharing::Wait::kHasState, database_.name(), Clock::now() + patience);
+  if (!said_of_state_ || answer.code() != Code::kTimeout) said_of_state_ = std::move(answer);
+  return *said_of_state_;
 }
 
 bool SharedState::waited_in_vain() {
@@ -67,8 +73,10 @@ bool SharedState::waited_in_vain() {
 
 Status SharedState::availability() {
   if (!unreadable_) return std::exchange(unreadable_, {});
-  if (is_unchanged() || newest_state().is_served) return Status::ok();
-  return node_->wait(sharing::Wait::kAvailable, database_.name(), Clock::now());
+  if (is_unchanged()) return Status::ok();
+  if (newest_state().is_served) return mapping().is_current() ? Status::ok() : database_.refusal();
+  return node_->wait(sharing::Wait::kAvailable, database_.name(),
+                     Clock::now() + std::chrono::milliseconds(timeout_ms_));
 }
 
 DatabaseView SharedState::committed() {
@@ -109,7 +117,9 @@ DatabaseView SharedState::begin(WantsTip wants_tip) {
   for (;;) {
     follow_host();
     const PublishedState state = mapping().state();
-    const CommitMark& mark = wants_tip(state) && mapping().is_current() ? state.tip : state.newest;
+    // The host may have been stopped between a withdrawal and the state after it.
+    const bool has_tip = mapping().is_current() && mapping().published().withdrawals == state.withdrawals;
+    const CommitMark& mark = has_tip && wants_tip(state) ? state.tip : state.newest;
     if (!mapping().hold(*slot_, state, mark.sequence)) continue;
     page_size_ = state.page_size;
     state_number_ = state.is_served && !mark.is_proposed() ? state.number : 0;

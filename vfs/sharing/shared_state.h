@@ -72,7 +72,8 @@ class SharedState final : public StateAccess {
   // The state whose newest commit the last snapshot was; 0: it was none, or it was not served.
   uint64_t state_number_ = 0;
   bool has_state_ = false;
-  Status unreadable_;  // why the last snapshot could not be shown
+  std::optional<Status> said_of_state_;  // the last answer of a host, while the database has no page
+  Status unreadable_;                    // why the last snapshot could not be shown
 };
 
 }  // namespace dqlite::vfs
