@@ -3,7 +3,7 @@
 
 #include <random>
 
-#include "tests/vfs/fixture.h"
+#include "tests/vfs/sharing/machines.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -100,35 +100,41 @@ TEST_GROUP(Differential) {
     STRCMP_EQUAL("ok", left.value("PRAGMA integrity_check").c_str());
   }
 
-  void run_script(uint64_t seed, int statements) {
+  // `now_and_then` is called between some of the statements.
+  void run_on_both(Sql & ours, Sql & stock, uint64_t seed, int statements,
+                   const std::function<void()>& now_and_then) {
     std::string name = "seed " + std::to_string(seed);
-    auto node = std::make_unique<TestNode>(directory.path(), std::vector<LogEntry>(), limits);
-    auto ours = std::make_unique<Sql>(*node);
-    Sql stock("file:" + plain.path() + "/app.db");
     stock.run("PRAGMA synchronous = OFF");
     Script script(seed);
     std::string setup = script.setup();
-    ours->run(setup);
+    ours.run(setup);
     stock.run(setup);
     for (int i = 0; i < statements; i++) {
       std::string sql = script.next();
       std::string where = name + ", statement " + std::to_string(i) + ": " + sql.substr(0, 60);
       int code = stock.attempt(sql);
-      int our_code = ours->attempt(sql);
+      int our_code = ours.attempt(sql);
       if (code != our_code) {
         FAIL((where + ": stock " + std::to_string(code) + ", ours " + std::to_string(our_code) + " " +
-              ours->sentence())
+              ours.sentence())
                  .c_str());
       }
-      CHECK_EQUAL(sqlite3_get_autocommit(stock.handle()), sqlite3_get_autocommit(ours->handle()));
-      if (i % 30 == 0) compare(*ours, stock, "after " + where);
-      if (i % 37 == 0) node->checkpoint();
+      CHECK_EQUAL(sqlite3_get_autocommit(stock.handle()), sqlite3_get_autocommit(ours.handle()));
+      if (i % 30 == 0) compare(ours, stock, "after " + where);
+      if (i % 37 == 0) now_and_then();
     }
     if (sqlite3_get_autocommit(stock.handle()) == 0) {
-      ours->run("COMMIT");
+      ours.run("COMMIT");
       stock.run("COMMIT");
     }
-    compare(*ours, stock, "at the end of " + name);
+    compare(ours, stock, "at the end of " + name);
+  }
+
+  void run_script(uint64_t seed, int statements) {
+    auto node = std::make_unique<TestNode>(directory.path(), std::vector<LogEntry>(), limits);
+    auto ours = std::make_unique<Sql>(*node);
+    Sql stock("file:" + plain.path() + "/app.db");
+    run_on_both(*ours, stock, seed, statements, [&] { node->checkpoint(); });
     node->checkpoint();
     std::vector<LogEntry> log = node->cluster().log();
     ours.reset();
@@ -136,7 +142,7 @@ TEST_GROUP(Differential) {
 
     // The file is plain SQLite.
     Sql reopened("file:" + directory.path() + "/app.db");
-    compare(reopened, stock, "in the file after " + name);
+    compare(reopened, stock, "in the file after seed " + std::to_string(seed));
     // A follower decodes what the leader encoded.
     TestNode follower(elsewhere.path(), log, limits);
     follower.checkpoint();
@@ -189,6 +195,25 @@ TEST(Differential, B13_a_random_script_gives_what_stock_gives_with_small_parts_2
 TEST(Differential, B13_a_random_script_gives_what_stock_gives_with_small_parts_3) {
   limits = {.memory_bytes = 100000, .fragment_bytes = 5000, .fragments_in_flight = 4};
   run_script(23, 120);
+}
+
+TEST(Differential, a_random_script_gives_what_stock_gives_in_guests_and_on_a_follower_while_hosts_change) {
+  for (uint64_t seed = 31; seed <= 33; seed++) {
+    Cluster cluster;
+    Machine leader(cluster);
+    Machine follower(cluster);
+    Guest guest(leader);
+    Guest far_guest(follower);
+    Session ours(*std::array<Process*, 3>{&guest, &follower, &far_guest}[seed % 3]);
+    Sql stock("file:" + plain.path() + "/" + std::to_string(seed));
+    run_on_both(ours, stock, seed, 120, [&] {
+      follower.checkpoint();
+      leader.checkpoint();
+      leader.restart();
+    });
+    Session own(leader);
+    compare(own, stock, "on the leader after seed " + std::to_string(seed));
+  }
 }
 
 TEST(Differential, V_D3_savepoints_spills_and_rewritten_checksums_end_in_the_same_rows) {

@@ -7,14 +7,12 @@
 #include "tests/vfs/failing_new.h"
 
 namespace dqlite::vfs::test {
-namespace {
 
-bool is_checkpoint(const Bytes& payload) {
-  const Result<codec::Command> command = codec::decode(payload);
+bool LogEntry::is_checkpoint() const {
+  if (payload == nullptr) return false;
+  const Result<codec::Command> command = codec::decode(*payload);
   return command && std::holds_alternative<codec::Checkpoint>(*command);
 }
-
-}  // namespace
 
 FakeReplicator::FakeReplicator(DatabaseSet& databases, std::vector<LogEntry> log, uint64_t dropped)
     : databases_(databases), log_(std::move(log)) {
@@ -35,7 +33,7 @@ FakeReplicator::FakeReplicator(DatabaseSet& databases, std::vector<LogEntry> log
       if (!status) queue_.push_back({0, 0, [status, this] { databases_.failed(status); }});
     }
     databases_.applied(i + 1, log_[i].term);
-    if (log_[i].payload != nullptr && is_checkpoint(*log_[i].payload)) checkpoint = i + 1;
+    if (log_[i].is_checkpoint()) checkpoint = i + 1;
   }
   // The requested checkpoint ends here. Later it would also move to the files what the test writes next.
   if (checkpoint != 0) databases_.checkpointer().try_all(checkpoint, Deadline::max());
@@ -88,10 +86,13 @@ void FakeReplicator::run() {
 
 void FakeReplicator::commit(const Step& step) {
   LogEntry entry;
+  Listener listener;
   {
     std::lock_guard lock(mutex_);
     entry = log_[step.index - 1];
+    listener = at_commit_;
   }
+  if (listener) listener(step.index, entry);
   if (entry.payload != nullptr) {
     std::optional<uint64_t> own = step.own != 0 ? std::optional<uint64_t>(step.own) : std::nullopt;
     Status status = databases_.apply(step.index, entry.term, *entry.payload, own);
@@ -225,6 +226,11 @@ void FakeReplicator::at_barrier(std::function<Status()> action) {
   at_barrier_ = std::move(action);
 }
 
+void FakeReplicator::at_commit(Listener listener) {
+  std::lock_guard lock(mutex_);
+  at_commit_ = std::move(listener);
+}
+
 uint64_t FakeReplicator::durable_index() {
   std::lock_guard lock(mutex_);
   return held_durable_ != 0 ? std::min(held_durable_, committed_) : committed_;
@@ -262,7 +268,8 @@ Result<uint64_t> FakeReplicator::request_checkpoint(Deadline deadline) {
   uint64_t index = append_proposal(proposal);
   if (index == 0) return Status(Code::kNoQuorum, "no leader took the request");
   size_t truncations = truncations_;
-  changed_.wait_until(lock, deadline, [&] { return applied_ >= index || truncations_ != truncations; });
+  changed_.wait_until(lock, deadline,
+                      [&] { return applied_ >= index || truncations_ != truncations || stopping_; });
   if (applied_ >= index) return index;
   return Status(Code::kTimeout, "the request was not committed");
 }
@@ -375,6 +382,11 @@ void FakeReplicator::wait_idle() {
 std::vector<LogEntry> FakeReplicator::log() {
   std::lock_guard lock(mutex_);
   return {log_.begin(), log_.begin() + static_cast<ptrdiff_t>(committed_)};
+}
+
+std::vector<LogEntry> FakeReplicator::whole_log() {
+  std::lock_guard lock(mutex_);
+  return log_;
 }
 
 uint64_t FakeReplicator::term() {

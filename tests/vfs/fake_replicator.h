@@ -25,6 +25,8 @@ namespace dqlite::vfs::test {
 struct LogEntry {
   uint64_t term = 0;
   SharedBytes payload;  // null: a no-op
+
+  [[nodiscard]] bool is_checkpoint() const;
 };
 
 class FakeReplicator : public Replicator {
@@ -71,6 +73,9 @@ class FakeReplicator : public Replicator {
   void refuse_confirmation(bool refuse);
   // Runs `action` in the next read barrier, once. Commits of another node may arrive there.
   void at_barrier(std::function<Status()> action);
+  // Tells `listener` of each entry from now on, on the applier thread and before it is applied.
+  using Listener = std::function<void(uint64_t index, const LogEntry& entry)>;
+  void at_commit(Listener listener);
   // Commits an entry of another leader, in a new term.
   void commit_foreign(SharedBytes payload);
   // Follows another leader, which has this log: entries that are missing here are committed.
@@ -88,6 +93,7 @@ class FakeReplicator : public Replicator {
   void stop();
 
   [[nodiscard]] std::vector<LogEntry> log();  // committed entries
+  [[nodiscard]] std::vector<LogEntry> whole_log();
   [[nodiscard]] uint64_t term();
   [[nodiscard]] size_t confirmations() const { return confirmations_; }
   [[nodiscard]] size_t barriers() const { return barriers_; }
@@ -147,6 +153,7 @@ class FakeReplicator : public Replicator {
   std::atomic<size_t> barriers_{0};
   std::atomic<size_t> waits_{0};
   std::function<Status()> at_barrier_;
+  Listener at_commit_;
   std::atomic<size_t> checkpoints_{0};
   std::atomic<uint64_t> droppable_{0};
   std::thread thread_;

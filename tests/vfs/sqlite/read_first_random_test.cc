@@ -5,7 +5,7 @@
 #include <random>
 #include <utility>
 
-#include "tests/vfs/fixture.h"
+#include "tests/vfs/sharing/machines.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -19,7 +19,7 @@ struct ClientStep {
 };
 
 struct Client {
-  std::unique_ptr<Sql> sql;
+  std::unique_ptr<Session> sql;
   std::vector<ClientStep> steps;  // what the open transaction has done
   sqlite3_stmt* cursor = nullptr;
   int next_id = 0;  // of the cursor
@@ -45,8 +45,6 @@ TEST_GROUP(ReadFirstRandom) {
   std::mt19937 random;
   bool loses_leadership = false;
   bool has_second = false;  // a second database is attached
-  std::unique_ptr<TemporaryDirectory> directory;
-  std::unique_ptr<TestNode> node;
   std::unique_ptr<Sql> stock;
   std::vector<Client> clients;
   std::string place;  // of a failure
@@ -129,27 +127,26 @@ TEST_GROUP(ReadFirstRandom) {
     return code == SQLITE_OK ? all : "error " + std::to_string(sqlite3_extended_errcode(sql.handle()));
   }
 
-  void open_clients() {
+  void open_clients(const Process& process) {
     const std::string page_size = "&page_size=" + std::to_string(512 << (number(2) == 0 ? 3 : number(8)));
-    const std::string second = "'file:" + node->directory() + "/second.db?vfs=dqlite'";
     clients = std::vector<Client>(4);
     for (Client& client : clients) {
-      client.sql = std::make_unique<Sql>(*node, "app.db", page_size);
-      client.sql->busy_timeout(0);
-      if (has_second) client.sql->run("ATTACH " + second + " AS second");
+      client.sql = std::make_unique<Session>(process, page_size);
+      if (has_second) client.sql->attach("second");
       if (number(2) == 0) client.sql->run("PRAGMA cache_size = " + std::to_string(number(6)));
     }
     // With auto_vacuum a commit moves pages to other page numbers.
     if (number(3) == 0) clients[0].sql->run("PRAGMA auto_vacuum = FULL");
     stock = std::make_unique<Sql>(":memory:");
     stock->run("ATTACH ':memory:' AS second");
-    for (Sql* sql : {stock.get(), clients[0].sql.get()}) {
+    for (Sql* sql : std::array<Sql*, 2>{stock.get(), clients[0].sql.get()}) {
       sql->run(kRandomTables);
       if (has_second) sql->run(kSecondTable);
     }
     if (has_second) {
       for (Client& client : clients) client.sql->run("SELECT v FROM s WHERE id = 0");
     }
+    for (Client& client : clients) client.sql->busy_timeout(0);
   }
 
   void begin(Client & client) {
@@ -229,20 +226,16 @@ TEST_GROUP(ReadFirstRandom) {
     if (!client.is_open()) read_on(client, kRandomRows);
   }
 
-  void try_seed(uint32_t seed) {
+  // The clients are connections of `process`, which uses the node of `machine`.
+  void try_seed(uint32_t seed, Machine & leader, Machine & machine, Process & process) {
     random.seed(seed);
     loses_leadership = seed % 4 == 0;
     has_second = seed % 3 == 0;
-    directory = std::make_unique<TemporaryDirectory>();
-    node = std::make_unique<TestNode>(directory->path());
-    open_clients();
+    open_clients(process);
     for (int i = 0; i < 1500; i++) {
       place = "seed " + std::to_string(seed) + ", step " + std::to_string(i) + ": ";
-      if (number(100) == 0) node->checkpoint();
-      if (loses_leadership && number(200) == 0) {
-        node->cluster().lose_leadership(false);
-        node->cluster().gain_leadership();
-      }
+      if (number(100) == 0) machine.checkpoint();
+      if (loses_leadership && number(200) == 0) leader.lead();
       act(clients[static_cast<size_t>(number(4))]);
     }
     for (Client& client : clients) {
@@ -252,14 +245,38 @@ TEST_GROUP(ReadFirstRandom) {
     }
     CHECK_TRUE(dump(*stock) == dump(*clients[0].sql));
     if (has_second) CHECK_TRUE(stock->rows("SELECT v FROM s") == clients[0].sql->rows("SELECT v FROM s"));
-    clients.clear();
-    node.reset();
+  }
+
+  // `share`: of the seeds, one in so many is tried.
+  void try_seeds(bool on_follower, bool in_guest, uint32_t share) {
+    const char* seeds = std::getenv("DQLITE_READ_FIRST_SEEDS");
+    const uint32_t last = seeds != nullptr ? static_cast<uint32_t>(std::atoi(seeds)) : 12;
+    for (uint32_t seed = last - (last - 1) / share; seed <= last; seed++) {
+      Cluster cluster;
+      Machine leader(cluster);
+      std::optional<Machine> follower;
+      Machine& machine = on_follower ? follower.emplace(cluster) : leader;
+      Guest guest(machine);
+      // Connections are closed before their nodes end, also after a failure.
+      const std::shared_ptr<void> closing(nullptr, [this](void*) { clients.clear(); });
+      try_seed(seed, leader, machine, in_guest ? static_cast<Process&>(guest) : machine);
+    }
+    CHECK(committed > 0);
   }
 };
 
 TEST(ReadFirstRandom, P14_they_are_serializable) {
-  const char* seeds = std::getenv("DQLITE_READ_FIRST_SEEDS");
-  const uint32_t last = seeds != nullptr ? static_cast<uint32_t>(std::atoi(seeds)) : 12;
-  for (uint32_t seed = 1; seed <= last; seed++) try_seed(seed);
-  CHECK(committed > 0);
+  try_seeds(false, false, 1);
+}
+
+TEST(ReadFirstRandom, P14_they_are_serializable_in_a_guest) {
+  try_seeds(false, true, 6);
+}
+
+TEST(ReadFirstRandom, P14_they_are_serializable_on_a_follower) {
+  try_seeds(true, false, 6);
+}
+
+TEST(ReadFirstRandom, P14_they_are_serializable_in_a_guest_of_a_follower) {
+  try_seeds(true, true, 6);
 }

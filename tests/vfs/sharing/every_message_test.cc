@@ -1,0 +1,133 @@
+// A fault at each message of a transaction in turn. The transaction is committed once or not at all, in all of
+// its databases, and its answer is true.
+
+#include "tests/vfs/sharing/machines.h"
+
+using namespace dqlite;
+using namespace dqlite::vfs;
+using namespace dqlite::vfs::test;
+
+namespace {
+
+enum class Mishap : uint8_t {
+  kLinkBreaks,
+  kLinkBreaksBehindIt,  // the message still arrives, if it is a request
+  kAnotherWrites,       // while the link is broken
+  kLenderDies,
+  kBorrowerDies,
+};
+
+struct Shape {
+  const char* transaction;
+  const char* counters;  // all of which it raises
+  int least_messages;
+};
+
+constexpr Shape kShapes[] = {
+    {"UPDATE counter SET v = v + 1", "SELECT v FROM counter", 5},
+    {"UPDATE t SET v = v + 1; UPDATE s SET v = v + 1", "SELECT v FROM t UNION SELECT v FROM s", 8},
+    {"UPDATE wide SET v = v + 1", "SELECT DISTINCT v FROM wide", 6},
+};
+
+bool is_of_transaction(Kind kind) {
+  return kind == Kind::kTake || kind == Kind::kTurn || kind == Kind::kPages || kind == Kind::kCommit ||
+         kind == Kind::kOutcome;
+}
+
+}  // namespace
+
+TEST_GROUP_BASE(EveryMessage, HostAndGuest) {
+  Machine follower{cluster};
+  Guest far_guest{follower};
+
+  void setup() override {
+    Session own(host);
+    own.attach("second");
+    own.fill("second.s", 1);
+    own.fill("wide", 70);
+    own.fill("rival", 1);
+    own.run("UPDATE t SET v = 2; UPDATE wide SET v = 2; UPDATE s SET v = 2");  // 1 has a shorter encoding
+  }
+
+  void strike(Mishap mishap, Route & route, Machine & lender) {
+    if (mishap == Mishap::kLinkBreaksBehindIt) {
+      route.cut_caller();
+      return route.release();
+    }
+    route.close(mishap == Mishap::kBorrowerDies ? Code::kPoisoned : Code::kTimeout);
+    if (mishap == Mishap::kAnotherWrites) Session(host).run("UPDATE rival SET v = v + 1");
+    if (mishap == Mishap::kLenderDies) lender.restart();
+    if (mishap != Mishap::kBorrowerDies) route.reopen();
+  }
+
+  // Takes the turns on the leader, so that none may have been left behind, and nothing is under way.
+  std::string final_counters(const Shape& shape) {
+    Session own(host);
+    own.attach("second");
+    own.run("BEGIN IMMEDIATE");
+    return own.rows(shape.counters);
+  }
+
+  // False: the transaction has fewer messages.
+  bool try_message(int number, Mishap mishap, const Shape& shape, Session& sql, Route& route,
+                   Machine& lender) {
+    follower.checkpoint();
+    host.checkpoint();
+    const long before = sql.number(shape.counters);
+    route.hold([left = number](Kind kind) mutable { return is_of_transaction(kind) && --left == 0; });
+    std::future<int> answer = sql.start(std::string("BEGIN; ") + shape.transaction + "; COMMIT");
+    eventually([&] { return route.is_holding() || is_done(answer); });
+    const bool is_reached = route.is_holding();
+    if (is_reached) strike(mishap, route, lender);
+    const int code = answer.get();
+    const std::string place = std::string(shape.transaction) + ", mishap " +
+                              std::to_string(static_cast<int>(mishap)) + " at " + std::to_string(number) +
+                              ": " + std::to_string(code) + " " + sql.sentence();
+    route.release();
+    route.reopen();
+    sql.attempt("ROLLBACK");
+
+    const std::string raised = std::to_string(before + 1) + "\n";
+    if (code == SQLITE_OK) CHECK_EQUAL_TEXT(raised, sql.rows(shape.counters), place.c_str());
+    const bool may_fail =
+        mishap == Mishap::kBorrowerDies || (mishap == Mishap::kAnotherWrites && code == kNotCommitted);
+    CHECK_TEXT(code == SQLITE_OK || may_fail, place.c_str());
+    const std::string after = final_counters(shape);
+    const bool is_committed = code == SQLITE_OK || (code == kLeadershipLost && after == raised);
+    CHECK_EQUAL_TEXT(is_committed ? raised : std::to_string(before) + "\n", after, place.c_str());
+    return is_reached;
+  }
+
+  void try_all(Process & writer, Route & route, Machine & lender) {
+    cluster.limits.fragment_bytes = 600;
+    host.restart();
+    follower.checkpoint();
+    Session sql(writer);
+    sql.attach("second");
+    for (const Shape& shape : kShapes) {
+      for (const Mishap mishap : {Mishap::kLinkBreaks, Mishap::kLinkBreaksBehindIt, Mishap::kAnotherWrites,
+                                  Mishap::kLenderDies, Mishap::kBorrowerDies}) {
+        int number = 1;
+        while (try_message(number, mishap, shape, sql, route, lender)) number++;
+        CHECK(number > shape.least_messages);
+      }
+    }
+    sql.check_integrity();
+  }
+};
+
+TEST(EveryMessage, G16_between_a_guest_and_its_host) {
+  try_all(guest, guest.route, host);
+}
+
+TEST(EveryMessage, G48_between_a_follower_and_the_leader) {
+  try_all(follower, follower.route, host);
+}
+
+TEST(EveryMessage, G12_between_a_guest_and_its_host_that_follows) {
+  try_all(far_guest, far_guest.route, follower);
+}
+
+TEST(EveryMessage, G48_between_the_host_of_a_guest_and_the_leader) {
+  try_all(far_guest, follower.route, host);
+}

@@ -1,0 +1,222 @@
+// Transactions on a follower, and in a guest of one. `host` leads.
+
+#include "tests/vfs/sharing/machines.h"
+
+using namespace dqlite;
+using namespace dqlite::vfs;
+using namespace dqlite::vfs::test;
+
+TEST_GROUP_BASE(FollowerWrite, HostAndGuest) {
+  Machine follower{cluster};
+  Guest far_guest{follower};
+  Session own{host};
+
+  // Returns when the follower has the leader's answer to the COMMIT of `sql`, and lacks the entry.
+  std::future<int> commit_unapplied(Session & sql) {
+    sql.run("BEGIN; UPDATE counter SET v = v + 1");
+    follower.fall_behind();
+    const int before = follower.route.count(Kind::kOutcome);
+    std::future<int> code = sql.start("COMMIT");
+    eventually([&] { return follower.route.count(Kind::kOutcome) > before; });
+    return code;
+  }
+  std::array<Process*, 2> both() {
+    return {&follower, &far_guest};
+  }
+};
+
+TEST(FollowerWrite, G60_all_processes_write_in_turn) {
+  for (Process* process : both()) {
+    own.run(kRaise);
+    Session(*process).run(kRaise);
+    Session(guest).run(kRaise);
+    Session(*process).run(kRaise);
+  }
+  LONGS_EQUAL(9, own.number(kCounter));
+}
+
+TEST(FollowerWrite, a_database_is_created_and_vacuumed_there) {
+  for (Process* process : both()) {
+    const std::string size = process == &follower ? "512" : "65536";
+    Session sql(*process, "&page_size=" + size, size);
+    sql.fill("t", 200);
+    sql.run("DELETE FROM t WHERE id > 50; VACUUM");
+    sql.check_integrity();
+    LONGS_EQUAL(50, Session(host, "", size).number(kSumOfAll));
+  }
+}
+
+TEST(FollowerWrite, G42_commit_returns_when_every_connection_of_the_node_sees_it) {
+  for (Process* process : both()) {
+    Session sql(*process);
+    std::future<int> code = commit_unapplied(sql);
+    const bool has_waited = code.wait_for(std::chrono::milliseconds(20)) == std::future_status::timeout;
+    follower.follow();
+    CHECK_TRUE(has_waited);
+    LONGS_EQUAL(SQLITE_OK, code.get());
+    for (Process* reader : both()) LONGS_EQUAL(own.number(kCounter), Session(*reader).number(kCounter));
+  }
+}
+
+TEST(FollowerWrite, G45_pages_that_stand_on_another_content_are_refused) {
+  Database& copy = follower.node().database();
+  CommitMark wrong = copy.committed().mark;
+  wrong.checksum++;
+  copy.publish({}, wrong);
+  LONGS_EQUAL(kNotCommitted, Session(follower).attempt(kRaise));
+  LONGS_EQUAL(1, own.number(kCounter));
+}
+
+TEST(FollowerWrite, G46_what_a_deposed_leader_has_proposed_is_decided_by_the_next_one) {
+  Machine next(cluster);
+  Session sql(follower);
+  std::future<int> code = sql.propose(host, "UPDATE counter SET v = 100");
+  follower.route.hold_next(Kind::kTake);
+  next.lead();
+  Session(next).run(kRaise);
+  follower.route.release();
+  LONGS_EQUAL(kNotCommitted, code.get());
+  host.follow();
+  LONGS_EQUAL(2, own.number(kCounter));
+}
+
+TEST(FollowerWrite, G46_a_follower_that_is_elected_within_its_commit_commits_itself) {
+  Session sql(far_guest);
+  std::future<int> code = sql.propose(host, kRaise);
+  follower.lead();
+  LONGS_EQUAL(SQLITE_OK, code.get());
+  host.follow();
+  own.run(kRaise);
+  sql.run(kRaise);
+  LONGS_EQUAL(4, sql.number(kCounter));
+}
+
+TEST(FollowerWrite, G66_a_guest_whose_host_is_deposed_commits_through_the_next_leader) {
+  Session sql(guest);
+  sql.run("BEGIN; UPDATE counter SET v = 7");
+  host.follow();
+  follower.lead();
+  sql.run("COMMIT");
+  LONGS_EQUAL(7, own.number(kCounter));
+}
+
+TEST(FollowerWrite, G47_a_commit_that_the_follower_cannot_apply_is_no_error) {
+  // A machine that pauses may need more time for the COMMIT itself.
+  for (int timeout_ms = 50; timeout_ms < kLongMs; timeout_ms *= 4) {
+    Session sql(follower, "&timeout=" + std::to_string(timeout_ms));
+    sql.run("BEGIN; UPDATE counter SET v = " + std::to_string(timeout_ms));
+    follower.fall_behind();
+    const int code = sql.attempt("COMMIT");
+    follower.follow();
+    if (code != SQLITE_OK) continue;
+    LONGS_EQUAL(timeout_ms, sql.number(kCounter));
+    return;
+  }
+  FAIL("no COMMIT succeeded");
+}
+
+TEST(FollowerWrite, G48_a_repeated_commit_waits_for_the_one_that_is_still_on_its_way) {
+  Session sql(follower);
+  follower.route.hold_next(Kind::kCommit);
+  std::future<int> code = sql.start(kRaise);
+  eventually([&] { return follower.route.is_holding(); });
+  follower.route.cut_caller();
+  eventually([&] { return host.turn().sleeping() == 1; });
+  follower.route.release();
+  LONGS_EQUAL(SQLITE_OK, code.get());
+  LONGS_EQUAL(2, follower.route.count(Kind::kCommit));
+  LONGS_EQUAL(2, sql.number(kCounter));
+}
+
+TEST(FollowerWrite, G48_a_stand_in_does_not_commit_after_its_guest_has_heard_of_a_refusal) {
+  Session sql(far_guest);
+  sql.run("BEGIN; UPDATE counter SET v = 100");
+  follower.route.cut();
+  follower.route.hold_next(Kind::kTake);
+  std::future<int> code = sql.start("COMMIT");
+  eventually([&] { return follower.route.is_holding(); });
+  host.replicator().fill_log(true);
+  far_guest.route.cut();
+  LONGS_EQUAL(SQLITE_FULL, code.get());
+  host.replicator().fill_log(false);
+  follower.route.release();
+  follower.lender().leave(far_deadline());
+  LONGS_EQUAL(1, own.number(kCounter));
+}
+
+TEST(FollowerWrite, G50_an_open_statement_reads_on_although_the_entry_has_its_pages_in_another_order) {
+  for (Process* process : both()) {
+    Session sql(*process);
+    sql.run("BEGIN");
+    for (int id = 20; id > 0; id--) {
+      sql.run("UPDATE t SET v = id, x = randomblob(3000) WHERE id = " + std::to_string(id));
+      if (id > 1) sqlite3_db_cacheflush(sql.handle());
+    }
+    sqlite3_stmt* cursor = nullptr;
+    sqlite3_prepare_v2(sql.handle(), "SELECT v FROM t", -1, &cursor, nullptr);
+    for (int id = 1; id <= 20; id++) {
+      LONGS_EQUAL(SQLITE_ROW, sqlite3_step(cursor));
+      LONGS_EQUAL(id, sqlite3_column_int(cursor, 0));
+      if (id == 1) sql.run("COMMIT; PRAGMA shrink_memory");
+    }
+    sqlite3_finalize(cursor);
+    sql.check_integrity();
+  }
+}
+
+TEST(FollowerWrite, G58_a_follower_that_is_behind_gives_the_turn_back_until_it_has_caught_up) {
+  Session sql(follower);
+  follower.fall_behind();
+  own.run(kRaise);
+  std::future<int> code = sql.start(kRaise);
+  eventually([&] { return follower.route.count(Kind::kPass) != 0; });
+  own.run(kRaise);
+  follower.follow();
+  LONGS_EQUAL(SQLITE_OK, code.get());
+  LONGS_EQUAL(4, sql.number(kCounter));
+}
+
+TEST(FollowerWrite, G63_a_stopped_guest_of_a_follower_does_not_keep_the_turn_of_the_leader) {
+  Session sql(far_guest);
+  sql.run("BEGIN; UPDATE counter SET v = 100");
+  // The leader hears no more heartbeats, and so keeps its long patience: the follower has to act.
+  follower.route.hold_next(Kind::kInUse);
+  eventually([&] { return follower.route.is_holding(); });
+  Lender::silence_ms = 1;
+  eventually([&] { return !follower.turn().is_in_use(); });
+  Lender::silence_ms = kLongMs;
+  follower.route.release();
+  own.run(kRaise);
+  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+}
+
+TEST(FollowerWrite, a_forgotten_transaction_loses_the_turn_after_the_idle_time) {
+  cluster.idle = std::chrono::milliseconds(30);
+  follower.restart();
+  for (Process* process : both()) {
+    Session sql(*process);
+    sql.run("BEGIN; UPDATE counter SET v = 100");
+    own.run(kRaise);
+    LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  }
+}
+
+TEST(FollowerWrite, G65_the_loan_ends_with_the_commit) {
+  Session sql(follower);
+  sql.run(kRaise);
+  follower.route.freeze();
+  own.run(kRaise);
+  LONGS_EQUAL(3, own.number(kCounter));
+}
+
+TEST(FollowerWrite, the_turn_is_lent_when_the_proposals_of_the_leader_are_committed) {
+  Session sql(follower);
+  std::future<int> first = own.propose(host, kRaise);
+  std::future<int> second = sql.start(kRaise);
+  eventually([&] { return follower.route.count(Kind::kWaiting) != 0; });
+  const int lent = follower.route.count(Kind::kTurn);
+  host.replicator().resume();
+  LONGS_EQUAL(0, lent);
+  LONGS_EQUAL(SQLITE_OK, second.get());
+  LONGS_EQUAL(3, sql.number(kCounter));
+}

@@ -1,0 +1,222 @@
+#include "tests/vfs/sharing/machines.h"
+
+#include <filesystem>
+
+namespace dqlite::vfs::test {
+namespace {
+
+constexpr std::chrono::microseconds kGlance{300};
+
+}  // namespace
+
+void eventually(const std::function<bool()>& condition) {
+  for (const Deadline end = far_deadline(); !condition(); std::this_thread::sleep_for(kGlance)) {
+    if (Clock::now() > end) FAIL("a condition did not come true");
+  }
+}
+
+bool is_done(const std::future<int>& code) {
+  return code.wait_for(Clock::duration::zero()) == std::future_status::ready;
+}
+
+uint64_t Route::peer() {
+  return host_ != nullptr ? host_->life_ : cluster_.term_;
+}
+
+Result<std::unique_ptr<Link>> Route::dial(Deadline) {
+  Machine& callee = host_ != nullptr ? *host_ : *cluster_.leader_;
+  std::lock_guard dialing(dialing_);
+  std::lock_guard door(callee.door_);
+  if (refusal_ != Code::kOk) return Status(refusal_, "the route is closed");
+  if (callee.lender_ == nullptr) return Status(Code::kTimeout, "nobody runs the node");
+  const Ends ends = connect();
+  callee.lender_->admit(ends.callee, {}, host_ != nullptr ? Origin::kGuest : Origin::kMember);
+  return std::make_unique<Link>(
+      HeldDescriptor(ends.caller),
+      sharing::Hello{version, version, host_ != nullptr ? "the guest" : "the follower"});
+}
+
+void Route::close(Code refusal) {
+  std::lock_guard lock(dialing_);
+  refusal_ = refusal;
+  cut();
+}
+
+void Route::reopen() {
+  std::lock_guard lock(dialing_);
+  refusal_ = Code::kOk;
+}
+
+Cluster::Cluster() : usual_silence_ms_(Lender::silence_ms.exchange(10 * kLongMs)) {}
+
+Cluster::~Cluster() {
+  Lender::silence_ms = usual_silence_ms_;
+}
+
+// Requests for checkpoints are left out, so that followers and new hosts make one only when a test says so.
+void Cluster::commit(uint64_t index, const LogEntry& entry) {
+  std::lock_guard lock(mutex_);
+  if (index != log_.size() + 1) return;
+  log_.push_back({entry.term, entry.is_checkpoint() ? nullptr : entry.payload});
+  for (FakeReplicator* follower : followers_) follower->follow(log_);
+}
+
+void Cluster::commit(const std::vector<LogEntry>& log) {
+  for (size_t i = 0; i < log.size(); i++) commit(i + 1, log[i]);
+}
+
+std::vector<LogEntry> Cluster::log() {
+  std::lock_guard lock(mutex_);
+  return log_;
+}
+
+Machine::Machine(Cluster& cluster) : Process(cluster, nullptr), cluster_(cluster) {
+  if (cluster.leader_ == nullptr) {
+    cluster.leader_ = this;
+    cluster.commit(1, {1, nullptr});
+  }
+  start();
+}
+
+// The files are emptied, since their descriptors are never closed.
+Machine::~Machine() {
+  if (node_ != nullptr) kill();
+  for (const auto& file : std::filesystem::directory_iterator(directory())) {
+    if (file.is_regular_file()) std::filesystem::resize_file(file, 0);
+  }
+}
+
+void Machine::checkpoint() {
+  replicator().wait_idle();
+  DatabaseSet& databases = node_->databases();
+  for (Database* database : databases.databases())
+    STRCMP_EQUAL(
+        "", database->checkpoint(databases.checkpoint_bound(), far_deadline()).status().sentence().c_str());
+}
+
+void Machine::make_node(std::vector<LogEntry> log, uint64_t dropped) {
+  node_ = std::make_unique<TestNode>(directory(), std::move(log), cluster_.limits, posix_files(), dropped);
+  node_->access().borrow_from(route, cluster_.idle);
+  replicator().at_commit([this](uint64_t index, const LogEntry& entry) { cluster_.commit(index, entry); });
+  route.reopen();
+}
+
+void Machine::open_door() {
+  std::lock_guard lock(door_);
+  life_++;
+  lender_ = std::make_unique<Lender>(node_->access(), static_cast<LenderService&>(*this));
+}
+
+void Machine::start(uint64_t dropped) {
+  if (cluster_.leader_ == this) {
+    make_node(cluster_.log(), dropped);
+    cluster_.commit(replicator().log());
+    cluster_.term_ = replicator().term();
+  } else {
+    make_node({}, 0);
+    follow();
+  }
+  open_door();
+}
+
+void Machine::start_behind() {
+  make_node({}, 0);
+  replicator().set_standing(Standing::kLeaderless);
+  replicator().set_caught_up(false);
+  open_door();
+}
+
+void Machine::kill(Uncommitted entries) {
+  std::unique_lock door(door_);
+  std::unique_ptr<Lender> lender = std::move(lender_);
+  door.unlock();
+  lender->close(Clock::now());
+  route.close(Code::kPoisoned);
+  if (replicator().standing() != Standing::kFollower) {
+    replicator().stop();
+    replicator().set_standing(Standing::kFailed);
+    replicator().set_caught_up(true);
+    for (Database* database : node_->databases().databases()) database->observe(nullptr);
+    do {
+      node_->databases().failed({Code::kPoisoned, "killed"});
+    } while (!lender->close(Clock::now() + kGlance));
+    if (entries == Uncommitted::kKept) cluster_.commit(replicator().whole_log());
+  }
+  lender.reset();
+  fall_behind();
+  node_.reset();
+}
+
+void Machine::follow() {
+  if (replicator().standing() == Standing::kLeader) replicator().lose_leadership(false);
+  replicator().resume();
+  replicator().wait_idle();
+  {
+    std::lock_guard lock(cluster_.mutex_);
+    replicator().follow(cluster_.log_);
+    cluster_.followers_.push_back(&replicator());
+  }
+  replicator().wait_idle();
+  replicator().set_standing(Standing::kFollower);
+  replicator().set_caught_up(true);
+}
+
+void Machine::fall_behind() {
+  std::lock_guard lock(cluster_.mutex_);
+  std::erase(cluster_.followers_, &replicator());
+}
+
+void Machine::lead() {
+  follow();
+  fall_behind();
+  replicator().gain_leadership();
+  cluster_.leader_ = this;
+  cluster_.term_ = replicator().term();
+}
+
+Guest::~Guest() {
+  is_ending_ = true;
+  route.close(Code::kPoisoned);
+  if (watcher_.joinable()) watcher_.join();
+  TestProvider::instance().set_guest(directory(), nullptr);
+}
+
+void Guest::watch() {
+  watcher_ = std::thread([this] {
+    for (; !is_ending_; std::this_thread::sleep_for(kGlance)) node.watch_host(far_deadline());
+  });
+}
+
+Session::Session(const Process& process, const std::string& uri_parameters, const std::string& name)
+    : Sql(process.uri(name) + uri_parameters), process_(process) {
+  if (open_result() != SQLITE_OK) FAIL(sentence().c_str());
+  busy_timeout(kLongMs);
+}
+
+std::future<int> Session::start(const std::string& sql) {
+  return std::async(std::launch::async, [this, sql] { return attempt(sql); });
+}
+
+std::future<int> Session::propose(Machine& leader, const std::string& sql) {
+  leader.replicator().pause();
+  const size_t before = leader.replicator().proposals();
+  std::future<int> code = start(sql);
+  eventually(
+      [&] { return leader.replicator().proposals() > before && leader.node().database().has_proposed(); });
+  return code;
+}
+
+void Session::fill(const std::string& table, int rows, int bytes) {
+  run("CREATE TABLE " + table +
+      "(id INTEGER PRIMARY KEY, v, x); WITH RECURSIVE k(i) AS (SELECT 1 UNION ALL " +
+      "SELECT i + 1 FROM k WHERE i < " + std::to_string(rows) + ") INSERT INTO " + table +
+      " SELECT i, 1, zeroblob(" + std::to_string(bytes) + ") FROM k");
+}
+
+HostAndGuest::HostAndGuest() {
+  Session own(host);
+  own.fill("counter", 1, 0);
+  own.fill("t", 20);
+}
+
+}  // namespace dqlite::vfs::test

@@ -1,0 +1,68 @@
+// Carries the links of one process to another, message by message, so that a test can count, hold back and
+// cut them. Any thread.
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <list>
+#include <map>
+#include <mutex>
+#include <thread>
+
+#include "vfs/link/link.h"
+
+namespace dqlite::vfs::test {
+
+using sharing::Kind;
+
+class Relay {
+ public:
+  Relay() = default;
+  ~Relay();
+  Relay(const Relay&) = delete;
+  Relay& operator=(const Relay&) = delete;
+
+  struct Ends {
+    int caller = -1;
+    int callee = -1;
+  };
+  // Returns the sockets of a new link, which the caller owns.
+  Ends connect();
+
+  // Holds back each message for which `is_held` is true, and those behind it, until `release`.
+  void hold(std::function<bool(Kind)> is_held);
+  void hold_next(Kind kind);
+  // Holds back everything, as if one of the processes were stopped.
+  void freeze();
+  [[nodiscard]] bool is_holding();
+  void release();
+  // Ends all links. What is held back is lost.
+  void cut();
+  // Ends them for the caller: the callee still gets what is held back.
+  void cut_caller();
+  // Number of messages of that kind that have reached the relay.
+  [[nodiscard]] int count(Kind kind);
+
+ private:
+  struct Line {
+    Ends sockets;
+    std::thread requests;
+    std::thread answers;
+    std::atomic<int> running{2};
+    ~Line();
+  };
+
+  void carry(Line& line, int from, int to);
+  void pass(Kind kind);
+
+  std::mutex mutex_;  // guards what follows
+  std::condition_variable released_;
+  std::function<bool(Kind)> is_held_;
+  bool is_holding_ = false;
+  uint64_t releases_ = 0;
+  std::map<Kind, int> counts_;
+  std::list<Line> lines_;  // last: its threads use the rest
+};
+
+}  // namespace dqlite::vfs::test
