@@ -21,8 +21,12 @@ Database& database_of(const CommitPart& part) {
 Result<Permit> OwnWriter::ask(Deadline deadline, int timeout_ms) {
   const uint64_t term = databases_.write_term();
   if (term == 0) return borrow(deadline, timeout_ms);
-  if (has_borrowed_ && has_borrowed_.exchange(false)) borrower_->withdraw(*this);
+  stop_borrowing();
   return Permit{term};
+}
+
+void OwnWriter::stop_borrowing() {
+  if (has_borrowed_ && has_borrowed_.exchange(false)) borrower_->withdraw(*this);
 }
 
 Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms) {

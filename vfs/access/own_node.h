@@ -24,6 +24,8 @@ class OwnWriter final : public WriteAccess {
   Result<Permit> ask(Deadline deadline, int timeout_ms) override;
   void claim(const Permit& permit) override;
   void release(WriteTurn::Owner owner) override;
+  // Ends what this node has asked for as a follower. Called with the turn, once it leads.
+  void stop_borrowing();
   // Waits until this node has applied the entry `index` of the database. False: it has not by `deadline`.
   bool wait_applied(uint64_t index, Deadline deadline);
 

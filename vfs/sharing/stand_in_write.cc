@@ -80,6 +80,8 @@ Status StandIn::become_writable(LentTurn& lent, int timeout_ms) {
 Result<Permit> StandIn::permit_for(LentTurn& lent, Deadline deadline, int timeout_ms) {
   lent.writer.turn().hold_on(&lent);
   if (origin_ != Origin::kMember) return lent.writer.ask(deadline, timeout_ms);
+  // The borrower may be this node itself, whose offer counts as wanted while this stand-in has the turn.
+  lent.writer.stop_borrowing();
   const uint64_t term = databases_.write_term();
   if (!lent.writer.database().wait_drained(deadline))
     return Status(Code::kTimeout, "the leader waits for a majority to confirm earlier transactions");
