@@ -202,6 +202,10 @@ void FakeReplicator::propose(ReplicatedProposal proposal) {
   append_proposal(proposal);
 }
 
+void FakeReplicator::expect_entry(uint64_t) {
+  if (expecting_fails.exchange(false)) throw std::bad_alloc();
+}
+
 Status FakeReplicator::confirm_leadership(uint64_t term, Deadline) {
   confirmations_++;
   std::lock_guard lock(mutex_);

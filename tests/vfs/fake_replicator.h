@@ -40,6 +40,7 @@ class FakeReplicator : public Replicator {
   Standing standing() override;
   Status bootstrap(bool adopted, Deadline deadline) override;
   void propose(ReplicatedProposal proposal) override;
+  void expect_entry(uint64_t index) override;
   Status confirm_leadership(uint64_t term, Deadline deadline) override;
   Status read_barrier(Deadline deadline) override;
   uint64_t durable_index() override;
@@ -64,6 +65,8 @@ class FakeReplicator : public Replicator {
   void refuse_proposal(size_t number, size_t count = 1);
   // Leaves no space in the log for anything that depends on a term.
   void fill_log(bool full);
+  // The next expect_entry() finds no memory, and resets this.
+  std::atomic<bool> expecting_fails{false};
   void wait_proposed(size_t count);  // until this many proposals have arrived, in all
   // Makes another node the leader. With `keep` it has the uncommitted entries, and commits them; else it
   // overwrites them.

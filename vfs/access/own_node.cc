@@ -1,6 +1,7 @@
 #include "vfs/access/own_node.h"
 
 #include <algorithm>
+#include <new>
 
 #include "vfs/access/own_state.h"
 
@@ -57,7 +58,11 @@ Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms) {
 
 bool OwnWriter::wait_applied(uint64_t index, Deadline deadline) {
   if (database_.committed().mark.index >= index) return true;
-  databases_.replicator().expect_entry(index);
+  try {
+    databases_.replicator().expect_entry(index);
+  } catch (const std::bad_alloc&) {
+    // The entry is applied a moment later. A committed transaction must not become an error [G47].
+  }
   return database_.wait_published(index, deadline);
 }
 

@@ -91,6 +91,21 @@ TEST(FollowerWrite, G46_a_follower_that_is_elected_within_its_commit_commits_its
   LONGS_EQUAL(4, sql.number(kCounter));
 }
 
+TEST(FollowerWrite, G23_a_follower_that_is_elected_does_not_keep_a_turn_that_it_has_asked_of_itself) {
+  own.run("BEGIN IMMEDIATE");
+  OwnWriter& writer = follower.node().access().writer(follower.node().database());
+  CHECK_TRUE(writer.turn().take(this));
+  std::future<int> statement = std::async(std::launch::async, [&] {
+    return static_cast<int>(
+        writer.ask(Clock::now() + std::chrono::milliseconds(150), kLongMs).status().code());
+  });
+  eventually([&] { return follower.route.count(Kind::kTake) != 0; });
+  follower.lead();
+  LONGS_EQUAL(static_cast<int>(Code::kTimeout), statement.get());
+  writer.release(this);
+  Session(follower).run(kRaise);
+}
+
 TEST(FollowerWrite, G66_a_guest_whose_host_is_deposed_commits_through_the_next_leader) {
   Session sql(guest);
   sql.run("BEGIN; UPDATE counter SET v = 7");
@@ -113,6 +128,15 @@ TEST(FollowerWrite, G47_a_commit_that_the_follower_cannot_apply_is_no_error) {
     return;
   }
   FAIL("no COMMIT succeeded");
+}
+
+TEST(FollowerWrite, G47_a_lack_of_memory_after_the_commit_is_no_error) {
+  Session sql(follower);
+  follower.replicator().expecting_fails = true;
+  std::future<int> code = commit_unapplied(sql);
+  eventually([&] { return !follower.replicator().expecting_fails; });
+  follower.follow();
+  LONGS_EQUAL(SQLITE_OK, code.get());
 }
 
 TEST(FollowerWrite, G48_a_repeated_commit_waits_for_the_one_that_is_still_on_its_way) {
