@@ -140,6 +140,17 @@ TEST(GuestWrite, a_connection_without_a_busy_handler_writes) {
   LONGS_EQUAL(2, own.number(kCounter));
 }
 
+TEST(GuestWrite, G44_a_host_without_a_thread_is_busy_and_says_so) {
+  guest.route.finds_no_thread = true;
+  sql.busy_timeout(0);
+  LONGS_EQUAL(SQLITE_BUSY, sql.attempt(kRaise));
+  STRCMP_EQUAL("no thread", sql.sentence().c_str());
+  STRCMP_EQUAL("no thread", guest.node.call({}, far_deadline()).status().sentence().c_str());
+  guest.route.finds_no_thread = false;
+  sql.busy_timeout(kLongMs);
+  sql.run(kRaise);
+}
+
 TEST(GuestWrite, G57_the_stand_in_waits_in_line_while_the_busy_handler_sleeps_by_itself) {
   own.run("BEGIN; UPDATE counter SET v = 10");
   const auto handler = [](void*, int) {

@@ -2,6 +2,8 @@
 
 #include <filesystem>
 
+#include "tests/vfs/failing_new.h"
+
 namespace dqlite::vfs::test {
 namespace {
 
@@ -24,12 +26,20 @@ uint64_t Route::peer() {
 }
 
 Result<std::unique_ptr<Link>> Route::dial(Deadline) {
+  const UncountedNew uncounted;
   Machine& callee = host_ != nullptr ? *host_ : *cluster_.leader_;
   std::lock_guard dialing(dialing_);
   std::lock_guard door(callee.door_);
   if (refusal_ != Code::kOk) return Status(refusal_, "the route is closed");
   if (callee.lender_ == nullptr) return Status(Code::kTimeout, "nobody runs the node");
   const Ends ends = connect();
+  if (finds_no_thread) {
+    const sharing::Failure failure{static_cast<uint32_t>(Code::kBusy), "no thread"};
+    (void)Link(HeldDescriptor(ends.callee), Bytes()).send(failure, far_deadline());
+    auto link = std::make_unique<Link>(HeldDescriptor(ends.caller), sharing::Hello{});
+    link->wait_ended(far_deadline());
+    return link;
+  }
   callee.lender_->admit(ends.callee, {}, host_ != nullptr ? Origin::kGuest : Origin::kMember);
   return std::make_unique<Link>(
       HeldDescriptor(ends.caller),

@@ -40,6 +40,7 @@ class Route final : public Dialer, public Relay {
   void reopen();
 
   std::atomic<uint32_t> version{sharing::kProtocolVersion};
+  std::atomic<bool> finds_no_thread{false};  // new links are refused and closed, as Lender::admit does
 
  private:
   Cluster& cluster_;
