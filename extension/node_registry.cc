@@ -8,6 +8,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/reserved_descriptors.h"
 #include "extension/process_life.h"
+#include "extension/sharing/backoff.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
 #include "vfs/os/files.h"
@@ -34,13 +35,39 @@ Result<std::string> canonical(const std::string& directory) {
 
 // File descriptors that a new node needs until it has its first table. With fewer it would fail somewhere on
 // the way, and libuv aborts the whole process if it cannot have its own.
-constexpr int kDescriptors = 18;
+constexpr int kDescriptors = 19;
 
 Status too_few_descriptors() {
   return {Code::kFull,
           "a node needs " + std::to_string(kDescriptors) +
               " file descriptors, and this process has fewer left: raise its limit (ulimit -n), or close "
               "some, and open again"};
+}
+
+// How long the kernel may take to close the port of a killed host after it has freed its lock [G31].
+constexpr std::chrono::seconds kPortPatience{1};
+
+Status has_no_door(const std::string& node_directory, pid_t holder) {
+  return {Code::kBusy,
+          raft::DirectoryLock::held_by(node_directory, holder).sentence() +
+              "; it does not answer here: it is still starting or ending, has an older version of "
+              "dqlite, or runs on another machine (a node's directory needs a local file system)"};
+}
+
+template <typename Item>
+Item* push_front(std::atomic<Item*>& first, std::unique_ptr<Item> owned) {
+  Item* item = owned.release();
+  item->next = first.load();
+  while (!first.compare_exchange_weak(item->next, item)) {
+  }
+  return item;
+}
+
+template <typename Item>
+Item* find_in(const std::atomic<Item*>& first, const std::string& canonical_directory) {
+  Item* item = first.load();
+  while (item != nullptr && item->directory() != canonical_directory) item = item->next;
+  return item;
 }
 
 class Counted {
@@ -57,31 +84,32 @@ class Counted {
 }  // namespace
 
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
-  const vfs::OpenParameters& parameters = request.parameters;
   if (forked()) return forked_away();
   Counted under_way(opens_);
   Result<std::string> path = canonical(request.path.directory);
   if (!path) return path.status();
-  Result<RunningNode*> node = running_or_started(*path, parameters, create);
-  if (!node) return node.status();
-  const int timeout_ms = parameters.timeout_ms.value_or((*node)->timeout_ms());
-  Status opened = vfs::open_on_node(
-      (*node)->databases(), request, create, timeout_ms,
-      [&](vfs::Database& database) { return (*node)->database_opened(database, parameters); });
-  if (!opened) return opened;
-  return vfs::OpenedNode{&(*node)->access(), timeout_ms};
+  const Result<bool> is_first = enter_once(*path, request, create);
+  if (!is_first) return is_first.status();
+  Attachment* attachment = find_in(attachments_, *path);
+  const bool is_guest = attachment != nullptr && attachment->guest().successor() == nullptr;
+  RunningNode* node = find_in(first_, *path);
+  if (is_guest ? attachment->is_stopped() : node->is_stopped()) {
+    return Status(Code::kRefused, "the node of " + *path +
+                                      " was ended by dqlite_stop(): it starts again with the next process");
+  }
+  if (is_guest) return attachment->open(request, create);
+  Status fits =
+      *is_first ? Status::ok() : node->check_parameters(request.parameters, vfs::Origin::kOwnProcess);
+  return fits ? node->open_database(request, create) : fits;
 }
 
-Result<RunningNode*> NodeRegistry::running_or_started(const std::string& directory,
-                                                      const vfs::OpenParameters& parameters, bool create) {
+// False: this process has the node already.
+Result<bool> NodeRegistry::enter_once(const std::string& directory, const vfs::OpenRequest& request,
+                                      bool create) {
   {
     std::unique_lock lock(mutex_);
     opened_.wait(lock, [&] { return !opening_.contains(directory); });
-    if (RunningNode* running = find_running(directory)) {
-      lock.unlock();
-      if (Status status = running->check_parameters(parameters); !status) return status;
-      return running;
-    }
+    if (find_access(directory) != nullptr) return false;
     opening_.insert(directory);
   }
   struct Turn {
@@ -94,66 +122,112 @@ Result<RunningNode*> NodeRegistry::running_or_started(const std::string& directo
     const std::string& directory;
   } turn{*this, directory};
 
-  Result<std::unique_ptr<RunningNode>> started = start(directory, parameters, create);
-  if (!started) return started.status();
-  RunningNode* node = started->release();
-  node->next = first_.load();
-  while (!first_.compare_exchange_weak(node->next, node)) {
-  }
-  return node;
+  if (Status entered = enter(directory, request, create); !entered) return entered;
+  return true;
 }
 
-// Waits up to the time-out for another process that has the node. It may be ending, as when a server
-// restarts, and cannot be told from one that stays; SQLite waits for a lock in the same way. `starting_` is
-// not held meanwhile, so that a fork need not wait.
-Result<std::unique_ptr<RunningNode>> NodeRegistry::start(const std::string& directory,
-                                                         const vfs::OpenParameters& parameters, bool create) {
+// Takes the lock or goes through the door, whichever is possible first [G1]. Neither is while another process
+// starts or ends the node. `starting_` is not held meanwhile, so that a fork need not wait.
+Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest& request, bool create) {
+  prepare_for_process_end();
+  if (!base::can_open(kDescriptors)) return too_few_descriptors();
+  (void)Gateway::may_call_sqlite();
   const std::string node_directory = directory + "/dqlite-node";
   const int remembered_ms = raft::remembered_timeout_ms(raft::posix_disk(), node_directory);
+  const Deadline begin = Clock::now();
   const Deadline deadline =
-      Clock::now() + std::chrono::milliseconds(parameters.timeout_ms.value_or(remembered_ms));
-  for (;;) {
-    const bool was_free = raft::DirectoryLock::wait_until_free(node_directory, deadline);
-    std::shared_lock no_fork(starting_);
-    prepare_for_process_end();
-    if (!base::can_open(kDescriptors)) return too_few_descriptors();
-    Result<std::unique_ptr<RunningNode>> started = RunningNode::open(directory, parameters, create);
-    if (started) base::fill_reserve();
-    // Another process may have waited, too, and was faster.
-    const bool lost_race = was_free && started.status().code() == Code::kBusy &&
-                           !raft::DirectoryLock::wait_until_free(node_directory, Clock::now());
-    if (!lost_race) return started;
-  }
+      begin + std::chrono::milliseconds(request.parameters.timeout_ms.value_or(remembered_ms));
+  const auto how = create ? RunningNode::Start::kCreate : RunningNode::Start::kExisting;
+  Status failure = has_no_door(node_directory, 0);
+  Backoff backoff;
+  do {
+    if (const std::optional<pid_t> holder = raft::DirectoryLock::holder(node_directory)) {
+      failure = has_no_door(node_directory, *holder);
+      if (!Door::knock(node_directory)) continue;
+      failure = attach(directory, request, create);
+      if (failure.code() != Code::kUnknown) return failure;
+    } else if (Clock::now() >= std::min(deadline, begin + kHoldBack) ||
+               !has_guests(node_directory, Rank::kUnable)) {
+      const Result<RunningNode*> node = start(directory, request.parameters, how);
+      if (node && *node == nullptr) continue;
+      failure = node.status();
+      const bool may_pass = failure.code() == Code::kBusy && Door::exists(node_directory);
+      if (!may_pass || Clock::now() >= begin + kPortPatience) return failure;
+    }
+  } while (backoff.pause(deadline));
+  return failure;
 }
 
-RunningNode* NodeRegistry::find_running(const std::string& canonical_directory) {
-  for (RunningNode* node = first(); node != nullptr; node = node->next) {
-    if (node->directory() == canonical_directory) return node;
-  }
-  return nullptr;
+// Returns null if another process has the lock.
+Result<RunningNode*> NodeRegistry::start(const std::string& directory, const vfs::OpenParameters& parameters,
+                                         RunningNode::Start how) {
+  std::shared_lock no_fork(starting_);
+  if (!base::can_open(kDescriptors)) return too_few_descriptors();
+  Result<std::unique_ptr<RunningNode>> started = RunningNode::open(directory, parameters, how);
+  if (!started) return started.status();
+  if (*started == nullptr) return nullptr;
+  base::fill_reserve();
+  return push_front(first_, std::move(*started));
+}
+
+Status NodeRegistry::attach(const std::string& directory, const vfs::OpenRequest& request, bool create) {
+  Gateway::prepare();
+  const auto take_over = [this, directory](const vfs::OpenParameters& parameters) {
+    return start(directory, parameters, RunningNode::Start::kTakeOver);
+  };
+  const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), directory + "/dqlite-node");
+  auto attachment = std::make_unique<Attachment>(directory, timeout_ms, take_over);
+  Status attached = attachment->attach(request, create);
+  if (attached) push_front(attachments_, std::move(attachment));
+  return attached;
+}
+
+vfs::NodeAccess* NodeRegistry::find_access(const std::string& canonical_directory) {
+  Attachment* attachment = find_in(attachments_, canonical_directory);
+  if (attachment != nullptr && attachment->guest().successor() == nullptr) return &attachment->guest();
+  RunningNode* node = find_in(first_, canonical_directory);
+  return node == nullptr ? nullptr : &node->access();
 }
 
 // Called for every file that SQLite asks about through this VFS. Most paths are canonical already, and are
 // compared first without resolving them.
 vfs::NodeAccess* NodeRegistry::find(const std::string& directory) {
-  if (forked() || first() == nullptr) return nullptr;
-  RunningNode* node = find_running(directory);
-  if (node == nullptr) {
-    Result<std::string> path = canonical(directory);
-    if (path) node = find_running(*path);
-  }
-  return node == nullptr ? nullptr : &node->access();
+  if (forked() || (first() == nullptr && attachments_ == nullptr)) return nullptr;
+  if (vfs::NodeAccess* access = find_access(directory)) return access;
+  const Result<std::string> path = canonical(directory);
+  return path ? find_access(*path) : nullptr;
 }
 
 RunningNode* NodeRegistry::node_of(const vfs::NodeAccess& access) {
-  return find_running(access.directory());
+  return find_in(first_, access.directory());
+}
+
+Attachment* NodeRegistry::attachment_of(const vfs::NodeAccess& access) {
+  return find_in(attachments_, access.directory());
+}
+
+void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
+  if (Attachment* attachment = attachment_of(access)) attachment->leave(part_of_time(deadline, 3, 4));
+  if (RunningNode* node = node_of(access)) node->stop(deadline);
+}
+
+void NodeRegistry::stop_all(Deadline deadline) {
+  for (RunningNode* node = first(); node != nullptr; node = node->next) node->gateway().freeze();
+  const Deadline taken_over = part_of_time(deadline, 3, 4);
+  for (Attachment* each = attachments_; each != nullptr; each = each->next) each->leave(taken_over);
+  RunningNode* const newest = first();
+  int left = 0;
+  for (RunningNode* node = newest; node != nullptr; node = node->next, left++) node->gateway().freeze();
+  for (RunningNode* node = newest; node != nullptr; node = node->next, left--)
+    node->stop(part_of_time(deadline, 1, left));
 }
 
 // A child may open nodes of its own if no open of the parent has succeeded, and none is in progress. One in
 // progress on another thread may hold, or wait for, a lock that no thread of the child will ever release.
 void NodeRegistry::after_fork_in_child() {
-  if (first() != nullptr || opens_.load() != 0) forked_.store(true);
+  if (first() != nullptr || attachments_ != nullptr || opens_.load() != 0) forked_.store(true);
   for (RunningNode* node = first(); node != nullptr; node = node->next) node->close_after_fork();
+  vfs::HeldDescriptor::close_all_after_fork();
   vfs::posix_files().close_after_fork();
   // The mutex is constructed anew and not unlocked. The C library knows the writer as a thread of the parent,
   // so an unlock would count as a reader's, and the child's own next fork() would block for ever.

@@ -1,5 +1,5 @@
 // All nodes of this process, one for each directory. The first open of a database starts the node of its
-// directory, which then runs until the process ends.
+// directory, or attaches to the process that runs it. Either lasts until the process ends.
 //
 // The VFS asks for the node of a database (vfs::NodeProvider), SQL functions for that of a connection, and
 // the handlers of exit() and fork() (process_life.h) for all of them. Any thread. Nodes and registry are
@@ -15,6 +15,7 @@
 #include <string>
 
 #include "extension/running_node.h"
+#include "extension/sharing/attachment.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -30,6 +31,12 @@ class NodeRegistry : public vfs::NodeProvider {
 
   // Returns null if the node does not run in this process.
   RunningNode* node_of(const vfs::NodeAccess& access);
+  // Returns null if this process has never been a guest of the node.
+  Attachment* attachment_of(const vfs::NodeAccess& access);
+  // Takes this process out of the node, which ends with its last process.
+  void stop(const vfs::NodeAccess& access, Deadline deadline);
+  // Does so for all nodes, when the process ends. Each gets an equal share of the time that is left.
+  void stop_all(Deadline deadline);
   // The newest node, from which `next` leads to all others. Takes no lock.
   [[nodiscard]] RunningNode* first() const { return first_.load(std::memory_order_acquire); }
 
@@ -42,18 +49,20 @@ class NodeRegistry : public vfs::NodeProvider {
   void after_fork_in_child();
 
  private:
-  Result<RunningNode*> running_or_started(const std::string& directory, const vfs::OpenParameters& parameters,
-                                          bool create);
-  Result<std::unique_ptr<RunningNode>> start(const std::string& directory,
-                                             const vfs::OpenParameters& parameters, bool create);
-  RunningNode* find_running(const std::string& canonical_directory);
+  Result<bool> enter_once(const std::string& directory, const vfs::OpenRequest& request, bool create);
+  Status enter(const std::string& directory, const vfs::OpenRequest& request, bool create);
+  Result<RunningNode*> start(const std::string& directory, const vfs::OpenParameters& parameters,
+                             RunningNode::Start how);
+  Status attach(const std::string& directory, const vfs::OpenRequest& request, bool create);
+  vfs::NodeAccess* find_access(const std::string& canonical_directory);
 
   std::atomic<RunningNode*> first_{nullptr};
+  std::atomic<Attachment*> attachments_{nullptr};
   std::atomic<bool> forked_{false};
   std::atomic<int> opens_{0};      // calls of `open` in progress
   std::shared_mutex starting_;     // shared while a node starts, exclusive around fork()
   std::mutex mutex_;               // guards opening_
-  std::set<std::string> opening_;  // directories whose node is being started
+  std::set<std::string> opening_;  // directories whose node is being started or attached to
   std::condition_variable opened_;
 };
 

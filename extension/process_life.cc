@@ -14,20 +14,10 @@ namespace {
 
 pid_t owner = 0;  // the process that has the nodes
 
-// Ends all nodes. Each gets an equal share of the time that is left.
 void stop_all_nodes() {
   if (::getpid() != owner) return;
   vfs::end_log();
-  Deadline end = Clock::now() + kExitTime;
-  int left = 0;
-  for (RunningNode* node = node_registry().first(); node != nullptr; node = node->next) {
-    node->gateway().freeze();
-    left++;
-  }
-  for (RunningNode* node = node_registry().first(); node != nullptr; node = node->next, left--) {
-    Deadline now = Clock::now();
-    node->stop(now < end ? now + (end - now) / left : now);
-  }
+  node_registry().stop_all(Clock::now() + kExitTime);
 }
 
 void at_exit() {

@@ -12,9 +12,17 @@
 
 #include <chrono>
 
+#include "codec/base/clock.h"
+
 namespace dqlite::extension {
 
 constexpr std::chrono::seconds kExitTime{2};
+
+// Returns when so many parts of the time until `end` have passed.
+inline Deadline part_of_time(Deadline end, int parts, int of) {
+  const Deadline now = Clock::now();
+  return now < end ? now + (end - now) / of * parts : now;
+}
 
 // Installs the handlers; a second call does nothing. Called before the first node starts, and not at load,
 // since servers load the extension first and fork later.

@@ -4,12 +4,18 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <future>
+#include <system_error>
 #include <tuple>
 
 #include "codec/base/clock.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/random.h"
+#include "codec/base/thread.h"
 #include "extension/changed_files.h"
+#include "extension/process_life.h"
+#include "extension/sharing/backoff.h"
+#include "extension/sharing/life_file.h"
 #include "raft/net/address_list.h"
 
 namespace dqlite::extension {
@@ -19,6 +25,14 @@ using std::chrono::milliseconds;
 
 // Time limit for ending what a failed open has started.
 constexpr std::chrono::seconds kUndoTime{5};
+// A replay that takes longer makes checkpoints, whatever guests still read.
+constexpr std::chrono::seconds kLongestReplay{10};
+// A host that ends serves on for so long: its guests may be ending, too [G28].
+constexpr milliseconds kLinger{200};
+
+Status told_to_end() {
+  return {Code::kUnknown, "the node was told to end, by dqlite_stop() or by the end of the process"};
+}
 
 bool is_directory(const std::string& path) {
   struct stat found {};
@@ -101,17 +115,21 @@ void restore_parameters(const std::string& node_directory, const raft::Identity&
 }  // namespace
 
 Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& directory,
-                                                       const vfs::OpenParameters& parameters, bool create) {
+                                                       const vfs::OpenParameters& parameters, Start how) {
   if (Status status = check_addresses(parameters); !status) return status;
-  std::unique_ptr<RunningNode> node(new RunningNode(directory));
-  if (!create && !is_directory(node->node_directory())) {
+  std::unique_ptr<RunningNode> node(new RunningNode(directory, how));
+  if (how != Start::kCreate && !is_directory(node->node_directory())) {
     return Status(Code::kNotFound,
                   directory +
                       " is not the directory of a node yet, and this open may not make it one: "
                       "open it once for reading and writing");
   }
   if (!parameters.doubt.empty() && !is_directory(node->node_directory())) return refuse_doubtful(parameters);
-  Status status = node->start(parameters);
+  Result<std::unique_ptr<raft::IdentityFile>> file =
+      raft::IdentityFile::open(raft::posix_disk(), node->node_directory());
+  if (file.status().code() == Code::kBusy) return std::unique_ptr<RunningNode>();
+  if (!file) return file.status();
+  Status status = node->start(std::move(*file), parameters);
   if (status) return node;
   std::optional<raft::Identity> before = node->before_;
   std::string node_directory = node->node_directory();
@@ -121,6 +139,7 @@ Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& direct
 }
 
 RunningNode::~RunningNode() {
+  door_.reset();
   if (gateway_) gateway_->stop(Deadline::max());
   if (node_) node_->stop(Clock::now() + kUndoTime);
   if (databases_) databases_->stop_reading();  // their threads use the node, to ask and answer members
@@ -135,28 +154,29 @@ Deadline RunningNode::deadline() const {
   return Clock::now() + milliseconds(timeout_ms_);
 }
 
-Status RunningNode::start(const vfs::OpenParameters& parameters) {
-  Result<std::unique_ptr<raft::IdentityFile>> file =
-      raft::IdentityFile::open(raft::posix_disk(), node_directory());
-  if (!file) return file.status();
-  if (!parameters.doubt.empty() && (*file)->identity().belongs_to_nothing())
-    return refuse_doubtful(parameters);
+Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters) {
+  if (!parameters.doubt.empty() && file->identity().belongs_to_nothing()) return refuse_doubtful(parameters);
   note_doubt(parameters);
-  bool is_copy = (*file)->was_copied();
-  if (is_copy && (*file)->identity().belongs_to_nothing()) {
-    if (Status status = settle_copy_of_new(**file); !status) return status;
+  bool is_copy = file->was_copied();
+  if (is_copy && file->identity().belongs_to_nothing()) {
+    if (Status status = settle_copy_of_new(*file); !status) return status;
     is_copy = false;
   }
   // A copy of a member is judged by the other members or, if there are none, by its operator: see
   // raft/node/member_files.h.
-  if (is_copy && (*file)->identity().node_id == 0) return refuse_copy(node_directory());
-  if (Status status = remember_parameters(**file, parameters); !status) return status;
+  if (is_copy && file->identity().node_id == 0) return refuse_copy(node_directory());
+  if (Status status = remember_parameters(*file, parameters); !status) return status;
   GatewayLimits limits;
   limits.clients = parameters.clients.value_or(limits.clients);
   limits.idle_ms = parameters.idle_ms.value_or(limits.idle_ms);
   gateway_ = std::make_unique<Gateway>(limits);
-  if (Status status = start_consensus(std::move(*file)); !status) return status;
+  if (Status status = start_consensus(std::move(file)); !status) return status;
   start_lending(limits.idle_ms);
+  if (Status status = open_door(); !status) return status;
+  lends_ = true;
+  // A join that the last host had begun goes on by itself.
+  if (how_ == Start::kTakeOver && parameters.join && node_->standing() > raft::Standing::kJoining)
+    node_->look_for_members_at(*parameters.join);
   if (!listen_.empty()) gateway_->begin(*this);
   return Status::ok();
 }
@@ -166,7 +186,22 @@ void RunningNode::start_lending(int idle_ms) {
   access_ = std::make_unique<vfs::OwnNode>(*databases_);
   access_->borrow_from(*leader_dialer_, milliseconds(idle_ms));
   lender_ = std::make_unique<vfs::Lender>(*access_, lender_service_);
-  lends_ = true;
+}
+
+// Nothing may be committed through this process before guests can see that their memory is an old life's. A
+// node runs without a door, as on a file system without sockets, unless it has guests already.
+Status RunningNode::open_door() {
+  Status status = prepare_life(node_directory(), node_->status().identity.boot_counter);
+  Result<std::unique_ptr<Door>> door = status ? Door::open(node_directory()) : status;
+  status = door ? raise_life(node_directory()) : door.status();
+  if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now());
+  if (status) status = (*door)->serve(*lender_);
+  if (status) door_ = std::move(*door);
+  status = status.in("other processes cannot use this node");
+  if (status || inherits_guests_) return status;
+  base::queue_log(status.sentence());
+  if (notice_.empty()) notice_ = status.sentence();
+  return Status::ok();
 }
 
 // Followers are served whatever `clients` says. One that comes too early tries again.
@@ -204,7 +239,7 @@ Status RunningNode::remember_parameters(raft::IdentityFile& file, const vfs::Ope
 Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   Result<std::unique_ptr<vfs::DatabaseSet>> databases =
       vfs::DatabaseSet::open(vfs::posix_files(), {directory_, node_directory()});
-  if (databases.status().code() == Code::kRefused) {
+  if (databases.status().code() == Code::kRefused && how_ != Start::kTakeOver) {
     Status refusal = databases.status();
     const Result<std::string> taken = take_changed_files({directory_, node_directory()}, *file);
     if (taken.status().code() == Code::kRefused) {
@@ -218,6 +253,8 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   if (!databases) return databases.status();
   databases_ = std::move(*databases);
   databases_->attach(replicator_);
+  inherits_guests_ = how_ == Start::kTakeOver || has_guests(node_directory());
+  if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
   machine_ = std::make_unique<ReplicatedDatabases>(*databases_);
   raft::NodeOptions options;
   options.directory = node_directory();
@@ -252,20 +289,18 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   return Status::ok();
 }
 
-Status RunningNode::check_parameters(const vfs::OpenParameters& parameters) {
+Status RunningNode::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
   if (Status status = check_addresses(parameters); !status) return status;
-  if (is_stopped()) {
-    return {Code::kRefused, "the node of " + directory_ +
-                                " was ended by dqlite_stop(): it starts again with the next process"};
-  }
   note_doubt(parameters);
-  if (const std::string listen = listen_address(parameters, listen_); listen != listen_) {
-    return {Code::kRefused, "listen=" + listen + " in the URI, but the node of " + directory_ +
-                                " runs in this process " +
-                                (listen_.empty() ? "without network" : "at " + listen_) +
-                                ": end the process to start it with another address"};
-  }
-  return Status::ok();
+  const std::string listen = listen_address(parameters, listen_);
+  if (listen == listen_) return Status::ok();
+  const bool is_guest = origin == vfs::Origin::kGuest;
+  const bool is_shared = is_guest || has_guests(node_directory());
+  return {Code::kRefused, "listen=" + listen + " in the URI, but the node of " + directory_ + " runs in " +
+                              (is_guest ? "process " + std::to_string(::getpid()) : "this process") +
+                              (listen_.empty() ? " without network" : " at " + listen_) +
+                              (is_shared ? ": end all programs that use it," : ": end the process") +
+                              " to start it with another address"};
 }
 
 void RunningNode::note_doubt(const vfs::OpenParameters& parameters) {
@@ -279,6 +314,15 @@ void RunningNode::note_doubt(const vfs::OpenParameters& parameters) {
 std::string RunningNode::doubt() {
   std::lock_guard lock(mutex_);
   return doubt_;
+}
+
+Result<vfs::OpenedNode> RunningNode::open_database(const vfs::OpenRequest& request, bool create) {
+  const int timeout_ms = request.parameters.timeout_ms.value_or(timeout_ms_);
+  Status opened = vfs::open_on_node(*databases_, request, create, timeout_ms, [&](vfs::Database& database) {
+    return database_opened(database, request.parameters);
+  });
+  if (!opened) return opened;
+  return vfs::OpenedNode{access_.get(), timeout_ms};
 }
 
 Status RunningNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
@@ -312,19 +356,60 @@ Result<std::string> RunningNode::recover(bool force, Deadline deadline) {
 
 void RunningNode::stop(Deadline deadline) {
   if (stopped_.exchange(true)) return;
-  Deadline now = Clock::now();
-  Clock::duration time = std::max(deadline - now, Clock::duration::zero());
-  gateway_->end_service(now + time / 8);
-  // Entries that are not applied in time are in the log.
-  (void)node_->wait_applied(node_->status().commit_index, now + time / 4);
-  node_->stop(now + time * 5 / 8);
-  databases_->failed(
-      {Code::kUnknown, "the node was told to end, by dqlite_stop() or by the end of the process"});
-  Status checkpointed = databases_->checkpoint_locally(deadline);
-  if (!checkpointed) base::queue_log(checkpointed.sentence());
+  end_sharing(deadline);
+  // The list is read after the door is closed: see Attachment::is_left_to_this_process.
+  if (has_guests(node_directory())) {
+    node_->leave(deadline);
+    databases_->failed(told_to_end());
+  } else {
+    end_as_last(deadline);
+  }
   databases_->checkpointer().end();
+  release_locks(deadline);
   // The gateway ends last, so that it can name another member to clients for as long as possible.
   gateway_->stop(deadline);
+}
+
+// The links end before the consensus does, so that nobody takes its end for the answer to a request.
+void RunningNode::end_sharing(Deadline deadline) {
+  const Deadline linger = std::min(Clock::now() + kLinger, part_of_time(deadline, 1, 4));
+  for (Backoff backoff; has_guests(node_directory()) && backoff.pause(linger);) {
+  }
+  gateway_->end_service(part_of_time(deadline, 1, 8));
+  lender_->leave(part_of_time(deadline, 1, 2));
+  door_.reset();
+  lender_->close(Clock::now());
+}
+
+void RunningNode::end_as_last(Deadline deadline) {
+  Door::remove(node_directory());
+  const Deadline applied = part_of_time(deadline, 1, 4);
+  const Deadline stopped = part_of_time(deadline, 5, 8);
+  // Entries that are not applied in time are in the log.
+  if (inherits_guests_) (void)node_->wait_caught_up(applied);
+  (void)node_->wait_applied(node_->status().commit_index, applied);
+  node_->stop(stopped);
+  databases_->failed(told_to_end());
+  Status checkpointed = databases_->checkpoint_locally(deadline);
+  if (!checkpointed) base::queue_log(checkpointed.sentence());
+}
+
+// The locks go when nothing of this process can write any more [G29]. A disk call may hang beyond `deadline`,
+// so another thread waits for that.
+void RunningNode::release_locks(Deadline deadline) {
+  const auto release = [this] {
+    if (!lender_->close(Deadline::max()) || !node_->leave(Deadline::max())) return;
+    databases_->release_files();
+    node_->release_directory();
+  };
+  try {
+    std::packaged_task<void()> task(release);
+    const std::future<void> released = task.get_future();
+    base::start_thread("dqlite-leave", std::move(task)).detach();
+    released.wait_until(deadline);
+  } catch (const std::system_error&) {
+    // The locks go with the process.
+  }
 }
 
 }  // namespace dqlite::extension

@@ -16,6 +16,7 @@
 #include "extension/gateway/gateway.h"
 #include "extension/node_replicator.h"
 #include "extension/replicated_databases.h"
+#include "extension/sharing/door.h"
 #include "extension/sharing/leader_dialer.h"
 #include "extension/sharing/lender_service.h"
 #include "raft/node.h"
@@ -27,10 +28,16 @@ namespace dqlite::extension {
 
 class RunningNode {
  public:
-  // Starts the node of `directory`, a canonical path. With `create`, a directory without a node becomes one.
-  // After a failure nothing is open, locked or stored, and the sentence says what to do.
+  enum class Start : uint8_t {
+    kExisting,
+    kCreate,    // a directory without a node becomes one
+    kTakeOver,  // by a guest, on a thread that may not call SQLite
+  };
+
+  // Starts the node of `directory`, a canonical path. Null: another process has the directory's lock. After a
+  // failure nothing is open, locked or stored, and the sentence says what to do.
   static Result<std::unique_ptr<RunningNode>> open(const std::string& directory,
-                                                   const vfs::OpenParameters& parameters, bool create);
+                                                   const vfs::OpenParameters& parameters, Start how);
   ~RunningNode();
 
   [[nodiscard]] const std::string& directory() const { return directory_; }
@@ -43,22 +50,22 @@ class RunningNode {
   // What the operator should know of this start, or empty.
   [[nodiscard]] const std::string& notice() const { return notice_; }
 
-  // Checks the URI of a further open in this process: it must fit the node that runs.
-  Status check_parameters(const vfs::OpenParameters& parameters);
-  // The mistake in the newest URI of this process that had one, or empty.
+  // Checks the URI of a further open, in this process or in a guest: it must fit the node that runs.
+  Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
+  // The mistake in the newest URI that had one, or empty.
   [[nodiscard]] std::string doubt();
-  // Called after each open of a database of this node: adopts the content of its file if that is new [B8],
-  // and joins the cluster that the URI names. Waits for the join up to the node's time-out; then it goes on
-  // in the background.
-  Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
+  // Opens a database of this node: adopts the content of its file if that is new [B8], and joins the cluster
+  // that the URI names. Waits for the join up to the node's time-out; then it goes on in the background.
+  Result<vfs::OpenedNode> open_database(const vfs::OpenRequest& request, bool create);
   [[nodiscard]] ClusterBootstrap& cluster_bootstrap() { return *cluster_bootstrap_; }
   [[nodiscard]] Gateway& gateway() { return *gateway_; }
 
   // Makes this node a cluster of one: see raft::Node::recover.
   Result<std::string> recover(bool force, Deadline deadline);
-  // Ends the node by `deadline`: hands leadership over, ends the consensus, wakes whoever waits for it,
-  // sends clients to other members, and moves committed transactions into the database files. Does nothing
-  // when called again.
+  // Ends the node in this process by `deadline`: lets transactions of other processes finish, ends the
+  // consensus, wakes whoever waits for it, sends clients to other members, and unlocks the directory. Unless a
+  // guest goes on with the node, it also hands leadership over, and moves committed transactions into the
+  // database files. Does nothing when called again.
   void stop(Deadline deadline);
   [[nodiscard]] bool is_stopped() const { return stopped_.load(std::memory_order_acquire); }
 
@@ -71,18 +78,25 @@ class RunningNode {
   RunningNode* next = nullptr;  // the registry's list; set before the node can be found
 
  private:
-  explicit RunningNode(std::string directory) : directory_(std::move(directory)) {}
+  RunningNode(std::string directory, Start how) : directory_(std::move(directory)), how_(how) {}
 
-  Status start(const vfs::OpenParameters& parameters);
+  Status start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters);
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
   void start_lending(int idle_ms);
+  Status open_door();
+  Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
+  void end_sharing(Deadline deadline);
+  void end_as_last(Deadline deadline);
+  void release_locks(Deadline deadline);
   void connection_arrived(int descriptor, Bytes first_bytes);
   void note_doubt(const vfs::OpenParameters& parameters);
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] std::string node_directory() const;
 
   const std::string directory_;
+  const Start how_;
+  bool inherits_guests_ = false;
   std::string listen_;
   int timeout_ms_ = 0;
   std::string notice_;
@@ -101,6 +115,7 @@ class RunningNode {
   std::unique_ptr<vfs::OwnNode> access_;
   NodeLenderService lender_service_{*this};
   std::unique_ptr<vfs::Lender> lender_;
+  std::unique_ptr<Door> door_;      // null: guests cannot come in
   std::atomic<bool> lends_{false};  // lender_ is there, for the loop thread
   std::atomic<bool> stopped_{false};
 };

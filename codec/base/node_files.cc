@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
 #include <deque>
 #include <mutex>
 #include <string_view>
@@ -142,6 +143,22 @@ int make_directory(const std::string& path, mode_t mode) {
   if (is_empty_directory(descriptor)) settle(descriptor, parent.status(), mode);
   close_into_reserve(descriptor);
   return 0;
+}
+
+void settle_socket(const std::string& path) {
+  const Parent parent(path);
+  const int descriptor = open_retrying(parent.descriptor(), parent.name(), O_PATH | O_NOFOLLOW, 0);
+  if (descriptor < 0) return;
+  // bind() gives no descriptor of the name, and the directory's owner may have put a link in its place.
+  struct stat found {};
+  if (::fstat(descriptor, &found) == 0 && S_ISSOCK(found.st_mode) && found.st_nlink == 1) {
+    const struct stat& owner = parent.status();
+    if (::geteuid() == 0) (void)!::fchownat(descriptor, "", owner.st_uid, owner.st_gid, AT_EMPTY_PATH);
+    char itself[32];
+    std::snprintf(itself, sizeof(itself), "/proc/self/fd/%d", descriptor);
+    (void)::chmod(itself, S_IRUSR | S_IWUSR);
+  }
+  close_into_reserve(descriptor);
 }
 
 OpenDirectory::~OpenDirectory() {

@@ -36,6 +36,8 @@ auto close_unless_owned(int descriptor, const Make& make) {
 }
 // Returns 0 or -1.
 int make_directory(const std::string& path, mode_t mode);
+// Lets the owner of the directory, and nobody else, connect to a socket that was just bound. Best effort.
+void settle_socket(const std::string& path);
 
 // A directory that is open for its sync.
 class OpenDirectory {

@@ -32,13 +32,22 @@ bool sqlite_has_threads() {
 
 // Returns an empty text if this process can serve clients.
 std::string why_no_service() {
-  static const bool has_threads = sqlite_has_threads();
+  const bool has_threads = Gateway::may_call_sqlite();
   const std::string reason = vfs::why_no_clients();
   return reason.empty() && !has_threads ? "the SQLite of this process works for a single thread only"
                                         : reason;
 }
 
 }  // namespace
+
+bool Gateway::may_call_sqlite() {
+  static const bool has_threads = sqlite_has_threads();
+  return has_threads;
+}
+
+void Gateway::prepare() {
+  if (why_no_service().empty()) guard_forks();
+}
 
 void Gateway::begin(RunningNode& node) {
   if (limits_.clients == 0) return;

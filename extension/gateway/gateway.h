@@ -35,7 +35,12 @@ class Gateway {
   Gateway(const Gateway&) = delete;
   Gateway& operator=(const Gateway&) = delete;
 
-  // Begins to serve clients. Called on an application thread. `node` must outlive this object.
+  // True if threads of the node may call SQLite. The first call asks SQLite, and is for an application thread
+  // [G37].
+  static bool may_call_sqlite();
+  // Called on an application thread if another thread may call `begin` later.
+  static void prepare();
+  // Begins to serve clients. `node` must outlive this object.
   void begin(RunningNode& node);
   // Takes over a new connection, and the first bytes that came from it. Called on the loop
   // thread; never blocks.
@@ -57,6 +62,7 @@ class Gateway {
   // Closes the clients' sockets in a forked child. Takes no lock.
   void close_after_fork() { descriptors_.close_all(); }
 
+  [[nodiscard]] const GatewayLimits& limits() const { return limits_; }
   [[nodiscard]] MemberNumbers& member_numbers() { return member_numbers_; }
   [[nodiscard]] size_t client_count();
   // Why no clients are served, or why some were refused; else empty.

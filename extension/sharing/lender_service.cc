@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "extension/running_node.h"
+#include "extension/sharing/remote_open.h"
 
 namespace dqlite::extension {
 
@@ -15,7 +16,9 @@ Status NodeLenderService::admit_member(const codec::sharing::Hello& hello) {
   return {Code::kBusy, node_.listen() + " does not know this node as a member of its cluster"};
 }
 
-Result<Bytes> NodeLenderService::call(ByteView, const std::function<bool()>&) {
+Result<Bytes> NodeLenderService::call(ByteView request, const std::function<bool()>&) {
+  const uint8_t kind = request.empty() ? 0 : request.front();
+  if (kind == kOpenCall) return answer_open(node_, request.subspan(1));
   return Status(Code::kUnsupported, "the process that runs the node does not know this request");
 }
 

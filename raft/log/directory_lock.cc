@@ -4,13 +4,10 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <charconv>
 #include <cstring>
-#include <thread>
 
-#include "codec/base/clock.h"
 #include "codec/base/node_files.h"
 
 namespace dqlite::raft {
@@ -35,17 +32,6 @@ pid_t read_owner(int descriptor) {
   pid_t owner = 0;
   if (got > 0) std::from_chars(text, text + got, owner);
   return owner;
-}
-
-Status held_by_other(const std::string& directory, pid_t owner) {
-  std::string what = "the node directory " + directory + " is in use by ";
-  if (owner <= 0) return {Code::kBusy, what + "another process"};
-  std::string pid = std::to_string(owner);
-  if (owner == getpid()) return {Code::kBusy, what + "this process already (pid " + pid + ")"};
-  if (kill(owner, 0) != 0 && errno == ESRCH) {
-    return {Code::kBusy, what + "a child of dead pid " + pid + ", which inherited its lock: end that child"};
-  }
-  return {Code::kBusy, what + "pid " + pid};
 }
 
 std::string lock_path(const std::string& directory) {
@@ -85,7 +71,7 @@ Status DirectoryLock::take(const std::string& directory) {
   Status status;
   if (fcntl(descriptor, F_OFD_SETLK, &lock) != 0) {
     bool held = errno == EAGAIN || errno == EACCES;
-    status = held ? held_by_other(directory, read_owner(descriptor)) : failed("locking", path);
+    status = held ? held_by(directory, read_owner(descriptor)) : failed("locking", path);
   } else {
     status = write_owner(descriptor, path);
   }
@@ -97,23 +83,25 @@ Status DirectoryLock::take(const std::string& directory) {
   return status;
 }
 
-bool DirectoryLock::wait_until_free(const std::string& directory, Deadline deadline) {
-  constexpr std::chrono::milliseconds kFirstPause{1};
-  constexpr std::chrono::milliseconds kLongestPause{20};
+std::optional<pid_t> DirectoryLock::holder(const std::string& directory) {
   const int descriptor = base::open_file(lock_path(directory), O_RDWR);
-  if (descriptor < 0) return true;  // never locked yet, or `take` reports why it cannot be
-  bool is_free = false;
-  auto pause = kFirstPause;
-  for (;;) {
-    struct flock lock = whole_file(F_WRLCK);
-    is_free = fcntl(descriptor, F_OFD_GETLK, &lock) != 0 || lock.l_type == F_UNLCK;
-    const Deadline now = std::chrono::steady_clock::now();
-    if (is_free || now >= deadline || read_owner(descriptor) == getpid()) break;
-    std::this_thread::sleep_for(std::min<Deadline::duration>(pause, deadline - now));
-    pause = std::min(pause * 2, kLongestPause);
-  }
+  if (descriptor < 0) return std::nullopt;
+  struct flock lock = whole_file(F_WRLCK);
+  std::optional<pid_t> owner;
+  if (fcntl(descriptor, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK) owner = read_owner(descriptor);
   base::close_file(descriptor);
-  return is_free;
+  return owner;
+}
+
+Status DirectoryLock::held_by(const std::string& directory, pid_t holder) {
+  std::string what = "the node directory " + directory + " is in use by ";
+  if (holder <= 0) return {Code::kBusy, what + "another process"};
+  std::string pid = std::to_string(holder);
+  if (holder == getpid()) return {Code::kBusy, what + "this process already (pid " + pid + ")"};
+  if (kill(holder, 0) != 0 && errno == ESRCH) {
+    return {Code::kBusy, what + "a child of dead pid " + pid + ", which inherited its lock: end that child"};
+  }
+  return {Code::kBusy, what + "pid " + pid};
 }
 
 void DirectoryLock::close_after_fork() {

@@ -1,4 +1,4 @@
-// A lock that lets only one process at a time use a node directory.
+// A lock that lets only one process at a time run the node of a directory.
 //
 // It is an open-file-description lock on `<directory>/lock`, which contains the owner's pid as text. A POSIX
 // lock would vanish when any descriptor of the file closes anywhere in the process; this one ends with its
@@ -6,10 +6,11 @@
 // Used by IdentityFile, by callers that are about to open a node, and in a forked child.
 #pragma once
 
-#include <chrono>
+#include <sys/types.h>
+
+#include <optional>
 #include <string>
 
-#include "codec/base/clock.h"
 #include "codec/base/status.h"
 
 namespace dqlite::raft {
@@ -23,9 +24,11 @@ class DirectoryLock {
 
   // Never waits. Returns kBusy if another process holds the lock, with its pid in the message.
   Status take(const std::string& directory);
-  // Waits until nobody holds the lock, as when the previous process is still ending. Returns false if it is
-  // held at the deadline, or by this process itself. The kernel reports no release of a lock, so this polls.
-  static bool wait_until_free(const std::string& directory, Deadline deadline);
+  // Returns the pid of the process that holds the lock, or 0 if that has not written it yet. Nothing: the lock
+  // is free, or `take` reports why it cannot be had.
+  static std::optional<pid_t> holder(const std::string& directory);
+  // The kBusy of `take`.
+  static Status held_by(const std::string& directory, pid_t holder);
   // In a forked child: closes the inherited descriptor. The parent keeps its lock.
   void close_after_fork();
 

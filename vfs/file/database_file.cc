@@ -88,6 +88,11 @@ void DatabaseFile::watch_rot(RotWatcher watcher) {
   state_->rot_watcher = std::move(watcher);
 }
 
+void DatabaseFile::release() {
+  state_->is_released = true;
+  state_->lock.reset();
+}
+
 void DatabaseFile::forget_cached() {
   DataFile* file = nullptr;
   {
@@ -159,6 +164,7 @@ Status DatabaseFile::State::read(uint32_t page_number, std::span<uint8_t> out, P
       if (generation != seen) continue;
     }
     const std::string page = "page " + std::to_string(page_number) + " of " + path;
+    if (is_released) return {Code::kBusy, page + " has changed since this process left the node"};
     fault = got.status().in(page);
     if (got) {
       fault = {Code::kCorrupt,

@@ -145,6 +145,8 @@ class DatabaseFile {
   // kRefused: another file has the name, and is left alone, or the directory is gone. kCorrupt: another
   // program wrote into the file. The sentence says what to do.
   Result<bool> keep_place();
+  // Unlocks the file for the next host. Only reads may follow: a page that it has changed is kBusy [G30].
+  void release();
 
   // Rewrites a rotten page in place, synced. `page` must be what the last checkpoint wrote there, else
   // kInvalid. After a crash on the way the page is no worse than before, and the file opens as before,

@@ -60,7 +60,7 @@ Status DatabaseFile::look_at_place() {
 }
 
 Result<bool> DatabaseFile::keep_place() {
-  return state_->keep_place();
+  return state_->is_released ? false : state_->keep_place();
 }
 
 // True also where the system cannot tell.

@@ -118,6 +118,7 @@ struct DatabaseFile::State {
 
   std::shared_ptr<DataFile> file;
   std::unique_ptr<FileLock> lock;
+  std::atomic<bool> is_released{false};
   std::optional<RecordStore> records;
   CheckpointRecord record;
   RecordSlot slot = RecordSlot::kA;

@@ -22,6 +22,8 @@ namespace {
 constexpr milliseconds kLockWait{500};
 // Pause before the next attempt. A request may be applied before `Replicator::durable_index` shows its entry.
 constexpr milliseconds kDurableWait{2};
+constexpr milliseconds kGuestWait{1000};
+constexpr milliseconds kShortGuestWait{150};
 // A proposal that got lost is made again after this time.
 constexpr std::chrono::seconds kProposalLife{5};
 // Under load a checkpoint is due every second. Memory that is kept for the next one is freed when there was
@@ -94,8 +96,18 @@ void Checkpointer::leadership_gained() {
   wake_.notify_all();
 }
 
+void Checkpointer::wait_for_guests(Time door_opens) {
+  std::lock_guard lock(mutex_);
+  door_opens_ = door_opens;
+  wake_.notify_all();
+}
+
+Checkpointer::Time Checkpointer::next_attempt() const {
+  return std::max(retry_at_, door_opens_ + (due_known_ ? kShortGuestWait : kGuestWait));
+}
+
 Checkpointer::Time Checkpointer::next_wake(Time now) const {
-  if (requested_ > report_.index) return retry_at_;
+  if (requested_ > report_.index) return next_attempt();
   if (!armed_ || databases_.write_term() == 0) return Time::max();
   if (proposed_) return proposed_at_ + kProposalLife;
   return schedule_.next_look(due_known_, now);
@@ -183,7 +195,7 @@ void Checkpointer::work() {
       continue;
     }
     Time now = steady_clock::now();
-    if (requested_ > report_.index && now >= retry_at_) {
+    if (requested_ > report_.index && now >= next_attempt()) {
       uint64_t requested = requested_;
       // Frames that are published from here on are reported again.
       armed_ = false;

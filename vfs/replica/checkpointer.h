@@ -60,6 +60,9 @@ class Checkpointer {
   // Says what the newest attempt had to wait for; empty: nothing.
   [[nodiscard]] std::string waiting_for();
   [[nodiscard]] uint64_t completed();  // checkpoints since the start
+  // Carries no checkpoint out until a second after `door_opens`, so that guests of the last host can pin what
+  // they read [G8]. With many frames that time is shorter than any host lives that ends in order.
+  void wait_for_guests(Time door_opens);
   // See CheckpointSchedule::set_quiet.
   void set_quiet(Time::duration quiet);
 
@@ -70,6 +73,7 @@ class Checkpointer {
   Result<CheckpointReport> attempt(uint64_t requested);
   void arm(Time now);  // call with mutex_ held
   void propose_if_due(Time now);
+  [[nodiscard]] Time next_attempt() const;       // call with mutex_ held
   [[nodiscard]] Time next_wake(Time now) const;  // call with mutex_ held
 
   DatabaseSet& databases_;
@@ -89,6 +93,7 @@ class Checkpointer {
   uint64_t begun_ = 0;  // attempts
   uint64_t ended_ = 0;
   Time retry_at_{};
+  Time door_opens_{};
   CheckpointSchedule schedule_;
   Time proposed_at_{};
   bool proposed_ = false;  // a checkpoint was proposed, and is not carried out yet

@@ -61,6 +61,12 @@ void DatabaseSet::attach(Replicator& replicator) {
   checkpointer_ = std::make_unique<Checkpointer>(*this, replicator);
 }
 
+void DatabaseSet::release_files() {
+  stop_reading();
+  checkpointer_->stop();
+  for (Database* database : databases()) database->versions().file().release();
+}
+
 bool DatabaseSet::waited_in_vain(std::chrono::milliseconds patience) {
   if (replicator_->is_caught_up()) return false;
   const Deadline now = Clock::now();
@@ -438,6 +444,7 @@ Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline, cons
 }
 
 Status DatabaseSet::checkpoint_locally(Deadline deadline) {
+  checkpointer_->wait_for_guests({});
   // Checks the names of the files first: there may be nothing to checkpoint, which would check them as well.
   Status displaced;
   for (Database* database : databases()) {

@@ -62,6 +62,9 @@ class DatabaseSet {
     repairer_.stop();
     verifier_.stop();
   }
+  // Leaves the files to another process: waits for the threads that write them, and unlocks them. Called when
+  // the consensus has ended. Connections read on as far as they can.
+  void release_files();
 
   // Connects the consensus. It starts after the set, since it replays into it; connections come after both.
   void attach(Replicator& replicator);

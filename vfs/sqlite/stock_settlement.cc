@@ -84,15 +84,6 @@ Result<bool> has_content(const std::string& wal_path) {
   return wal->size_bytes > kEmptyWalBytes;
 }
 
-// True if a WAL or a journal beside the file has content.
-Result<bool> needs_settlement(const std::string& path) {
-  Result<bool> has_wal = has_content(path + "-wal");
-  if (!has_wal || *has_wal) return has_wal;
-  const Result<FoundJournal> journal = inspect_journal(posix_files(), path + "-journal");
-  if (!journal) return journal.status();
-  return journal->state != JournalState::kNone && journal->state != JournalState::kInert;
-}
-
 Status check(StockDatabase& database, const std::string& what) {
   // CHECK constraints may need the application's own functions, and a violated one is not the damage that
   // this looks for.
@@ -119,6 +110,14 @@ Status settle(const std::string& path) {
 }
 
 }  // namespace
+
+Result<bool> needs_settlement(const std::string& path) {
+  Result<bool> has_wal = has_content(path + "-wal");
+  if (!has_wal || *has_wal) return has_wal;
+  const Result<FoundJournal> journal = inspect_journal(posix_files(), path + "-journal");
+  if (!journal) return journal.status();
+  return journal->state != JournalState::kNone && journal->state != JournalState::kInert;
+}
 
 Status check_with_sqlite(const std::string& path) {
   StockDatabase database(path);

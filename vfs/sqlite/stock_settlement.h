@@ -5,8 +5,7 @@
 // journal. The whole database is read before anything is written to it: a WAL does not say which file it
 // belongs to, and one that was copied there would become a part of another database.
 //
-// Called on an application's thread, possibly within xOpen, and only while this process has no lock on the
-// file.
+// Called within xOpen, or by a stand-in for a guest's, and only while this process has no lock on the file.
 #pragma once
 
 #include <string>
@@ -14,6 +13,9 @@
 #include "codec/base/status.h"
 
 namespace dqlite::vfs {
+
+// True if a WAL or a journal beside the file has content. Does not call SQLite.
+Result<bool> needs_settlement(const std::string& path);
 
 // Leaves the file complete, in rollback mode, and without a WAL or a journal. Does nothing if neither has
 // content. kBusy: another program has it open. kRefused: it is no whole database, or cannot be written. After

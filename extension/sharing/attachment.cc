@@ -1,0 +1,232 @@
+#include "extension/sharing/attachment.h"
+
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <exception>
+#include <thread>
+
+#include "codec/base/log_queue.h"
+#include "codec/base/patient_memory.h"
+#include "codec/base/thread.h"
+#include "extension/process_life.h"
+#include "extension/running_node.h"
+#include "extension/sharing/backoff.h"
+#include "extension/sharing/door.h"
+#include "raft/log/directory_lock.h"
+
+namespace dqlite::extension {
+namespace {
+
+// How often a guest renews its rank, and looks at the lock: a child of a dead host may keep a socket open.
+constexpr std::chrono::seconds kWatchStep{1};
+constexpr std::chrono::milliseconds kCatchUpStep{10};
+constexpr std::chrono::seconds kYouth{2};
+// The host answers an open by itself when the time is over. This is for a busy machine.
+constexpr std::chrono::seconds kOpenMargin{1};
+// The pause after a failed start doubles up to 2.5 s. The first ones are short, since the kernel may still be
+// closing the last host's port [G31, G32].
+constexpr std::chrono::milliseconds kFirstRetry{10};
+constexpr int kMostDoublings = 8;
+
+}  // namespace
+
+Attachment::Attachment(const std::string& directory, int timeout_ms, StartNode start_node)
+    : paths_{directory, directory + "/dqlite-node"},
+      start_node_(std::move(start_node)),
+      dialer_(paths_),
+      guest_(vfs::posix_files(), paths_, dialer_),
+      timeout_ms_(timeout_ms),
+      presence_(paths_.node_directory) {}
+
+// --- opening ---
+
+// A process that is refused does not become a guest: it must never run the node.
+Status Attachment::attach(const vfs::OpenRequest& request, bool create) {
+  bool has_host = true;
+  Status opened = ask_host(request, create, open_deadline(request.parameters), [&] {
+    has_host = raft::DirectoryLock::holder(paths_.node_directory).has_value();
+    return has_host;
+  });
+  if (!opened) return has_host ? opened : Status(Code::kUnknown, opened.sentence());
+  first_life_ = dialer_.peer();
+  announce();
+  base::start_thread("dqlite-watch", [this] { run(); }).detach();
+  return Status::ok();
+}
+
+Result<vfs::OpenedNode> Attachment::open(const vfs::OpenRequest& request, bool create) {
+  const Deadline deadline = open_deadline(request.parameters);
+  for (Backoff backoff; !was_accepted(request);) {
+    Status opened = ask_host(request, create, deadline, {});
+    if (!opened && (opened.code() != Code::kUnknown || !backoff.pause(deadline))) return opened;
+  }
+  return vfs::OpenedNode{&guest_, request.parameters.timeout_ms.value_or(timeout_ms_)};
+}
+
+// The host waits for a join as long as its own time-out says.
+Deadline Attachment::open_deadline(const vfs::OpenParameters& parameters) const {
+  const std::chrono::milliseconds own(parameters.timeout_ms.value_or(timeout_ms_));
+  const std::chrono::milliseconds join(parameters.join ? timeout_ms_.load() : 0);
+  return Clock::now() + own + join + kOpenMargin;
+}
+
+Status Attachment::ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
+                            const std::function<bool()>& goes_on) {
+  const Result<HostSettings> host = open_at_host(guest_, request, create, deadline, goes_on);
+  if (!host) return host.status();
+  const vfs::OpenParameters& parameters = request.parameters;
+  timeout_ms_ = static_cast<int>(host->timeout_ms);
+  std::lock_guard lock(mutex_);
+  if (accepted_.empty()) {
+    // A shell that takes over must not begin to serve clients where the application said clients=0.
+    own_parameters_.clients = parameters.clients.value_or(static_cast<int>(host->clients));
+    own_parameters_.idle_ms = parameters.idle_ms.value_or(static_cast<int>(host->idle_ms));
+  }
+  if (parameters.join) own_parameters_.join = parameters.join;
+  accepted_.emplace(request.path.name, parameters);
+  return Status::ok();
+}
+
+bool Attachment::was_accepted(const vfs::OpenRequest& request) {
+  const vfs::OpenParameters& asked = request.parameters;
+  std::lock_guard lock(mutex_);
+  const auto [first, end] = accepted_.equal_range(request.path.name);
+  return std::any_of(first, end, [&](const auto& entry) {
+    const vfs::OpenParameters& known = entry.second;
+    return (!asked.listen || asked.listen == known.listen) && (!asked.join || asked.join == known.join) &&
+           (asked.doubt.empty() || asked.doubt == known.doubt);
+  });
+}
+
+// --- taking over ---
+
+uint64_t Attachment::host_changes() {
+  return std::max(dialer_.peer(), first_life_) - first_life_;
+}
+
+void Attachment::set_serving(bool is_serving) {
+  is_serving_ = is_serving;
+  announce();
+}
+
+Rank Attachment::announce() {
+  std::lock_guard lock(mutex_);
+  Rank rank = Clock::now() < attached_at_ + kYouth ? Rank::kYoung : Rank::kOrdinary;
+  if (::getpriority(PRIO_PROCESS, static_cast<id_t>(::getpid())) > 0) rank = Rank::kNice;
+  if (is_serving_) rank = Rank::kServing;
+  if (!fault().empty()) rank = Rank::kUnable;
+  if (is_leaving_ || own_node_ != nullptr) rank = Rank::kAbsent;
+  presence_.announce(rank);
+  return rank;
+}
+
+void Attachment::run() {
+  base::have_thread_data();
+  while (!is_stopped_ && guest_.successor() == nullptr) {
+    try {
+      own_node_ == nullptr ? watch() : move_in(*own_node_);
+    } catch (const std::exception&) {
+      // Memory has run out, and may be there again later.
+      is_starting_ = false;
+      std::this_thread::sleep_for(kWatchStep);
+    }
+  }
+}
+
+void Attachment::watch() {
+  uint64_t life = dialer_.peer();
+  for (Backoff backoff; !is_stopped_;) {
+    if (life != dialer_.peer()) {
+      life = dialer_.peer();
+      backoff = {};
+      free_since_.reset();
+      next_attempt_ = {};
+      failures_ = 0;
+      dialer_.set_fault("");
+    }
+    if (is_next(announce())) take_over();
+    if (own_node_ != nullptr) return;
+    if (!guest_.watch_host(Clock::now() + kWatchStep)) backoff.pause(Deadline::max());
+  }
+}
+
+bool Attachment::is_next(Rank rank) {
+  const Deadline now = Clock::now();
+  if (now < next_attempt_ || raft::DirectoryLock::holder(paths_.node_directory)) return false;
+  if (rank == Rank::kAbsent) return is_left_to_this_process();
+  if (!free_since_) free_since_ = now;
+  return now >= *free_since_ + kHoldBack || !has_guests(paths_.node_directory, rank);
+}
+
+void Attachment::take_over() {
+  is_starting_ = true;
+  const Result<RunningNode*> node = is_stopped_ ? nullptr : try_start();
+  if (node) own_node_ = *node;
+  if (own_node_ != nullptr) {
+    dialer_.set_fault("");
+    base::queue_log("this process has taken over the node of " + directory());
+  } else if (!node) {
+    next_attempt_ = Clock::now() + kFirstRetry * (1 << failures_);
+    failures_ = std::min(failures_ + 1, kMostDoublings);
+    std::string reason =
+        "no process runs the node of " + directory() + ", and this one cannot: " + node.status().sentence();
+    if (reason != fault()) base::queue_log(reason);
+    dialer_.set_fault(std::move(reason));
+  }
+  announce();
+  const bool is_too_late = !is_starting_.exchange(false);
+  if (is_too_late && node && *node != nullptr) (*node)->stop(Clock::now() + kExitTime);
+}
+
+Result<RunningNode*> Attachment::try_start() {
+  if (Status same = dialer_.check_directory(); !same) return same;
+  std::unique_lock lock(mutex_);
+  const vfs::OpenParameters parameters = own_parameters_;
+  lock.unlock();
+  try {
+    return start_node_(parameters);
+  } catch (const std::exception& error) {
+    return Status(Code::kFull, std::string("the system refused memory or a thread: ") + error.what());
+  }
+}
+
+// One step on the way from the shared memory to the own node.
+void Attachment::move_in(RunningNode& node) {
+  const bool is_caught_up = node.node().is_caught_up();
+  // Open reads get their pins in the new life here [G8].
+  const Deadline step = Clock::now() + kCatchUpStep;
+  if (!guest_.watch_host(is_caught_up ? Clock::now() : step)) std::this_thread::sleep_until(step);
+  if (!is_caught_up) return;
+  std::unique_lock lock(mutex_);
+  const auto accepted = accepted_;
+  lock.unlock();
+  // A database that nobody has written to is in no log. Connections report a failure when they move.
+  for (const auto& [name, parameters] : accepted) (void)node.databases().open_database(name, true);
+  guest_.supersede(node.access());
+}
+
+// --- leaving ---
+
+// A guest strikes itself from the list and then knocks; a host closes its door and then reads the list. So one
+// of them knows that it is the last.
+bool Attachment::is_left_to_this_process() const {
+  const std::string& where = paths_.node_directory;
+  return !has_guests(where) && Door::exists(where) && Door::knock(where).status().code() == Code::kBusy;
+}
+
+void Attachment::leave(Deadline deadline) {
+  if (is_leaving_.exchange(true)) return;
+  announce();
+  Backoff backoff;
+  while (own_node_ == nullptr && fault().empty() && is_left_to_this_process() && backoff.pause(deadline)) {
+  }
+  is_stopped_ = true;
+  while (is_starting_ && backoff.pause(deadline)) {
+  }
+  is_starting_ = false;  // a node that starts after this is ended by the watching thread
+  guest_.stop();
+}
+
+}  // namespace dqlite::extension

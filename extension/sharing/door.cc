@@ -1,0 +1,153 @@
+#include "extension/sharing/door.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/select.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <system_error>
+
+#include "codec/base/node_files.h"
+#include "codec/base/patient_memory.h"
+#include "codec/base/reserved_descriptors.h"
+#include "codec/base/thread.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr int kDoorFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
+// How often the thread looks whether the program has closed the socket [G43].
+constexpr int kDoorLookMs = 1000;
+constexpr int kShortagePauseMs = 50;
+
+std::string door_path(const std::string& node_directory) {
+  return node_directory + "/door";
+}
+
+Status door_failure(const std::string& node_directory, int error) {
+  const std::string what = door_path(node_directory) + ": " + std::strerror(error);
+  if (error != EMFILE && error != ENFILE) return {Code::kBusy, what};
+  return {Code::kFull, what + ": close some, or raise the limit (ulimit -n)"};
+}
+
+// Returns a socket on which `call`, bind or connect, has succeeded. An address has 108 bytes, so a longer
+// path goes through a descriptor of the directory.
+template <typename Call>
+Result<vfs::HeldDescriptor> door_socket(const std::string& node_directory, Call call) {
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  std::string path = door_path(node_directory);
+  std::shared_ptr<const base::OpenDirectory> directory;
+  if (path.size() >= sizeof(address.sun_path)) {
+    directory = base::open_directory(node_directory);
+    if (directory == nullptr) return door_failure(node_directory, errno);
+    path = door_path("/proc/self/fd/" + std::to_string(directory->descriptor()));
+  }
+  path.copy(address.sun_path, path.size());
+  const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | kDoorFlags, 0);
+  if (descriptor < 0) return door_failure(node_directory, errno);
+  vfs::HeldDescriptor socket(descriptor);
+  if (call(descriptor, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0)
+    return door_failure(node_directory, errno);
+  return socket;
+}
+
+// Programs that use select() need the low numbers for themselves.
+int above_select(int descriptor) {
+  const int high = ::fcntl(descriptor, F_DUPFD_CLOEXEC, FD_SETSIZE);
+  if (high < 0) return descriptor;
+  ::close(descriptor);
+  return high;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Door>> Door::open(const std::string& node_directory) {
+  remove(node_directory);
+  Result<vfs::HeldDescriptor> socket = door_socket(node_directory, ::bind);
+  if (!socket) return socket.status();
+  base::settle_socket(door_path(node_directory));
+  if (::listen(socket->number(), SOMAXCONN) != 0) return door_failure(node_directory, errno);
+  return std::make_unique<Door>(std::move(*socket));
+}
+
+bool Door::exists(const std::string& node_directory) {
+  struct stat found {};
+  return ::stat(door_path(node_directory).c_str(), &found) == 0;
+}
+
+void Door::remove(const std::string& node_directory) {
+  ::unlink(door_path(node_directory).c_str());
+}
+
+Result<vfs::HeldDescriptor> Door::knock(const std::string& node_directory) {
+  return door_socket(node_directory, ::connect);
+}
+
+pid_t Door::process_of(int socket) {
+  ucred other{};
+  socklen_t size = sizeof(other);
+  ::getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &other, &size);
+  return other.pid;
+}
+
+Door::~Door() {
+  is_closing_ = true;
+  if (socket_.is_ours()) ::shutdown(socket_.number(), SHUT_RDWR);
+  if (thread_.joinable()) thread_.join();
+}
+
+Status Door::serve(vfs::Lender& lender) {
+  try {
+    thread_ = base::start_thread("dqlite-door", [this, &lender] { accept_all(lender); });
+    return Status::ok();
+  } catch (const std::system_error& error) {
+    return {Code::kFull, std::string("no thread can be started: ") + error.what()};
+  }
+}
+
+// Waits in poll(), since a waiting accept() would occupy a descriptor number of the program.
+void Door::accept_all(vfs::Lender& lender) {
+  for (;;) {
+    pollfd watched{socket_.number(), POLLIN, 0};
+    const int ready = ::poll(&watched, 1, kDoorLookMs);
+    if (is_closing_ || !socket_.is_ours()) return;
+    if (ready == 0) continue;
+    base::have_thread_data();
+    const int guest = ::accept4(socket_.number(), nullptr, nullptr, kDoorFlags);
+    if (guest >= 0) {
+      const bool is_own = process_of(guest) == ::getpid();
+      lender.admit(above_select(guest), {}, is_own ? vfs::Origin::kOwnProcess : vfs::Origin::kGuest);
+    } else if (!turn_away()) {
+      ::poll(nullptr, 0, kShortagePauseMs);
+    }
+  }
+}
+
+// Tells one guest that there is no descriptor for it, by one of the reserve [G44]. False: that failed, too.
+bool Door::turn_away() noexcept {
+  if (!base::give_from_reserve()) return false;
+  const int guest = ::accept4(socket_.number(), nullptr, nullptr, kDoorFlags);
+  if (guest < 0) return false;
+  try {
+    const std::string reason = "process " + std::to_string(::getpid()) +
+                               ", which runs the node, has no file descriptor left for another process: "
+                               "raise its limit (ulimit -n)";
+    Bytes answer;
+    codec::sharing::append_frame(answer, codec::sharing::Failure{static_cast<uint32_t>(Code::kBusy), reason});
+    pollfd request{guest, POLLIN, 0};  // a guest that cannot send reads no answer
+    ::poll(&request, 1, kShortagePauseMs);
+    (void)!::send(guest, answer.data(), answer.size(), MSG_NOSIGNAL);
+  } catch (const std::bad_alloc&) {
+    // The guest tries again.
+  }
+  base::close_into_reserve(guest);
+  return true;
+}
+
+}  // namespace dqlite::extension

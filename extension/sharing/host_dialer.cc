@@ -1,0 +1,89 @@
+#include "extension/sharing/host_dialer.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <string_view>
+
+#include "codec/base/node_files.h"
+#include "extension/sharing/door.h"
+#include "raft/log/directory_lock.h"
+
+namespace dqlite::extension {
+namespace {
+
+uint64_t inode_at(const std::string& path) {
+  struct stat found {};
+  return ::stat(path.c_str(), &found) == 0 ? found.st_ino : 0;
+}
+
+// True if a signal or a debugger has stopped it: see proc(5).
+bool is_process_stopped(pid_t process) {
+  const int descriptor = base::open_file("/proc/" + std::to_string(process) + "/stat", O_RDONLY);
+  if (descriptor < 0) return false;
+  char line[64] = {};
+  (void)!::read(descriptor, line, sizeof(line) - 1);
+  base::close_file(descriptor);
+  const std::string_view text = line;
+  const std::string_view state = text.substr(text.rfind(')') + 1);
+  return state.starts_with(" T") || state.starts_with(" t");
+}
+
+}  // namespace
+
+HostDialer::HostDialer(vfs::NodePaths paths)
+    : paths_(std::move(paths)),
+      directory_inode_(inode_at(paths_.node_directory)),
+      life_(paths_.node_directory) {
+  (void)life_.refresh();  // `dial` reports a failure
+}
+
+Status HostDialer::check_directory() const {
+  if (inode_at(paths_.node_directory) == directory_inode_ &&
+      inode_at(paths_.node_directory + "/identity") != 0)
+    return Status::ok();
+  return {Code::kPoisoned, paths_.node_directory +
+                               " was removed or replaced while this process used it: put it back, or start "
+                               "the program again"};
+}
+
+Result<std::unique_ptr<vfs::Link>> HostDialer::dial(Deadline) {
+  if (Status same = check_directory(); !same) return same;
+  Result<vfs::HeldDescriptor> socket = Door::knock(paths_.node_directory);
+  if (socket.status().code() == Code::kFull) return socket.status();
+  listener_ = socket ? Door::process_of(socket->number()) : -1;
+  if (!socket) return Status(Code::kBusy, silence());
+  // A host writes the file before it listens.
+  if (Status mapped = life_.refresh(); !mapped) return mapped;
+  const codec::sharing::Hello hello{.who = "process " + std::to_string(::getpid())};
+  return std::make_unique<vfs::Link>(std::move(*socket), hello);
+}
+
+pid_t HostDialer::host_pid() const {
+  return raft::DirectoryLock::holder(paths_.node_directory).value_or(0);
+}
+
+std::string HostDialer::silence() {
+  const pid_t listener = listener_;
+  const pid_t host = listener > 0 ? listener : host_pid();
+  if (std::string reason = fault(); listener < 0 && !reason.empty()) return reason;
+  if (host == 0)
+    return "the process that ran the node of " + paths_.directory +
+           " has ended, and no other has taken over yet";
+  const std::string who = "process " + std::to_string(host) + ", which runs the node of " + paths_.directory;
+  if (listener != 0 && is_process_stopped(host)) return who + ", is stopped: continue it, or end it";
+  return who + (listener < 0 ? ", is starting or ending it" : ", does not answer");
+}
+
+std::string HostDialer::fault() {
+  std::lock_guard lock(mutex_);
+  return fault_;
+}
+
+void HostDialer::set_fault(std::string fault) {
+  std::lock_guard lock(mutex_);
+  fault_ = std::move(fault);
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,42 @@
+// Connects a guest to whichever process runs its node, and says why none answers. Any thread.
+#pragma once
+
+#include <sys/types.h>
+
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "extension/sharing/life_file.h"
+#include "vfs/link/link_pool.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::extension {
+
+class HostDialer final : public vfs::Dialer {
+ public:
+  explicit HostDialer(vfs::NodePaths paths);
+
+  uint64_t peer() override { return life_.number(); }
+  Result<std::unique_ptr<vfs::Link>> dial(Deadline deadline) override;
+  std::string silence() override;
+
+  // Fails if the node's directory is gone, or another one has its name [G33].
+  [[nodiscard]] Status check_directory() const;
+  // The pid by which the host knows itself; 0: there is no host.
+  [[nodiscard]] pid_t host_pid() const;
+  // Why this process could not take over, or empty.
+  [[nodiscard]] std::string fault();
+  void set_fault(std::string fault);
+
+ private:
+  const vfs::NodePaths paths_;
+  const uint64_t directory_inode_;
+  LifeView life_;
+  std::atomic<pid_t> listener_{0};  // Door::process_of at the last attempt; -1: nobody listened
+  std::mutex mutex_;                // guards fault_
+  std::string fault_;
+};
+
+}  // namespace dqlite::extension

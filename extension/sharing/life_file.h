@@ -1,0 +1,78 @@
+// The file `dqlite-node/life`, by which the processes of a node know of each other without a message.
+//
+// Its 8 bytes number the lives of the hosts. Guests map them, and compare them before each snapshot, so that
+// none misses a commit of a new host. They mean nothing after a reboot, and are never synced.
+//
+// Each guest also read-locks the byte of its Rank. The kernel keeps that list right, whoever is killed and
+// while there is no host.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "vfs/link/held_descriptor.h"
+
+namespace dqlite::extension {
+
+// The order in which guests take over. Other versions read these numbers.
+enum class Rank : uint8_t {
+  kServing,  // is there for nothing else
+  kOrdinary,
+  kYoung,   // may be gone in a moment
+  kNice,    // would slow the whole cluster down [G36]
+  kUnable,  // has tried in vain
+  kAbsent,
+};
+
+// How long a process leaves a free lock to guests of a better rank. Passes only if those are stopped.
+constexpr std::chrono::milliseconds kHoldBack{500};
+
+// True if the node has a guest of a better rank.
+bool has_guests(const std::string& node_directory, Rank better_than = Rank::kAbsent);
+
+// These two are for the holder of the directory's lock. `prepare_life` writes a file that is missing or short,
+// with a number above all earlier ones.
+Status prepare_life(const std::string& node_directory, uint64_t boot_counter);
+Status raise_life(const std::string& node_directory);
+
+// The number, as a guest sees it. Any thread.
+class LifeView {
+ public:
+  explicit LifeView(const std::string& node_directory);
+  ~LifeView();
+  LifeView(const LifeView&) = delete;
+  LifeView& operator=(const LifeView&) = delete;
+
+  // 0 until a file is mapped.
+  [[nodiscard]] uint64_t number() const { return number_.load(std::memory_order_acquire)->load(); }
+  // Maps the file that has the name, if there is one and it is another than before.
+  Status refresh();
+
+ private:
+  const std::string path_;
+  const std::atomic<uint64_t> none_{0};
+  std::atomic<const std::atomic<uint64_t>*> number_{&none_};
+  std::mutex mutex_;  // guards what follows
+  uint64_t inode_ = 0;
+  std::vector<void*> mapped_;  // threads may still look at the older ones
+};
+
+// A guest's entry in the list. One thread at a time.
+class Presence {
+ public:
+  explicit Presence(const std::string& node_directory);
+  // Best effort: a guest that is not listed works, but nobody waits for it.
+  void announce(Rank rank);
+
+ private:
+  const std::string path_;
+  std::optional<vfs::HeldDescriptor> file_;
+  Rank rank_ = Rank::kAbsent;
+};
+
+}  // namespace dqlite::extension

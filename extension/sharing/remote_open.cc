@@ -1,0 +1,81 @@
+#include "extension/sharing/remote_open.h"
+
+#include "codec/command.h"
+#include "codec/sharing.h"
+#include "extension/running_node.h"
+#include "vfs/sqlite/stock_settlement.h"
+
+namespace dqlite::extension {
+namespace {
+
+// The other parameters count only at the start of a node. A list has one item, or none if that is unset.
+struct OpenCall {
+  std::string name;
+  uint32_t create = 0;
+  std::string doubt;
+  std::vector<std::string> listen{};
+  std::vector<std::string> join{};
+  std::vector<uint32_t> timeout_ms{};
+  static void fields(auto& m, auto& each) { each(m.name, m.create, m.doubt, m.listen, m.join, m.timeout_ms); }
+};
+
+// Fails if the open would call SQLite on this thread, and must not [G37].
+Status check_settled(RunningNode& node, const std::string& name) {
+  if (Gateway::may_call_sqlite() || node.databases().knows(name) ||
+      node.node().standing() != raft::Standing::kNew)
+    return Status::ok();
+  const std::string path = node.directory() + "/" + name;
+  const Result<bool> is_needed = vfs::needs_settlement(path);
+  if (!is_needed || !*is_needed) return is_needed.status();
+  return {Code::kRefused, "a program that wrote to " + path +
+                              " was cut off, and the SQLite of the process that runs the node works for a "
+                              "single thread only: read the file once with plain SQLite, and open again"};
+}
+
+}  // namespace
+
+Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
+                                  Deadline deadline, const std::function<bool()>& goes_on) {
+  const vfs::OpenParameters& parameters = request.parameters;
+  OpenCall call{request.path.name, create ? 1U : 0U, parameters.doubt};
+  if (parameters.listen) call.listen.push_back(*parameters.listen);
+  if (parameters.join) call.join.push_back(*parameters.join);
+  if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
+  Bytes bytes{kOpenCall};
+  codec::sharing::FieldWriter writer(bytes);
+  OpenCall::fields(call, writer);
+  const Result<Bytes> answer = guest.call(bytes, deadline, goes_on);
+  if (!answer) return answer.status();
+  HostSettings settings;
+  codec::sharing::FieldReader reader(*answer);
+  HostSettings::fields(settings, reader);
+  if (reader.failed()) return Status(Code::kCorrupt, "the answer to an open ends within a field");
+  return settings;
+}
+
+Result<Bytes> answer_open(RunningNode& node, ByteView rest) {
+  OpenCall call;
+  codec::sharing::FieldReader reader(rest);
+  OpenCall::fields(call, reader);
+  if (reader.failed() || !codec::is_database_name(call.name))
+    return Status(Code::kInvalid, "the request to open a database is malformed");
+  vfs::OpenRequest request;
+  request.path = {node.directory(), call.name};
+  request.parameters.doubt = call.doubt;
+  if (!call.listen.empty()) request.parameters.listen = call.listen.front();
+  if (!call.join.empty()) request.parameters.join = call.join.front();
+  if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());
+  Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
+  if (status) status = check_settled(node, call.name);
+  if (status) status = node.open_database(request, call.create != 0).status();
+  if (!status) return status;
+  const GatewayLimits& limits = node.gateway().limits();
+  const HostSettings settings{static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
+                              static_cast<uint32_t>(limits.idle_ms)};
+  Bytes answer;
+  codec::sharing::FieldWriter writer(answer);
+  HostSettings::fields(settings, writer);
+  return answer;
+}
+
+}  // namespace dqlite::extension

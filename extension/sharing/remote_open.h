@@ -1,0 +1,30 @@
+// A guest's open of a database, which the host judges and carries out like a further one of its own.
+#pragma once
+
+#include <functional>
+
+#include "vfs/sharing/guest_node.h"
+#include "vfs/sqlite/open_request.h"
+
+namespace dqlite::extension {
+
+class RunningNode;
+
+// The first byte of the request (vfs::GuestNode::call).
+constexpr uint8_t kOpenCall = 1;
+
+// The host's answer: what holds for the guest where its own URI says nothing.
+struct HostSettings {
+  uint32_t timeout_ms = 0;
+  uint32_t clients = 0;
+  uint32_t idle_ms = 0;
+  static void fields(auto& m, auto& each) { each(m.timeout_ms, m.clients, m.idle_ms); }
+};
+
+// Called in the guest; may be repeated. Waits and fails as vfs::GuestNode::call does.
+Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
+                                  Deadline deadline, const std::function<bool()>& goes_on);
+// Called on a stand-in's thread with what follows the first byte.
+Result<Bytes> answer_open(RunningNode& node, ByteView rest);
+
+}  // namespace dqlite::extension
