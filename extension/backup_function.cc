@@ -6,7 +6,7 @@
 
 #include "extension/gateway/remote_backup.h"
 #include "extension/interrupt_probe.h"
-#include "extension/node_registry.h"
+#include "extension/sharing/guest_backup.h"
 #include "vfs/database/backup.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -45,14 +45,11 @@ Result<std::string> check_target(const std::string& path) {
 
 // Waits as a read on this connection would: after a start until the node shows what it had acknowledged
 // before, and with read=linearizable until it has applied all that is committed.
-Status wait_to_read(const ConnectionNode& node, vfs::Database& database) {
-  raft::Node& consensus = node.node->node();
-  if (consensus.standing() == raft::Standing::kNew) return Status::ok();
-  (void)node.node->databases().waited_in_vain(
-      std::chrono::milliseconds(node.connection->options().timeout_ms));
-  if (Status there = node.node->databases().has_state(database); !there) return there;
+Status wait_to_read(const ConnectionNode& node, const vfs::DatabaseAccess& database) {
+  (void)database.state->waited_in_vain();
+  if (Status there = database.state->has_state(); !there) return there;
   if (!node.connection->options().linearizable) return Status::ok();
-  return consensus.read_barrier(node.deadline()).in("read=linearizable");
+  return database.node->read_barrier(node.deadline()).in("read=linearizable");
 }
 
 // Runs `write`, and ends it when the connection is interrupted.
@@ -63,7 +60,7 @@ Result<BackupOutcome> run(sqlite3* handle,
   const Result<uint64_t> written = write([&]() -> Status {
     if (!probe.is_interrupted()) return Status::ok();
     outcome.was_interrupted = true;
-    return {Code::kBusy, "interrupted"};
+    return interrupted();
   });
   if (outcome.was_interrupted) return outcome;
   if (!written) return written.status();
@@ -81,18 +78,25 @@ Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, c
 
 Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const std::string& schema) {
   vfs::Connection* connection = vfs::connection_of(handle, schema.c_str());
-  // An attached database may belong to another node than the main one.
-  RunningNode* node = connection == nullptr ? nullptr : node_registry().node_of(connection->node());
-  if (node == nullptr) {
+  if (connection == nullptr) {
     return Status(Code::kRefused, "'" + schema +
                                       "' is no replicated database of this connection: dqlite_backup takes " +
                                       "'main' or the name that ATTACH gave it");
   }
   Result<std::string> target = check_target(path);
   if (!target) return target.status();
-  const Result<vfs::Database*> database = node->databases().open_database(connection->name(), false);
+  const ConnectionNode node{connection};  // an attached database may belong to another node than the main one
+  const Result<vfs::DatabaseAccess> access =
+      connection->node().access(connection->name(), connection->options().timeout_ms);
+  if (!access) return access.status();
+  if (Status status = wait_to_read(node, *access); !status) return status;
+  // A process that has just become the host reads as a guest until its node has caught up.
+  RunningNode* running = node.running();
+  if (running == nullptr || access->node != &running->access()) {
+    return run(handle, [&](const auto& pause) { return write_guest_backup(*access->state, *target, pause); });
+  }
+  const Result<vfs::Database*> database = running->databases().open_database(connection->name(), false);
   if (!database) return database.status();
-  if (Status status = wait_to_read({connection, node}, **database); !status) return status;
   return run(handle, [&](const auto& pause) {
     return vfs::write_backup(vfs::posix_files(), **database, *target, pause);
   });

@@ -7,6 +7,7 @@
 
 namespace dqlite::extension {
 
+extern const Routine kClusterRoutine;
 extern const RowTable kClusterTable;
 
 // Returns "voter", "standby" or "spare"; for this node after its removal "removed".

@@ -1,6 +1,8 @@
 #include "extension/connection_node.h"
 
 #include "extension/node_registry.h"
+#include "extension/sharing/attachment.h"
+#include "extension/sharing/remote_call.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 
@@ -17,11 +19,29 @@ Result<ConnectionNode> node_of_connection(sqlite3* handle) {
     std::vector<vfs::Connection*> attached = vfs::ConnectionRegistry::of(handle);
     if (!attached.empty()) connection = attached.front();
   }
-  RunningNode* node = connection == nullptr ? nullptr : node_registry().node_of(connection->node());
-  if (node == nullptr) {
+  if (connection == nullptr) {
     return Status(Code::kRefused, "this connection has no replicated database: open file:...?vfs=dqlite");
   }
-  return ConnectionNode{connection, node};
+  return ConnectionNode{connection};
+}
+
+RunningNode* ConnectionNode::running() const {
+  return node_registry().node_of(connection->node());
+}
+
+Attachment* ConnectionNode::attachment() const {
+  return node_registry().attachment_of(connection->node());
+}
+
+bool ConnectionNode::is_stopped() const {
+  const RunningNode* node = running();
+  return node != nullptr ? node->is_stopped() : attachment()->is_stopped();
+}
+
+Result<SqlRows> ConnectionNode::run(const Routine& routine, RoutineCall call) const {
+  call.timeout_ms = connection->options().timeout_ms;
+  RunningNode* node = running();
+  return node != nullptr ? routine.run(*node, call) : call_host(attachment()->guest(), routine, call);
 }
 
 int result_code(const Status& status) {

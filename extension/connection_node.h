@@ -6,14 +6,25 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
+#include "extension/routine.h"
 #include "extension/running_node.h"
 #include "vfs/sqlite/connection.h"
 
 namespace dqlite::extension {
 
+class Attachment;
+
 struct ConnectionNode {
   vfs::Connection* connection = nullptr;
-  RunningNode* node = nullptr;
+
+  // Null in a guest, which may become the host at any moment.
+  [[nodiscard]] RunningNode* running() const;
+  // Null if this process has never been a guest of the node.
+  [[nodiscard]] Attachment* attachment() const;
+  // True if this process has left the node, as by dqlite_stop().
+  [[nodiscard]] bool is_stopped() const;
+  // Runs `routine` in whichever process has the node, with the connection's time-out.
+  Result<SqlRows> run(const Routine& routine, RoutineCall call = {}) const;
 
   // The cluster must answer by then: the connection's time-out, counted from this call.
   [[nodiscard]] Deadline deadline() const {

@@ -11,15 +11,15 @@ namespace dqlite::extension {
 class InterruptProbe {
  public:
   explicit InterruptProbe(sqlite3* handle) {
-    sqlite3_prepare_v2(handle, "SELECT 1", -1, &statement_,
-                       nullptr);  // null if SQLite refuses: interrupts then go unnoticed
+    // If SQLite refuses for another reason, interrupts go unnoticed.
+    came_first_ = sqlite3_prepare_v2(handle, "SELECT 1", -1, &statement_, nullptr) == SQLITE_INTERRUPT;
   }
   ~InterruptProbe() { sqlite3_finalize(statement_); }
   InterruptProbe(const InterruptProbe&) = delete;
   InterruptProbe& operator=(const InterruptProbe&) = delete;
 
   bool is_interrupted() {
-    if (statement_ == nullptr) return false;
+    if (statement_ == nullptr) return came_first_;
     const int rc = sqlite3_step(statement_);
     sqlite3_reset(statement_);
     return (rc & 0xff) == SQLITE_INTERRUPT;
@@ -27,6 +27,7 @@ class InterruptProbe {
 
  private:
   sqlite3_stmt* statement_ = nullptr;
+  bool came_first_ = false;  // the interrupt came before this object
 };
 
 }  // namespace dqlite::extension

@@ -33,7 +33,8 @@ struct Cursor : sqlite3_vtab_cursor {
   int filter(int, sqlite3_value**) {
     auto& table = *static_cast<Table*>(pVtab);
     vfs::pass_on_log_lines();
-    Result<std::vector<SqlRow>> computed = table.definition.rows(table.handle);
+    const Result<ConnectionNode> node = node_of_connection(table.handle);
+    Result<SqlRows> computed = node ? table.definition.rows(table.handle, *node) : node.status();
     if (!computed) {
       const Status& status = computed.status();
       return table.fail(status.code() == Code::kBusy ? SQLITE_INTERRUPT : result_code(status),
@@ -52,24 +53,27 @@ struct Cursor : sqlite3_vtab_cursor {
   [[nodiscard]] bool is_at_end() const { return position >= rows.size(); }
 
   int column(sqlite3_context* context, int number) const {
-    const SqlValue& value = rows[position][static_cast<size_t>(number)];
-    if (const auto* integer = std::get_if<sqlite3_int64>(&value)) {
-      sqlite3_result_int64(context, *integer);
-    } else if (const auto* real = std::get_if<double>(&value)) {
-      sqlite3_result_double(context, *real);
-    } else if (const auto* text = std::get_if<std::string>(&value)) {
-      sqlite3_result_text(context, text->data(), static_cast<int>(text->size()), SQLITE_TRANSIENT);
-    }
+    return_column(context, rows[position], static_cast<size_t>(number));
     return SQLITE_OK;
   }
 
   [[nodiscard]] sqlite3_int64 row_id() const { return static_cast<sqlite3_int64>(position) + 1; }
 
-  std::vector<SqlRow> rows;
+  SqlRows rows;
   size_t position = 0;
 };
 
 }  // namespace
+
+void return_column(sqlite3_context* context, const SqlRow& row, size_t column) {
+  if (const auto* integer = value_at<int64_t>(row, column)) {
+    sqlite3_result_int64(context, *integer);
+  } else if (const auto* real = value_at<double>(row, column)) {
+    sqlite3_result_double(context, *real);
+  } else if (const auto* text = value_at<std::string>(row, column)) {
+    sqlite3_result_text(context, text->data(), static_cast<int>(text->size()), SQLITE_TRANSIENT);
+  }
+}
 
 int register_table(sqlite3* handle, const RowTable& table) {
   static const sqlite3_module module = ReadOnlyModule<Table, Cursor>::make();

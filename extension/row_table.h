@@ -4,27 +4,24 @@
 // A failure is an SQL error whose text is the sentence.
 #pragma once
 
-#include <string>
-#include <variant>
-#include <vector>
-
-#include "codec/base/status.h"
+#include "extension/connection_node.h"
+#include "extension/routine.h"
 #include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
-
-using SqlValue = std::variant<std::nullptr_t, sqlite3_int64, double, std::string>;
-using SqlRow = std::vector<SqlValue>;
 
 struct RowTable {
   const char* name;
   const char* declaration;  // CREATE TABLE x(...), as sqlite3_declare_vtab() expects it
   // Computes the rows. kBusy: sqlite3_interrupt() was called.
-  Result<std::vector<SqlRow>> (*rows)(sqlite3* handle);
+  Result<SqlRows> (*rows)(sqlite3* handle, const ConnectionNode& node);
   // True if the rows take long, or come from other members. SQLite then reads the table only once in a join,
   // and refuses it in views and triggers.
   bool is_costly = false;
 };
+
+// Sets the result of `context`. It is NULL for a column that a host of an older version has not sent.
+void return_column(sqlite3_context* context, const SqlRow& row, size_t column);
 
 // `table` must live as long as the process. Returns an SQLite result code.
 int register_table(sqlite3* handle, const RowTable& table);

@@ -1,28 +1,28 @@
 #include "extension/sql_functions.h"
 
-#include <algorithm>
-#include <array>
-#include <chrono>
-#include <cstdio>
+#include <poll.h>
+
 #include <new>
 #include <string>
 
 #include "codec/base/clock.h"
 #include "extension/backup_function.h"
 #include "extension/connection_node.h"
+#include "extension/ending_signals.h"
 #include "extension/gateway/remote_backup.h"
+#include "extension/interrupt_probe.h"
+#include "extension/node_registry.h"
+#include "extension/node_routines.h"
 #include "extension/process_life.h"
-#include "raft/core/configuration.h"
-#include "raft/net/address.h"
-#include "raft/node.h"
+#include "extension/row_table.h"
+#include "extension/sharing/attachment.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 namespace {
 
-using raft::MemberAction;
-using raft::MemberChange;
-using raft::MemberRole;
+// How soon dqlite_serve() notices an interrupt.
+constexpr int kServeStepMs = 100;
 
 struct Arguments {
   sqlite3_value** values = nullptr;
@@ -60,68 +60,47 @@ void with_node(sqlite3_context* context, int count, sqlite3_value** values) {
   }
 }
 
-Status join(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
-  if (arguments.type(0) != SQLITE_TEXT) {
-    return {Code::kInvalid,
-            "dqlite_join takes the address of a member as text, as in dqlite_join('db1.example:9001')"};
+// A blob counts as NULL, since no routine takes one.
+SqlRow row_of_arguments(Arguments arguments) {
+  SqlRow row(static_cast<size_t>(arguments.count));
+  for (int i = 0; i < arguments.count; i++) {
+    SqlValue& value = row[static_cast<size_t>(i)];
+    if (arguments.type(i) == SQLITE_INTEGER) value = int64_t{sqlite3_value_int64(arguments.values[i])};
+    if (arguments.type(i) == SQLITE_FLOAT) value = sqlite3_value_double(arguments.values[i]);
+    if (arguments.type(i) == SQLITE_TEXT) value = arguments.text(i);
   }
-  std::string address = arguments.text(0);
-  if (Status status = node.node->cluster_bootstrap().join(address, node.deadline()); !status) return status;
-  return_text(context, node.node->node().status().leader_address);
-  return Status::ok();
+  return row;
 }
 
-Status found(sqlite3_context* context, ConnectionNode& node, Arguments) {
-  if (Status status = node.node->cluster_bootstrap().found_without_missing(node.deadline()); !status)
-    return status;
-  return_text(context, node.node->node().status().leader_address);
-  return Status::ok();
+Status return_first_value(sqlite3_context* context, const Result<SqlRows>& rows) {
+  if (rows && !rows->empty()) return_column(context, rows->front(), 0);
+  return rows.status();
 }
 
-// Returns an empty text if this node leads without network, since it has no address, and NULL on a node that
-// has stopped, since it does not hear of leaders.
+template <const Routine& routine>
+Status run_routine(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
+  return return_first_value(context, node.run(routine, {row_of_arguments(arguments)}));
+}
+
 Status leader(sqlite3_context* context, ConnectionNode& node, Arguments) {
-  raft::NodeStatus status = node.node->node().status();
-  const bool hears =
-      status.standing != raft::Standing::kPoisoned && status.standing != raft::Standing::kStopped;
-  if (status.leader != 0 && hears) return_text(context, status.leader_address);
-  return Status::ok();
+  return node.is_stopped() ? Status::ok() : return_first_value(context, node.run(kLeaderRoutine));
 }
 
+// The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.
 Status checkpoint(sqlite3_context* context, ConnectionNode& node, Arguments) {
-  const auto begin = std::chrono::steady_clock::now();
-  const uint64_t before = node.node->node().status().log_bytes_dropped;
-  const auto host = [&node] { return node.connection->ask_busy_handler(); };
-  Result<vfs::CheckpointReport> report = node.node->databases().checkpoint_cluster(node.deadline(), host);
-  if (!report) return report.status();
-  // The checkpoint is done. A part of the log that cannot be dropped in time is dropped later.
-  const Result<uint64_t> dropped = node.node->node().drop_log_prefix(node.deadline());
-  const uint64_t after = dropped ? *dropped : before;
-  const std::chrono::duration<double, std::milli> duration = std::chrono::steady_clock::now() - begin;
-  std::array<char, 200> json{};
-  std::snprintf(
-      json.data(), json.size(), R"({"index":%llu,"pages":%llu,"log_bytes_dropped":%llu,"milliseconds":%.1f})",
-      static_cast<unsigned long long>(report->index), static_cast<unsigned long long>(report->pages),
-      static_cast<unsigned long long>(after - std::min(before, after)), duration.count());
-  return_text(context, json.data());
-  return Status::ok();
+  const auto patience = [&node] { return node.connection->ask_busy_handler(); };
+  return return_first_value(context, node.run(kCheckpointRoutine, {.patience = patience}));
 }
 
-Status recover(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
-  const bool force = arguments.count > 0 && arguments.type(0) == SQLITE_TEXT && arguments.text(0) == "force";
-  Result<std::string> text = node.node->recover(force, node.deadline());
-  if (!text) return text.status();
-  return_text(context, *text);
+Status return_interrupt(sqlite3_context* context) {
+  sqlite3_result_error(context, "interrupted", -1);
+  sqlite3_result_error_code(context, SQLITE_INTERRUPT);
   return Status::ok();
 }
 
 Status return_backup(sqlite3_context* context, const Result<BackupOutcome>& outcome) {
   if (!outcome) return outcome.status();
-  if (outcome->was_interrupted) {
-    sqlite3_result_error(context, "interrupted", -1);
-    sqlite3_result_error_code(context, SQLITE_INTERRUPT);
-    return Status::ok();
-  }
+  if (outcome->was_interrupted) return return_interrupt(context);
   sqlite3_result_int64(context, static_cast<sqlite3_int64>(outcome->value));
   return Status::ok();
 }
@@ -158,64 +137,41 @@ void backup_of_any(sqlite3_context* context, int count, sqlite3_value** values) 
 }
 
 Status stop(sqlite3_context*, ConnectionNode& node, Arguments) {
-  node.node->stop(Clock::now() + kExitTime);
+  node_registry().stop(node.connection->node(), Clock::now() + kExitTime);
   return Status::ok();
 }
 
-// Reads the first argument, which names a member by its id or its address.
-Status name_member(const Arguments& arguments, const char* function, MemberChange& change) {
-  if (arguments.type(0) == SQLITE_INTEGER && sqlite3_value_int64(arguments.values[0]) > 0) {
-    change.id = static_cast<raft::NodeId>(sqlite3_value_int64(arguments.values[0]));
-    return Status::ok();
+// Makes a guest the first to take over, as long as the object lives.
+class Serving {
+ public:
+  explicit Serving(Attachment* attachment) : attachment_(attachment) {
+    if (attachment_ != nullptr) attachment_->set_serving(true);
   }
-  if (arguments.type(0) == SQLITE_TEXT && !arguments.text(0).empty()) {
-    const Result<std::string> whole = raft::net::complete_address(arguments.text(0));
-    change.address = whole ? *whole : arguments.text(0);
-    return Status::ok();
+  ~Serving() {
+    if (attachment_ != nullptr) attachment_->set_serving(false);
   }
-  return {Code::kInvalid,
-          std::string(function) +
-              " takes a member's id as a number or its address as text: both are in dqlite_cluster"};
-}
+  Serving(const Serving&) = delete;
+  Serving& operator=(const Serving&) = delete;
 
-Status transfer(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
-  MemberChange change;
-  change.action = MemberAction::kTransfer;
-  if (arguments.count > 0) {
-    if (Status status = name_member(arguments, "dqlite_transfer", change); !status) return status;
-  }
-  Result<raft::MemberAnswer> answer = node.node->node().change_members(change, node.deadline());
-  if (!answer) return answer.status();
-  return_text(context, answer->leader_address);
-  return Status::ok();
-}
+ private:
+  Attachment* attachment_;
+};
 
-Status remove_member(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
-  MemberChange change;
-  change.action = MemberAction::kRemove;
-  if (Status status = name_member(arguments, "dqlite_remove", change); !status) return status;
-  Result<raft::MemberAnswer> answer = node.node->node().change_members(change, node.deadline());
-  if (!answer) return answer.status();
-  sqlite3_result_int64(context, answer->member_count);
-  return Status::ok();
-}
-
-Status set_role(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
-  MemberChange change;
-  change.action = MemberAction::kSetRole;
-  if (Status status = name_member(arguments, "dqlite_role", change); !status) return status;
-  const std::string wanted = arguments.type(1) == SQLITE_TEXT ? arguments.text(1) : "";
-  bool is_known = false;
-  for (MemberRole role : {MemberRole::kVoter, MemberRole::kStandby, MemberRole::kSpare}) {
-    if (wanted != raft::role_name(role)) continue;
-    change.role = role;
-    is_known = true;
+Status serve_node(sqlite3_context* context, ConnectionNode& node, Arguments) {
+  sqlite3* handle = sqlite3_context_db_handle(context);
+  if (sqlite3_txn_state(handle, nullptr) != SQLITE_TXN_NONE) {
+    return {Code::kRefused,
+            "dqlite_serve would keep this connection's transaction open, and others waiting for it: end the "
+            "transaction, and call SELECT dqlite_serve() by itself"};
   }
-  if (!is_known) return {Code::kInvalid, "dqlite_role takes one of the roles 'voter', 'standby' and 'spare'"};
-  Result<raft::MemberAnswer> answer = node.node->node().change_members(change, node.deadline());
-  if (!answer) return answer.status();
-  return_text(context, wanted);
-  return Status::ok();
+  InterruptProbe probe(handle);
+  const Serving serving(node.attachment());
+  const EndingSignals signals;
+  while (!signals.has_arrived() && !node.is_stopped() && !probe.is_interrupted()) {
+    ::poll(nullptr, 0, kServeStepMs);  // a signal to this thread ends the wait
+    vfs::pass_on_log_lines();
+  }
+  return signals.has_arrived() || node.is_stopped() ? Status::ok() : return_interrupt(context);
 }
 
 void version(sqlite3_context* context, int, sqlite3_value**) {
@@ -246,18 +202,19 @@ struct Function {
 
 constexpr Function kFunctions[] = {
     {"dqlite_version", 0, SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, version},
-    {"dqlite_join", 1, SQLITE_DIRECTONLY, with_node<join>},
-    {"dqlite_found", 0, SQLITE_DIRECTONLY, with_node<found>},
+    {"dqlite_join", 1, SQLITE_DIRECTONLY, with_node<run_routine<kJoinRoutine>>},
+    {"dqlite_found", 0, SQLITE_DIRECTONLY, with_node<run_routine<kFoundRoutine>>},
     {"dqlite_leader", 0, 0, with_node<leader>},
     {"dqlite_checkpoint", 0, SQLITE_DIRECTONLY, with_node<checkpoint>},
     {"dqlite_backup", 1, SQLITE_DIRECTONLY, with_node<backup>},
     {"dqlite_backup", 2, SQLITE_DIRECTONLY, backup_of_any},
-    {"dqlite_transfer", 0, SQLITE_DIRECTONLY, with_node<transfer>},
-    {"dqlite_transfer", 1, SQLITE_DIRECTONLY, with_node<transfer>},
-    {"dqlite_remove", 1, SQLITE_DIRECTONLY, with_node<remove_member>},
-    {"dqlite_role", 2, SQLITE_DIRECTONLY, with_node<set_role>},
-    {"dqlite_recover", 0, SQLITE_DIRECTONLY, with_node<recover>},
-    {"dqlite_recover", 1, SQLITE_DIRECTONLY, with_node<recover>},
+    {"dqlite_transfer", 0, SQLITE_DIRECTONLY, with_node<run_routine<kTransferRoutine>>},
+    {"dqlite_transfer", 1, SQLITE_DIRECTONLY, with_node<run_routine<kTransferRoutine>>},
+    {"dqlite_remove", 1, SQLITE_DIRECTONLY, with_node<run_routine<kRemoveRoutine>>},
+    {"dqlite_role", 2, SQLITE_DIRECTONLY, with_node<run_routine<kRoleRoutine>>},
+    {"dqlite_recover", 0, SQLITE_DIRECTONLY, with_node<run_routine<kRecoverRoutine>>},
+    {"dqlite_recover", 1, SQLITE_DIRECTONLY, with_node<run_routine<kRecoverRoutine>>},
+    {"dqlite_serve", 0, SQLITE_DIRECTONLY, with_node<serve_node>},
     {"dqlite_stop", 0, SQLITE_DIRECTONLY, with_node<stop>},
 };
 

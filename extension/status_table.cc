@@ -1,5 +1,7 @@
 #include "extension/status_table.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <cinttypes>
 #include <cstdio>
@@ -7,14 +9,58 @@
 #include "codec/base/clock.h"
 #include "extension/cluster_table.h"
 #include "extension/connection_node.h"
+#include "extension/sharing/attachment.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {
 namespace {
 
+// The names that a guest shows even if no host answers.
+constexpr const char* kStatusNames[] = {"directory",
+                                        "node_id",
+                                        "cluster_id",
+                                        "state",
+                                        "role",
+                                        "term",
+                                        "leader",
+                                        "leader_address",
+                                        "listen",
+                                        "listening_on",
+                                        "join_target",
+                                        "timeout_ms",
+                                        "boot_counter",
+                                        "commit_index",
+                                        "applied_index",
+                                        "durable_index",
+                                        "last_index",
+                                        "log_start",
+                                        "log_bytes",
+                                        "log_bytes_dropped",
+                                        "syncs",
+                                        "messages_sent",
+                                        "transactions",
+                                        "transactions_per_sync",
+                                        "snapshot_received",
+                                        "snapshot_size",
+                                        "is_caught_up",
+                                        "fault",
+                                        "warning",
+                                        "clients",
+                                        "clients_problem",
+                                        "wal_frames",
+                                        "wal_bytes",
+                                        "checkpoint_index",
+                                        "checkpoints",
+                                        "checkpoint_waits_for",
+                                        "apply_waits_for",
+                                        "database",
+                                        "host_process",
+                                        "guests",
+                                        "writer"};
+
 class Rows {
  public:
-  void number(const char* name, uint64_t value) { add(name, static_cast<sqlite3_int64>(value)); }
+  void number(const char* name, uint64_t value) { add(name, static_cast<int64_t>(value)); }
   void real(const char* name, double value) { add(name, value); }
   // A value of 0 stands for unknown, or none.
   void number_or_null(const char* name, uint64_t value) {
@@ -25,12 +71,12 @@ class Rows {
     if (value.empty()) return add(name, nullptr);
     add(name, std::move(value));
   }
-  std::vector<SqlRow> take() { return std::move(rows_); }
+  SqlRows take() { return std::move(rows_); }
 
  private:
   void add(const char* name, SqlValue value) { rows_.push_back({std::string(name), std::move(value)}); }
 
-  std::vector<SqlRow> rows_;
+  SqlRows rows_;
 };
 
 const char* standing_name(raft::Standing standing) {
@@ -145,20 +191,69 @@ void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
   for (const vfs::DatabaseStatus& database : all) rows.text("database", describe(database));
 }
 
-Result<std::vector<SqlRow>> rows_of_status(sqlite3* handle) {
-  Result<ConnectionNode> node = node_of_connection(handle);
-  if (!node) return node.status();
-  raft::NodeStatus status = node->node->node().status();
+void add_processes(Rows& rows, RunningNode& node) {
+  rows.number_or_null("host_process", node.is_stopped() ? 0 : static_cast<uint64_t>(::getpid()));
+  rows.number("guests", node.lender().guest_count());
+  std::string writers;
+  for (vfs::Database* database : node.databases().databases()) {
+    const std::string holder = database->turn().long_holder();
+    if (!holder.empty()) writers += (writers.empty() ? "" : "; ") + database->name() + ": " + holder;
+  }
+  rows.text("writer", writers);
+}
+
+Result<SqlRows> describe_node(RunningNode& node, const RoutineCall&) {
+  raft::NodeStatus status = node.node().status();
   Rows rows;
-  add_identity(rows, *node->node, status);
-  add_log(rows, *node->node, status);
-  add_clients(rows, node->node->gateway());
-  add_databases(rows, node->node->databases());
+  add_identity(rows, node, status);
+  add_log(rows, node, status);
+  add_clients(rows, node.gateway());
+  add_databases(rows, node.databases());
+  add_processes(rows, node);
   return rows.take();
+}
+
+// Returns the value of `name`, which is added as NULL if it is missing.
+SqlValue& status_value(SqlRows& rows, const std::string& name) {
+  for (SqlRow& row : rows) {
+    if (row.size() > 1 && text_at(row, 0) == name) return row[1];
+  }
+  return rows.emplace_back(SqlRow{name, nullptr})[1];
+}
+
+// Returns what a guest knows by itself.
+SqlRows describe_without_host(const ConnectionNode& node, const std::string& fault) {
+  SqlRows rows;
+  for (const char* name : kStatusNames) status_value(rows, name);
+  status_value(rows, "directory") = node.connection->node().directory();
+  if (node.is_stopped()) {
+    status_value(rows, "state") = standing_name(raft::Standing::kStopped);
+    return rows;
+  }
+  if (const int64_t host = node.attachment()->host_pid(); host != 0)
+    status_value(rows, "host_process") = host;
+  status_value(rows, "fault") = fault;
+  return rows;
+}
+
+Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
+  Attachment* attachment = node.attachment();
+  // A host is not waited for if the reason for its silence is known.
+  std::string fault;
+  const auto has_fault = [&] { return !(fault = attachment->fault()).empty(); };
+  Result<SqlRows> rows =
+      attachment == nullptr ? node.run(kStatusRoutine) : node.run(kStatusRoutine, {.is_given_up = has_fault});
+  if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().sentence() : fault);
+  SqlValue& process = status_value(*rows, "process");
+  if (!node.is_stopped()) process = node.running() != nullptr ? "host" : "guest";
+  status_value(*rows, "host_changes") =
+      static_cast<int64_t>(attachment == nullptr ? 0 : attachment->host_changes());
+  return rows;
 }
 
 }  // namespace
 
+const Routine kStatusRoutine = {"dqlite_status", describe_node};
 const RowTable kStatusTable = {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)",
                                rows_of_status};
 

@@ -2,13 +2,14 @@
 // for an unknown value; `database` has one row for each database. docs/reference.md describes it.
 //
 // A value of the consensus is a field of raft::NodeStatus, which MemberRuntime::fill sets on the loop thread
-// (raft/node/member_status.cc). Others are read on the application's thread.
+// (raft/node/member_status.cc). A guest gets the rows from its host, and adds what concerns its own process.
 #pragma once
 
 #include "extension/row_table.h"
 
 namespace dqlite::extension {
 
+extern const Routine kStatusRoutine;
 extern const RowTable kStatusTable;
 
 }  // namespace dqlite::extension

@@ -24,10 +24,9 @@ struct Asked {
 };
 
 // Asks all members at the same time, so that verification takes as long as the slowest one.
-std::vector<Asked> ask_all(const ConnectionNode& node) {
-  raft::Node& consensus = node.node->node();
+std::vector<Asked> ask_all(raft::Node& consensus, int timeout_ms) {
   const auto question = std::make_shared<const Bytes>(vfs::encode_verify_question());
-  const std::chrono::milliseconds silence(node.connection->options().timeout_ms);
+  const std::chrono::milliseconds silence(timeout_ms);
   std::vector<Asked> all;
   for (const raft::MemberStatus& status : consensus.status().members) {
     all.push_back({status.member, consensus.inquire(status.member.id, question, silence)});
@@ -43,12 +42,11 @@ void take_answer(Asked& asked, const Result<Bytes>& answer) {
   if (findings) asked.findings = std::move(*findings);
 }
 
-Status wait_for_answers(sqlite3* handle, std::vector<Asked>& all) {
-  InterruptProbe probe(handle);
+Status wait_for_answers(const RoutineCall& call, std::vector<Asked>& all) {
   for (Asked& asked : all) {
     std::optional<Result<Bytes>> answer;
     while (!(answer = asked.pending->wait(Clock::now() + kLook))) {
-      if (probe.is_interrupted()) return {Code::kBusy, "interrupted"};
+      if (call.is_given_up()) return interrupted();
     }
     take_answer(asked, *answer);
   }
@@ -67,39 +65,43 @@ SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& findin
   if (finding.status.code() == Code::kCorrupt) result = "differs";
   SqlValue problem;
   if (!finding.status) problem = finding.status.sentence();
-  return {static_cast<sqlite3_int64>(member.id),
+  return {static_cast<int64_t>(member.id),
           member.address,
           finding.name,
-          static_cast<sqlite3_int64>(finding.index),
-          static_cast<sqlite3_int64>(finding.pages),
+          static_cast<int64_t>(finding.index),
+          static_cast<int64_t>(finding.pages),
           checksum_text(finding.expected),
           std::string(result),
           problem};
 }
 
-Result<std::vector<SqlRow>> verified_rows(sqlite3* handle) {
-  Result<ConnectionNode> node = node_of_connection(handle);
-  if (!node) return node.status();
-  std::vector<Asked> all = ask_all(*node);
-  if (Status status = wait_for_answers(handle, all); !status) return status;
+Result<SqlRows> verify_copies(RunningNode& node, const RoutineCall& call) {
+  std::vector<Asked> all = ask_all(node.node(), call.timeout_ms);
+  if (Status status = wait_for_answers(call, all); !status) return status;
   std::vector<vfs::CopyFinding*> found;
   for (Asked& asked : all) {
     for (vfs::CopyFinding& finding : asked.findings) found.push_back(&finding);
   }
   vfs::compare_copies(found);
-  std::vector<SqlRow> rows;
+  SqlRows rows;
   for (const Asked& asked : all) {
     for (const vfs::CopyFinding& finding : asked.findings)
       rows.push_back(row_of_finding(asked.member, finding));
     if (asked.failure) continue;
-    rows.push_back({static_cast<sqlite3_int64>(asked.member.id), asked.member.address, nullptr, nullptr,
-                    nullptr, nullptr, std::string("no answer"), asked.failure.sentence()});
+    rows.push_back({static_cast<int64_t>(asked.member.id), asked.member.address, nullptr, nullptr, nullptr,
+                    nullptr, std::string("no answer"), asked.failure.sentence()});
   }
   return rows;
 }
 
+Result<SqlRows> verified_rows(sqlite3* handle, const ConnectionNode& node) {
+  InterruptProbe probe(handle);
+  return node.run(kVerifyRoutine, {.is_given_up = [&probe] { return probe.is_interrupted(); }});
+}
+
 }  // namespace
 
+const Routine kVerifyRoutine = {"dqlite_verify", verify_copies};
 const RowTable kVerifyTable = {
     "dqlite_verify",
     "CREATE TABLE dqlite_verify(member INTEGER, address TEXT, database TEXT, log_index INTEGER, pages INTEGER, "

@@ -6,6 +6,7 @@
 
 namespace dqlite::extension {
 
+extern const Routine kVerifyRoutine;
 extern const RowTable kVerifyTable;
 
 }  // namespace dqlite::extension

@@ -6,7 +6,9 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "lib"))
 from cluster import Cluster, ShellError  # noqa: E402
 
-# Scripts of one_node that are left out of a setting, and why.
+# Scripts beside those of one_node that run in guests, for the functions that need several members.
+ALSO_IN_A_GUEST = {"three_nodes/follower_writes", "three_nodes/from_anywhere", "three_nodes/members"}
+# Scripts of one_node that do not run on a follower, and why.
 NOT_ON_A_FOLLOWER = {
     "adopt": "a file with data of its own begins a cluster, and cannot join one",
     "exec": "it is about a new node without network; three_nodes/from_anywhere has followers",
@@ -16,6 +18,28 @@ NOT_ON_A_FOLLOWER = {
     "stock_writer": "only a node without others may take what plain SQLite wrote",
     "uri": "it is about opens, and founds its cluster before the first `node`",
 }
+
+
+class GuestCluster(Cluster):
+    """Each node runs in a shell that the script does not see. That host ends with the script's shell, in the same way."""
+
+    def open(self, name: str, parameters: str = "") -> list[str]:
+        (self.root / name).mkdir(exist_ok=True)
+        self.start_shell(f"{name}_host")
+        self.run(f"{name}_host", f".open 'file:{name}/app.db?vfs=dqlite&{parameters}'")
+        said = super().open(name, parameters)
+        if not said and self.run(name, "SELECT value FROM dqlite_status WHERE name = 'process';") != ["guest"]:
+            raise ShellError(f"{name} is no guest")
+        return said
+
+    def quit(self, name: str, timeout: float = 10.0) -> list[str]:
+        said = super().quit(name, timeout)
+        return said + super().quit(f"{name}_host", timeout) if f"{name}_host" in self.shells else said
+
+    def kill(self, name: str) -> None:
+        super().kill(name)
+        if f"{name}_host" in self.shells:
+            super().kill(f"{name}_host")
 
 
 class FollowerCluster(Cluster):
@@ -38,6 +62,8 @@ def settings_of(script: str, text: str) -> dict[str, type[Cluster]]:
     folder, _, name = script.partition("/")
     settings: dict[str, type[Cluster]] = {"": Cluster}
     is_repeated = folder == "one_node" and "\nnode " in text
+    if is_repeated or script in ALSO_IN_A_GUEST:
+        settings[" in a guest"] = GuestCluster
     if is_repeated and name not in NOT_ON_A_FOLLOWER:
         settings[" on a follower"] = FollowerCluster
     return settings

@@ -62,7 +62,7 @@ Failure ClientDatabase::open(const ClientRequest& request) {
   }
   if (Failure failure = check_leader()) return failure;
   constexpr int kFlags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI | SQLITE_OPEN_FULLMUTEX;
-  const int rc = sqlite3_open_v2(uri_of(node_.directory(), request.text).c_str(), &handle_, kFlags, nullptr);
+  const int rc = sqlite3_open_v2(uri_of(directory_, request.text).c_str(), &handle_, kFlags, nullptr);
   Failure failure = rc == SQLITE_OK ? set_up() : Failure(failure_of(handle_));
   if (failure) {
     sqlite3_close_v2(std::exchange(handle_, nullptr));
@@ -73,14 +73,15 @@ Failure ClientDatabase::open(const ClientRequest& request) {
 }
 
 Failure ClientDatabase::set_up() {
-  if (vfs::Connection* connection = vfs::connection_of(handle_, "main")) connection->write_on_leader_only();
+  vfs::Connection* connection = vfs::connection_of(handle_, "main");
+  if (connection != nullptr && node_ != nullptr) connection->write_on_leader_only();
   vfs_ = sqlite3_vfs_find("dqlite");
   sqlite3_extended_result_codes(handle_, 1);
   sqlite3_limit(handle_, SQLITE_LIMIT_LENGTH, static_cast<int>(kLongestRequest));
   // Canonical's dqlite enforces foreign keys, and its applications expect that.
   sqlite3_db_config(handle_, SQLITE_DBCONFIG_ENABLE_FKEY, 1, nullptr);
   sqlite3_db_config(handle_, SQLITE_DBCONFIG_DEFENSIVE, 1, nullptr);
-  turn_patience_ms_ = node_.timeout_ms();
+  turn_patience_ms_ = timeout_ms_;
   limit_rights(handle_, turn_patience_ms_);
   const auto look = [](void* self) -> int { return static_cast<ClientDatabase*>(self)->may_go_on() ? 0 : 1; };
   sqlite3_progress_handler(handle_, kStepsBetweenLooks, look, this);
@@ -183,16 +184,17 @@ Failure ClientDatabase::do_request(const ClientRequest& request) {
 // A new leader first applies what others had committed, and its databases learn a moment later that they may
 // write. A client that comes meanwhile waits, since no other node could serve it.
 Failure ClientDatabase::check_leader() {
+  if (node_ == nullptr) return {};
   if (service_.is_over()) return not_leader();
   // The databases learn of a lost leadership after the node, which may have confirmed its transfer to a
   // client already.
-  if (node_.node().standing() == raft::Standing::kFollower) return not_leader();
-  if (node_.databases().write_term() != 0) return {};
-  const Deadline deadline = Clock::now() + milliseconds(node_.timeout_ms());
-  while (!service_.is_over() && node_.node().standing() == raft::Standing::kLeader &&
+  if (node_->node().standing() == raft::Standing::kFollower) return not_leader();
+  if (node_->databases().write_term() != 0) return {};
+  const Deadline deadline = Clock::now() + milliseconds(timeout_ms_);
+  while (!service_.is_over() && node_->node().standing() == raft::Standing::kLeader &&
          Clock::now() < deadline) {
-    if (!node_.node().read_barrier(deadline)) break;
-    if (node_.databases().write_term() != 0) return {};
+    if (!node_->node().read_barrier(deadline)) break;
+    if (node_->databases().write_term() != 0) return {};
     std::this_thread::sleep_for(kUntilKnown);
   }
   return not_leader();

@@ -24,7 +24,14 @@ class ClientDatabase {
  public:
   // All three must outlive this object.
   ClientDatabase(RunningNode& node, ClientSocket& socket, Service& service)
-      : node_(node), socket_(socket), service_(service) {}
+      : node_(&node),
+        directory_(node.directory()),
+        timeout_ms_(node.timeout_ms()),
+        socket_(socket),
+        service_(service) {}
+  // For a guest, whose statements go on even if its node loses leadership (guest_session.h).
+  ClientDatabase(std::string directory, int timeout_ms, ClientSocket& socket, Service& service)
+      : directory_(std::move(directory)), timeout_ms_(timeout_ms), socket_(socket), service_(service) {}
   // Rolls an open transaction back.
   ~ClientDatabase();
   ClientDatabase(const ClientDatabase&) = delete;
@@ -72,7 +79,9 @@ class ClientDatabase {
   bool is_wanted();
   [[noreturn]] void stop_for_good();
 
-  RunningNode& node_;
+  RunningNode* node_ = nullptr;  // null in a guest
+  const std::string directory_;
+  const int timeout_ms_;
   ClientSocket& socket_;
   Service& service_;
   bool is_driver_ = false;

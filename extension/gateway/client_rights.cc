@@ -12,9 +12,9 @@ namespace {
 // Pragmas that change settings of the whole process.
 constexpr const char* kDeniedPragmas[] = {"temp_store_directory", "data_store_directory", "soft_heap_limit",
                                           "hard_heap_limit"};
-// Functions that write files, reach other machines, or end the node.
-constexpr const char* kDeniedFunctions[] = {"dqlite_backup", "dqlite_recover", "dqlite_stop", "dqlite_exec",
-                                            "load_extension"};
+// Functions that write files, reach other machines, end the node, or never return.
+constexpr const char* kDeniedFunctions[] = {"dqlite_backup", "dqlite_recover", "dqlite_stop",
+                                            "dqlite_serve",  "dqlite_exec",    "load_extension"};
 constexpr const char* kDeniedTables[] = {"dqlite_query"};
 
 template <size_t size>

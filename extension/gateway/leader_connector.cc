@@ -1,36 +1,39 @@
 #include "extension/gateway/leader_connector.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "raft/node.h"
+#include "extension/gateway/leader_routines.h"
 
 namespace dqlite::extension {
 namespace {
 
-Result<LeaderConnection> connected(Result<RemoteNode> node, bool is_here = false) {
+Result<LeaderConnection> connected(Result<RemoteNode> node) {
   if (!node) return node.status();
-  return LeaderConnection{std::move(*node), is_here};
+  return LeaderConnection{nullptr, std::move(*node)};
 }
 
-bool is_spare(const raft::NodeStatus& status) {
-  return std::any_of(status.members.begin(), status.members.end(), [](const raft::MemberStatus& member) {
-    return member.is_self && member.member.role == raft::MemberRole::kSpare;
-  });
+Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_point deadline,
+                                      const Pause& pause) {
+  RunningNode* running = own.running();
+  auto session = running == nullptr ? std::make_unique<GuestSession>() : nullptr;
+  const Result<int> descriptor = running != nullptr ? running->gateway().connect_own(*running)
+                                                    : session->start(own.connection->node().directory(),
+                                                                     own.connection->options().timeout_ms);
+  if (!descriptor) return descriptor.status();
+  Result<RemoteNode> node = RemoteNode::over(*descriptor, "this node", deadline - Clock::now(), pause);
+  if (!node) return node.status();
+  return LeaderConnection{std::move(session), std::move(*node), true};
 }
 
 // Asks the other members for the leader, since a spare is not told of it. Each gets an equal share of the
 // time that is left.
-Result<LeaderConnection> ask_others(const raft::NodeStatus& status, Clock::time_point deadline,
-                                    const Pause& pause) {
+Result<LeaderConnection> ask_others(const SqlRow& route, Clock::time_point deadline, const Pause& pause) {
   Status failure(Code::kNoQuorum, "this node is a spare, and there is no other member to ask who leads");
-  size_t left = status.members.size();
-  for (const raft::MemberStatus& member : status.members) {
+  for (size_t i = 1; i < route.size(); i++) {
     const Clock::time_point now = Clock::now();
-    const Clock::time_point share = now + (deadline - now) / left--;
-    if (member.is_self) continue;
-    Result<LeaderConnection> leader = connect_to_leader_of(member.member.address, share, pause);
+    const Clock::time_point share = now + (deadline - now) / (route.size() - i);
+    Result<LeaderConnection> leader = connect_to_leader_of(text_at(route, i), share, pause);
     if (leader) return leader;
     failure = leader.status();
   }
@@ -52,40 +55,17 @@ Result<LeaderConnection> connect_to_leader_of(const std::string& member, Clock::
   return connected(RemoteNode::connect(leader->address, deadline - Clock::now(), pause));
 }
 
-Result<LeaderConnection> connect_to_leader_of(RunningNode& node, Clock::time_point deadline,
-                                              const Pause& pause) {
-  const raft::NodeStatus status = node.node().status();
-  switch (status.standing) {
-    case raft::Standing::kLeader: {
-      const Result<int> descriptor = node.gateway().connect_own(node);
-      if (!descriptor) return descriptor.status();
-      return connected(RemoteNode::over(*descriptor, "this node", deadline - Clock::now(), pause), true);
-    }
-    case raft::Standing::kFollower:
-      return connected(RemoteNode::connect(status.leader_address, deadline - Clock::now(), pause));
-    case raft::Standing::kLeaderless:
-      if (is_spare(status)) return ask_others(status, deadline, pause);
-      return Status(
-          Code::kNoQuorum,
-          "no leader is known now: a majority of the cluster's voters must be running and reachable");
-    case raft::Standing::kNew:
-      return Status(
-          Code::kRefused,
-          "this node is new and belongs to no cluster, so that there is no leader to ask: write something "
-          "first, which founds one, or join one with dqlite_join('host:port')");
-    case raft::Standing::kJoining:
-      return Status(Code::kNoQuorum, "this node is joining the cluster at " + status.identity.join_target +
-                                         ", and does not know its leader yet");
-    case raft::Standing::kRemoved:
-      return Status(Code::kNotLeader, status.warning);
-    case raft::Standing::kPoisoned:
-      return Status(Code::kPoisoned, "this node has stopped: " + status.fault);
-    case raft::Standing::kStopped:
-      break;
-  }
+Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
+                                              Clock::time_point deadline, const Pause& pause) {
+  const std::string way = text_at(route, 0);
+  if (way == kRouteHere) return connect_here(node, deadline, pause);
+  if (way == kRouteLeader)
+    return connected(RemoteNode::connect(text_at(route, 1), deadline - Clock::now(), pause));
+  if (way == kRouteMembers) return ask_others(route, deadline, pause);
   return Status(
-      Code::kPoisoned,
-      "this node was ended, by dqlite_stop() or with its process, and starts again with the next one");
+      Code::kRefused,
+      "this node is new and belongs to no cluster, so that there is no leader to ask: write something "
+      "first, which founds one, or join one with dqlite_join('host:port')");
 }
 
 }  // namespace dqlite::extension

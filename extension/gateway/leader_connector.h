@@ -4,15 +4,18 @@
 // may succeed a moment later. Called on application threads, inside a call of SQLite.
 #pragma once
 
+#include <memory>
 #include <string>
 
 #include "codec/base/clock.h"
+#include "extension/connection_node.h"
+#include "extension/gateway/guest_session.h"
 #include "extension/gateway/remote_node.h"
-#include "extension/running_node.h"
 
 namespace dqlite::extension {
 
 struct LeaderConnection {
+  std::unique_ptr<GuestSession> session;  // null unless a guest serves itself; outlives `node`
   RemoteNode node;
   // True if the leader is the given node of this process, reached without network. A leader that was found by
   // address counts as remote, even if it is this process's own node.
@@ -22,8 +25,8 @@ struct LeaderConnection {
 // Asks `member`, 'host:port', who leads. It may be the leader itself.
 Result<LeaderConnection> connect_to_leader_of(const std::string& member, Clock::time_point deadline,
                                               const Pause& pause);
-// Finds the leader of the cluster to which `node`, a node of this process, belongs.
-Result<LeaderConnection> connect_to_leader_of(RunningNode& node, Clock::time_point deadline,
-                                              const Pause& pause);
+// Finds the leader of the cluster to which `node` belongs. `route`: the row of kRouteRoutine.
+Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
+                                              Clock::time_point deadline, const Pause& pause);
 
 }  // namespace dqlite::extension

@@ -7,8 +7,8 @@
 #include "codec/base/clock.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
+#include "extension/gateway/leader_routines.h"
 #include "extension/gateway/sql_text.h"
-#include "raft/node.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -37,7 +37,11 @@ bool is_temporary(const Status& status) {
 
 Status LeaderDatabase::pause() {
   was_interrupted_ = was_interrupted_ || probe_.is_interrupted();
-  return was_interrupted_ ? Status(Code::kBusy, "interrupted") : Status::ok();
+  return was_interrupted_ ? interrupted() : Status::ok();
+}
+
+Result<SqlRows> LeaderDatabase::run_on_node(const Routine& routine, SqlRow arguments) {
+  return own_->run(routine, {.arguments = std::move(arguments), .is_given_up = [this] { return !pause(); }});
 }
 
 // --- finding the leader ---
@@ -80,35 +84,36 @@ std::optional<RemoteFailure> LeaderDatabase::obstacle(const ClientRequest& reque
 
 // Founds the cluster of a new node, as the first write of an application does. A statement that SQLite
 // refuses, or that only reads, founds nothing.
-Status LeaderDatabase::found_cluster(Clock::time_point deadline) {
-  if (own_->node->node().standing() != raft::Standing::kNew) return Status::ok();
+Result<SqlRows> LeaderDatabase::find_route() {
+  Result<SqlRows> route = run_on_node(kRouteRoutine);
+  if (!route || route->empty() || text_at(route->front(), 0) != kRouteNew) return route;
   bool writes = false;
   for (const char* rest = sql_.c_str(); *rest != '\0' && !writes;) {
     sqlite3_stmt* statement = nullptr;
     if (sqlite3_prepare_v2(handle_, rest, -1, &statement, &rest) != SQLITE_OK) {
-      return {Code::kInvalid, sqlite3_errmsg(handle_)};
+      return Status(Code::kInvalid, sqlite3_errmsg(handle_));
     }
     writes = statement != nullptr && sqlite3_stmt_readonly(statement) == 0;
     sqlite3_finalize(statement);
   }
-  return writes ? own_->node->cluster_bootstrap().found(deadline) : Status::ok();
+  return writes ? run_on_node(kFirstWriteRoutine) : route;
 }
 
 Status LeaderDatabase::connect(Clock::time_point deadline) {
   const Pause look = [this] { return pause(); };
   node_.reset();
-  if (target_.address.empty()) {
-    if (Status founded = found_cluster(deadline); !founded) return founded;
-  }
+  session_.reset();
+  const Result<SqlRows> route = target_.address.empty() ? find_route() : SqlRows{};
+  if (!route) return route.status();
   // A leader that hangs may use half of the time; the next one gets the rest.
   const Clock::time_point now = Clock::now();
   const Clock::time_point half = now + (deadline - now) / 2;
-  Result<LeaderConnection> leader = target_.address.empty()
-                                        ? connect_to_leader_of(*own_->node, half, look)
-                                        : connect_to_leader_of(target_.address, half, look);
+  Result<LeaderConnection> leader = route->empty() ? connect_to_leader_of(target_.address, half, look)
+                                                   : connect_to_leader_of(*own_, route->front(), half, look);
   if (!leader) return leader.status();
   is_here_ = leader->is_here;
   node_ = std::make_unique<RemoteNode>(std::move(leader->node));
+  session_ = std::move(leader->session);
   Status opened =
       node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
   // A statement there may wait for the write turn, and then for a majority.
@@ -214,29 +219,9 @@ std::optional<RemoteFailure> LeaderDatabase::finish() {
   return std::nullopt;
 }
 
-// Returns true if this node did not run the statement, but will apply what it has written.
-bool LeaderDatabase::will_be_seen() const {
-  if (!own_ || !may_write_ || is_here_) return false;
-  const raft::NodeStatus status = own_->node->node().status();
-  bool is_of_own_cluster = target_.address.empty();
-  for (const raft::MemberStatus& member : status.members) {
-    if (member.is_self && member.member.role == raft::MemberRole::kSpare) return false;
-    is_of_own_cluster = is_of_own_cluster || member.member.address == node_->name();
-  }
-  return is_of_own_cluster && status.standing != raft::Standing::kRemoved;
-}
-
 void LeaderDatabase::wait_until_seen() {
-  if (!will_be_seen()) return;
-  raft::Node& node = own_->node->node();
-  const Clock::time_point deadline = Clock::now() + target_.patience;
-  const Result<raft::Index> index = node.read_index(deadline);
-  Status seen = index.status();
-  if (index) {
-    do {
-      seen = node.wait_applied(*index, std::min(deadline, Clock::now() + kPauseInterval));
-    } while (seen.code() == Code::kTimeout && Clock::now() < deadline && pause());
-  }
+  if (!own_ || !may_write_ || is_here_) return;
+  const Status seen = run_on_node(kCatchUpRoutine, {target_.address.empty() ? "" : node_->name()}).status();
   if (seen) return;
   vfs::report_error(
       handle_, SQLITE_WARNING,

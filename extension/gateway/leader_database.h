@@ -50,7 +50,8 @@ class LeaderDatabase {
 
   Result<Target> find(const std::optional<std::string>& place);
   [[nodiscard]] std::optional<RemoteFailure> obstacle(const codec::ClientRequest& request) const;
-  Status found_cluster(Clock::time_point deadline);
+  Result<SqlRows> run_on_node(const Routine& routine, SqlRow arguments = {});
+  Result<SqlRows> find_route();
   Status connect(Clock::time_point deadline);
   Status ask(const codec::ClientRequest& request, codec::ResponseType expected, ByteView& answer,
              Clock::time_point deadline);
@@ -59,7 +60,6 @@ class LeaderDatabase {
   RemoteFailure failure_of(const Status& status);
   // Rolls back on the leader. Returns whether a transaction was open there; unset if nobody knows.
   std::optional<bool> roll_back();
-  [[nodiscard]] bool will_be_seen() const;
 
   sqlite3* handle_;
   InterruptProbe probe_;
@@ -68,8 +68,9 @@ class LeaderDatabase {
   Target target_;
   std::string sql_;
   bool may_write_ = false;
-  bool was_asked_ = false;  // the SQL text was sent, or may have been
-  bool is_here_ = false;    // see LeaderConnection::is_here
+  bool was_asked_ = false;                 // the SQL text was sent, or may have been
+  bool is_here_ = false;                   // see LeaderConnection::is_here
+  std::unique_ptr<GuestSession> session_;  // outlives node_
   std::unique_ptr<RemoteNode> node_;
 };
 

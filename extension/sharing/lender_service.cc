@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "extension/running_node.h"
+#include "extension/sharing/remote_call.h"
 #include "extension/sharing/remote_open.h"
 
 namespace dqlite::extension {
@@ -16,9 +17,10 @@ Status NodeLenderService::admit_member(const codec::sharing::Hello& hello) {
   return {Code::kBusy, node_.listen() + " does not know this node as a member of its cluster"};
 }
 
-Result<Bytes> NodeLenderService::call(ByteView request, const std::function<bool()>&) {
+Result<Bytes> NodeLenderService::call(ByteView request, const std::function<bool()>& is_gone) {
   const uint8_t kind = request.empty() ? 0 : request.front();
   if (kind == kOpenCall) return answer_open(node_, request.subspan(1));
+  if (kind == kRoutineRequest) return answer_call(node_, request.subspan(1), is_gone);
   return Status(Code::kUnsupported, "the process that runs the node does not know this request");
 }
 

@@ -96,6 +96,33 @@ class MixedTest(ScratchTest):
         self.assertIn("readonly", str(run("n1", "INSERT INTO t VALUES('refused');")))
         cluster.wait_answer("n1", "SELECT x FROM t;", ["old leader", "n2", "n3"])
 
+    def test_an_older_member_applies_what_guests_and_followers_wrote(self):
+        """It does so from the network and from its own log, and then leads on top of it."""
+        cluster, run = self.cluster, self.cluster.run
+        self.open("n1", EXTENSION)
+        run("n1", "CREATE TABLE t(who, body);")
+        self.open("n2", EXTENSION, "n1")
+        self.open("n3", released(WITHOUT_SHARING), "n1")
+        cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
+        self.assertEqual(["standby"], run("n1", f"SELECT dqlite_role('{cluster.address('n3')}', 'standby');"))
+        for name, node in (("guest1", "n1"), ("guest2", "n2"), ("n2", "n2")):
+            if name != node:
+                cluster.start_shell(name)
+            self.assertEqual([], run(name, f".open 'file:{node}/app.db?vfs=dqlite&timeout=30s'\n"
+                                           f"INSERT INTO t SELECT '{name}', randomblob(3000) FROM generate_series(1, 1000);"
+                                           f"ATTACH 'file:{node}/{name}.db?vfs=dqlite' AS own;"
+                                           f"BEGIN; CREATE TABLE own.u(x); INSERT INTO t VALUES('{name}', 0); COMMIT;"))
+        rows = ("SELECT who, count(*) FROM t GROUP BY who;", ["guest1|1001", "guest2|1001", "n2|1001"])
+        cluster.wait_answer("n3", *rows)
+        cluster.kill("n3")
+        self.assertEqual([], cluster.reopen("n3"))
+        cluster.wait_answer("n3", *rows)
+        old = cluster.address("n3")
+        cluster.wait_answer("guest2", f"SELECT dqlite_role('{old}', 'voter'), dqlite_transfer('{old}');", [f"voter|{old}"])
+        self.assertIn("readonly", str(run("guest2", "DELETE FROM t;")))
+        self.assertEqual(["3003"], run("guest2", "SELECT dqlite_exec('DELETE FROM t');"))
+        self.assertEqual(["ok|12"], run("n3", "SELECT result, count(*) FROM dqlite_verify GROUP BY result;"))
+
     def check_both_ways(self, old, new):
         cluster = self.cluster
         self.open("n1", old)

@@ -1,0 +1,69 @@
+#include "extension/gateway/guest_session.h"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <exception>
+#include <new>
+
+#include "codec/base/thread.h"
+#include "extension/gateway/client_database.h"
+#include "extension/gateway/gateway.h"
+
+namespace dqlite::extension {
+namespace {
+
+void serve_own_process(int descriptor, const std::string& directory, int timeout_ms) {
+  constexpr int kNoLimit = -1;  // the client is the application, which may read as slowly as it likes
+  try {
+    Service service;
+    base::Descriptors descriptors;
+    ClientSocket socket(descriptor, {}, descriptors, service, kNoLimit);
+    uint64_t protocol = 0;
+    if (socket.receive_protocol(protocol) != ClientSocket::Arrival::kWhole) return;
+    ClientDatabase database(directory, timeout_ms, socket, service);
+    while (socket.receive(kNoLimit) == ClientSocket::Arrival::kWhole) {
+      const Result<codec::ClientRequest> request = codec::decode_request(socket.header(), socket.body());
+      const Failure failure = request ? database.handle(*request)
+                                      : codec::ClientFailure{kUnknownRequest, request.status().sentence()};
+      if (failure) socket.send(codec::encode_failure(*failure));
+    }
+  } catch (const std::exception&) {
+    // The client finds its connection closed, and reports that.
+  }
+}
+
+}  // namespace
+
+GuestSession::~GuestSession() {
+  if (process_ != ::getpid()) new (&thread_) std::thread;  // a forked child has no such thread
+  if (thread_.joinable()) thread_.join();
+}
+
+Result<int> GuestSession::start(const std::string& directory, int timeout_ms) {
+  const std::string reason =
+      Gateway::may_call_sqlite() ? vfs::why_no_clients() : "its SQLite works for a single thread only";
+  if (!reason.empty()) {
+    return Status(Code::kRefused, "this process runs no SQL for dqlite_exec() and dqlite_query(): " + reason +
+                                      ". Run the statement here without them");
+  }
+  Gateway::prepare();
+  int ends[2];
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) != 0) {
+    return Status(Code::kBusy, std::string("no socket is to be had: ") + std::strerror(errno));
+  }
+  try {
+    process_ = ::getpid();
+    thread_ = base::start_thread("dqlite-client", [end = ends[1], directory, timeout_ms] {
+      serve_own_process(end, directory, timeout_ms);
+    });
+    return ends[0];
+  } catch (const std::exception& error) {
+    for (const int end : ends) ::close(end);
+    return Status(Code::kBusy, std::string("there is no thread for it: ") + error.what());
+  }
+}
+
+}  // namespace dqlite::extension

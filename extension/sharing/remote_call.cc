@@ -1,0 +1,205 @@
+#include "extension/sharing/remote_call.h"
+
+#include <unistd.h>
+
+#include <bit>
+
+#include "codec/sharing.h"
+#include "extension/cluster_table.h"
+#include "extension/gateway/leader_routines.h"
+#include "extension/node_routines.h"
+#include "extension/running_node.h"
+#include "extension/status_table.h"
+#include "extension/verify_table.h"
+
+namespace dqlite::extension {
+namespace {
+
+// How long a host that works on a routine may take to answer another request.
+constexpr std::chrono::seconds kPingTime{2};
+// A request must fit into the socket's buffer, or a stopped host would block its sender.
+constexpr size_t kLongestRoutineRequest = 64 << 10;
+
+constexpr Routine kPingRoutine = {"ping", [](RunningNode&, const RoutineCall&) { return Result(SqlRows{}); }};
+
+const Routine* find_routine(const std::string& name) {
+  for (const Routine* routine :
+       {&kPingRoutine, &kJoinRoutine, &kFoundRoutine, &kLeaderRoutine, &kCheckpointRoutine, &kRecoverRoutine,
+        &kTransferRoutine, &kRemoveRoutine, &kRoleRoutine, &kClusterRoutine, &kStatusRoutine, &kVerifyRoutine,
+        &kRouteRoutine, &kFirstWriteRoutine, &kCatchUpRoutine}) {
+    if (name == routine->name) return routine;
+  }
+  return nullptr;
+}
+
+struct SentValue {
+  enum Type : uint32_t { kNull, kInteger, kReal, kText };
+  uint32_t type = kNull;
+  uint64_t bits = 0;
+  std::string text{};
+  static void fields(auto& m, auto& each) { each(m.type, m.bits, m.text); }
+};
+using SentRow = std::vector<SentValue>;
+
+struct RoutineRequest {
+  std::string name{};
+  uint32_t timeout_ms = 0;
+  SentRow arguments{};
+  static void fields(auto& m, auto& each) { each(m.name, m.timeout_ms, m.arguments); }
+};
+
+struct RoutineAnswer {
+  uint32_t is_leaving = 0;
+  uint32_t code = 0;  // the routine's own failure, kept apart from those of the link
+  std::string sentence{};
+  std::vector<SentRow> rows{};
+  static void fields(auto& m, auto& each) { each(m.is_leaving, m.code, m.sentence, m.rows); }
+};
+
+SentRow to_sent(const SqlRow& row) {
+  SentRow sent(row.size());
+  for (size_t i = 0; i < row.size(); i++) {
+    if (const auto* integer = value_at<int64_t>(row, i)) {
+      sent[i] = {SentValue::kInteger, static_cast<uint64_t>(*integer)};
+    } else if (const auto* real = value_at<double>(row, i)) {
+      sent[i] = {SentValue::kReal, std::bit_cast<uint64_t>(*real)};
+    } else if (const auto* text = value_at<std::string>(row, i)) {
+      sent[i] = {SentValue::kText, 0, *text};
+    }
+  }
+  return sent;
+}
+
+SqlRow from_sent(const SentRow& sent) {
+  SqlRow row(sent.size());
+  for (size_t i = 0; i < sent.size(); i++) {
+    if (sent[i].type == SentValue::kInteger) row[i] = static_cast<int64_t>(sent[i].bits);
+    if (sent[i].type == SentValue::kReal) row[i] = std::bit_cast<double>(sent[i].bits);
+    if (sent[i].type == SentValue::kText) row[i] = sent[i].text;
+  }
+  return row;
+}
+
+template <typename Message>
+Bytes pack_call(const Message& message, Bytes bytes = {}) {
+  codec::sharing::FieldWriter writer(bytes);
+  Message::fields(message, writer);
+  return bytes;
+}
+
+template <typename Message>
+Result<Message> unpack_call(ByteView bytes) {
+  Message message;
+  codec::sharing::FieldReader reader(bytes);
+  Message::fields(message, reader);
+  if (reader.failed()) return Status(Code::kInvalid, "a call between two processes ends within a field");
+  return message;
+}
+
+Bytes request_for(const Routine& routine, const RoutineCall& call) {
+  return pack_call(
+      RoutineRequest{routine.name, static_cast<uint32_t>(call.timeout_ms), to_sent(call.arguments)},
+      {kRoutineRequest});
+}
+
+// Decides how long a guest waits. Routines have time limits of their own, or none, so after each time-out of
+// the connection it only makes sure that the host still answers.
+class HostWait {
+ public:
+  HostWait(vfs::GuestNode& guest, const RoutineCall& call)
+      : guest_(guest),
+        call_(call),
+        has_patience_(static_cast<bool>(call.patience)),
+        ping_at_(call.deadline()) {}
+
+  bool goes_on() {
+    if (!is_wanted()) return false;
+    has_patience_ = has_patience_ && call_.patience();
+    if (Clock::now() < ping_at_) return true;
+    const Result<Bytes> answer =
+        guest_.call(request_for(kPingRoutine, {}), Clock::now() + kPingTime, [this] { return is_wanted(); });
+    is_silent_ = answer.status().code() == Code::kTimeout;
+    ping_at_ = call_.deadline();
+    return !is_silent_;
+  }
+  bool is_wanted() {
+    was_given_up_ = was_given_up_ || call_.is_given_up();
+    return !was_given_up_;
+  }
+  [[nodiscard]] bool is_silent() const { return is_silent_; }
+
+ private:
+  vfs::GuestNode& guest_;
+  const RoutineCall& call_;
+  bool has_patience_;
+  Deadline ping_at_;
+  bool was_given_up_ = false;
+  bool is_silent_ = false;
+};
+
+Result<RoutineAnswer> ask_one_host(vfs::GuestNode& guest, const Routine& routine, const RoutineCall& call) {
+  const Bytes request = request_for(routine, call);
+  if (request.size() > kLongestRoutineRequest) {
+    return Status(Code::kInvalid, std::string("the arguments of ") + routine.name + " may have " +
+                                      std::to_string(kLongestRoutineRequest >> 10) + " KB");
+  }
+  HostWait wait(guest, call);
+  const Result<Bytes> answer = guest.call(request, Deadline::max(), [&] { return wait.goes_on(); });
+  if (answer) return unpack_call<RoutineAnswer>(*answer);
+  if (!wait.is_wanted()) return interrupted();
+  const bool has_ended = answer.status().code() == Code::kUnknown;
+  if (routine.effect == Routine::Effect::kOnce && (has_ended || wait.is_silent())) {
+    return Status(Code::kUnknown, answer.status().sentence() + ". " + routine.name +
+                                      "() may or may not have taken effect: look at dqlite_cluster");
+  }
+  if (has_ended) return RoutineAnswer{.is_leaving = 1};
+  return answer.status();
+}
+
+}  // namespace
+
+Result<SqlRows> call_host(vfs::GuestNode& guest, const Routine& routine, const RoutineCall& call) {
+  Result<RoutineAnswer> answer = ask_one_host(guest, routine, call);
+  const Deadline end = call.deadline() + kPingTime;
+  while (answer && answer->is_leaving != 0) {
+    if (call.is_given_up()) return interrupted();
+    if (Clock::now() >= end) {
+      return Status(Code::kTimeout, "the process that ran the node of " + guest.directory() +
+                                        " is ending, and no other has answered in its place: try again");
+    }
+    vfs::LinkPool::pause(end);
+    answer = ask_one_host(guest, routine, call);
+  }
+  if (!answer) return answer.status();
+  if (answer->code != 0) return Status(static_cast<Code>(answer->code), answer->sentence);
+  SqlRows rows;
+  rows.reserve(answer->rows.size());
+  for (const SentRow& row : answer->rows) rows.push_back(from_sent(row));
+  return rows;
+}
+
+Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<bool()>& is_gone) {
+  const Result<RoutineRequest> request = unpack_call<RoutineRequest>(rest);
+  if (!request) return request.status();
+  const Routine* routine = find_routine(request->name);
+  if (routine == nullptr) {
+    return Status(Code::kRefused, "process " + std::to_string(::getpid()) + " runs the node with dqlite " +
+                                      DQLITE_VERSION + ", which lacks " + request->name +
+                                      ": end the programs with the older version first");
+  }
+  // A host that was stopped finds requests that their senders have given up long ago.
+  const auto is_over = [&] { return node.lender().is_leaving() || is_gone(); };
+  if (is_over()) return pack_call(RoutineAnswer{.is_leaving = 1});
+  const Result<SqlRows> rows =
+      routine->run(node, {from_sent(request->arguments), static_cast<int>(request->timeout_ms), is_over});
+  if (routine->effect == Routine::Effect::kRepeatable && is_over())
+    return pack_call(RoutineAnswer{.is_leaving = 1});
+  RoutineAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),
+                       .sentence = rows.status().sentence()};
+  if (rows) {
+    for (const SqlRow& row : *rows) answer.rows.push_back(to_sent(row));
+  }
+  return pack_call(answer);
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,28 @@
+// Carries a routine (extension/routine.h) from a guest to its host, and the rows back.
+//
+//   request: u8 kRoutineRequest | text name | u32 time-out in ms | row
+//   answer:  u32 1 if the next host is to be asked | u32 Code | text sentence | list of rows
+//
+// A row is a list of values: u32 type | u64 integer, or bits of a real | text. Texts and lists are those of
+// codec/sharing.h.
+#pragma once
+
+#include <functional>
+
+#include "codec/bytes.h"
+#include "extension/routine.h"
+#include "vfs/sharing/guest_node.h"
+
+namespace dqlite::extension {
+
+constexpr uint8_t kRoutineRequest = 2;
+
+// Has the host run `routine`, however long that takes, provided that the host answers at all. Called on
+// application threads. kTimeout: there is no host, or it is stopped. kUnknown: the routine may have had its
+// effect.
+Result<SqlRows> call_host(vfs::GuestNode& guest, const Routine& routine, const RoutineCall& call);
+
+// Answers a request, of which `rest` lacks the first byte. Called on the thread of a stand-in.
+Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<bool()>& is_gone);
+
+}  // namespace dqlite::extension
