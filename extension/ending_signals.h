@@ -1,7 +1,7 @@
 // Notices SIGTERM and SIGINT for dqlite_serve(), as long as an object lives. Any thread, and several at once.
 //
-// The first signal of each kind restores what the program had set. A handler of the program then gets it, too.
-// The default action does not, so that the program can end in order. An ignored signal stays ignored.
+// The first signal of each kind restores what the program had set. A handler of the program then gets it,
+// too. The default action does not, so that the program can end in order. An ignored signal stays ignored.
 #pragma once
 
 namespace dqlite::extension {

@@ -5,7 +5,8 @@
 
 namespace dqlite::extension {
 
-// Says how the leader is reached, in one row: one of these words, and then addresses. Fails if there is no way.
+// Says how the leader is reached, in one row: one of these words, and then addresses. Fails if there is no
+// way.
 extern const Routine kRouteRoutine;
 inline constexpr const char* kRouteNew = "new";          // this node belongs to no cluster yet
 inline constexpr const char* kRouteHere = "here";        // this node leads

@@ -11,8 +11,8 @@
 
 namespace dqlite::extension {
 
-// Returns the log index of the state that was written. Begins anew, a few times, if its snapshot is lost, as it
-// may be when the host changes; then kBusy.
+// Returns the log index of the state that was written. Begins anew, a few times, if its snapshot is lost, as
+// it may be when the host changes; then kBusy.
 Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& path,
                                     const std::function<Status()>& pause);
 
