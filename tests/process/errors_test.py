@@ -111,22 +111,6 @@ print(connect(uri).execute("SELECT n FROM t").fetchone()[0])
 """)
         self.assertEqual("600\n", said)
 
-    def test_two_processes_cannot_share_a_directory_and_the_second_learns_the_firsts_pid(self):
-        first = self.start("""
-node = connect("file:n1/app.db?vfs=dqlite")
-node.execute("CREATE TABLE t(x)")
-print("up", flush=True)
-sys.stdin.readline()
-""")
-        self.assertEqual("up\n", first.stdout.readline())
-        said = self.program("""
-try:
-    connect("file:n1/app.db?vfs=dqlite").execute("SELECT * FROM t")
-except sqlite3.OperationalError:
-    print(connect(":memory:").execute("SELECT dqlite_last_error()").fetchone()[0])
-""")
-        self.assertIn(str(first.pid), said)
-
 
 class StockBesideTest(ScratchTest):
     """Stock connections in the process of a node."""

@@ -1,7 +1,6 @@
 """Members join, leave and hand leadership over while others write: nothing that was acknowledged is lost."""
 
 import threading
-import time
 
 from processes import TABLES, WritersTest, wait_until
 
