@@ -9,7 +9,7 @@
 namespace dqlite::vfs {
 namespace {
 
-constexpr std::chrono::milliseconds kTendInterval{10};
+constexpr std::chrono::milliseconds kTendInterval{25};
 
 }  // namespace
 

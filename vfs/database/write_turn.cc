@@ -20,25 +20,30 @@ void WriteTurn::drop_ticket(Owner owner) {
 }
 
 void WriteTurn::pass_on(Time now) {
-  base::Wakeup::Delivery at_once;
+  Delivery at_once;
   pass_on(now, at_once);
 }
 
 // Called when the turn is free. Reserves it for the first in line who waits, if there is one.
-void WriteTurn::pass_on(Time now, base::Wakeup::Delivery& delivery) {
+void WriteTurn::pass_on(Time now, Delivery& delivery) {
   holder_ = nullptr;
   reserved_ = false;
   holder_thread_ = {};
   for (Ticket& ticket : line_) {
-    if (ticket.signal == nullptr) {
+    if (!ticket.waits()) {
       ticket.passed_over = true;
       continue;
     }
     holder_ = ticket.owner;
+    if (ticket.notice != nullptr) {
+      delivery.notice = std::move(ticket.notice);
+      taken_at_ = now;
+      return drop_ticket(holder_);
+    }
     reserved_ = true;
     reserved_until_ = now + reservations_.woken;
     if (ticket.woken_at == Time()) ticket.woken_at = now;
-    ticket.signal->wake(delivery);
+    ticket.signal->wake(delivery.wakeup);
     return;
   }
 }
@@ -61,7 +66,7 @@ bool WriteTurn::owner_may_take(Owner owner, Time now) {
   expire_reservation(now);
   if (holder_ == owner) return true;
   bool somebody_waits =
-      std::any_of(line_.begin(), line_.end(), [](const Ticket& ticket) { return ticket.signal != nullptr; });
+      std::any_of(line_.begin(), line_.end(), [](const Ticket& ticket) { return ticket.waits(); });
   return holder_ == nullptr && !somebody_waits;
 }
 
@@ -142,6 +147,15 @@ bool WriteTurn::await(Owner owner, Time deadline) {
   return await_locked(lock, owner, deadline);
 }
 
+void WriteTurn::await_by_notice(Owner owner, std::shared_ptr<Notice> notice) {
+  Delivery after_unlock;
+  std::lock_guard lock(mutex_);
+  const auto ticket = find(owner);
+  if (ticket == line_.end()) return;
+  ticket->notice = std::move(notice);
+  if (holder_ == nullptr) pass_on(steady_clock::now(), after_unlock);
+}
+
 bool WriteTurn::take_before_snapshot(Owner owner, Time deadline, std::chrono::milliseconds time_to_write) {
   std::unique_lock lock(mutex_);
   if (find(owner) == line_.end()) return holder_ == owner;
@@ -218,7 +232,7 @@ WriteTurn::Time WriteTurn::held_since() {
 }
 
 void WriteTurn::release(Owner owner) {
-  base::Wakeup::Delivery after_unlock;
+  Delivery after_unlock;
   std::lock_guard lock(mutex_);
   drop_ticket(owner);
   if (!stand_ins_.empty()) stand_ins_.erase(owner);
@@ -233,6 +247,7 @@ void WriteTurn::end_term() {
   wake_ups_++;
   for (Ticket& ticket : line_) {
     if (ticket.signal != nullptr) ticket.signal->wake();
+    ticket.notice.reset();
   }
 }
 
@@ -243,8 +258,8 @@ size_t WriteTurn::waiting() {
 
 size_t WriteTurn::sleeping() {
   std::lock_guard lock(mutex_);
-  return static_cast<size_t>(std::count_if(line_.begin(), line_.end(),
-                                           [](const Ticket& ticket) { return ticket.signal != nullptr; }));
+  return static_cast<size_t>(
+      std::count_if(line_.begin(), line_.end(), [](const Ticket& ticket) { return ticket.waits(); }));
 }
 
 }  // namespace dqlite::vfs

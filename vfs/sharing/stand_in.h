@@ -52,6 +52,8 @@ class StandIn {
   bool serve(const sharing::Pass& request);
   bool serve(const sharing::Pages& request);
   bool serve(const sharing::Commit& request);
+  sharing::Turn deposit(std::unique_ptr<LentTurn> lent);
+  std::unique_ptr<LentTurn> wait_for_notice(std::unique_ptr<LentTurn> lent);
   Status stand_in_line(LentTurn& lent, int timeout_ms);
   Status become_writable(LentTurn& lent, int timeout_ms);
   Result<Permit> permit_for(LentTurn& lent, Deadline deadline, int timeout_ms);

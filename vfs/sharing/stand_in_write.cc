@@ -1,5 +1,7 @@
 // How a stand-in gets the write turn for another process, and commits its pages.
 #include <algorithm>
+#include <new>
+#include <utility>
 
 #include "codec/page.h"
 #include "vfs/sharing/stand_in.h"
@@ -26,23 +28,72 @@ Status others_were_first(const std::string& name) {
               "transaction on a follower does nothing for the time of idle= in the URI"};
 }
 
+// The answer to a Take, for whoever passes the turn on. The stand-in only watches the link meanwhile.
+class TurnNotice final : public WriteTurn::Notice {
+ public:
+  TurnNotice(Link& link, const sharing::Turn& turn) : link_(&link), turn_(turn) {}
+
+  void give() noexcept override {
+    std::lock_guard lock(mutex_);
+    if (link_ == nullptr) return;
+    try {
+      (void)link_->send(turn_, Clock::now());  // the stand-in sees a failure as the end of the link
+    } catch (const std::bad_alloc&) {
+      link_->shut_down();
+    }
+    link_ = nullptr;
+  }
+  // False: it was given already.
+  bool cancel() {
+    std::lock_guard lock(mutex_);
+    return std::exchange(link_, nullptr) != nullptr;
+  }
+
+ private:
+  std::mutex mutex_;
+  Link* link_;
+  const sharing::Turn turn_;
+};
+
 }  // namespace
 
 bool StandIn::serve(const sharing::Take& request) {
   const Result<Database*> database = open(request.database);
   if (!database) return refuse(database.status());
   auto lent = std::make_unique<LentTurn>(lender_, lender_.node().writer(**database), who_);
+  lent = wait_for_notice(std::move(lent));
+  if (lent == nullptr) return true;
   const Status taken = stand_in_line(*lent, static_cast<int>(request.timeout_ms));
   if (!taken || lender_.is_leaving()) {
     lent.reset();
     return refuse(lender_.is_leaving() ? host_leaves() : taken);
   }
-  sharing::Turn turn{0, lent->permit.term, databases_.applied_point().index,
-                     (*database)->committed().mark.index};
-  turn.applied = std::max(turn.applied, turn.newest);
+  return answer<sharing::Turn>(deposit(std::move(lent)));
+}
+
+sharing::Turn StandIn::deposit(std::unique_ptr<LentTurn> lent) {
+  const uint64_t term = lent->permit.term;
+  const uint64_t newest = lent->writer.database().committed().mark.index;
   borrowed_ = lent->permit.loan;
-  turn.loan = loan_ = lender_.deposit(std::move(lent));
-  return answer<sharing::Turn>(turn);
+  loan_ = lender_.deposit(std::move(lent));
+  return {loan_, term, std::max(databases_.applied_point().index, newest), newest};
+}
+
+// The first step in line of a guest of the leader, whose answer is known beforehand. Returns `lent` unless
+// the guest has got the turn.
+std::unique_ptr<LentTurn> StandIn::wait_for_notice(std::unique_ptr<LentTurn> lent) {
+  lent->permit.term = databases_.write_term();
+  if (origin_ == Origin::kMember || lent->permit.term == 0 || lender_.is_leaving()) return lent;
+  WriteTurn& turn = lent->writer.turn();
+  const WriteTurn::Owner owner = lent.get();
+  turn.stand_in(owner, lent->who);
+  if (turn.take(owner)) return lent;
+  const auto notice = std::make_shared<TurnNotice>(link_, deposit(std::move(lent)));
+  turn.await_by_notice(owner, notice);
+  link_.wait_for_bytes(Clock::now() + kStepInLine);
+  if (!notice->cancel()) return nullptr;
+  turn.await_by_notice(owner, nullptr);
+  return lender_.take_out(std::exchange(loan_, 0));
 }
 
 Status StandIn::stand_in_line(LentTurn& lent, int timeout_ms) {
