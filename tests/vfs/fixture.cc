@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -38,6 +39,14 @@ void fetch_api() {
   sqlite3_open(":memory:", &handle);
   sqlite3_close(handle);
   sqlite3_cancel_auto_extension(entry);
+}
+
+// Descriptors of database files are never closed [V-C6], and all tests together open about a thousand.
+void raise_descriptor_limit() {
+  rlimit limit{};
+  ::getrlimit(RLIMIT_NOFILE, &limit);
+  limit.rlim_cur = std::max(limit.rlim_cur, std::min<rlim_t>(limit.rlim_max, 4096));
+  ::setrlimit(RLIMIT_NOFILE, &limit);
 }
 
 }  // namespace
@@ -81,6 +90,7 @@ Database& TestNode::database(const std::string& name) {
 TestProvider& TestProvider::instance() {
   static TestProvider& instance = *new TestProvider;
   static bool registered = [] {
+    raise_descriptor_limit();
     fetch_api();
     return register_vfs(instance) == SQLITE_OK;
   }();
