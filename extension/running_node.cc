@@ -10,6 +10,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/log_queue.h"
+#include "codec/base/node_files.h"
 #include "codec/base/random.h"
 #include "codec/base/thread.h"
 #include "extension/changed_files.h"
@@ -150,6 +151,11 @@ std::string RunningNode::node_directory() const {
   return directory_ + "/dqlite-node";
 }
 
+// False if the directory was removed: what has its name then is another node's [G33].
+bool RunningNode::is_in_place() const {
+  return base::inode_at(node_directory()) == inode_;
+}
+
 Deadline RunningNode::deadline() const {
   return Clock::now() + milliseconds(timeout_ms_);
 }
@@ -157,6 +163,7 @@ Deadline RunningNode::deadline() const {
 Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters) {
   if (!parameters.doubt.empty() && file->identity().belongs_to_nothing()) return refuse_doubtful(parameters);
   note_doubt(parameters);
+  inode_ = file->at_this_place().inode;
   bool is_copy = file->was_copied();
   if (is_copy && file->identity().belongs_to_nothing()) {
     if (Status status = settle_copy_of_new(*file); !status) return status;
@@ -358,7 +365,7 @@ void RunningNode::stop(Deadline deadline) {
   if (stopped_.exchange(true)) return;
   end_sharing(deadline);
   // The list is read after the door is closed: see Attachment::is_left_to_this_process.
-  if (has_guests(node_directory())) {
+  if (is_in_place() && has_guests(node_directory(), Rank::kUnable)) {
     node_->leave(deadline);
     databases_->failed(told_to_end());
   } else {
@@ -382,7 +389,7 @@ void RunningNode::end_sharing(Deadline deadline) {
 }
 
 void RunningNode::end_as_last(Deadline deadline) {
-  Door::remove(node_directory());
+  if (is_in_place()) Door::remove(node_directory());
   const Deadline applied = part_of_time(deadline, 1, 4);
   const Deadline stopped = part_of_time(deadline, 5, 8);
   // Entries that are not applied in time are in the log.

@@ -91,11 +91,13 @@ class RunningNode {
   void release_locks(Deadline deadline);
   void connection_arrived(int descriptor, Bytes first_bytes);
   void note_doubt(const vfs::OpenParameters& parameters);
+  [[nodiscard]] bool is_in_place() const;
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] std::string node_directory() const;
 
   const std::string directory_;
   const Start how_;
+  uint64_t inode_ = 0;  // of the node's directory
   bool inherits_guests_ = false;
   std::string listen_;
   int timeout_ms_ = 0;

@@ -133,6 +133,11 @@ void close_file(int descriptor) {
   close_into_reserve(descriptor);
 }
 
+ino_t inode_at(const std::string& path) {
+  struct stat found {};
+  return ::stat(path.c_str(), &found) == 0 ? found.st_ino : 0;
+}
+
 int make_directory(const std::string& path, mode_t mode) {
   const Parent parent(path);
   if (parent.descriptor() < 0 || ::mkdirat(parent.descriptor(), parent.name(), mode) != 0) return -1;

@@ -34,6 +34,8 @@ auto close_unless_owned(int descriptor, const Make& make) {
     throw;
   }
 }
+// Returns 0 if nothing has that name.
+ino_t inode_at(const std::string& path);
 // Returns 0 or -1.
 int make_directory(const std::string& path, mode_t mode);
 // Lets the owner of the directory, and nobody else, connect to a socket that was just bound. Best effort.

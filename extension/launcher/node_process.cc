@@ -57,6 +57,9 @@ void open_database(void* library, const std::string& database) {
     run_sql(library, handle, "SELECT dqlite_last_error()", open_failure, sizeof open_failure);
   } else {
     std::cerr << "dqlite-run: the node of " + database + " runs\n";
+    // If another process runs the node, this one is next. The signals stay with sigwait().
+    char unused[kSentenceBytes];
+    run_sql(library, handle, "SELECT dqlite_serve()", unused, sizeof unused);
     return;
   }
   has_failed = true;

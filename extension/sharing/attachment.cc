@@ -107,7 +107,7 @@ uint64_t Attachment::host_changes() {
 }
 
 void Attachment::set_serving(bool is_serving) {
-  is_serving_ = is_serving;
+  serving_ += is_serving ? 1 : -1;
   announce();
 }
 
@@ -115,7 +115,7 @@ Rank Attachment::announce() {
   std::lock_guard lock(mutex_);
   Rank rank = Clock::now() < attached_at_ + kYouth ? Rank::kYoung : Rank::kOrdinary;
   if (::getpriority(PRIO_PROCESS, static_cast<id_t>(::getpid())) > 0) rank = Rank::kNice;
-  if (is_serving_) rank = Rank::kServing;
+  if (serving_ > 0) rank = Rank::kServing;
   if (!fault().empty()) rank = Rank::kUnable;
   if (is_leaving_ || own_node_ != nullptr) rank = Rank::kAbsent;
   presence_.announce(rank);
@@ -213,7 +213,8 @@ void Attachment::move_in(RunningNode& node) {
 // of them knows that it is the last.
 bool Attachment::is_left_to_this_process() const {
   const std::string& where = paths_.node_directory;
-  return !has_guests(where) && Door::exists(where) && Door::knock(where).status().code() == Code::kBusy;
+  return !has_guests(where, Rank::kUnable) && Door::exists(where) &&
+         Door::knock(where).status().code() == Code::kBusy;
 }
 
 void Attachment::leave(Deadline deadline) {

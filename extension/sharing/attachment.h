@@ -49,7 +49,7 @@ class Attachment {
   [[nodiscard]] pid_t host_pid() const { return dialer_.host_pid(); }
   // Why this process could not take over, while no other has; else empty.
   [[nodiscard]] std::string fault() { return dialer_.fault(); }
-  // Makes this process the first to take over.
+  // Makes this process the first to take over. Each call with true is followed by one with false.
   void set_serving(bool is_serving);
 
   Attachment* next = nullptr;  // the registry's list; set before the attachment can be found
@@ -78,7 +78,7 @@ class Attachment {
   uint64_t first_life_ = 0;
   std::atomic<int> timeout_ms_;
   std::atomic<RunningNode*> own_node_{nullptr};
-  std::atomic<bool> is_serving_{false};
+  std::atomic<int> serving_{0};
   std::atomic<bool> is_leaving_{false};
   std::atomic<bool> is_stopped_{false};
   std::atomic<bool> is_starting_{false};

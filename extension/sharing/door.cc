@@ -4,7 +4,6 @@
 #include <poll.h>
 #include <sys/select.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -77,8 +76,7 @@ Result<std::unique_ptr<Door>> Door::open(const std::string& node_directory) {
 }
 
 bool Door::exists(const std::string& node_directory) {
-  struct stat found {};
-  return ::stat(door_path(node_directory).c_str(), &found) == 0;
+  return base::inode_at(door_path(node_directory)) != 0;
 }
 
 void Door::remove(const std::string& node_directory) {

@@ -1,7 +1,6 @@
 #include "extension/sharing/host_dialer.h"
 
 #include <fcntl.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <string_view>
@@ -13,10 +12,7 @@
 namespace dqlite::extension {
 namespace {
 
-uint64_t inode_at(const std::string& path) {
-  struct stat found {};
-  return ::stat(path.c_str(), &found) == 0 ? found.st_ino : 0;
-}
+using base::inode_at;
 
 // True if a signal or a debugger has stopped it: see proc(5).
 bool is_process_stopped(pid_t process) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/log_queue.h"
 #include "extension/running_node.h"
 #include "extension/sharing/remote_call.h"
 #include "extension/sharing/remote_open.h"
@@ -15,6 +16,18 @@ Status NodeLenderService::admit_member(const codec::sharing::Hello& hello) {
                          std::any_of(status.members.begin(), status.members.end(), is_it);
   if (is_member) return Status::ok();
   return {Code::kBusy, node_.listen() + " does not know this node as a member of its cluster"};
+}
+
+void NodeLenderService::hand_over(uint64_t member, Deadline deadline) {
+  const raft::NodeStatus status = node_.node().status();
+  if (status.standing != raft::Standing::kLeader) return;
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.member.id != member || each.is_self || each.member.role != raft::MemberRole::kVoter) continue;
+    const Status moved =
+        node_.node().change_members({raft::MemberAction::kTransfer, member, ""}, deadline).status();
+    const std::string what = "leadership goes to " + each.member.address + ", which does most of the writing";
+    base::queue_log(moved ? what : what + "; that has failed: " + moved.sentence());
+  }
 }
 
 Result<Bytes> NodeLenderService::call(ByteView request, const std::function<bool()>& is_gone) {
