@@ -170,16 +170,3 @@ print(node.execute("SELECT count(*) FROM t").fetchall(), flush=True)
         old.stdin.flush()
         self.assertEqual("[(0,)]\n", new.stdout.readline())
         self.assertEqual(0, old.wait(PATIENCE))
-
-    def test_who_stays_is_named_when_the_time_is_over(self):
-        old = self.start("""
-node = connect("file:n1/app.db?vfs=dqlite")
-print("up", flush=True)
-sys.stdin.readline()
-""")
-        self.assertEqual("up\n", old.stdout.readline())
-        said = self.program("""
-try: connect("file:n1/app.db?vfs=dqlite&timeout=200")
-except sqlite3.OperationalError: print(connect(":memory:").execute("SELECT dqlite_last_error()").fetchone()[0])
-""")
-        self.assertTrue(said.endswith(f"is in use by pid {old.pid}\n"), said)

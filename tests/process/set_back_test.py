@@ -34,7 +34,7 @@ class SetBackTest(WritersTest):
                 worker.tell("go")
             self.wait_for_progress()
             with self.workers[name].held():
-                shutil.copytree(self.directory / name, self.directory / f"backup-{name}")
+                shutil.copytree(self.directory / name, self.directory / f"backup-{name}", ignore=shutil.ignore_patterns("door"))
             self.wait_for_progress()  # the next backup is newer by these rows, even if its node lags
         for worker in self.workers.values():
             worker.kill()

@@ -1,0 +1,241 @@
+"""The process that runs a node ends, and another one of the machine goes on with it."""
+
+import fcntl
+import os
+import shutil
+import socket
+import struct
+import subprocess
+
+from processes import free_port, wait_until
+from sharing import NOT_COMMITTED, PATIENCE, SNAPSHOT_LOST, URI, Program, SharingTest
+
+ROUNDS = 100 if os.environ.get("DQLITE_LONG") else 5
+FILL = "WITH n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 200) INSERT INTO t SELECT printf('%.3000c', 'a') FROM n"
+CHANGE = "UPDATE t SET x = replace(x, 'a', 'b')"
+LETTERS = "SELECT DISTINCT substr(x, 1, 1) FROM t"
+FLOCK = struct.Struct("hhqqi4x")
+SERVING, NICE = 0, 3  # extension::Rank
+
+
+class TakingOver(SharingTest):
+    def change_hosts_under_load(self, end):
+        """Returns the errors of all writers, after checking that the rows are the acknowledged ones."""
+        def writing(program):
+            program.do(f"begin_writing({URI!r})")
+            return program
+
+        def finish(program):
+            rows, failures = program.do("end_writing()")
+            acknowledged.extend(rows)
+            errors.extend(failures)
+        acknowledged, errors = [], []
+        programs = [writing(self.found()), writing(self.enter()), writing(self.enter())]
+        for _ in range(ROUNDS):
+            host = self.host_among(*programs)
+            finish(host)
+            end(host)
+            programs.remove(host)
+            programs.append(writing(self.enter()))
+            wait_until(lambda: programs[-1].do("len(acknowledged)") >= 5, "rows under the next host")
+        for each in programs:
+            finish(each)
+        self.assertEqual(sorted(acknowledged), sorted(programs[0].rows()), errors)
+        self.assertEqual(["ok"], programs[0].sql("PRAGMA integrity_check"))
+        return errors
+
+    def test_recycled_hosts_cause_no_error(self):
+        self.assertEqual([], self.change_hosts_under_load(Program.end))
+
+    def test_killed_hosts_lose_and_double_nothing(self):
+        self.assertEqual([], [error for error in self.change_hosts_under_load(Program.kill) if error[0] != NOT_COMMITTED])
+
+    def test_G38_one_of_many_guests_takes_over(self):
+        host, guests = self.found(), [self.enter() for _ in range(max(12, ROUNDS))]
+        host.kill()
+        for each in guests:
+            each.insert(1)
+        self.assertEqual({(len(guests), 1)}, {(len(each.rows()), int(each.status("host_changes"))) for each in guests})
+
+    def test_G7_G8_an_open_read_keeps_its_pages_over_the_checkpoints_of_the_next_host(self):
+        host = self.found()
+        host.sql(FILL)
+        host.sql("SELECT dqlite_checkpoint()")
+        reader = self.enter()
+        reader.sql("BEGIN")
+        reader.sql("SELECT 1 FROM sqlite_schema")
+        host.kill()
+        self.host_among(reader)
+        writer = self.enter()
+        writer.sql(CHANGE)
+        writer.sql("SELECT dqlite_checkpoint()")
+        self.assertEqual(["a"], reader.sql(LETTERS))
+        reader.sql("COMMIT")
+        self.assertEqual(["b"], reader.sql(LETTERS))
+
+    def test_G26_G27_stock_sqlite_gets_no_exclusive_lock_between_two_hosts(self):
+        host, guest = self.found(), self.enter()
+        host.sql("SELECT dqlite_checkpoint()")
+        guest.stop()
+        host.kill()
+        for sql in ("INSERT INTO t VALUES(1)", "BEGIN EXCLUSIVE"):
+            self.assertIn("database is locked", self.stock("n1/app.db", sql)[0])
+        self.assertEqual(["0"], self.stock("n1/app.db", "SELECT count(*) FROM t"))
+        guest.go_on()
+        guest.insert(2)
+        self.assertEqual([2], guest.rows())
+
+    def test_G37_a_guest_whose_sqlite_has_one_thread_takes_over_and_serves_no_clients(self):
+        host = self.found(f"{URI}&listen=127.0.0.1:{free_port()}")
+        guest = self.enter(before="library = ctypes.CDLL('libsqlite3.so.0'); assert library.sqlite3_shutdown() == library.sqlite3_config(1) == 0")
+        host.kill()
+        guest.insert(1)
+        self.host_among(guest)
+        self.assertIn("single thread", str(guest.sql("SELECT value FROM dqlite_status")))
+
+    def test_G39_a_guest_gets_the_data_of_a_join_that_the_last_host_began(self):
+        target = f"127.0.0.1:{free_port()}"
+        host = self.enter(f"{URI.replace('60000', '200')}&listen=127.0.0.1:{free_port()}&join={target}")
+        wait_until(lambda: target.encode() in (self.node_directory / "identity").read_bytes(), "the join to be stored")
+        guests = [self.enter(), self.enter()]
+        host.kill()
+        (self.directory / "n2").mkdir()
+        self.stock("n2/app.db", "CREATE TABLE t(x); INSERT INTO t VALUES(1)")  # an adopted file travels as a snapshot
+        self.enter(f"{URI.replace('n1', 'n2')}&listen={target}")
+        self.assertEqual([[1], [1]], [each.rows() for each in guests])
+
+    def test_G61_a_host_that_replaces_itself_comes_in_again(self):
+        host, guest = self.found(), self.enter()
+        host.insert(1)
+        host.do("os.execv(sys.executable, [*sys.orig_argv[:3], 'print((0, 0))\\n' + sys.orig_argv[3]])")
+        guest.insert(2)
+        host.do(f"enter({URI!r})")
+        self.assertEqual(([1, 2], "guest"), (host.rows(), host.status("process")))
+
+    def test_a_life_that_was_deleted_or_cut_short_is_written_anew(self):
+        self.found().end()
+        (self.node_directory / "life").write_bytes(b"x")
+        host, guests = self.enter(), [self.enter(), self.enter()]
+        (self.node_directory / "life").unlink()
+        host.kill()
+        for each in guests:
+            each.insert(1)
+        self.assertEqual([[1, 1]] * 2, [each.rows() for each in guests])
+
+
+class WhoIsNext(SharingTest):
+    """A guest holds back only for a time, so these tests look at the ranks, and not at who wins."""
+
+    def has_rank(self, rank):
+        with open(self.node_directory / "life") as life:
+            found = fcntl.fcntl(life, fcntl.F_GETLK, FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, rank, 1, 0))
+        return FLOCK.unpack(found)[0] != fcntl.F_UNLCK
+
+    def test_G36_a_nice_guest_stands_back_but_not_for_ever(self):
+        host, stopped, nice = self.found(), self.enter(), self.enter(prefix=["nice", "-n", "1"])
+        wait_until(lambda: self.has_rank(NICE), "its rank")
+        stopped.stop()
+        host.kill()
+        nice.insert(1)
+        stopped.go_on()
+        self.assertEqual([1], stopped.rows())
+
+    def test_the_launcher_without_a_program_stands_first(self):
+        host = self.found()
+        with subprocess.Popen([self.extension.parent / "dqlite-run", "--database", "n1/app.db"], cwd=self.directory, stderr=subprocess.DEVNULL) as server:
+            try:
+                wait_until(lambda: self.has_rank(SERVING), "its rank")
+                host.end()
+                wait_until(lambda: (self.node_directory / "lock").read_text() == f"{server.pid}\n", "it to take over")
+                self.enter().insert(1)
+            finally:
+                server.terminate()
+            self.assertEqual(0, server.wait(PATIENCE))
+
+
+class Unable(SharingTest):
+    def wait_for_fault(self, guest, words):
+        wait_until(lambda: words in str(guest.status("fault")), words)
+
+    def test_G31_G32_a_guest_that_cannot_listen_says_why_and_takes_over_when_it_can(self):
+        port = free_port()
+        host, guest = self.found(f"{URI}&listen=127.0.0.1:{port}"), self.enter()
+        guest.insert(1)
+        guest.sql("SELECT dqlite_checkpoint()")
+        guest.stop()
+        host.kill()
+        with socket.create_server(("127.0.0.1", port)):
+            guest.go_on()
+            self.wait_for_fault(guest, "address already in use")
+            with open(self.node_directory / "lock", "a") as lock:
+                fcntl.lockf(lock, fcntl.LOCK_EX)  # the guest has given it back
+                self.assertEqual([1], guest.rows())
+        guest.insert(2)
+        self.assertEqual([1, 2], guest.rows())
+
+    def test_G33_taking_over_creates_no_node(self):
+        host, guest = self.found(), self.enter()
+        guest.stop()
+        host.kill()
+        shutil.rmtree(self.node_directory)
+        guest.go_on()
+        self.wait_for_fault(guest, "was removed or replaced")
+        self.assertIn("was removed or replaced", guest.fails("sql('INSERT INTO t VALUES(1)')")[1])
+        guest.end()
+        self.assertFalse(self.node_directory.exists())
+
+    def test_G35_a_guest_that_cannot_read_the_files_leaves_them_as_they_are(self):
+        host, guest = self.found(), self.enter()
+        guest.stop()
+        host.kill()
+        peers = self.node_directory / "peers"
+        peers.write_bytes(b"another format")
+        guest.go_on()
+        self.wait_for_fault(guest, "peers")
+        self.assertEqual(b"another format", peers.read_bytes())
+        peers.unlink()
+        self.enter().insert(1)
+        self.assertEqual([1], guest.rows())
+
+
+class Ending(SharingTest):
+    def test_G28_all_end_at_once_and_leave_every_row_in_the_file(self):
+        programs = [self.found(), *(self.enter() for _ in range(4))]
+        for each in programs:
+            each.insert(1)
+        for each in programs:
+            each.process.stdin.close()
+        for each in programs:
+            each.end()
+        self.assertEqual(["5"], self.stock("n1/app.db", "SELECT count(*) FROM t"))
+
+    def test_G28_the_last_guest_ends_the_node_that_its_host_has_left(self):
+        host, guest = self.found(), self.enter()
+        guest.insert(1)
+        guest.stop()
+        host.end()
+        guest.process.stdin.close()
+        guest.go_on()
+        guest.end()
+        self.assertEqual(["1"], self.stock("n1/app.db", "SELECT x FROM t"))
+
+    def test_G29_G30_a_former_host_neither_shows_nor_repairs_the_pages_of_the_next(self):
+        host, guest = self.found(), self.enter()
+        guest.sql(FILL)
+        guest.sql("SELECT dqlite_checkpoint()")
+        host.sql("SELECT dqlite_stop()")
+        guest.sql(CHANGE)
+        guest.sql("SELECT dqlite_checkpoint()")
+        self.assertEqual(SNAPSHOT_LOST, host.fails(f"sql({LETTERS!r})")[0])
+        host.end()
+        self.assertEqual(["b"], self.stock("n1/app.db", LETTERS))
+        self.assertEqual(["b"], self.enter().sql(LETTERS))
+
+    def test_a_guest_that_has_stopped_does_not_take_over(self):
+        host, guest = self.found(), self.enter()
+        guest.sql("SELECT dqlite_stop()")
+        self.assertIn("dqlite_stop()", guest.fails("sql('INSERT INTO t VALUES(1)')")[1])
+        self.assertIn("dqlite_stop()", guest.fails(f"enter({URI!r})")[1])
+        host.insert(2)
+        host.end()
+        self.assertEqual("host", self.enter().status("process"))
