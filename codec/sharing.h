@@ -82,7 +82,8 @@ struct Take {
   static constexpr Kind kKind = Kind::kTake;
   std::string database{};
   uint32_t timeout_ms = 0;  // of the wait for a leader
-  static void fields(auto& m, auto& each) { each(m.database, m.timeout_ms); }
+  uint32_t is_again = 0;    // 1: for a finished transaction whose loan has ended
+  static void fields(auto& m, auto& each) { each(m.database, m.timeout_ms, m.is_again); }
 };
 
 struct Waiting {

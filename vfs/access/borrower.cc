@@ -24,8 +24,9 @@ Borrower::~Borrower() {
 
 std::shared_ptr<Loan> Borrower::make_loan(const WriteAccess& access, int timeout_ms, WriteTurn* local) {
   if (!thread_.joinable()) thread_ = base::start_thread("dqlite-loans", [this] { run(); });
-  auto loan =
-      std::make_shared<Loan>(links_, sharing::Take{access.name(), static_cast<uint32_t>(timeout_ms)}, local);
+  auto loan = std::make_shared<Loan>(
+      links_, sharing::Take{access.name(), static_cast<uint32_t>(timeout_ms), local == nullptr ? 1U : 0U},
+      local);
   loans_.push_back(loan);
   if (std::exchange(is_resting_, false)) needed_.notify_all();
   return loan;

@@ -96,7 +96,7 @@ FrameList OwnNode::frame_list() {
 }
 
 bool OwnNode::is_writable(bool borrows) {
-  if (databases_.write_term() != 0) return true;
+  if (leads_here()) return !databases_.precedence().lasts();
   return borrows && borrower_ != nullptr && databases_.replicator().standing() == Standing::kFollower;
 }
 
@@ -110,9 +110,11 @@ Status OwnNode::become_writable(bool borrows, int timeout_ms, const Patience& pa
   } else if (patience) {
     databases_.wait_for_leader(timeout, patience);
   }
+  while (leads_here() && databases_.precedence().lasts()) LinkPool::pause(Deadline::max());
   if (is_writable(borrows)) return Status::ok();
   Status refusal = refuse_write();
-  return is_writable(borrows) ? Status::ok() : refusal;  // a leader may have appeared in between
+  // A leader may have appeared in between.
+  return leads_here() || is_writable(borrows) ? Status::ok() : refusal;
 }
 
 // Says why this node may not write.

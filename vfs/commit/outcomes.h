@@ -31,6 +31,9 @@ class Outcomes {
   // Called when the log goes on after `index`, whose entries were not applied here.
   void skipped_to(uint64_t index);
 
+  // True if any transaction had a name. Applier thread.
+  [[nodiscard]] bool has_seen_names() const { return announced_.name != 0; }
+
   // Returns the log index of the transaction, whose preface is above `after` if it has one. kNotFound: it is
   // not among the entries that were applied. kUnknown: not all of these are remembered [G13].
   Result<uint64_t> find(uint64_t name, uint64_t after);

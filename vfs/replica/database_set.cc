@@ -332,6 +332,7 @@ void DatabaseSet::applied(uint64_t index, uint64_t term) {
 }
 
 void DatabaseSet::leadership_gained(uint64_t term) {
+  if (outcomes_.has_seen_names()) precedence_.begin();
   {
     std::lock_guard lock(leading_);
     write_term_.store(term);

@@ -20,6 +20,7 @@
 #include "codec/base/clock.h"
 #include "vfs/commit/committer.h"
 #include "vfs/commit/outcomes.h"
+#include "vfs/commit/precedence.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/commit/transaction_limits.h"
 #include "vfs/commit/transaction_stage.h"
@@ -71,6 +72,7 @@ class DatabaseSet {
   [[nodiscard]] Replicator& replicator() { return *replicator_; }
   [[nodiscard]] Committer& committer() { return *committer_; }
   [[nodiscard]] Outcomes& outcomes() { return outcomes_; }
+  [[nodiscard]] Precedence& precedence() { return precedence_; }
   [[nodiscard]] Checkpointer& checkpointer() { return *checkpointer_; }
   [[nodiscard]] HostThreads& host_threads() { return host_threads_; }
   [[nodiscard]] Verifier& verifier() { return verifier_; }
@@ -185,6 +187,7 @@ class DatabaseSet {
   TransactionLimits limits_;
   TransactionStage stage_;
   Outcomes outcomes_;
+  Precedence precedence_;
   Replicator* replicator_ = nullptr;
   HostThreads host_threads_;
   std::unique_ptr<Committer> committer_;

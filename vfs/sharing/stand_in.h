@@ -54,8 +54,8 @@ class StandIn {
   bool serve(const sharing::Commit& request);
   sharing::Turn deposit(std::unique_ptr<LentTurn> lent);
   std::unique_ptr<LentTurn> wait_for_notice(std::unique_ptr<LentTurn> lent);
-  Status stand_in_line(LentTurn& lent, int timeout_ms);
-  Status become_writable(LentTurn& lent, int timeout_ms);
+  Status stand_in_line(LentTurn& lent, const sharing::Take& request);
+  Status become_writable(LentTurn& lent, const sharing::Take& request);
   Result<Permit> permit_for(LentTurn& lent, Deadline deadline, int timeout_ms);
   bool keep_in_touch(const std::string& reason);
   void end_loan();

@@ -63,7 +63,7 @@ bool StandIn::serve(const sharing::Take& request) {
   auto lent = std::make_unique<LentTurn>(lender_, lender_.node().writer(**database), who_);
   lent = wait_for_notice(std::move(lent));
   if (lent == nullptr) return true;
-  const Status taken = stand_in_line(*lent, static_cast<int>(request.timeout_ms));
+  const Status taken = stand_in_line(*lent, request);
   if (!taken || lender_.is_leaving()) {
     lent.reset();
     return refuse(lender_.is_leaving() ? host_leaves() : taken);
@@ -83,7 +83,9 @@ sharing::Turn StandIn::deposit(std::unique_ptr<LentTurn> lent) {
 // the guest has got the turn.
 std::unique_ptr<LentTurn> StandIn::wait_for_notice(std::unique_ptr<LentTurn> lent) {
   lent->permit.term = databases_.write_term();
-  if (origin_ == Origin::kMember || lent->permit.term == 0 || lender_.is_leaving()) return lent;
+  if (origin_ == Origin::kMember || lent->permit.term == 0 || databases_.precedence().lasts() ||
+      lender_.is_leaving())
+    return lent;
   WriteTurn& turn = lent->writer.turn();
   const WriteTurn::Owner owner = lent.get();
   turn.stand_in(owner, lent->who);
@@ -96,10 +98,11 @@ std::unique_ptr<LentTurn> StandIn::wait_for_notice(std::unique_ptr<LentTurn> len
   return lender_.take_out(std::exchange(loan_, 0));
 }
 
-Status StandIn::stand_in_line(LentTurn& lent, int timeout_ms) {
+Status StandIn::stand_in_line(LentTurn& lent, const sharing::Take& request) {
+  const auto timeout_ms = static_cast<int>(request.timeout_ms);
   WriteTurn& turn = lent.writer.turn();
   while (!lender_.is_leaving()) {
-    if (Status writable = become_writable(lent, timeout_ms); !writable) return writable;
+    if (Status writable = become_writable(lent, request); !writable) return writable;
     const Deadline step = Clock::now() + kStepInLine;
     turn.stand_in(&lent, lent.who);
     const bool has_turn = turn.take(&lent) || turn.await(&lent, step);
@@ -116,15 +119,20 @@ Status StandIn::stand_in_line(LentTurn& lent, int timeout_ms) {
   return host_leaves();
 }
 
-Status StandIn::become_writable(LentTurn& lent, int timeout_ms) {
+Status StandIn::become_writable(LentTurn& lent, const sharing::Take& request) {
   OwnNode& node = lender_.node();
-  if (node.is_writable(origin_ != Origin::kMember)) return Status::ok();
+  const auto may_write = [&] {
+    return node.is_writable(origin_ != Origin::kMember) || (request.is_again != 0 && node.leads_here());
+  };
+  if (may_write()) return Status::ok();
   if (origin_ == Origin::kMember) return turn_is_void();
   lent.writer.release(&lent);
-  return node.become_writable(true, timeout_ms, [&] {
+  const NodeAccess::Patience patience = [&] {
     node.await_leader(Clock::now() + kStepInLine);
     return keep_in_touch(kNoLeader);
-  });
+  };
+  databases_.wait_for_leader(std::chrono::milliseconds(request.timeout_ms), patience);
+  return may_write() ? Status::ok() : node.become_writable(true, static_cast<int>(request.timeout_ms), {});
 }
 
 // A follower sees only what is committed, so it gets a tip without proposals.
@@ -250,7 +258,11 @@ Status StandIn::commit_as_leader(std::span<CommitPart> parts, const CommitTerms&
     // Looked at last: a leader that is deposed withdraws proposals which the next one may commit.
     if (part.permit.term != databases_.write_term() || term < terms.sent_term) return turn_is_void();
   }
+  // The transaction that this one stands on may still come.
+  if (status.code() == Code::kNotCommitted && databases_.precedence().lasts())
+    return {Code::kBusy, status.sentence()};
   if (!status) return status;
+  databases_.precedence().prolong();
   status = lender_.node().commit(parts, terms);
   // A refused transaction may still fit the tip of the next leader.
   const bool is_refused = status.code() == Code::kNotCommitted || (!status && !has_frames);

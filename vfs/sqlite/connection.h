@@ -242,6 +242,7 @@ class Connection {
   void follow_node();
   void wait_caught_up();
   int wait_newest();
+  bool expects_to_write();
   void take_turn_before_snapshot();
   [[nodiscard]] std::vector<Connection*> others_with_turn() const;
   [[nodiscard]] bool is_about_to_write() const;

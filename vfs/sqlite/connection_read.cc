@@ -120,6 +120,11 @@ int Connection::wait_newest() {
   return fail(kReadUnconfirmed, "read=linearizable: " + status.sentence());
 }
 
+// True if a write would be possible. On a new leader that takes a moment (Precedence).
+bool Connection::expects_to_write() {
+  return node_->is_writable(borrows_) || (node_->leads_here() && become_writable());
+}
+
 // Takes the write turn before the snapshot, for two kinds of transactions [V-B4, B1]:
 //
 // - A statement that writes, on a connection that was passed over in line. Its busy handler sleeps by itself
@@ -139,8 +144,7 @@ void Connection::take_turn_before_snapshot() {
   const bool reads_first = explicit_transaction && !writes_at_once;
   if (reads_first) {
     turn_.opening = WritePredictor::opening(sqlite3_sql(next_running(handle())));
-    turn_.writes_later =
-        state_->write_predictor().writes_later(turn_.opening) && node_->is_writable(borrows_);
+    turn_.writes_later = state_->write_predictor().writes_later(turn_.opening) && expects_to_write();
     turn_.did_without = !turn.was_passed_over(this) && !turn.holds(this) &&
                         !state_->write_predictor().wants_turn(turn_.opening);
     if (turn_.writes_later && !turn_.did_without && !turn.holds(this)) turn.step_back(this);

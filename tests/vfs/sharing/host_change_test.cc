@@ -139,6 +139,26 @@ TEST(HostChange, G12_a_proposal_of_a_killed_host_is_committed_once) {
   }
 }
 
+TEST(HostChange, lost_proposals_come_before_new_writers_in_whatever_order_they_return) {
+  sql.run(kRaise);
+  Guest later(host);
+  Session second(later);
+  std::future<int> first_code = sql.propose(host, kRaise);
+  std::future<int> second_code = second.start(kRaise);
+  eventually([&] { return later.route.count(Kind::kCommit) == 1; });
+  guest.route.close();
+  Precedence::length_ms = kLongMs;
+  host.restart();
+  Session newcomer(host);
+  std::future<int> new_code = newcomer.start(kRaise);
+  eventually([&] { return later.route.count(Kind::kCommit) > 2; });
+  guest.route.reopen();
+  const int codes = first_code.get() | second_code.get();
+  Precedence::length_ms = 0;
+  LONGS_EQUAL(SQLITE_OK, codes | new_code.get());
+  LONGS_EQUAL(5, sql.number(kCounter));
+}
+
 TEST(HostChange, G12_a_commit_is_not_repeated_although_another_has_undone_it) {
   sql.run(kRaise);
   const uint64_t checksum = host.node().database().committed().mark.checksum;

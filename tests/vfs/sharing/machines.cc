@@ -60,6 +60,7 @@ void Route::reopen() {
 Cluster::Cluster() : usual_silence_ms_(Lender::silence_ms.exchange(10 * kLongMs)) {}
 
 Cluster::~Cluster() {
+  Precedence::length_ms = usual_precedence_ms_;
   Lender::silence_ms = usual_silence_ms_;
 }
 

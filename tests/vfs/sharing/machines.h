@@ -88,6 +88,7 @@ class Cluster {
   std::vector<LogEntry> log();
 
   const int usual_silence_ms_;
+  const int usual_precedence_ms_ = Precedence::length_ms.exchange(1);
   std::atomic<Machine*> leader_{nullptr};
   std::atomic<uint64_t> term_{0};
   std::mutex mutex_;  // guards what follows
