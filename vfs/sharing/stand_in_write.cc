@@ -31,11 +31,13 @@ Status others_were_first(const std::string& name) {
 // The answer to a Take, for whoever passes the turn on. The stand-in only watches the link meanwhile.
 class TurnNotice final : public WriteTurn::Notice {
  public:
-  TurnNotice(Link& link, const sharing::Turn& turn) : link_(&link), turn_(turn) {}
+  TurnNotice(const Lender& lender, Link& link, const sharing::Turn& turn)
+      : lender_(lender), link_(&link), turn_(turn) {}
 
   void give() noexcept override {
     std::lock_guard lock(mutex_);
     if (link_ == nullptr) return;
+    if (lender_.is_leaving()) link_->shut_down();  // the guest asks the next host
     try {
       (void)link_->send(turn_, Clock::now());  // the stand-in sees a failure as the end of the link
     } catch (const std::bad_alloc&) {
@@ -50,6 +52,7 @@ class TurnNotice final : public WriteTurn::Notice {
   }
 
  private:
+  const Lender& lender_;
   std::mutex mutex_;
   Link* link_;
   const sharing::Turn turn_;
@@ -90,7 +93,7 @@ std::unique_ptr<LentTurn> StandIn::wait_for_notice(std::unique_ptr<LentTurn> len
   const WriteTurn::Owner owner = lent.get();
   turn.stand_in(owner, lent->who);
   if (turn.take(owner)) return lent;
-  const auto notice = std::make_shared<TurnNotice>(link_, deposit(std::move(lent)));
+  const auto notice = std::make_shared<TurnNotice>(lender_, link_, deposit(std::move(lent)));
   turn.await_by_notice(owner, notice);
   link_.wait_for_bytes(Clock::now() + kStepInLine);
   if (!notice->cancel()) return nullptr;
