@@ -46,6 +46,8 @@ Status too_few_descriptors() {
 
 // How long the kernel may take to close the port of a killed host after it has freed its lock [G31].
 constexpr std::chrono::seconds kPortPatience{1};
+// How long the last guest of a node without a host may take to start it, before its time to end begins.
+constexpr std::chrono::seconds kLastTakeOver{5};
 
 Status has_no_door(const std::string& node_directory, pid_t holder) {
   return {Code::kBusy,
@@ -207,14 +209,18 @@ Attachment* NodeRegistry::attachment_of(const vfs::NodeAccess& access) {
 }
 
 void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
-  if (Attachment* attachment = attachment_of(access)) attachment->leave(part_of_time(deadline, 3, 4));
+  const Deadline begin = Clock::now();
+  if (Attachment* attachment = attachment_of(access)) attachment->leave(begin + kLastTakeOver);
+  deadline += Clock::now() - begin;
   if (RunningNode* node = node_of(access)) node->stop(deadline);
 }
 
 void NodeRegistry::stop_all(Deadline deadline) {
   for (RunningNode* node = first(); node != nullptr; node = node->next) node->gateway().freeze();
-  const Deadline taken_over = part_of_time(deadline, 3, 4);
-  for (Attachment* each = attachments_; each != nullptr; each = each->next) each->leave(taken_over);
+  const Deadline begin = Clock::now();
+  for (Attachment* each = attachments_; each != nullptr; each = each->next)
+    each->leave(begin + kLastTakeOver);
+  deadline += Clock::now() - begin;
   RunningNode* const newest = first();
   int left = 0;
   for (RunningNode* node = newest; node != nullptr; node = node->next, left++) node->gateway().freeze();

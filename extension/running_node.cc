@@ -390,7 +390,7 @@ void RunningNode::end_sharing(Deadline deadline) {
 
 void RunningNode::end_as_last(Deadline deadline) {
   if (is_in_place()) Door::remove(node_directory());
-  const Deadline applied = part_of_time(deadline, 1, 4);
+  const Deadline applied = part_of_time(deadline, 1, inherits_guests_ ? 2 : 4);
   const Deadline stopped = part_of_time(deadline, 5, 8);
   // Entries that are not applied in time are in the log.
   if (inherits_guests_) (void)node_->wait_caught_up(applied);

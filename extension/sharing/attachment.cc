@@ -194,16 +194,20 @@ Result<RunningNode*> Attachment::try_start() {
 
 // One step on the way from the shared memory to the own node.
 void Attachment::move_in(RunningNode& node) {
-  const bool is_caught_up = node.node().is_caught_up();
-  // Open reads get their pins in the new life here [G8].
-  const Deadline step = Clock::now() + kCatchUpStep;
-  if (!guest_.watch_host(is_caught_up ? Clock::now() : step)) std::this_thread::sleep_until(step);
-  if (!is_caught_up) return;
+  if (!node.node().is_caught_up()) {
+    const Deadline step = Clock::now() + kCatchUpStep;
+    if (!guest_.watch_host(step)) std::this_thread::sleep_until(step);
+    return;
+  }
   std::unique_lock lock(mutex_);
   const auto accepted = accepted_;
   lock.unlock();
-  // A database that nobody has written to is in no log. Connections report a failure when they move.
-  for (const auto& [name, parameters] : accepted) (void)node.databases().open_database(name, true);
+  for (const auto& [name, parameters] : accepted) {
+    // A database that nobody has written to is in no log. Connections report a failure when they move.
+    (void)node.databases().open_database(name, true);
+    // An access maps the new life, which pins the file for reads that are open in the old one [G8].
+    (void)guest_.access(name, timeout_ms_);
+  }
   guest_.supersede(node.access());
 }
 

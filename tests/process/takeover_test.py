@@ -50,6 +50,19 @@ class TakingOver(SharingTest):
     def test_killed_hosts_lose_and_double_nothing(self):
         self.assertEqual([], [error for error in self.change_hosts_under_load(Program.kill) if error[0] != NOT_COMMITTED])
 
+    def test_hosts_that_live_for_a_moment_still_make_checkpoints(self):
+        hosts = [self.found()]
+        hosts[0].sql(FILL.replace("200", "1500"))
+
+        def is_in_the_file():
+            hosts.append(self.enter())
+            hosts.pop(0).end()
+            if hosts[0].sql(LETTERS) == ["a"]:
+                hosts[0].sql(CHANGE)
+            self.host_among(hosts[0])
+            return self.stock("n1/app.db", LETTERS) == ["b"]
+        wait_until(is_in_the_file, "a checkpoint")
+
     def test_G38_one_of_many_guests_takes_over(self):
         host, guests = self.found(), [self.enter() for _ in range(max(12, ROUNDS))]
         host.kill()
