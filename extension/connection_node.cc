@@ -9,11 +9,7 @@
 namespace dqlite::extension {
 
 Result<ConnectionNode> node_of_connection(sqlite3* handle) {
-  if (node_registry().forked()) {
-    return Status(
-        Code::kRefused,
-        "this process was forked from the one that has the node: ask there, or fork before the first open");
-  }
+  if (Status reopened = vfs::reopen_inherited(handle); !reopened) return reopened;
   vfs::Connection* connection = vfs::connection_of(handle, "main");
   if (connection == nullptr) {
     std::vector<vfs::Connection*> attached = vfs::ConnectionRegistry::of(handle);

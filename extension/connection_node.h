@@ -32,7 +32,8 @@ struct ConnectionNode {
   }
 };
 
-// Returns kRefused, with what to do, if the connection has no replicated database, and in a forked child.
+// Returns kRefused, with what to do, if the connection has no replicated database, or a transaction from
+// before fork().
 Result<ConnectionNode> node_of_connection(sqlite3* handle);
 
 // Returns the SQLite result code for a function or table that failed.

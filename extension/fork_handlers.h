@@ -11,4 +11,8 @@ namespace dqlite::extension {
 // Called when the library is loaded; a second call does nothing.
 void install_fork_handlers();
 
+// Has every later fork hold SQLite's static mutexes. One that a thread of the node held would stay locked in the
+// child. Called before this process starts a node or attaches to one, if its SQLite has mutexes.
+void lock_sqlite_around_forks();
+
 }  // namespace dqlite::extension

@@ -3,24 +3,18 @@
 #include <climits>
 #include <cstdlib>
 #include <cstring>
-#include <new>
 
 #include "codec/base/clock.h"
+#include "codec/base/fork.h"
 #include "codec/base/reserved_descriptors.h"
+#include "extension/fork_handlers.h"
 #include "extension/process_life.h"
 #include "extension/sharing/backoff.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
-#include "vfs/os/files.h"
 
 namespace dqlite::extension {
 namespace {
-
-Status forked_away() {
-  return {Code::kRefused,
-          "this process was forked from one with a running node: dqlite cannot be used in it. "
-          "Fork before the first open"};
-}
 
 // Resolves links, so that a directory has one name whatever path leads to it.
 Result<std::string> canonical(const std::string& directory) {
@@ -72,22 +66,16 @@ Item* find_in(const std::atomic<Item*>& first, const std::string& canonical_dire
   return item;
 }
 
-class Counted {
- public:
-  explicit Counted(std::atomic<int>& count) : count_(count) { count_++; }
-  ~Counted() { count_--; }
-  Counted(const Counted&) = delete;
-  Counted& operator=(const Counted&) = delete;
-
- private:
-  std::atomic<int>& count_;
-};
+// The statics that this initializes have locks, which a child must not inherit.
+void prepare_process() {
+  const base::NoFork no_fork;
+  prepare_for_process_end();
+  if (Gateway::may_call_sqlite()) lock_sqlite_around_forks();
+}
 
 }  // namespace
 
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
-  if (forked()) return forked_away();
-  Counted under_way(opens_);
   Result<std::string> path = canonical(request.path.directory);
   if (!path) return path.status();
   const Result<bool> is_first = enter_once(*path, request, create);
@@ -129,11 +117,10 @@ Result<bool> NodeRegistry::enter_once(const std::string& directory, const vfs::O
 }
 
 // Takes the lock or goes through the door, whichever is possible first [G1]. Neither is while another process
-// starts or ends the node. `starting_` is not held meanwhile, so that a fork need not wait.
+// starts or ends the node.
 Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest& request, bool create) {
-  prepare_for_process_end();
+  prepare_process();
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
-  (void)Gateway::may_call_sqlite();
   const std::string node_directory = directory + "/dqlite-node";
   const int remembered_ms = raft::remembered_timeout_ms(raft::posix_disk(), node_directory);
   const Deadline begin = Clock::now();
@@ -163,7 +150,7 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
 // Returns null if another process has the lock.
 Result<RunningNode*> NodeRegistry::start(const std::string& directory, const vfs::OpenParameters& parameters,
                                          RunningNode::Start how) {
-  std::shared_lock no_fork(starting_);
+  const base::NoFork no_fork;  // until a child can find all descriptors to close
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
   Result<std::unique_ptr<RunningNode>> started = RunningNode::open(directory, parameters, how);
   if (!started) return started.status();
@@ -173,7 +160,6 @@ Result<RunningNode*> NodeRegistry::start(const std::string& directory, const vfs
 }
 
 Status NodeRegistry::attach(const std::string& directory, const vfs::OpenRequest& request, bool create) {
-  Gateway::prepare();
   const auto take_over = [this, directory](const vfs::OpenParameters& parameters) {
     return start(directory, parameters, RunningNode::Start::kTakeOver);
   };
@@ -194,7 +180,7 @@ vfs::NodeAccess* NodeRegistry::find_access(const std::string& canonical_director
 // Called for every file that SQLite asks about through this VFS. Most paths are canonical already, and are
 // compared first without resolving them.
 vfs::NodeAccess* NodeRegistry::find(const std::string& directory) {
-  if (forked() || (first() == nullptr && attachments_ == nullptr)) return nullptr;
+  if (first() == nullptr && attachments_ == nullptr) return nullptr;
   if (vfs::NodeAccess* access = find_access(directory)) return access;
   const Result<std::string> path = canonical(directory);
   return path ? find_access(*path) : nullptr;
@@ -226,18 +212,6 @@ void NodeRegistry::stop_all(Deadline deadline) {
   for (RunningNode* node = newest; node != nullptr; node = node->next, left++) node->gateway().freeze();
   for (RunningNode* node = newest; node != nullptr; node = node->next, left--)
     node->stop(part_of_time(deadline, 1, left));
-}
-
-// A child may open nodes of its own if no open of the parent has succeeded, and none is in progress. One in
-// progress on another thread may hold, or wait for, a lock that no thread of the child will ever release.
-void NodeRegistry::after_fork_in_child() {
-  if (first() != nullptr || attachments_ != nullptr || opens_.load() != 0) forked_.store(true);
-  for (RunningNode* node = first(); node != nullptr; node = node->next) node->close_after_fork();
-  vfs::HeldDescriptor::close_all_after_fork();
-  vfs::posix_files().close_after_fork();
-  // The mutex is constructed anew and not unlocked. The C library knows the writer as a thread of the parent,
-  // so an unlock would count as a reader's, and the child's own next fork() would block for ever.
-  new (&starting_) std::shared_mutex;
 }
 
 NodeRegistry& node_registry() {

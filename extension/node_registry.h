@@ -2,7 +2,7 @@
 // directory, or attaches to the process that runs it. Either lasts until the process ends.
 //
 // The VFS asks for the node of a database (vfs::NodeProvider), SQL functions for that of a connection, and
-// the handlers of exit() and fork() (process_life.h) for all of them. Any thread. Nodes and registry are
+// the handlers of exit() and fork() for all of them. Any thread. Nodes and registry are
 // leaked on purpose: threads of the host may still use them while static objects are destroyed [B6].
 #pragma once
 
@@ -11,7 +11,6 @@
 #include <memory>
 #include <mutex>
 #include <set>
-#include <shared_mutex>
 #include <string>
 
 #include "extension/running_node.h"
@@ -27,7 +26,6 @@ class NodeRegistry : public vfs::NodeProvider {
   // do not wait for each other.
   Result<vfs::OpenedNode> open(const vfs::OpenRequest& request, bool create) override;
   vfs::NodeAccess* find(const std::string& directory) override;
-  bool forked() override { return forked_.load(std::memory_order_relaxed); }
 
   // Returns null if the node does not run in this process.
   RunningNode* node_of(const vfs::NodeAccess& access);
@@ -40,14 +38,6 @@ class NodeRegistry : public vfs::NodeProvider {
   // The newest node, from which `next` leads to all others. Takes no lock.
   [[nodiscard]] RunningNode* first() const { return first_.load(std::memory_order_acquire); }
 
-  // --- around fork() ---
-  // A fork waits for nodes that are being started, so that the child knows all descriptors to close.
-  void before_fork() { starting_.lock(); }
-  void after_fork_in_parent() { starting_.unlock(); }
-  // Closes the descriptors of the parent's nodes. If the parent has any, nothing of the registry may be
-  // used in the child.
-  void after_fork_in_child();
-
  private:
   Result<bool> enter_once(const std::string& directory, const vfs::OpenRequest& request, bool create);
   Status enter(const std::string& directory, const vfs::OpenRequest& request, bool create);
@@ -58,9 +48,6 @@ class NodeRegistry : public vfs::NodeProvider {
 
   std::atomic<RunningNode*> first_{nullptr};
   std::atomic<Attachment*> attachments_{nullptr};
-  std::atomic<bool> forked_{false};
-  std::atomic<int> opens_{0};      // calls of `open` in progress
-  std::shared_mutex starting_;     // shared while a node starts, exclusive around fork()
   std::mutex mutex_;               // guards opening_
   std::set<std::string> opening_;  // directories whose node is being started or attached to
   std::condition_variable opened_;

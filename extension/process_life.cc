@@ -1,8 +1,8 @@
 #include "extension/process_life.h"
 
-#include <pthread.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cstdlib>
 
 #include "codec/base/clock.h"
@@ -12,7 +12,7 @@
 namespace dqlite::extension {
 namespace {
 
-pid_t owner = 0;  // the process that has the nodes
+std::atomic<pid_t> owner{0};  // the process that has the nodes: a child inherits the exit handler
 
 void stop_all_nodes() {
   if (::getpid() != owner) return;
@@ -28,31 +28,11 @@ void at_exit() {
   }
 }
 
-void before_fork() {
-  node_registry().before_fork();
-}
-void after_fork_in_parent() {
-  node_registry().after_fork_in_parent();
-}
-void after_fork_in_child() {
-  node_registry().after_fork_in_child();
-  // The child has inherited the exit handler, which must end the nodes that the child opens itself.
-  if (!node_registry().forked()) owner = ::getpid();
-}
-
-bool prepare() {
-  owner = ::getpid();
-  // If one of these calls fails, exit() or fork() runs without its handler: like a kill, which loses nothing.
-  std::atexit(at_exit);
-  pthread_atfork(before_fork, after_fork_in_parent, after_fork_in_child);
-  return true;
-}
-
 }  // namespace
 
 void prepare_for_process_end() {
-  static const bool prepared = prepare();
-  (void)prepared;
+  // If this fails, exit() runs without the handler: like a kill, which loses nothing.
+  if (owner.exchange(::getpid()) == 0) std::atexit(at_exit);
 }
 
 }  // namespace dqlite::extension

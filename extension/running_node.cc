@@ -9,6 +9,7 @@
 #include <tuple>
 
 #include "codec/base/clock.h"
+#include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
 #include "codec/base/random.h"
@@ -407,6 +408,7 @@ void RunningNode::release_locks(Deadline deadline) {
   const auto release = [this] {
     if (!lender_->close(Deadline::max()) || !node_->leave(Deadline::max())) return;
     databases_->release_files();
+    const base::NoFork no_fork;  // a child closes the descriptor of the lock
     node_->release_directory();
   };
   try {

@@ -1,5 +1,6 @@
 #include "codec/base/descriptors.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 namespace dqlite::base {
@@ -12,13 +13,16 @@ Descriptors::~Descriptors() {
   }
 }
 
-Descriptors::Slot& Descriptors::add(int descriptor) {
+Descriptors::Slot& Descriptors::add(int descriptor, uint64_t inode) {
   for (Slot* slot = slots_.load(); slot != nullptr; slot = slot->next_) {
     int empty = kEmpty;
-    if (slot->descriptor_.compare_exchange_strong(empty, descriptor)) return *slot;
+    if (!slot->descriptor_.compare_exchange_strong(empty, descriptor)) continue;
+    slot->inode_ = inode;
+    return *slot;
   }
   Slot* slot = new Slot;
   slot->descriptor_ = descriptor;
+  slot->inode_ = inode;
   slot->next_ = slots_.load();
   while (!slots_.compare_exchange_weak(slot->next_, slot)) {
   }
@@ -26,6 +30,7 @@ Descriptors::Slot& Descriptors::add(int descriptor) {
 }
 
 void Descriptors::remove(Slot& slot) {
+  slot.inode_ = 0;
   slot.descriptor_.store(kEmpty);
 }
 
@@ -41,7 +46,9 @@ void Descriptors::close_all() {
     const int descriptor = slot->descriptor();
     if (descriptor < 0) continue;
     slot->descriptor_.store(kClosedByFork);
-    close(descriptor);
+    struct stat file {};
+    if (slot->inode_ == 0 || (fstat(descriptor, &file) == 0 && file.st_ino == slot->inode_))
+      close(descriptor);
   }
 }
 

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <atomic>
+#include <cstdint>
 
 namespace dqlite::base {
 
@@ -21,6 +22,7 @@ class Descriptors {
    private:
     friend class Descriptors;
     std::atomic<int> descriptor_{kEmpty};
+    std::atomic<uint64_t> inode_{0};
     Slot* next_ = nullptr;
   };
 
@@ -29,7 +31,8 @@ class Descriptors {
   Descriptors(const Descriptors&) = delete;
   Descriptors& operator=(const Descriptors&) = delete;
 
-  Slot& add(int descriptor);
+  // With an `inode`, the child leaves the descriptor open if it has become another file's [G43].
+  Slot& add(int descriptor, uint64_t inode = 0);
   // Must be called before the descriptor is closed: after that its number may be another file's.
   static void remove(Slot& slot);
   void remove(int descriptor);

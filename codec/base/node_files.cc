@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
-#include <deque>
+#include <list>
 #include <mutex>
 #include <string_view>
 
@@ -30,14 +30,11 @@ struct KeptDirectory {
 
 struct KeptDirectories {
   std::mutex mutex;  // never held over a disk call
-  std::deque<KeptDirectory> newest_last;
+  std::list<KeptDirectory> newest_last;
 };
 
 // The list is leaked on purpose: the log is written until the process is gone.
-KeptDirectories& kept_directories() {
-  static auto* kept = new KeptDirectories;
-  return *kept;
-}
+KeptDirectories& kept_directories = *new KeptDirectories;
 
 int open_retrying(int directory, const char* path, int flags, mode_t mode) {
   return open_with_reserve([&] {
@@ -173,7 +170,7 @@ OpenDirectory::~OpenDirectory() {
 std::shared_ptr<const OpenDirectory> open_directory(const std::string& path) {
   struct stat there {};
   if (::stat(path.c_str(), &there) != 0) return nullptr;
-  KeptDirectories& kept = kept_directories();
+  KeptDirectories& kept = kept_directories;
   const auto is_it = [&](const KeptDirectory& each) {
     return each.path == path && each.device == there.st_dev && each.inode == there.st_ino;
   };
@@ -199,10 +196,12 @@ std::shared_ptr<const OpenDirectory> open_directory(const std::string& path) {
 // Does not wait for the lock, which a thread that the child does not have may have held. The directories then
 // stay open, and do no harm.
 void close_node_files_after_fork() {
-  KeptDirectories& kept = kept_directories();
+  KeptDirectories& kept = kept_directories;
   if (kept.mutex.try_lock()) {
     kept.newest_last.clear();
     kept.mutex.unlock();
+  } else {
+    std::construct_at(&kept);
   }
   close_reserve_after_fork();
 }

@@ -12,7 +12,6 @@
 #include "codec/base/thread.h"
 #include "extension/gateway/client_session.h"
 #include "extension/gateway/database_dump.h"
-#include "extension/gateway/fork_guard.h"
 
 namespace dqlite::extension {
 namespace {
@@ -45,17 +44,10 @@ bool Gateway::may_call_sqlite() {
   return has_threads;
 }
 
-void Gateway::prepare() {
-  if (why_no_service().empty()) guard_forks();
-}
-
 void Gateway::begin(RunningNode& node) {
   if (limits_.clients == 0) return;
   const std::string reason = why_no_service();
-  if (reason.empty()) {
-    guard_forks();
-    remove_old_dumps(node.databases().paths().node_directory);
-  }
+  if (reason.empty()) remove_old_dumps(node.databases().paths().node_directory);
   std::lock_guard lock(mutex_);
   if (reason.empty()) {
     node_ = &node;
@@ -93,7 +85,6 @@ Result<int> Gateway::connect_own(RunningNode& node) {
     return Status(Code::kRefused, "this node leads, and runs no SQL for dqlite_exec() and dqlite_query(): " +
                                       reason + ". Run the statement here without them");
   }
-  guard_forks();
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) != 0) {
     return Status(Code::kBusy, std::string("no socket is to be had: ") + std::strerror(errno));

@@ -38,8 +38,6 @@ class Gateway {
   // True if threads of the node may call SQLite. The first call asks SQLite, and is for an application thread
   // [G37].
   static bool may_call_sqlite();
-  // Called on an application thread if another thread may call `begin` later.
-  static void prepare();
   // Begins to serve clients. `node` must outlive this object.
   void begin(RunningNode& node);
   // Takes over a new connection, and the first bytes that came from it. Called on the loop

@@ -49,7 +49,6 @@ Result<int> GuestSession::start(const std::string& directory, int timeout_ms) {
     return Status(Code::kRefused, "this process runs no SQL for dqlite_exec() and dqlite_query(): " + reason +
                                       ". Run the statement here without them");
   }
-  Gateway::prepare();
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) != 0) {
     return Status(Code::kBusy, std::string("no socket is to be had: ") + std::strerror(errno));

@@ -11,6 +11,7 @@
 #include <cstring>
 #include <system_error>
 
+#include "codec/base/fork.h"
 #include "codec/base/node_files.h"
 #include "codec/base/patient_memory.h"
 #include "codec/base/reserved_descriptors.h"
@@ -48,6 +49,7 @@ Result<vfs::HeldDescriptor> door_socket(const std::string& node_directory, Call 
     path = door_path("/proc/self/fd/" + std::to_string(directory->descriptor()));
   }
   path.copy(address.sun_path, path.size());
+  const base::NoFork no_fork;
   const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | kDoorFlags, 0);
   if (descriptor < 0) return door_failure(node_directory, errno);
   vfs::HeldDescriptor socket(descriptor);
@@ -62,6 +64,15 @@ int above_select(int descriptor) {
   if (high < 0) return descriptor;
   ::close(descriptor);
   return high;
+}
+
+bool accept_guest(int door, vfs::Lender& lender) {
+  const base::NoFork no_fork;  // a child with this socket would hide the end of the host from the guest
+  const int guest = ::accept4(door, nullptr, nullptr, kDoorFlags);
+  if (guest < 0) return false;
+  const bool is_own = Door::process_of(guest) == ::getpid();
+  lender.admit(above_select(guest), {}, is_own ? vfs::Origin::kOwnProcess : vfs::Origin::kGuest);
+  return true;
 }
 
 }  // namespace
@@ -117,13 +128,7 @@ void Door::accept_all(vfs::Lender& lender) {
     if (is_closing_ || !socket_.is_ours()) return;
     if (ready == 0) continue;
     base::have_thread_data();
-    const int guest = ::accept4(socket_.number(), nullptr, nullptr, kDoorFlags);
-    if (guest >= 0) {
-      const bool is_own = process_of(guest) == ::getpid();
-      lender.admit(above_select(guest), {}, is_own ? vfs::Origin::kOwnProcess : vfs::Origin::kGuest);
-    } else if (!turn_away()) {
-      ::poll(nullptr, 0, kShortagePauseMs);
-    }
+    if (!accept_guest(socket_.number(), lender) && !turn_away()) ::poll(nullptr, 0, kShortagePauseMs);
   }
 }
 

@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "codec/base/fork.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 
@@ -102,6 +103,7 @@ Presence::Presence(const std::string& node_directory) : path_(life_path(node_dir
 void Presence::announce(Rank rank) {
   struct stat file {};
   if (!file_ || !file_->is_ours() || ::fstat(file_->number(), &file) != 0 || file.st_nlink == 0) {
+    const base::NoFork no_fork;
     file_.reset();
     rank_ = Rank::kAbsent;
     const int descriptor = rank == rank_ ? -1 : base::open_file(path_, O_RDONLY | O_NOFOLLOW);

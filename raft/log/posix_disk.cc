@@ -39,15 +39,12 @@ void keep_in_place(int descriptor) {
 }
 
 // The list is leaked on purpose: a file may be closed after the static destructors ran.
-base::Descriptors& open_files() {
-  static auto* files = new base::Descriptors;
-  return *files;
-}
+base::Descriptors& open_files = *new base::Descriptors;
 
 class PosixFile : public File {
  public:
   PosixFile(std::string path, int descriptor)
-      : path_(std::move(path)), descriptor_(descriptor), slot_(open_files().add(descriptor)) {}
+      : path_(std::move(path)), descriptor_(descriptor), slot_(open_files.add(descriptor)) {}
   ~PosixFile() override {
     base::Descriptors::remove(slot_);
     base::close_file(descriptor_);
@@ -107,7 +104,7 @@ class PosixFile : public File {
   const std::string path_;
   const int descriptor_;
   base::Descriptors::Slot& slot_;
-  DirectWriter direct_{descriptor_, open_files()};
+  DirectWriter direct_{descriptor_, open_files};
 };
 
 class PosixDisk : public Disk {
@@ -181,7 +178,7 @@ Disk& posix_disk() {
 }
 
 void close_posix_files_after_fork() {
-  open_files().close_all();
+  open_files.close_all();
   base::close_node_files_after_fork();
 }
 

@@ -1,4 +1,4 @@
-"""fork(): the parent goes on, and the child gets a clear error, never hangs and never holds the node's locks [B6]."""
+"""fork(): the parent goes on, and the child neither ends its node nor holds its locks [B6]."""
 
 import os
 import signal
@@ -7,24 +7,6 @@ from processes import ScratchTest
 
 
 class ForkTest(ScratchTest):
-    def test_a_child_is_told_that_the_node_is_its_parents_and_the_parent_goes_on(self):
-        (self.directory / "n1").mkdir()
-        said = self.program("""
-node = connect("file:n1/app.db?vfs=dqlite")
-node.execute("CREATE TABLE t(x)")
-child = os.fork()
-if child == 0:
-    code, sentence = refusal(node, "INSERT INTO t VALUES('child')")
-    os.write(1, f"child: {code != 0}\\n".encode())
-    code, sentence = refusal(node, "SELECT * FROM t")
-    os.write(1, f"child: {code != 0}\\n".encode())
-    os._exit(0)
-os.waitpid(child, 0)
-node.execute("INSERT INTO t VALUES('parent')")
-print(node.execute("SELECT * FROM t").fetchall())
-""")
-        self.assertEqual("child: True\nchild: True\n[('parent',)]\n", said)
-
     def test_a_child_that_ends_in_order_leaves_the_parents_node_alone(self):
         (self.directory / "n1").mkdir()
         said = self.program("""

@@ -51,7 +51,6 @@ class TestProvider : public NodeProvider {
 
   Result<OpenedNode> open(const OpenRequest& request, bool create) override;
   NodeAccess* find(const std::string& directory) override;
-  bool forked() override { return false; }
 
   void add(TestNode* node);
   void remove(TestNode* node);

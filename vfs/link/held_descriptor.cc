@@ -6,6 +6,8 @@
 #include <new>
 #include <utility>
 
+#include "codec/base/fork.h"
+
 namespace dqlite::vfs {
 namespace {
 
@@ -20,7 +22,7 @@ HeldDescriptor::HeldDescriptor(int descriptor) {
   device_ = file.st_dev;
   inode_ = file.st_ino;
   try {
-    slot_ = &held_descriptors.add(descriptor);
+    slot_ = &held_descriptors.add(descriptor, inode_);
   } catch (const std::bad_alloc&) {
     ::close(descriptor);
     throw;
@@ -32,6 +34,7 @@ HeldDescriptor::HeldDescriptor(HeldDescriptor&& other) noexcept
 
 HeldDescriptor::~HeldDescriptor() {
   if (slot_ == nullptr) return;
+  const base::NoFork no_fork;
   const int descriptor = is_ours() ? number() : -1;
   base::Descriptors::remove(*slot_);
   if (descriptor >= 0) ::close(descriptor);

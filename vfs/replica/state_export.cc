@@ -4,6 +4,8 @@
 #include <atomic>
 #include <random>
 
+#include "codec/base/fork.h"
+
 namespace dqlite::vfs {
 namespace {
 
@@ -15,7 +17,11 @@ constexpr size_t kMaxExports = 2;
 
 // Returns a random id: other members have exports of their own, and get the same questions.
 uint64_t new_number() {
-  static std::atomic<uint64_t> next{std::random_device()()};
+  struct Counter {
+    std::atomic<uint64_t> next{std::random_device()()};
+  };
+  static constinit base::ProcessLocal<Counter> counter;
+  std::atomic<uint64_t>& next = counter.get().next;
   return (uint64_t{std::random_device()()} << 32) | (next.fetch_add(1) & UINT32_MAX);
 }
 

@@ -245,7 +245,6 @@ bool is_passed_on(const char* name) {
 // Lets SQLite complete or undo what another program left unfinished in a file, before a new node adopts it.
 Status settle_found_file(DatabaseSet& databases, const std::string& name) {
   if (databases.knows(name) || databases.replicator().standing() != Standing::kNew) return Status::ok();
-  const base::NoFork no_fork;  // a child would inherit what SQLite remembers of its locks on the file
   return settle_with_sqlite(databases.paths().directory + "/" + name);
 }
 

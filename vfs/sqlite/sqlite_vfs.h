@@ -34,8 +34,6 @@ class NodeProvider {
   virtual Result<OpenedNode> open(const OpenRequest& request, bool create) = 0;
   // Returns the node of `directory`; null if this process has not opened it.
   virtual NodeAccess* find(const std::string& directory) = 0;
-  // True in a forked child: nothing of the node may be used.
-  virtual bool forked() = 0;
 };
 
 // Opens a database in the process that runs its node. `opened` joins the cluster that the URI names, or adopts

@@ -2,6 +2,7 @@
 
 #include <mutex>
 
+#include "codec/base/fork.h"
 #include "vfs/file/rollback_journal.h"
 #include "vfs/os/files.h"
 #include "vfs/sqlite/default_vfs.h"
@@ -126,6 +127,7 @@ Status check_with_sqlite(const std::string& path) {
 
 // Threads that open the database at the same time wait for the first one, which does the work for all.
 Status settle_with_sqlite(const std::string& path) {
+  const base::NoFork no_fork;  // a child would inherit the mutex, and what SQLite knows of its locks
   static std::mutex& settling = *new std::mutex;
   std::lock_guard one_at_a_time(settling);
   const Result<bool> needed = needs_settlement(path);
