@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import unittest
 
 from processes import ScratchTest, wait_until
 
@@ -83,3 +84,14 @@ class RenewalTest(ScratchTest):
                                  "SELECT dqlite_checkpoint();")
             self.check_all(names, row)
         self.assertEqual(["precious"], self.stock("other.db", "SELECT x FROM other"))
+
+    @unittest.skipUnless(os.environ.get("DQLITE_LONG"), "the second hand-over may take half a minute")
+    def test_a_leader_whose_file_is_truncated_twice_hands_over_twice(self):
+        cluster, names = self.cluster, ["n1", "n2", "n3"]
+        for row in (ROWS + 1, ROWS + 2):
+            cluster.wait_answer("n1", f"SELECT dqlite_transfer('{cluster.address('n1')}');", [cluster.address("n1")])
+            cluster.run("n1", "SELECT dqlite_checkpoint();")
+            os.truncate(self.directory / "n1" / "app.db", 100 * 4096)
+            cluster.run("n1", "SELECT count(*) FROM dqlite_verify;")  # meets the damage
+            cluster.write(["n2", "n3"], f"REPLACE INTO t VALUES({row}, 'later');")
+            self.check_all(names, row)

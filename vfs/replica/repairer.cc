@@ -170,6 +170,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
     databases_.verifier().suspect();  // whatever damaged the file may have gone on while pages travelled
     return true;
   }
+  base::queue_log(path + " could not be got anew yet: " + resynced.sentence());
   const auto now = std::chrono::steady_clock::now();
   difference.leads_since =
       databases_.write_term() == 0 ? Deadline::max() : std::min(difference.leads_since, now);

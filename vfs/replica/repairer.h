@@ -35,7 +35,8 @@ class Repairer {
   // report may have been lost.
   static constexpr std::chrono::seconds kRetryInterval{1};
   // How long a leader whose copy differs waits for another member to take over. After that the node stops.
-  static constexpr std::chrono::seconds kLeadingPatience{15};
+  // Longer than the consensus waits between two attempts to hand over, which is 30 s at most.
+  static constexpr std::chrono::seconds kLeadingPatience{40};
 
   explicit Repairer(DatabaseSet& databases) : databases_(databases) {}
   ~Repairer() { stop(); }
