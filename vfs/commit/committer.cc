@@ -68,6 +68,11 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
     if (status) status = propose_changes(pending, term, deadline);
     if (!status) return status;
   }
+  if (pending->begins_batch) {
+    // The wake-up is kept for the wait below.
+    if (pending->decided.wait_until(Clock::now() + ProposalBatch::kLongestHold)) pending->decided.wake();
+    batch_.time_out(pending->marks[0].proposal, Clock::now());
+  }
   if (Status status = wait(*pending, deadline); !status) return status;
   for (size_t i = 0; i < pending->parts.size(); i++) {
     after.find(pending->parts[i].database)->second = pending->marks[i];
@@ -140,7 +145,9 @@ void Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
       std::lock_guard lock(mutex_);
       pending_[id] = pending;
     }
-    replicator_.propose(std::move(proposal));
+    const bool may_wait = pending->parts.size() == 1 && pending->closed_set == 0;
+    pending->begins_batch = batch_.propose(
+        std::move(proposal), may_wait ? pending->parts[0].database->turn().sleeping() : 0, Clock::now());
   } catch (...) {
     // Memory ran out before the consensus took the proposal.
     std::lock_guard lock(mutex_);
@@ -213,6 +220,15 @@ void Committer::drop(uint64_t id, const Status& reason) {
   finish(pending, fate(*pending, reason.code() == Code::kUnknown, reason));
   lock.unlock();
   if (pending->closed_set != 0) give_up(pending->closed_set);
+}
+
+// Allocates nothing.
+void Committer::drop_unsent(uint64_t id) {
+  std::lock_guard lock(mutex_);
+  const auto found = pending_.extract(id);
+  if (!found) return;
+  withdraw(*found.mapped(), id);
+  finish(found.mapped(), {Code::kNotCommitted, "no memory"});
 }
 
 Status Committer::fate(const Pending& pending, bool unknown, const Status& reason) {

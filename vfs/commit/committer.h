@@ -27,6 +27,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/wakeup.h"
 #include "vfs/commit/change_codec.h"
+#include "vfs/commit/proposal_batch.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/commit/transaction_limits.h"
 #include "vfs/database/database.h"
@@ -58,7 +59,9 @@ class Committer {
   // the tips afterwards.
   Committer(Replicator& replicator, const std::atomic<uint64_t>& write_term,
             const TransactionLimits& limits = {})
-      : replicator_(replicator), write_term_(write_term), limits_(limits) {}
+      : batch_(replicator, [this](uint64_t id) { drop_unsent(id); }),
+        write_term_(write_term),
+        limits_(limits) {}
 
   // Returns an id that is unique in this process, also if several nodes run in it.
   static uint64_t next_proposal_id();
@@ -113,6 +116,7 @@ class Committer {
     std::vector<CommitMark> marks;      // one for each part; `settle` fills in entry and sequence
     Counted counted;
     uint64_t name = 0;
+    bool begins_batch = false;
     bool is_of_set = false;  // a fragment or an abort: without effect, whatever becomes of it
     uint64_t aborted_set = 0;
     uint64_t closed_set = 0;
@@ -139,13 +143,14 @@ class Committer {
   Status propose_on_tips(const Handle& pending, ReplicatedProposal proposal);
   void propose(const Handle& pending, ReplicatedProposal proposal);  // its id is set
   static Status wait(Pending& pending, Deadline deadline);
+  void drop_unsent(uint64_t id);
   void give_up(uint64_t set);
   void propose_abort(uint64_t set);
   static void withdraw(const Pending& pending, uint64_t proposal);
   static Status fate(const Pending& pending, bool unknown, const Status& reason);
   void finish(const Handle& pending, Status status);  // call with mutex_ held
 
-  Replicator& replicator_;
+  ProposalBatch batch_;
   const std::atomic<uint64_t>& write_term_;
   const TransactionLimits limits_;
   std::atomic<uint64_t> size_bytes_{0};

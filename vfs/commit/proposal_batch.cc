@@ -1,0 +1,51 @@
+#include "vfs/commit/proposal_batch.h"
+
+#include <new>
+
+namespace dqlite::vfs {
+namespace {
+
+// A batch leaves while a third of the writers are still in line, and two at least: they keep the turn busy
+// until the others come back.
+constexpr size_t kShortestLine = 2;
+// Nothing is held for so long after a batch has stopped growing: the next writer may have waited for it.
+constexpr std::chrono::milliseconds kBatchPause{50};
+
+}  // namespace
+
+bool ProposalBatch::propose(ReplicatedProposal proposal, size_t in_line, Deadline now) {
+  std::unique_lock lock(mutex_, std::defer_lock);
+  if (in_line >= kShortestLine || is_holding_) {
+    lock.lock();
+    if (in_line >= kShortestLine && in_line > held_.size() / 2 && now >= paused_until_) {
+      held_.push_back(std::move(proposal));
+      added_at_ = now;
+      return !is_holding_.exchange(true);
+    }
+    flush();
+  }
+  replicator_.propose(std::move(proposal));
+  return false;
+}
+
+void ProposalBatch::time_out(uint64_t first_id, Deadline now) {
+  std::lock_guard lock(mutex_);
+  if (held_.empty() || held_.front().id != first_id) return;
+  if (now >= added_at_ + kLongestHold / 2) paused_until_ = now + kBatchPause;
+  flush();
+}
+
+void ProposalBatch::flush() {
+  for (ReplicatedProposal& proposal : held_) {
+    const uint64_t id = proposal.id;
+    try {
+      replicator_.propose(std::move(proposal));
+    } catch (const std::bad_alloc&) {
+      lost_(id);
+    }
+  }
+  held_.clear();
+  is_holding_ = false;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,44 @@
+// Holds proposals back for a moment while many writers stand in line, so that they share a message and a sync.
+//
+// The consensus batches what arrives during a sync. But to pass the write turn on may take as long as a sync,
+// and longer when each proposal wakes the threads of the consensus. A long line shows that the turn limits the
+// rate, and not the wait for the outcome. Any thread.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <mutex>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "vfs/commit/replicator.h"
+
+namespace dqlite::vfs {
+
+class ProposalBatch {
+ public:
+  static constexpr std::chrono::microseconds kLongestHold{3000};
+
+  // `lost` is told the id of a held proposal for which there was no memory.
+  ProposalBatch(Replicator& replicator, std::function<void(uint64_t)> lost)
+      : replicator_(replicator), lost_(std::move(lost)) {}
+
+  // Proposes after all that are held, or holds this one, too. `in_line`: writers that wait for the turn. True:
+  // it is the first that is held, and the caller must call `time_out` after kLongestHold. If it throws,
+  // this one was not proposed.
+  bool propose(ReplicatedProposal proposal, size_t in_line, Deadline now);
+  void time_out(uint64_t first_id, Deadline now);
+
+ private:
+  void flush();  // call with mutex_ held
+
+  Replicator& replicator_;
+  const std::function<void(uint64_t)> lost_;
+  std::atomic<bool> is_holding_{false};
+  std::mutex mutex_;  // guards what follows, and keeps the order
+  std::vector<ReplicatedProposal> held_;
+  Deadline added_at_;
+  Deadline paused_until_;
+};
+
+}  // namespace dqlite::vfs
