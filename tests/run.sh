@@ -242,6 +242,7 @@ step process full  "real processes: kill -9, fork, hand-over, the library"      
 step released full "what released nodes stored, say and offer to programs"      released_tests
 step clients full  "Go's driver, dqlite's shell and its benchmark as clients"     tests/clients/run --rounds $rounds
 step languages full "nodes in PHP, Go, Ruby, Perl, Node.js and Bun"            tests/languages/run
+step servers full  "gunicorn, PHP-FPM, Puma and Node.js under load and faults" tests/servers/run
 step packages full "the wheel, the npm package and the .deb, installed"        tests/packages/run
 step address full  "build with clang; unit tests, address and undefined sanitizers" address_tests
 step thread  full  "vfs and raft under the thread sanitizer"                   thread_tests

@@ -6,4 +6,4 @@ RUN apt-get update && apt-get install -y --no-install-recommends gunicorn && rm 
 COPY build/dqlite.so /usr/lib/
 COPY examples/web/app.py /app/
 WORKDIR /app
-CMD ["gunicorn", "--threads", "8", "--bind", "0.0.0.0:8000", "app"]
+CMD ["gunicorn", "--workers", "4", "--bind", "0.0.0.0:8000", "app"]

@@ -1,6 +1,6 @@
 """A web application that runs on every machine of a cluster, with nothing but Python's own modules.
 
-    DQLITE_URI='file:/var/lib/app/app.db?vfs=dqlite&listen=...&join=...' gunicorn --threads 8 app
+    DQLITE_URI='file:/var/lib/app/app.db?vfs=dqlite&listen=...&join=...' gunicorn --workers 4 app
 
 GET / shows the notes, and POST / adds its body as one. The balancer of haproxy.cfg asks for /leader and /up.
 GET /status shows this node's dqlite_status: keep it from the public.

@@ -48,7 +48,7 @@ class WebTest(ScratchTest):
         folder = self.directory / f"n{number}"
         folder.mkdir()
         join = ",".join(f"127.0.0.1:{port}" for port in self.nodes)
-        return self.launch(PYTHON, "-m", "gunicorn", "--threads", "8", "--timeout", "0",
+        return self.launch(PYTHON, "-m", "gunicorn", "--workers", "2", "--timeout", "0",
                            "--bind", f"127.0.0.1:{self.ports[number]}", "--chdir", WEB, "app",
                            DQLITE_LIBRARY=str(EXTENSION), PYTHONDONTWRITEBYTECODE="1",
                            DQLITE_URI=f"file:{folder}/app.db?vfs=dqlite&listen=127.0.0.1:{self.nodes[number]}&join={join}")

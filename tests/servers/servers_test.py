@@ -1,0 +1,169 @@
+"""Web servers with many workers on three machines, whose processes are killed, stopped and recycled under load."""
+
+import collections
+import concurrent.futures
+import contextlib
+import os
+import random
+import re
+import signal
+import sqlite3
+import time
+
+from cluster import REPOSITORY, free_port, wait_until
+from deployment import UNPACKED, Machine, Nginx, Server
+from history import BUSY, BUSY_SNAPSHOT, LEADERSHIP_LOST, NO_QUORUM, NOT_COMMITTED, Judge
+from processes import PYTHON, ScratchTest
+from traffic import SCHEMA, UNUSED_TABLES, Traffic, send
+
+IS_LONG = bool(os.environ.get("DQLITE_LONG"))
+PATIENCE_S = 150
+LOAD_AFTER_FAULT_S = 0.6
+STOPS_S = (0.3, 1.0, 3.0) if IS_LONG else (0.8,)
+FAULTS = [("recycle", "leader"), ("kill", "worker"), ("kill", "host"), ("stop", "worker"), ("recycle", "host"),
+          ("kill", "leader"), ("stop", "leader"), ("recycle", "master")]
+LONG_FAULTS = [("kill", "master"), ("stop", "host"), *FAULTS] * 6
+
+CANTOPEN, SNAPSHOT_LOST = 14, 10 | 44 << 8
+ERRORS = {None: "no answer", BUSY: "BUSY", BUSY_SNAPSHOT: "BUSY_SNAPSHOT", NO_QUORUM: "NO_QUORUM", CANTOPEN: "CANTOPEN",
+          NOT_COMMITTED: "NOT_COMMITTED", LEADERSHIP_LOST: "LEADERSHIP_LOST", SNAPSHOT_LOST: "SNAPSHOT_LOST"}
+CRASH = re.compile(r"SIG(SEGV|ABRT|BUS)|signal (6|7|11)\b|\[BUG\]|terminate called")
+
+GUNICORN = [PYTHON, "-m", "gunicorn", "-w", "4", "--timeout", "0", "--bind", "unix:socket", "app"]
+PUMA = ["/usr/bin/puma", "-w", "3", "-t", "2:2", "-e", "production", "-b", "unix://socket"]
+NODE = REPOSITORY / "build" / "javascript" / "node"
+
+Status = collections.namedtuple("Status", "machine worker state host voters")
+Fault = collections.namedtuple("Fault", "action target machine begin end")
+
+
+def status_of(machine):
+    def attempt():
+        answer = send(machine.port, "status")
+        has_host = answer.code == 0 and answer.values[2]
+        return has_host and Status(machine, answer.pid, answer.values[1], int(answer.values[2]), answer.values[3])
+    try:
+        return wait_until(attempt, f"the status of {machine.directory.name}", PATIENCE_S)
+    except TimeoutError as error:
+        raise AssertionError(f"{error}:\n{machine.log()[-3000:]}") from None
+
+
+def is_explained(request, faults):
+    """True if the failure of a request is one that the faults of its time may cause."""
+    if request.code is None:  # servers drop connections at a reload, too
+        return any(fault.machine == request.machine and fault.action != "stop" for fault in faults)
+    if request.name == "deferred" and request.code in (BUSY, BUSY_SNAPSHOT):  # as on a plain file
+        return True
+    return request.code in (NOT_COMMITTED, BUSY_SNAPSHOT) and any(fault.action != "recycle" for fault in faults)
+
+
+class ServersTest(ScratchTest):
+    LONGEST_S = 900
+
+    def deploy(self, server):
+        addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
+        self.machines = []
+        for number, address in enumerate(addresses, 1):
+            self.machines.append(Machine(self.directory / f"m{number}", server, address, addresses))
+            self.addCleanup(self.machines[-1].end)
+        self.nginx = Nginx(self.directory, self.machines)
+        self.addCleanup(self.nginx.end)
+        wait_until(lambda: all(status.voters == 3 for status in self.statuses()), "three voters", PATIENCE_S)
+        for machine in self.machines:
+            machine.shell(SCHEMA)
+
+    def statuses(self):
+        """Asks all machines at once: PHP starts its node with a request, which may wait for the other nodes."""
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            return list(pool.map(status_of, self.machines))
+
+    def choose(self, target):
+        """Returns a machine and a process: the host of the leader or of a follower, a worker that is a guest, or a master."""
+        def fits(status):
+            return {"leader": status.state == "leader", "host": status.state == "follower",
+                    "worker": status.worker != status.host, "master": True}[target]
+        status = random.choice(wait_until(lambda: list(filter(fits, self.statuses())), f"a {target}", PATIENCE_S))
+        return status.machine, {"worker": status.worker, "master": status.machine.master.pid}.get(target, status.host)
+
+    def inject(self, action, target, traffic):
+        """Causes a fault, and returns it when every machine has taken a write again."""
+        machine, pid = self.choose(target)
+        is_master = pid == machine.master.pid
+        begin = time.monotonic()
+        if action == "stop":
+            machine.signal(pid, signal.SIGSTOP)
+            time.sleep(random.choice(STOPS_S))
+            machine.signal(pid, signal.SIGCONT)
+        elif action == "recycle":
+            machine.signal(pid, machine.server.reload if is_master else machine.server.recycle)
+        elif is_master:  # a service manager ends the workers then, and starts the server again
+            machine.end()
+            machine.start()
+        else:
+            machine.signal(pid, signal.SIGKILL)
+        since = time.monotonic() + LOAD_AFTER_FAULT_S
+        wait_until(lambda: all(traffic.written[each.directory.name] > since for each in self.machines),
+                   f"a write on every machine after: {action} {target}", PATIENCE_S)
+        return Fault(action, target, machine.directory.name, begin, time.monotonic())
+
+    def have_equal_copies(self):
+        self.statuses()
+        dumps = set()
+        for machine in self.machines:
+            machine.shell(f".backup '{self.directory}/copy.db'")
+            dumps.add(tuple(self.stock("copy.db", ".dump")))
+        return len(dumps) == 1
+
+    def replay(self, traffic):
+        wait_until(self.have_equal_copies, "equal copies", PATIENCE_S)
+        with contextlib.closing(sqlite3.connect(self.directory / "copy.db")) as database:
+            self.assertEqual([("ok",)], database.execute("PRAGMA integrity_check").fetchall())
+            database.executescript(UNUSED_TABLES)
+            self.assertEqual([], Judge(traffic.histories(database), database, {}).problems[:10])
+
+    def check_failures(self, requests, faults):
+        causes = collections.defaultdict(list)
+        wrong = []
+        for request in (each for each in requests if each.code != 0):
+            near = [fault for fault in faults if fault.begin <= request.end and request.begin <= fault.end]
+            causes[str(ERRORS.get(request.code, request.code)), f"{near[-1].action} {near[-1].target}" if near else "no fault"].append(request)
+            if request.code not in ERRORS or (IS_LONG and not is_explained(request, near)):
+                wrong.append(request)
+        print(f"\n  {len(requests)} requests, {len(faults)} faults; the slowest took {max(each.end - each.begin for each in requests):.1f} s")
+        for (error, fault), failed in sorted(causes.items()):
+            print(f"  {len(failed):4} {error} ({fault}), as in {failed[0].name} {failed[0].sql[:6]}: {(failed[0].sentence or '')[:100]}")
+        self.assertFalse(wrong[:10])
+
+    def check(self, server):
+        self.deploy(server)
+        with contextlib.ExitStack() as running:
+            traffic = Traffic(self.nginx.port)
+            running.callback(traffic.end)
+            faults = [self.inject(action, target, traffic) for action, target in (LONG_FAULTS if IS_LONG else FAULTS)]
+        self.replay(traffic)
+        for machine in self.machines:
+            self.assertNotRegex(machine.log(), CRASH)
+        self.check_failures(traffic.requests, faults)
+
+    def test_gunicorn_with_four_workers(self):
+        self.check(Server(GUNICORN))
+
+    def test_gunicorn_with_preload(self):
+        self.check(Server([*GUNICORN, "--preload"]))
+
+    def test_gunicorn_with_max_requests(self):
+        self.check(Server([*GUNICORN, "--max-requests", "50"]))
+
+    def test_php_fpm(self):
+        program, = UNPACKED.glob("php-fpm*")
+        command = [program, "--nodaemonize", "--allow-to-run-as-root", "--prefix", "{}", "--fpm-config", "{}/php-fpm.conf",
+                   "-n", "-d", "extension=pdo", "-d", "extension=pdo_sqlite"]
+        self.check(Server(command, reload=signal.SIGUSR2, recycle=signal.SIGQUIT, is_fastcgi=True))
+
+    def test_puma_in_cluster_mode(self):
+        self.check(Server(PUMA, reload=signal.SIGUSR1))
+
+    def test_node_cluster(self):
+        if not (NODE / "complete").exists():
+            self.skipTest("install_javascript has not installed Node.js")
+        self.check(Server([NODE / "bin" / "node", "--disable-warning=ExperimentalWarning", "app.mjs"]))
