@@ -176,6 +176,11 @@ uint64_t InvariantChecker::new_attempt(uint64_t name) {
 }
 
 void InvariantChecker::acked(uint64_t write, Index index) {
+  const auto earlier = before_loss_.find(write);
+  if (earlier != before_loss_.end() && earlier->second == index && !committed_writes_.contains(write)) {
+    lost_.emplace(write, index);
+    return;
+  }
   acked_.try_emplace(write, index);
   highest_acked_ = std::max(highest_acked_, index);
   const auto found = committed_writes_.find(write);
@@ -197,6 +202,7 @@ void InvariantChecker::dropped(uint64_t write) {
 void InvariantChecker::lose(Index kept, EntryId newest, Term term) {
   std::erase_if(committed_, [&](const auto& item) { return item.first > kept; });
   const Index left = highest_commit();
+  before_loss_ = committed_writes_;
   std::erase_if(committed_writes_, [&](const auto& item) { return item.second > left; });
   std::erase_if(states_, [&](const auto& item) { return item.first > left; });
   std::erase_if(leaders_, [&](const auto& item) { return item.first > term; });

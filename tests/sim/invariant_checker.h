@@ -102,7 +102,8 @@ class InvariantChecker {
   std::map<std::pair<NodeId, Term>, NodeId> votes_;
   std::map<NodeId, Term> promised_terms_;
   std::map<uint64_t, Index> acked_;
-  std::map<uint64_t, Index> lost_;  // acknowledged, but no longer on any disk
+  std::map<uint64_t, Index> lost_;         // acknowledged, but no longer on any disk
+  std::map<uint64_t, Index> before_loss_;  // committed writes, whose answers may still be under way
   std::unordered_map<uint64_t, bool> dropped_;
   std::map<uint64_t, uint64_t> names_;  // by attempt
   uint64_t next_write_ = 1;

@@ -147,7 +147,10 @@ void Simulation::harm_disk(Fault fault, SimHost& host, Random& random) {
 
 void Simulation::set_back(SimHost& host, Random& random) {
   if (!host.may_be_set_back() || random.below(4) == 0) {
-    if (host.is_running() && !host.is_damaged()) host.take_snapshot();
+    // A founder that goes back to when it was alone knows of nobody who could tell it.
+    const bool is_alone = host.is_running() && host.process()->member() != nullptr &&
+                          host.process()->core().committed_configuration().members.size() < 2;
+    if (host.is_running() && !host.is_damaged() && !is_alone) host.take_snapshot();
     return;
   }
   if (may_be_damaged() && others_know_all(host)) host.set_back();
