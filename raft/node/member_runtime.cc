@@ -415,7 +415,11 @@ void MemberRuntime::look_for_removal() {
   // A member without a vote does not look for the next leader, which may look for it at an old address [C3].
   silent_ticks_ = core_.role() == Role::kLeader ? 0 : silent_ticks_ + 1;
   const auto is_due = [&](int ticks) { return ticks > 0 && ticks % services_.options.election_ticks == 0; };
-  const bool greets = is_due(leaderless_ticks_) || is_due(silent_ticks_);
+  // A silent leader may have been set back together with others. Their greetings are refused here, so they
+  // learn it only from this member's, which must come before they have waited an election time-out [A13].
+  const int timeout = services_.options.election_ticks;
+  const bool warns = silent_ticks_ > timeout / 3 && silent_ticks_ < timeout;
+  const bool greets = warns || is_due(leaderless_ticks_) || is_due(silent_ticks_);
   for (const Member& member : core_.configuration().members) {
     if (services_.network.link_failure(member.id).code() == Code::kNotFound) return become_removed();
     if (greets) services_.network.wake(member.id);

@@ -63,3 +63,22 @@ TEST(SimReplace, a_follower_catches_up_at_once) {
     CHECK_EQUAL(term, follower.process()->shared().leader_term.load());
   }
 }
+
+TEST(SimReplace, A13_a_leader_that_was_set_back_with_a_majority_is_told_before_it_campaigns) {
+  cluster.form(3);
+  const std::vector<SimHost*> majority{cluster.leader(), &cluster.follower()};
+  for (SimHost* host : majority) host->take_snapshot();
+  CHECK(cluster.write(10));
+  CHECK(cluster.settle());
+  // The third member refuses their next starts, since it has seen others with the same numbers.
+  for (SimHost* host : majority) replace(*host, false);
+  cluster.run_for(2 * kSecond);
+  CHECK(cluster.write(1));
+  CHECK(cluster.settle());
+  for (SimHost* host : majority) host->set_back();
+  for (SimHost* host : majority) host->start();
+  cluster.run_for(400 * kMillisecond);
+  for (SimHost* host : majority) CHECK(host->process()->core().is_mute());
+  CHECK(cluster.settle());
+  check_acked_writes();
+}
