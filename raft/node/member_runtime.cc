@@ -444,6 +444,7 @@ void MemberRuntime::give_way() {
   unled_ticks_ = gives_way && !hears_leader() ? unled_ticks_ + 1 : 0;
   const bool nobody_leads = unled_ticks_ > kDoubtfulPatience * services_.options.election_ticks;
   core_.set_may_campaign(!removed_ && (!gives_way || nobody_leads));
+  if (!gives_way) hands_over_at_ = 0;
   if (!gives_way || core_.role() != Role::kLeader || ticks_ < hands_over_at_) return;
   hands_over_at_ = ticks_ + kDoubtfulRetry * services_.options.election_ticks;
   membership_handler_.hand_over();
