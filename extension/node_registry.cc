@@ -8,6 +8,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/reserved_descriptors.h"
 #include "extension/fork_handlers.h"
+#include "extension/gateway/guest_session.h"
 #include "extension/process_life.h"
 #include "extension/sharing/backoff.h"
 #include "raft/log/directory_lock.h"
@@ -196,6 +197,7 @@ Attachment* NodeRegistry::attachment_of(const vfs::NodeAccess& access) {
 
 void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
   const Deadline begin = Clock::now();
+  const std::lock_guard lock(stopping_);
   if (Attachment* attachment = attachment_of(access)) attachment->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
   if (RunningNode* node = node_of(access)) node->stop(deadline);
@@ -203,7 +205,12 @@ void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
 
 void NodeRegistry::stop_all(Deadline deadline) {
   for (RunningNode* node = first(); node != nullptr; node = node->next) node->gateway().freeze();
+  GuestSession::freeze_all();
   const Deadline begin = Clock::now();
+  // The wait is bounded, since a signal handler may call exit() within `stop`.
+  std::unique_lock lock(stopping_, std::defer_lock);
+  for (Backoff backoff; !lock.try_lock() && backoff.pause(deadline + kLastTakeOver);) {
+  }
   for (Attachment* each = attachments_; each != nullptr; each = each->next)
     each->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;

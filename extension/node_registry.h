@@ -48,6 +48,7 @@ class NodeRegistry : public vfs::NodeProvider {
 
   std::atomic<RunningNode*> first_{nullptr};
   std::atomic<Attachment*> attachments_{nullptr};
+  std::mutex stopping_;            // held over `stop`, so that the process does not exit within it
   std::mutex mutex_;               // guards opening_
   std::set<std::string> opening_;  // directories whose node is being started or attached to
   std::condition_variable opened_;

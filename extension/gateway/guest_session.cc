@@ -8,6 +8,7 @@
 #include <exception>
 #include <new>
 
+#include "codec/base/fork.h"
 #include "codec/base/thread.h"
 #include "extension/gateway/client_database.h"
 #include "extension/gateway/gateway.h"
@@ -15,10 +16,12 @@
 namespace dqlite::extension {
 namespace {
 
+constinit base::ProcessLocal<Service> own_service;
+
 void serve_own_process(int descriptor, const std::string& directory, int timeout_ms) {
   constexpr int kNoLimit = -1;  // the client is the application, which may read as slowly as it likes
   try {
-    Service service;
+    Service& service = own_service.get();
     base::Descriptors descriptors;
     ClientSocket socket(descriptor, {}, descriptors, service, kNoLimit);
     uint64_t protocol = 0;
@@ -39,7 +42,12 @@ void serve_own_process(int descriptor, const std::string& directory, int timeout
 
 GuestSession::~GuestSession() {
   if (process_ != ::getpid()) new (&thread_) std::thread;  // a forked child has no such thread
-  if (thread_.joinable()) thread_.join();
+  if (!thread_.joinable()) return;
+  own_service.get().is_over() ? thread_.detach() : thread_.join();  // a frozen one never ends
+}
+
+void GuestSession::freeze_all() {
+  own_service.get().end(Service::Phase::kProcessEnds);
 }
 
 Result<int> GuestSession::start(const std::string& directory, int timeout_ms) {

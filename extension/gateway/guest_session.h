@@ -25,6 +25,9 @@ class GuestSession {
   // Returns the client's end, which is non-blocking and which the caller must close. Called once.
   Result<int> start(const std::string& directory, int timeout_ms);
 
+  // Does for all sessions what Gateway::freeze does.
+  static void freeze_all();
+
  private:
   std::thread thread_;
   pid_t process_ = 0;  // that has the thread

@@ -42,6 +42,7 @@ Result<RemoteNode> RemoteNode::over(int descriptor, const std::string& name, Clo
 
 RemoteNode::RemoteNode(RemoteNode&& other) noexcept
     : descriptor_(std::exchange(other.descriptor_, -1)),
+      process_(other.process_),
       name_(std::move(other.name_)),
       patience_(other.patience_),
       pause_(std::move(other.pause_)) {}
@@ -49,7 +50,7 @@ RemoteNode::RemoteNode(RemoteNode&& other) noexcept
 // A child that was forked meanwhile also has the socket, so closing it would not end the connection.
 RemoteNode::~RemoteNode() {
   if (descriptor_ < 0) return;
-  ::shutdown(descriptor_, SHUT_RDWR);
+  ::shutdown(own_descriptor(), SHUT_RDWR);
   ::close(descriptor_);
 }
 
@@ -67,7 +68,7 @@ Status RemoteNode::wait_for(short events) {
 
 Status RemoteNode::send(ByteView bytes) {
   while (!bytes.empty()) {
-    const ssize_t sent = ::send(descriptor_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+    const ssize_t sent = ::send(own_descriptor(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
     if (sent >= 0) {
       bytes = bytes.subspan(static_cast<size_t>(sent));
     } else if (errno != EAGAIN) {
@@ -84,7 +85,7 @@ Status RemoteNode::read(Bytes& out, uint64_t size) {
   while (out.size() < size) {
     const size_t before = out.size();
     out.resize(before + std::min<uint64_t>(size - before, kAnswerPart));
-    const ssize_t got = ::recv(descriptor_, out.data() + before, out.size() - before, 0);
+    const ssize_t got = ::recv(own_descriptor(), out.data() + before, out.size() - before, 0);
     out.resize(before + static_cast<size_t>(std::max<ssize_t>(got, 0)));
     if (got > 0) continue;
     if (got == 0) return {Code::kUnknown, name_ + " closed the connection before it had answered"};

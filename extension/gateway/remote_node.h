@@ -4,6 +4,8 @@
 // in which the node itself refuses a request.
 #pragma once
 
+#include <unistd.h>
+
 #include <string>
 
 #include "codec/base/clock.h"
@@ -47,8 +49,11 @@ class RemoteNode {
   Result<uint64_t> receive_head(codec::ResponseType expected);
   Status read(Bytes& out, uint64_t size);
   Status wait_for(short events);
+  // Negative in a forked child: the connection is its parent's [G18].
+  [[nodiscard]] int own_descriptor() const { return process_ == ::getpid() ? descriptor_ : -1; }
 
   int descriptor_ = -1;
+  pid_t process_ = ::getpid();
   std::string name_;
   Clock::duration patience_;
   Pause pause_;

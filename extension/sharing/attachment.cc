@@ -227,6 +227,9 @@ void Attachment::leave(Deadline deadline) {
   Backoff backoff;
   while (own_node_ == nullptr && fault().empty() && is_left_to_this_process() && backoff.pause(deadline)) {
   }
+  // A node without others catches up as fast as its disk allows. Only then has it all rows for the file.
+  if (RunningNode* node = own_node_; node != nullptr && node->node().status().members.size() == 1)
+    (void)node->node().wait_caught_up(deadline);
   is_stopped_ = true;
   while (is_starting_ && backoff.pause(deadline)) {
   }

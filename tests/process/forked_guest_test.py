@@ -38,6 +38,14 @@ class ChildOfHostTest(ScratchTest):
         """Returns the lines that a program and its children print."""
         return self.program(PARENT + text, self.uri, timeout=250, code=code).splitlines()
 
+    def test_G18_a_child_that_closes_a_cursor_of_dqlite_query_leaves_it_to_the_parent(self):
+        self.assertEqual(["2000"], self.parent("""
+many = "WITH n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 2000) SELECT zeroblob(10000) FROM n"
+cursor = connect(":memory:").execute("SELECT * FROM dqlite_query(?, ?)", (value("SELECT dqlite_leader()") + "/app.db", many))
+join(fork(cursor.close))
+print(len(cursor.fetchall()))
+"""))
+
     def test_a_child_and_its_child_use_inherited_connections_and_their_own(self):
         self.assertEqual(["guest", "1,2,3,4,5,6"], self.parent("""
 add(1)

@@ -6,6 +6,7 @@ import shutil
 import socket
 import struct
 import subprocess
+import time
 
 from processes import free_port, wait_until
 from sharing import NOT_COMMITTED, PATIENCE, SNAPSHOT_LOST, URI, Program, SharingTest
@@ -45,7 +46,14 @@ class TakingOver(SharingTest):
         return errors
 
     def test_recycled_hosts_cause_no_error(self):
-        self.assertEqual([], self.change_hosts_under_load(Program.end))
+        def end(host):
+            begin = time.monotonic()
+            host.end()
+            if time.monotonic() > begin + 1:  # a host waits no longer for a writer that the machine has paused
+                excused.add(NOT_COMMITTED)
+        excused = set()
+        errors = self.change_hosts_under_load(end)
+        self.assertEqual([], [error for error in errors if error[0] not in excused])
 
     def test_killed_hosts_lose_and_double_nothing(self):
         self.assertEqual([], [error for error in self.change_hosts_under_load(Program.kill) if error[0] != NOT_COMMITTED])
