@@ -15,6 +15,11 @@ bool equal_words(ByteView a, ByteView b, size_t at) {
 }
 
 size_t next_difference(ByteView page, ByteView previous, size_t at) {
+  // Most of a page is as it was, and libc compares a block in a few instructions.
+  constexpr size_t kBlock = 256;
+  while (at + kBlock <= page.size() && equal_words(page, previous, at) &&
+         std::memcmp(page.data() + at, previous.data() + at, kBlock) == 0)
+    at += kBlock;
   while (at + sizeof(uint64_t) <= page.size() && equal_words(page, previous, at)) at += sizeof(uint64_t);
   while (at < page.size() && page[at] == previous[at]) at++;
   return at;
