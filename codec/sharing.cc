@@ -38,8 +38,12 @@ Status unexpected(const Frame& frame) {
   }
   Reader reader(frame.body);
   const uint32_t code = reader.u32();
+  return status_of(code, reader.text());
+}
+
+Status status_of(uint32_t code, std::string sentence) {
   const bool is_known = code != 0 && code <= static_cast<uint32_t>(Code::kPoisoned);
-  return {is_known ? static_cast<Code>(code) : Code::kUnsupported, reader.text()};
+  return {is_known ? static_cast<Code>(code) : Code::kUnsupported, std::move(sentence)};
 }
 
 }  // namespace dqlite::codec::sharing

@@ -6,6 +6,8 @@
 //
 //   u32 length of the body | u32 checksum32 of the body, seeded with the kind | u8 kind | body
 //
+// Take{"a", 2, 1} is  0d 00 00 00 | checksum | 04 | 01 00 00 00 61  02 00 00 00  01 00 00 00.
+//
 // A body has the fields in the order of `fields`: integers little-endian, texts, bytes and lists after a u32
 // count. A later version may append fields to a message: a decoder ignores those that it does not know, and
 // leaves missing ones zero. Times are durations, since clocks differ even between containers [G41]. Pure
@@ -273,26 +275,40 @@ void seal_frame(Bytes& out, size_t begin, Kind kind);
 Result<size_t> frame_size(ByteView input);
 // `input` has exactly that size. kCorrupt: the checksum is wrong.
 Result<Frame> open_frame(ByteView input);
+// Returns the failure that another process has sent; kUnsupported if this version does not know its code.
+Status status_of(uint32_t code, std::string sentence);
 // Returns the failure that `frame` carries, or that it is not the expected message.
 Status unexpected(const Frame& frame);
+
+// Returns `out` with the fields of `message` behind it.
+template <typename Message>
+Bytes encode_fields(const Message& message, Bytes out = {}) {
+  FieldWriter writer(out);
+  Message::fields(message, writer);
+  return out;
+}
+
+template <typename Message>
+Result<Message> decode_fields(ByteView body) {
+  Message message;
+  FieldReader reader(body);
+  Message::fields(message, reader);
+  if (reader.failed()) return Status(Code::kCorrupt, "a message of another process ends within a field");
+  return message;
+}
 
 template <typename Message>
 void append_frame(Bytes& out, const Message& message) {
   const size_t begin = out.size();
   out.resize(begin + kFrameHeadBytes);
-  FieldWriter writer(out);
-  Message::fields(message, writer);
+  out = encode_fields(message, std::move(out));
   seal_frame(out, begin, Message::kKind);
 }
 
 template <typename Message>
 Result<Message> decode(const Frame& frame) {
   if (frame.kind != Message::kKind) return unexpected(frame);
-  Message message;
-  FieldReader reader(frame.body);
-  Message::fields(message, reader);
-  if (reader.failed()) return Status(Code::kCorrupt, "a message of another process ends within a field");
-  return message;
+  return decode_fields<Message>(frame.body);
 }
 
 }  // namespace dqlite::codec::sharing

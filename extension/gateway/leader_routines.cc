@@ -32,9 +32,7 @@ Result<SqlRows> find_route(RunningNode& node, const RoutineCall&) {
       return SqlRows{SqlRow{kRouteLeader, status.leader_address}};
     case raft::Standing::kLeaderless:
       if (is_spare(status)) return SqlRows{route_through_members(status)};
-      return Status(
-          Code::kNoQuorum,
-          "no leader is known now: a majority of the cluster's voters must be running and reachable");
+      return Status(Code::kNoQuorum, vfs::kNoLeader);
     case raft::Standing::kNew:
       return SqlRows{SqlRow{kRouteNew}};
     case raft::Standing::kJoining:

@@ -80,24 +80,8 @@ SqlRow from_sent(const SentRow& sent) {
   return row;
 }
 
-template <typename Message>
-Bytes pack_call(const Message& message, Bytes bytes = {}) {
-  codec::sharing::FieldWriter writer(bytes);
-  Message::fields(message, writer);
-  return bytes;
-}
-
-template <typename Message>
-Result<Message> unpack_call(ByteView bytes) {
-  Message message;
-  codec::sharing::FieldReader reader(bytes);
-  Message::fields(message, reader);
-  if (reader.failed()) return Status(Code::kInvalid, "a call between two processes ends within a field");
-  return message;
-}
-
 Bytes request_for(const Routine& routine, const RoutineCall& call) {
-  return pack_call(
+  return codec::sharing::encode_fields(
       RoutineRequest{routine.name, static_cast<uint32_t>(call.timeout_ms), to_sent(call.arguments)},
       {kRoutineRequest});
 }
@@ -145,7 +129,7 @@ Result<RoutineAnswer> ask_one_host(vfs::GuestNode& guest, const Routine& routine
   }
   HostWait wait(guest, call);
   const Result<Bytes> answer = guest.call(request, Deadline::max(), [&] { return wait.goes_on(); });
-  if (answer) return unpack_call<RoutineAnswer>(*answer);
+  if (answer) return codec::sharing::decode_fields<RoutineAnswer>(*answer);
   if (!wait.is_wanted()) return interrupted();
   const bool has_ended = answer.status().code() == Code::kUnknown;
   if (routine.effect == Routine::Effect::kOnce && (has_ended || wait.is_silent())) {
@@ -171,7 +155,7 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const Routine& routine, const R
     answer = ask_one_host(guest, routine, call);
   }
   if (!answer) return answer.status();
-  if (answer->code != 0) return Status(static_cast<Code>(answer->code), answer->sentence);
+  if (answer->code != 0) return codec::sharing::status_of(answer->code, answer->sentence);
   SqlRows rows;
   rows.reserve(answer->rows.size());
   for (const SentRow& row : answer->rows) rows.push_back(from_sent(row));
@@ -179,7 +163,7 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const Routine& routine, const R
 }
 
 Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<bool()>& is_gone) {
-  const Result<RoutineRequest> request = unpack_call<RoutineRequest>(rest);
+  const Result<RoutineRequest> request = codec::sharing::decode_fields<RoutineRequest>(rest);
   if (!request) return request.status();
   const Routine* routine = find_routine(request->name);
   if (routine == nullptr) {
@@ -189,17 +173,17 @@ Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<
   }
   // A host that was stopped finds requests that their senders have given up long ago.
   const auto is_over = [&] { return node.lender().is_leaving() || is_gone(); };
-  if (is_over()) return pack_call(RoutineAnswer{.is_leaving = 1});
+  if (is_over()) return codec::sharing::encode_fields(RoutineAnswer{.is_leaving = 1});
   const Result<SqlRows> rows =
       routine->run(node, {from_sent(request->arguments), static_cast<int>(request->timeout_ms), is_over});
   if (routine->effect == Routine::Effect::kRepeatable && is_over())
-    return pack_call(RoutineAnswer{.is_leaving = 1});
+    return codec::sharing::encode_fields(RoutineAnswer{.is_leaving = 1});
   RoutineAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),
                        .sentence = rows.status().sentence()};
   if (rows) {
     for (const SqlRow& row : *rows) answer.rows.push_back(to_sent(row));
   }
-  return pack_call(answer);
+  return codec::sharing::encode_fields(answer);
 }
 
 }  // namespace dqlite::extension

@@ -41,24 +41,17 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.listen) call.listen.push_back(*parameters.listen);
   if (parameters.join) call.join.push_back(*parameters.join);
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
-  Bytes bytes{kOpenCall};
-  codec::sharing::FieldWriter writer(bytes);
-  OpenCall::fields(call, writer);
+  const Bytes bytes = codec::sharing::encode_fields(call, {kOpenCall});
   const Result<Bytes> answer = guest.call(bytes, deadline, goes_on);
   if (!answer) return answer.status();
-  HostSettings settings;
-  codec::sharing::FieldReader reader(*answer);
-  HostSettings::fields(settings, reader);
-  if (reader.failed()) return Status(Code::kCorrupt, "the answer to an open ends within a field");
-  return settings;
+  return codec::sharing::decode_fields<HostSettings>(*answer);
 }
 
 Result<Bytes> answer_open(RunningNode& node, ByteView rest) {
-  OpenCall call;
-  codec::sharing::FieldReader reader(rest);
-  OpenCall::fields(call, reader);
-  if (reader.failed() || !codec::is_database_name(call.name))
+  const Result<OpenCall> decoded = codec::sharing::decode_fields<OpenCall>(rest);
+  if (!decoded || !codec::is_database_name(decoded->name))
     return Status(Code::kInvalid, "the request to open a database is malformed");
+  const OpenCall& call = *decoded;
   vfs::OpenRequest request;
   request.path = {node.directory(), call.name};
   request.parameters.doubt = call.doubt;
@@ -72,10 +65,7 @@ Result<Bytes> answer_open(RunningNode& node, ByteView rest) {
   const GatewayLimits& limits = node.gateway().limits();
   const HostSettings settings{static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
                               static_cast<uint32_t>(limits.idle_ms)};
-  Bytes answer;
-  codec::sharing::FieldWriter writer(answer);
-  HostSettings::fields(settings, writer);
-  return answer;
+  return codec::sharing::encode_fields(settings);
 }
 
 }  // namespace dqlite::extension

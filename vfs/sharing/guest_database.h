@@ -33,7 +33,7 @@ class GuestDatabase final : public WriteAccess {
   Status refusal();
   // See DatabaseSet::waited_in_vain.
   bool waited_in_vain(int timeout_ms);
-  // Does the same ahead of the connections, and frees old lives. False: there is more to do later.
+  // Maps a new life ahead of the connections, and frees old ones. False: there is more to do later.
   bool follow(const std::shared_ptr<ReadLink>& link);
 
   void teach(WritePredictor& other);

@@ -79,17 +79,11 @@ void Lender::join_ended() {
 void Lender::count_guest(int change) {
   std::lock_guard lock(mutex_);
   guests_ += change;
-  changed_.notify_all();
 }
 
 size_t Lender::guest_count() {
   std::lock_guard lock(mutex_);
   return static_cast<size_t>(guests_);
-}
-
-bool Lender::wait_no_guests(Deadline deadline) {
-  std::unique_lock lock(mutex_);
-  return changed_.wait_until(lock, deadline, [this] { return guests_ == 0; });
 }
 
 void Lender::leave(Deadline deadline) {

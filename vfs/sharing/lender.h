@@ -67,8 +67,6 @@ class Lender {
   void admit(int descriptor, Bytes first_bytes, Origin origin) noexcept;
   // Number of other processes that read a database here.
   [[nodiscard]] size_t guest_count();
-  // Waits until there is none. False: there are some at `deadline`.
-  bool wait_no_guests(Deadline deadline);
 
   // Lends no more turns, and waits until those that are lent and their COMMITs have ended. Whoever asks from
   // now on waits for the next host or leader.

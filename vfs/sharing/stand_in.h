@@ -50,8 +50,6 @@ class StandIn {
   bool serve(const sharing::Take& request);
   bool serve(const sharing::InUse& request);
   bool serve(const sharing::Pass& request);
-  bool serve(const sharing::Pages& request);
-  bool serve(const sharing::Commit& request);
   sharing::Turn deposit(std::unique_ptr<LentTurn> lent);
   std::unique_ptr<LentTurn> wait_for_notice(std::unique_ptr<LentTurn> lent);
   Status stand_in_line(LentTurn& lent, const sharing::Take& request);
@@ -59,6 +57,11 @@ class StandIn {
   Result<Permit> permit_for(LentTurn& lent, Deadline deadline, int timeout_ms);
   bool keep_in_touch(const std::string& reason);
   void end_loan();
+  static Status turn_is_void() { return {Code::kBusy, "the leader has changed"}; }
+
+  // stand_in_commit.cc
+  bool serve(const sharing::Pages& request);
+  bool serve(const sharing::Commit& request);
   Result<sharing::Outcome> commit(const sharing::Commit& request, const Turns& turns);
   Status commit_as_leader(std::span<CommitPart> parts, const CommitTerms& terms);
   Result<uint64_t> find_earlier(std::span<CommitPart> parts, const CommitTerms& terms);

@@ -43,8 +43,8 @@ bool Connection::shows(const DatabaseView& view) const {
          shown_.cached_uncommitted <= view.committed;
 }
 
-// Writes `view`, which `reader_` holds, into the wal-index. False: the whole copy was replaced meanwhile, so
-// the frames of `view` are gone, and there is a newer state.
+// Writes `view`, which `state_` holds, into the wal-index. False: its frames are gone, since the whole copy
+// was replaced meanwhile, or the host has ended or is silent.
 bool Connection::show(const DatabaseView& view) {
   bool renumber = shown_.must_rebuild || view.epoch != shown_.view.epoch || view.backfill > shown_.indexed ||
                   is_renumbering_due(view);
@@ -299,7 +299,6 @@ int Connection::move_snapshot() {
       grant(view);
       return SQLITE_OK;
     }
-    // False: the whole copy was replaced, and there is a newer state.
     shown_.has_moved = show(view);
     if (shown_.has_moved) return SQLITE_OK;
     if (Status served = state_->availability(); !served) return fail(kSnapshotLost, served.sentence());

@@ -84,7 +84,7 @@ TEST(GuestRead, G4_what_is_kept_for_a_guest_is_named_and_goes_with_its_link) {
   STRCMP_CONTAINS("a read transaction of the guest", database.long_wait(far_deadline()).c_str());
   LONGS_EQUAL(1, host.lender().guest_count());
   guest.route.cut();
-  CHECK_TRUE(host.lender().wait_no_guests(far_deadline()));
+  eventually([&] { return host.lender().guest_count() == 0; });
   LONGS_EQUAL(0, database.versions().kept_bytes() + database.wal_bytes());
   LONGS_EQUAL(kSnapshotLost, sql.attempt(kSumOfAll));
 }
@@ -269,5 +269,5 @@ TEST(GuestRead, a_stopped_guest_reads_on_and_does_not_write) {
   LONGS_EQUAL(kNodeFailed, sql.attempt(kRaise));
   LONGS_EQUAL(1, sql.number(kCounter));
   own.run(kRaise);
-  CHECK_TRUE(host.lender().wait_no_guests(far_deadline()));
+  eventually([&] { return host.lender().guest_count() == 0; });
 }

@@ -321,7 +321,7 @@ TEST(HostChange, connections_of_a_guest_that_becomes_the_host_move_between_trans
   reader.run("COMMIT");
   LONGS_EQUAL(60, reader.number(kSumOfAll));
   LONGS_EQUAL(60, Session(guest).number(kSumOfAll));
-  CHECK_TRUE(host.lender().wait_no_guests(far_deadline()));
+  eventually([&] { return host.lender().guest_count() == 0; });
 }
 
 TEST(HostChange, a_call_is_not_sent_again_if_its_host_ends) {
