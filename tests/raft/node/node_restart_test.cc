@@ -52,6 +52,10 @@ TEST_GROUP(NodeRestart) {
       node->checkpoint();
       CHECK(eventually([node] { return node->node->status().log_start >= kSnapshotCommands; }));
     }
+    // The entries may still wait in a link to `c` for its next attempt to connect.
+    for (TestNode* node : {&a, &b}) node->kill();
+    for (TestNode* node : {&a, &b}) node->start();
+    leader_of({&a, &b});
   }
 };
 
@@ -117,21 +121,11 @@ TEST(NodeRestart, a_follower_that_was_away_catches_up_from_the_log) {
 }
 
 TEST(NodeRestart, S1_a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_there) {
-  a.options.log_tail_bytes = b.options.log_tail_bytes = 0;
-  found_two();
-  c.start();
-  c.join(a);
-  CHECK(eventually([this] { return a.voters() == 3; }));
-  c.kill();
-  const std::string large(3000, 'x');  // makes a snapshot of several pieces
-  for (int i = 0; i < 300; i++) a.propose(large + std::to_string(i));
-  CHECK(a.machine->wait_commands(300));
-  a.checkpoint();
-  CHECK(eventually([this] { return a.node->status().log_start >= 300; }));
+  leave_behind_with_large_snapshot();
   c.start();
   CHECK(c.machine->wait_event("installed"));
-  a.write("next");
-  CHECK(c.machine->wait_commands(301));
+  write_somewhere({&a, &b, &c}, "next");
+  CHECK(a.machine->wait_commands(301) && c.machine->wait_commands(301));
   CHECK(c.machine->commands() == a.machine->commands());
   // The snapshot is durable: log and state match at the next start.
   c.kill();
