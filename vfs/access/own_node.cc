@@ -35,7 +35,8 @@ Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms) {
     return Status(Code::kTimeout, "");
   if (Status obstacle = borrower_->links().dialer().obstacle(); !obstacle) return obstacle;
   const auto behind = [this] {
-    return Status(Code::kTimeout, "this node can write when it has caught up with the leader in " + name());
+    return Status(Code::kTimeout, "this node can write when it has caught up with the leader in " + name() +
+                                      "; if that lasts, see warning in dqlite_status");
   };
   if (!database_.wait_published(lacked_, deadline)) return behind();
   has_borrowed_ = true;

@@ -145,7 +145,9 @@ bool StandIn::keep_in_touch(const std::string& reason) {
   while (link_.receive(now)) {
   }
   if (now >= silence_ends(link_.last_heard())) link_.shut_down();
-  return link_.send(sharing::Waiting{reason}, now).is_ok();
+  const bool is_from_afar = origin_ == Origin::kMember && !reason.empty();  // it may name a process
+  return link_.send(sharing::Waiting{is_from_afar ? reason + " (on the leader's machine)" : reason}, now)
+      .is_ok();
 }
 
 bool StandIn::serve(const sharing::InUse& request) {

@@ -173,8 +173,9 @@ class Connection {
     bool reserved_until_end = false;
     // The transaction reads first, and others that began alike wrote in the end. False once it writes.
     bool writes_later = false;
-    bool did_without = false;  // the transaction reads without the turn, since it may take long
-    size_t opening = 0;        // kind of the transaction's first statement (WritePredictor); 0: unknown
+    bool was_explained = false;  // dqlite_last_error() tells of an earlier wait
+    bool did_without = false;    // the transaction reads without the turn, since it may take long
+    size_t opening = 0;          // kind of the transaction's first statement (WritePredictor); 0: unknown
     std::chrono::steady_clock::time_point reads_since;  // without the time that was spent waiting for commits
   };
 
@@ -298,7 +299,7 @@ class Connection {
   void abandon();
   void take_back();
   int refuse_write(const Status& reason);
-  int refuse_busy(const Status& reason);
+  int refuse_busy(int code, const Status& reason);
   Status become_writable();
   void touch_loan() const;
   int read_frame(const PageImage& frame, std::span<uint8_t> out);

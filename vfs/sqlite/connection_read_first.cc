@@ -92,7 +92,7 @@ int Connection::write_after_reading() {
   turn.step_back(this);
   turn_.was_refused = true;
   turn_.refused_statement = nullptr;
-  return has_turn ? SQLITE_BUSY_SNAPSHOT : refuse_busy(permit.status());
+  return refuse_busy(has_turn ? SQLITE_BUSY_SNAPSHOT : SQLITE_BUSY, permit.status());
 }
 
 // True if SQLite reads exactly the state that was shown last: what its wal-index header describes, or since
