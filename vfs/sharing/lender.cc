@@ -12,7 +12,7 @@ namespace dqlite::vfs {
 namespace {
 
 // Links from the network are refused beyond so many: strangers can make them, and each takes a thread.
-constexpr size_t kMostLinks = 1000;
+constexpr size_t kMostStandIns = 1000;
 // How long writers are held up for a change of leader that nobody asked for.
 constexpr std::chrono::seconds kHandOverTime{1};
 
@@ -41,7 +41,7 @@ void Lender::admit(int descriptor, Bytes first_bytes, Origin origin) noexcept {
     served.link = std::make_unique<Link>(std::move(socket), std::move(first_bytes));
     std::lock_guard lock(mutex_);
     join_ended();
-    if (is_closed_ || (origin == Origin::kMember && served_.size() >= kMostLinks)) return;
+    if (is_closed_ || (origin == Origin::kMember && served_.size() >= kMostStandIns)) return;
     try {
       served.thread =
           base::start_thread("dqlite-standin", [this, &served, origin] { serve(served, origin); });

@@ -71,9 +71,9 @@ std::vector<Step> all_steps() {
   };
 }
 
-class Machine {
+class CrashingMachine {
  public:
-  explicit Machine(uint64_t seed) : disk(seed) {}
+  explicit CrashingMachine(uint64_t seed) : disk(seed) {}
 
   // Creates a database with the content of `image`, at kOldIndex.
   void set_up(const Image& image) {
@@ -142,7 +142,7 @@ struct Stopped {
   bool answered = false;  // the checkpoint succeeded; what it still does after that may fail
 };
 
-Stopped stop_in_checkpoint(Machine& machine, const Step& step, uint64_t call, bool power) {
+Stopped stop_in_checkpoint(CrashingMachine& machine, const Step& step, uint64_t call, bool power) {
   machine.set_up(step.old_image);
   machine.disk.fail_call(call, Fault::kStop);
   Stopped result;
@@ -168,7 +168,7 @@ TEST(DatabaseFileCrash, A9_a_checkpoint_stopped_at_any_call_leaves_the_old_or_th
       Stopped stopped{true, false};
       for (uint64_t call = 1; stopped.in_time; call++) {
         if (!is_sampled(seed + call)) continue;
-        Machine machine(seed * 1000 + call);
+        CrashingMachine machine(seed * 1000 + call);
         stopped = stop_in_checkpoint(machine, step, call, seed % 6 != 0);
         Between between = static_cast<Between>(seed % static_cast<uint64_t>(Between::kCount));
         if (between == Between::kStock) open_like_stock(machine.disk, kPath);
@@ -190,7 +190,7 @@ TEST(DatabaseFileCrash, A12_a_recovery_stopped_at_any_call_recovers_again) {
       bool recovering = true;
       for (uint64_t recovery_call = 1; recovering; recovery_call++) {
         if (!is_sampled(call + recovery_call)) continue;
-        Machine machine(call * 100 + recovery_call);
+        CrashingMachine machine(call * 100 + recovery_call);
         stopped = stop_in_checkpoint(machine, step, call, (call + recovery_call) % 3 != 0);
         machine.disk.fail_call(recovery_call, Fault::kStop);
         (void)machine.open();
@@ -213,7 +213,7 @@ TEST(DatabaseFileCrash, A12_a_recovery_from_what_was_only_cached_holds_when_the_
       Stopped stopped{true, false};
       for (uint64_t call = 1; stopped.in_time; call++) {
         if (!is_sampled(seed + call)) continue;
-        Machine machine(seed * 1000 + call);
+        CrashingMachine machine(seed * 1000 + call);
         stopped = stop_in_checkpoint(machine, step, call, false);
         CHECK_TRUE(machine.open().is_ok());
         machine.disk.lose_power();
@@ -230,7 +230,7 @@ TEST(DatabaseFileCrash, a_failing_call_fails_the_checkpoint_and_the_next_open_re
   for (const Step& step : all_steps()) {
     uint64_t calls = 0;
     {
-      Machine machine(1);
+      CrashingMachine machine(1);
       machine.set_up(step.old_image);
       machine.disk.forgive();
       CHECK_TRUE(machine.checkpoint(step.old_image, step.new_image).is_ok());
@@ -238,7 +238,7 @@ TEST(DatabaseFileCrash, a_failing_call_fails_the_checkpoint_and_the_next_open_re
     }
     for (uint64_t call = 1; call <= calls; call++) {
       if (!is_sampled(call)) continue;
-      Machine machine(call);
+      CrashingMachine machine(call);
       machine.set_up(step.old_image);
       {
         FaultFiles files(machine.disk);
@@ -271,7 +271,7 @@ TEST(DatabaseFileCrash, whatever_fails_before_the_first_page_is_overwritten_is_u
   const Step step = all_steps().front();
   int undone = 0;
   for (uint64_t call = 1;; call++) {
-    Machine machine(call);
+    CrashingMachine machine(call);
     machine.set_up(step.old_image);
     FaultFiles files(machine.disk);
     auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
@@ -298,7 +298,7 @@ TEST(DatabaseFileCrash, whatever_fails_before_the_first_page_is_overwritten_is_u
 TEST(DatabaseFileCrash, a_full_disk_undoes_the_checkpoint_and_the_same_one_succeeds_later) {
   for (const Step& step : all_steps()) {
     for (uint64_t call = kSample;; call += kSample) {
-      Machine machine(call);
+      CrashingMachine machine(call);
       machine.set_up(step.old_image);
       FaultFiles files(machine.disk);
       auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
@@ -411,7 +411,7 @@ TEST(DatabaseFileCrash, A9_a_repair_stopped_at_any_call_leaves_a_file_that_opens
     bool stopped = true;
     for (uint64_t call = 1; stopped; call++) {
       if (!is_sampled(seed + call)) continue;
-      Machine machine(seed * 1000 + call);
+      CrashingMachine machine(seed * 1000 + call);
       machine.set_up(image);
       machine.disk.sync_all();
       bool answered = false;
