@@ -35,7 +35,8 @@ SimHost& SimCluster::add_host() {
   SimHost& added = *made;
   hosts_[number] = std::move(made);
   if (number == 1) {
-    added.found({random.next() | 1, random.next()}, random.below(4) == 0);
+    const bool is_adopted = random.below(4) == 0;
+    added.found({random.next() | 1, random.next()}, is_adopted);
   } else {
     added.join(host(1).address);
   }

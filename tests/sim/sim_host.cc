@@ -272,7 +272,8 @@ void SimHost::set_back() {
   world.trace.note(number_, "set back");
   world.counters[Count::kSetBacks]++;
   disk.go_back_to(*snapshot_->disk);
-  disk.power_loss(static_cast<test::FaultDisk::Survival>(random.below(3)), random.next());
+  const uint64_t loss_seed = random.next();
+  disk.power_loss(static_cast<test::FaultDisk::Survival>(random.below(3)), loss_seed);
   identity = snapshot_->identity;
   peer_boots = snapshot_->peer_boots;
   storage = snapshot_->storage;

@@ -232,8 +232,10 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
         if (each->is_running() && random.below(3) != 0) each->process()->make_checkpoint();
       }
       return;
-    case Fault::kForward:
-      return process->write_anywhere(random.below(200), random.below(3 * kSecond) + 10 * kMillisecond);
+    case Fault::kForward: {
+      const Micros patience = random.below(3 * kSecond) + 10 * kMillisecond;
+      return process->write_anywhere(random.below(200), patience);
+    }
     case Fault::kBorrow:
       SimBorrower::begin(host, random.below(kStillUnderWay));
       return;
@@ -340,8 +342,10 @@ void Simulation::clients() {
   cluster_.world.timeline.after(client_random_.below(2 * plan_.write_interval) + 1, [this] {
     SimHost& host = any_host(client_random_);
     if (host.is_running()) {
-      for (uint64_t count = 1 + client_random_.below(4); count > 0; count--)
-        host.process()->write(client_random_.below(4), client_random_.below(plan_.padding + 1));
+      for (uint64_t count = 1 + client_random_.below(4); count > 0; count--) {
+        const uint64_t padding = client_random_.below(plan_.padding + 1);
+        host.process()->write(client_random_.below(4), padding);
+      }
     }
     clients();
   });

@@ -9,6 +9,17 @@ using namespace dqlite::raft::sim;
 namespace {
 
 constexpr uint64_t kSeeds = 120;
+// Some events are rare, and any change of the product gives the seeds other runs.
+constexpr uint64_t kMostSeeds = 2000;
+
+// Returns the name of an event that never happened, or "".
+std::string missing_event(const Counters& counters) {
+  for (size_t i = 0; i < static_cast<size_t>(Count::kEnd); i++) {
+    const auto count = static_cast<Count>(i);
+    if (counters[count] == 0) return Counters::name(count);
+  }
+  return "";
+}
 
 }  // namespace
 
@@ -16,7 +27,8 @@ TEST_GROUP(SimSeeds){};
 
 TEST(SimSeeds, every_seed_is_safe_and_then_live_and_everything_happens) {
   Counters counters;
-  for (uint64_t seed = 1; seed <= kSeeds; seed++) {
+  for (uint64_t seed = 1; seed <= kSeeds || (seed <= kMostSeeds && !missing_event(counters).empty());
+       seed++) {
     SimulationOptions options;
     options.seed = seed;
     Simulation simulation(options);
@@ -28,10 +40,7 @@ TEST(SimSeeds, every_seed_is_safe_and_then_live_and_everything_happens) {
                .c_str());
     }
   }
-  for (size_t i = 0; i < static_cast<size_t>(Count::kEnd); i++) {
-    const auto count = static_cast<Count>(i);
-    CHECK_TEXT(counters[count] > 0, (std::string("never happened: ") + Counters::name(count)).c_str());
-  }
+  STRCMP_EQUAL_TEXT("", missing_event(counters).c_str(), "this never happened");
 }
 
 TEST(SimSeeds, the_same_seed_is_the_same_run) {
