@@ -232,11 +232,22 @@ Result<CheckpointCost> DatabaseFile::State::move_to(const CheckpointRecord& next
     return status;
   }
   try {
-    (void)check_page1();  // tells the rot watcher if another program wrote over the file during the copy
+    look_for_damage(pages.numbers);
   } catch (const std::bad_alloc&) {
-    // The next checkpoint reads the page, too.
+    // Whoever reads a damaged page finds it, too.
   }
   return cost;
+}
+
+// Tells the rot watcher if another program wrote over the file or truncated it during the copy, which has
+// given the file its stamp and size again. A truncation shows in the last page that was not `written`.
+void DatabaseFile::State::look_for_damage(const std::vector<uint32_t>& written) {
+  (void)check_page1();
+  uint32_t last = record.page_count;
+  while (last > 1 && (sums.of(last) == 0 || std::binary_search(written.begin(), written.end(), last))) last--;
+  if (last <= 1) return;
+  Bytes page(record.page_size);
+  (void)read(last, page);
 }
 
 // Page 1 changes with every checkpoint, for its stamp, and tells stock SQLite what the file is. If it cannot

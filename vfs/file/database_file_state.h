@@ -61,6 +61,7 @@ struct DatabaseFile::State {
   Status check_next(const CheckpointRecord& next) const;
   Status check_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages) const;
   Status check_page1();
+  void look_for_damage(const std::vector<uint32_t>& written);
   Status check_beside();
   Result<size_t> read_old(uint64_t offset, std::span<uint8_t> out, size_t size);
   Result<NewPages> compare_all(const CheckpointRecord& next, const PageSource& source);

@@ -152,6 +152,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
   const uint64_t durable = std::min(replicator_.durable_index(), applied);
   report.index = durable;
   Status failure;
+  const uint64_t rotten_pages = databases_.repairer().pages_found();
   for (Database* database : databases_.databases()) {
     Result<DatabaseCheckpoint> done = database->checkpoint(durable, steady_clock::now() + kLockWait);
     if (!done) {
@@ -162,6 +163,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
     report.pages += done->cost.pages;
     report.bytes += done->cost.bytes;
   }
+  databases_.repairer().maybe_read_again(rotten_pages);
   report.duration_us =
       std::chrono::duration_cast<std::chrono::microseconds>(steady_clock::now() - begin).count();
   if (report.pages > 0) replicator_.checkpoint_done();

@@ -407,7 +407,9 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, const Database
   // Compares with the file, and not with what is published: the log that could rebuild the rest goes with the
   // old state.
   if (record.index <= (*database)->committed().file->record().index) return false;
+  const uint64_t rotten_pages = repairer_.pages_found();
   Status replaced = (*database)->replace(record, source, Clock::now() + kInstallPatience);
+  repairer_.maybe_read_again(rotten_pages);
   if (!replaced) return replaced;
   return true;
 }

@@ -35,11 +35,21 @@ void Repairer::begin(Database& database, uint32_t page_number, const Status& fau
 bool Repairer::add(const Page& page) {
   std::lock_guard lock(mutex_);
   if (stopping_ || !pages_.insert(page).second) return false;
+  pages_found_++;
   start_thread();
   if (pages_.size() > 1) return false;
   is_in_doubt_ = true;
   tell_doubt();
   return true;
+}
+
+uint64_t Repairer::pages_found() {
+  std::lock_guard lock(mutex_);
+  return pages_found_;
+}
+
+void Repairer::maybe_read_again(uint64_t found_before) {
+  if (pages_found() != found_before) databases_.verifier().suspect();
 }
 
 void Repairer::start_thread() {

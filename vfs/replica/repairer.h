@@ -46,6 +46,12 @@ class Repairer {
   // Called when a read meets a rotten page of the file. Any thread, also one that holds locks; never waits.
   // Without memory nothing is done: the next read of the page reports it again.
   void begin(Database& database, uint32_t page_number, const Status& fault) noexcept;
+  // The number of pages that were reported so far, without repetitions. Any thread.
+  [[nodiscard]] uint64_t pages_found();
+  // Called after a checkpoint or snapshot has written to files, with what `pages_found` returned before. If a
+  // page was reported meanwhile, the copies are read again: a reading that began during the writes has not
+  // read the written pages from the file.
+  void maybe_read_again(uint64_t found_before);
   // Has the copy of `database`, which is quarantined, fetched again. Any thread; never waits.
   void resync(Database& database, const Status& reason);
   void stop();
@@ -84,6 +90,7 @@ class Repairer {
   std::mutex mutex_;  // guards what follows; taken last, but for the replicator's own
   std::condition_variable wake_;
   std::set<Page> pages_;
+  uint64_t pages_found_ = 0;
   std::map<Database*, Difference> differences_;
   bool is_in_doubt_ = false;  // as the replicator knows, or is about to learn
   bool has_news_ = false;

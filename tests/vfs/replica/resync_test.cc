@@ -3,9 +3,11 @@
 #include "vfs/replica/resync.h"
 
 #include <fcntl.h>
+#include <pthread.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <filesystem>
 #include <fstream>
@@ -29,6 +31,8 @@ TEST_GROUP(Resync) {
   BadFiles node_files;
   std::mutex step_mutex;  // guards `step`
   std::function<bool(std::string_view)> step;
+  std::atomic<bool> holds_checkpoint{false};
+  std::atomic<bool> has_verifier_read{false};
   std::unique_ptr<TestNode> node;    // gets the leader's log in `catch_up`
   std::unique_ptr<TestNode> leader;  // writes that log
 
@@ -49,6 +53,7 @@ TEST_GROUP(Resync) {
     TransactionLimits limits;
     limits.fragment_bytes = 20000;
     node_files.before_calls([this](std::string_view call) {
+      maybe_hold_checkpoint();
       std::lock_guard lock(step_mutex);
       if (step && step(call)) step = nullptr;
     });
@@ -60,7 +65,33 @@ TEST_GROUP(Resync) {
     node.reset();
     leader.reset();
   }
+  void start_anew() {
+    teardown();
+    interleave(nullptr);
+    for (const std::string& path : {directory.path(), leader_directory.path()}) {
+      std::filesystem::remove_all(path);
+      std::filesystem::create_directory(path);
+    }
+    holds_checkpoint = false;
+    has_verifier_read = false;
+    setup();
+  }
 
+  static bool is_thread(std::string_view name) {
+    std::array<char, 16> own{};
+    return ::pthread_getname_np(::pthread_self(), own.data(), own.size()) == 0 && name == own.data();
+  }
+  static bool is_of_checkpoint(std::string_view) {
+    return is_thread("dqlite-ckpt");
+  }
+  // A checkpoint that has reported a rotten page goes on only when the verifier has begun its reading, which
+  // so takes the pages of this checkpoint from memory.
+  void maybe_hold_checkpoint() {
+    if (is_thread("dqlite-verify")) has_verifier_read = true;
+    if (!holds_checkpoint || !is_thread("dqlite-ckpt") || node->cluster().doubt().empty()) return;
+    (void)comes_true([this] { return has_verifier_read.load(); });
+    holds_checkpoint = false;
+  }
   // Runs `action` before each call of the node's database files, until it returns true.
   void interleave(std::function<bool(std::string_view)> action) {
     std::lock_guard lock(step_mutex);
@@ -73,30 +104,57 @@ TEST_GROUP(Resync) {
   std::string file_path() const {
     return directory.path() + "/app.db";
   }
-  // Truncates the node's file before its `count`th call of this kind from now on.
-  void truncate_before(std::string_view kind, int count, uint64_t pages) {
-    interleave([this, kind, count, pages](std::string_view call) mutable {
-      if (call != kind || --count > 0) return false;
+  // Truncates the node's file before the `count`th call from now on for which `counts` holds.
+  void truncate_before(const std::function<bool(std::string_view)>& counts, int count, uint64_t pages) {
+    interleave([this, counts, count, pages](std::string_view call) mutable {
+      if (!counts(call) || --count > 0) return false;
       std::filesystem::resize_file(file_path(), 4096 * pages);
       return true;
     });
   }
   // Waits until the file is the leader's, without a read by which the node would learn of damage.
-  void check_heals() {
+  void check_heals(const std::string& when = "") {
     const std::string expected = file_content(leader->directory() + "/app.db");
-    CHECK(comes_true(
-        [&] { return was_interleaved() && file_content(file_path()) == expected && is_served(); }));
+    const auto is_healed = [&] {
+      return was_interleaved() && file_content(file_path()) == expected && is_served();
+    };
+    CHECK_TEXT(comes_true(is_healed), when.c_str());
     STRCMP_EQUAL("", node->cluster().difference().c_str());
     check_whole();
   }
-  // Lets the node checkpoint a change of two rows, during which its file is truncated.
-  void truncate_in_checkpoint(std::string_view kind, int count, uint64_t pages) {
+  // Lets the node begin the checkpoint of a change of two rows; `prepare` is called before.
+  void begin_checkpoint(const std::function<void()>& prepare) {
     Sql(*leader).run("UPDATE t SET x = randomblob(3000) WHERE id IN (3, 5)");
     catch_up();
     CHECK(comes_true([this] { return is_equal(); }));
-    truncate_before(kind, count, pages);
+    prepare();
     leader->checkpoint();
     catch_up();
+  }
+  // Counts only those for app.db, which goes first.
+  int count_calls_of_a_checkpoint() {
+    const auto has_ended = [this, before = node->database().committed().file->record().index] {
+      return node->database().committed().file->record().index != before;
+    };
+    const auto calls = std::make_shared<std::atomic<int>>(0);
+    const auto count = [calls, has_ended](std::string_view call) {
+      if (is_of_checkpoint(call) && !has_ended()) ++*calls;
+      return false;
+    };
+    begin_checkpoint([&] { interleave(count); });
+    CHECK(comes_true(has_ended));
+    return *calls;
+  }
+  // The last call follows the last look at the size. What happens from then on is found by the next commit.
+  void check_heals_at_every_moment_of_a_checkpoint(uint64_t pages) {
+    const int calls = count_calls_of_a_checkpoint();
+    CHECK(calls > 15);
+    for (int count = 1; count < calls; count++) {
+      start_anew();
+      holds_checkpoint = true;
+      begin_checkpoint([&] { truncate_before(is_of_checkpoint, count, pages); });
+      check_heals("truncated before call " + std::to_string(count));
+    }
   }
   void spoil(uint32_t page_number) const {
     int descriptor = ::open((node->directory() + "/app.db").c_str(), O_RDWR);
@@ -227,24 +285,18 @@ TEST(Resync, A9_a_file_that_is_truncated_while_its_new_copy_is_written) {
   catch_up();
   Sql(*leader).run("UPDATE t SET x = randomblob(3000) WHERE id = 3");
   leader->checkpoint();
-  truncate_before("write", 1, 20);
+  truncate_before([](std::string_view call) { return call == "write"; }, 1, 20);
   node->databases().quarantine(node->database(), {Code::kCorrupt, "it differs"});
   check_heals();
 }
 
-TEST(Resync, A9_a_file_that_is_truncated_while_a_checkpoint_writes_its_journal) {
-  truncate_in_checkpoint("read", 3, 20);  // after the header and page 1
-  check_heals();
+TEST(Resync, A9_a_file_that_is_emptied_at_any_moment_of_a_checkpoint) {
+  check_heals_at_every_moment_of_a_checkpoint(0);
 }
 
-TEST(Resync, A9_a_file_that_is_emptied_while_a_checkpoint_copies_pages) {
-  truncate_in_checkpoint("write", 2, 0);
-  check_heals();
-}
-
-TEST(Resync, A9_a_file_that_is_emptied_before_a_checkpoint_stamps_it) {
-  truncate_in_checkpoint("read", 7, 0);  // the header twice, page 1, and three pages for the journal
-  check_heals();
+// Page 1 and the pages of the checkpoint stay, and the checkpoint gives the file its size again.
+TEST(Resync, A9_a_file_that_loses_its_end_at_any_moment_of_a_checkpoint) {
+  check_heals_at_every_moment_of_a_checkpoint(20);
 }
 
 TEST(Resync, B9_until_then_the_others_go_on_and_this_one_says_why_it_does_not) {
