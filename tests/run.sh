@@ -7,7 +7,8 @@
 #                               the simulation, and with planted faults (tests/mutation): an hour and a half on two cores
 #   tests/run.sh --only NAME    one step (may be given again): see the list at the end of this file
 #
-# One line per step; what a step printed is in build/test-logs/NAME.log, and is shown if the step fails.
+# One line per step; what a step printed is in build/test-logs/NAME.log, and is shown if the step fails. The failed
+# tests of all steps are named once more at the end.
 set -u
 source "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 
@@ -55,6 +56,7 @@ step() {
   fi
   if [ $code -ne 0 ]; then
     result=FAILED
+    failed_steps+=("$name")
     [ "$bad" -gt 0 ] || { bad=1 && [ "$good" -gt 1 ] || good=0; }
   fi
   [[ $(head -n 1 "$log") != "not checked"* ]] || { good=0 && result=skipped; }
@@ -213,6 +215,7 @@ example() {
 mkdir -p "$LOGS"
 start=$SECONDS
 steps_run=()
+failed_steps=()
 install_missing "${BUILD_PACKAGES[@]}"
 for name in format scripts address thread tidy alone together fuzz; do
   ! wanted "$name" full || install_missing "${CHECK_PACKAGES[@]}"
@@ -255,6 +258,10 @@ step bare    long  "both commands on a machine with nothing"                    
 step mutation long "faults planted in Raft's sources are noticed by a test"    tests/mutation/run
 
 [ ${#steps_run[@]} -gt 0 ] || fail "no step is called ${only[*]}"
+for name in "${failed_steps[@]}"; do
+  echo "failed in $name:"
+  "$ROOT/tests/lib/failures.py" "$LOGS/$name.log" $((90 / ${#failed_steps[@]}))
+done
 echo "in $((SECONDS - start)) s"
 echo "$passed passed, $failed failed"
 [ $failed -eq 0 ]
