@@ -4,6 +4,7 @@ Used by sql-tests, the tests of real processes and the example. The database of 
 address is a free port on the loopback, which it keeps over restarts.
 """
 
+import os
 import pathlib
 import random
 import socket
@@ -13,6 +14,8 @@ from sqlite_shell import Shell, ShellError
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 EXTENSION = REPOSITORY / "build" / "dqlite.so"
+
+PORTS = range(10000, 30000)
 
 _given_ports = set()
 
@@ -24,9 +27,11 @@ SELECT name || ': ' || value FROM dqlite_status WHERE value IS NOT NULL AND (nam
 
 def free_port():
     """Returns a port on which nobody listens. It is below the range from which the system takes ports for outgoing
-    connections, so it is still free when a node is restarted."""
+    connections, so it is still free when a node is restarted. Programs that run at the same time each have a share of
+    the ports: DQLITE_PORT_SHARE=0/3 is the first of three."""
+    share, shares = map(int, os.environ.get("DQLITE_PORT_SHARE", "0/1").split("/"))
     while True:
-        port = random.randrange(10000, 30000)
+        port = random.choice(PORTS[share::shares])
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
