@@ -158,39 +158,56 @@ build_thread() {
   configure build-thread -DDQLITE_SANITIZE=thread "${SANITIZER_FLAGS[@]}" && build build-thread test_vfs test_raft
 }
 
-# ahead NAME COMMAND...: begins with work for the step NAME, at the lowest priority, beside the steps before it, which
-# mostly wait; one piece of work after the other. Only for what computes: a test's nodes would lose their elections.
+# begin WORK COMMAND...: runs the command in the background, for `finish`.
 declare -A works
-newest_work=
-ahead() {
-  local name=$1 before=$newest_work
+begin() {
+  local work=$1
   shift
-  wanted "$name" full || return 0
-  rm -f "$LOGS/$name-ahead.code"
+  rm -f "$LOGS/$work.code"
   (
-    renice -n 19 "$BASHPID" >/dev/null
-    chrt --idle --pid 0 "$BASHPID" 2>/dev/null  # any thread of a test that wakes up gets the processor at once
-    [ -z "$before" ] || tail --pid="$before" -f /dev/null
     (cd "$ROOT" && "$@")
-    echo $? >"$LOGS/$name-ahead.code"
-  ) >"$LOGS/$name-ahead.log" 2>&1 </dev/null &
-  newest_work=$! works[$name]=$!
+    echo $? >"$LOGS/$work.code"
+  ) >"$LOGS/$work.log" 2>&1 </dev/null &
+  works[$work]=$!
 }
 
-# done_ahead NAME: waits for that work, prints what it printed, and fails if it failed.
-done_ahead() {
+# finish WORK: waits for that work, prints what it printed, and fails if it failed.
+finish() {
   # A step is a shell of its own, and `wait` knows only the children of the first.
   tail --pid="${works[$1]}" -f /dev/null
-  cat "$LOGS/$1-ahead.log"
-  [ "$(cat "$LOGS/$1-ahead.code")" = 0 ]
+  cat "$LOGS/$1.log"
+  [ "$(cat "$LOGS/$1.code")" = 0 ]
+}
+
+# when_idle PROCESS COMMAND...: runs the command at the lowest priority, after the end of that process if there is one.
+when_idle() {
+  renice -n 19 "$BASHPID" >/dev/null
+  chrt --idle --pid 0 "$BASHPID" 2>/dev/null  # any thread of a test that wakes up gets the processor at once
+  [ -z "$1" ] || tail --pid="$1" -f /dev/null
+  "${@:2}"
+}
+
+# ahead NAME KIND COMMAND...: begins the work NAME-ahead for that step, at the lowest priority, beside the steps before it,
+# which mostly wait; one piece of work after the other. Only for what computes: a test's nodes would lose their elections.
+newest_work=
+ahead() {
+  wanted "$1" "$2" || return 0
+  begin "$1-ahead" when_idle "$newest_work" "${@:3}"
+  newest_work=${works[$1-ahead]}
+}
+
+# beside NAME KIND COMMAND...: begins the work NAME-beside for that step, beside the steps before it. For tests that mostly
+# wait. Never two runs of the unit tests at once: one could take the port of a node that the other restarts.
+beside() {
+  ! wanted "$1" "$2" || begin "$1-beside" "${@:3}"
 }
 
 address_tests() {
-  done_ahead address && DQLITE_SEEDS=$sanitized_seeds unit_tests build-address-clang
+  finish address-ahead && DQLITE_SEEDS=$sanitized_seeds DQLITE_SKIP=$slow_for_address unit_tests build-address-clang
 }
 
 thread_tests() {
-  done_ahead thread && TSAN_OPTIONS=halt_on_error=1 unit_tests build-thread -R '^(vfs|raft)$'
+  finish thread-ahead && DQLITE_SKIP=$slow_for_thread TSAN_OPTIONS=halt_on_error=1 unit_tests build-thread -R '^(vfs|raft)$'
 }
 
 count_costs() {
@@ -228,30 +245,37 @@ rounds=10 sanitized_seeds=100 sim_seeds=600 fuzz_seconds=10
 export DQLITE_SEEDS=600
 [ "$length" = long ] && rounds=200 sanitized_seeds=5000 DQLITE_SEEDS=100000 sim_seeds=30000 fuzz_seconds=120
 [ "$length" = long ] && export DQLITE_LONG=1 DQLITE_READ_FIRST_SEEDS=200
+# Only the long run has these under the sanitizers; `unit` has them always. They move hundreds of megabytes, repeat one path
+# many times, or have nothing to do with threads.
+slow_for_address="LargeCheckpoint SimSeeds.every_seed_is_safe_and_then_live_and_everything_happens"
+slow_for_thread="LargeCheckpoint MachineCrash BtreePage Differential"
+[ "$length" = long ] && slow_for_address='' slow_for_thread=''
 
 step build   quick "build with gcc, warnings are errors"                       build_with build "$WARNINGS"
 step counts  quick "syncs, messages, instructions of a commit"                 count_costs
-ahead address build_address
-ahead thread  build_thread
-ahead tidy    check_style
-ahead alone   tests/lib/includes.py
-step unit    quick "unit tests"                                                unit_tests build
+ahead thread  full build_thread
+ahead address full build_address
+ahead tidy    full check_style
+ahead alone   long tests/lib/includes.py
+beside unit  quick unit_tests build
 step names   quick "tests, hazards and files that are named exist"             check_names
 step sql     quick "scripts for the sqlite3 shell"                             sql-tests/run.py
 step format  full  "clang-format"                                              check_format
 step scripts full  "flake8, mypy and shellcheck"                                check_scripts
 step example full  "examples/cluster.sh, twice in a row"                       example
-step process full  "real processes: kill -9, fork, hand-over, the library"      tests/process/run.py --rounds $rounds
+step unit    quick "unit tests"                                                finish unit-beside
+step process full  "real processes: kill -9, fork, hand-over, the library"      tests/process/run.py --rounds $rounds --jobs 3
 step released full "what released nodes stored, say and offer to programs"      released_tests
+beside thread full thread_tests
 step clients full  "Go's driver, dqlite's shell and its benchmark as clients"     tests/clients/run --rounds $rounds
-step languages full "nodes in PHP, Go, Ruby, Perl, Node.js and Bun"            tests/languages/run
-step servers full  "gunicorn, PHP-FPM, Puma and Node.js under load and faults" tests/servers/run
+step languages full "nodes in PHP, Go, Ruby, Perl, Node.js and Bun"            tests/languages/run --jobs 2
 step packages full "the wheel, the npm package and the .deb, installed"        tests/packages/run
+step thread  full  "vfs and raft under the thread sanitizer"                   finish thread-beside
+step servers full  "gunicorn, PHP-FPM, Puma and Node.js under load and faults" tests/servers/run
 step address full  "build with clang; unit tests, address and undefined sanitizers" address_tests
-step thread  full  "vfs and raft under the thread sanitizer"                   thread_tests
 step sim     full  "whole nodes in virtual time, $sim_seeds seeds"              tests/sim/run --seeds $sim_seeds
-step tidy    full  "clang-tidy"                                                done_ahead tidy
-step alone   full  "each source includes all that it needs"                    done_ahead alone
+step tidy    full  "clang-tidy"                                                finish tidy-ahead
+step alone   long  "each source includes all that it needs"                    finish alone-ahead
 step together long "all sources of a part compile as one"                       check_together
 step fuzz    full  "what strangers can send, $fuzz_seconds s for each decoder"   tests/fuzz/run $fuzz_seconds
 step bare    long  "both commands on a machine with nothing"                    tests/lib/bare_machine.sh
