@@ -241,7 +241,7 @@ TEST_GROUP(ReadFirstRandom) {
     for (Client& client : clients) {
       if (client.is_open()) client.sql->run("ROLLBACK");
       read_on(client, kRandomRows);
-      STRCMP_EQUAL("ok", client.sql->value("PRAGMA integrity_check").c_str());
+      STRCMP_EQUAL_TEXT("ok|", run(*client.sql, "PRAGMA integrity_check").c_str(), place.c_str());
     }
     CHECK_TRUE(dump(*stock) == dump(*clients[0].sql));
     if (has_second) CHECK_TRUE(stock->rows("SELECT v FROM s") == clients[0].sql->rows("SELECT v FROM s"));
