@@ -259,6 +259,9 @@ bool Connection::commits_after_plain_database() const {
 int Connection::write_apart(uint32_t page_number, Bytes& image) {
   const Apart& apart = *read_first_.apart;
   if (std::count(apart.grown.begin(), apart.grown.end(), page_number) != 0) return refuse_apart();
+  // Page 1 does not show an allocation that ROLLBACK TO has undone. SQLite may still write such a page, when
+  // its cache is full: it takes it to be beyond the end, but on the tip it is in use.
+  if (page_number > apart.page_count) return refuse_apart();
   if (page_number != 1) return SQLITE_OK;
   if (!std::equal(apart.known.begin(), apart.known.end(), image.begin() + kAllocation)) return refuse_apart();
   std::copy(apart.tip.begin(), apart.tip.end(), image.begin() + kAllocation);

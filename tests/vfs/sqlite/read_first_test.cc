@@ -202,6 +202,27 @@ TEST(ReadFirst, P11_who_thinks_long_may_write_though_the_database_has_grown_mean
   }
 }
 
+TEST(ReadFirst, P11_pages_that_were_allocated_and_rolled_back_do_not_replace_those_of_others) {
+  Sql one(*node);
+  one.run(
+      "CREATE TABLE log(x); CREATE TABLE n(id INTEGER PRIMARY KEY, i, x);"
+      "WITH RECURSIVE k(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM k WHERE i < 200) "
+      "INSERT INTO n SELECT i, 0, zeroblob(300) FROM k");
+  for (int cache_pages = 1; cache_pages <= 24; cache_pages++) {
+    Sql other(*node);
+    other.run("PRAGMA cache_size = " + std::to_string(cache_pages) + "; BEGIN");
+    STRCMP_EQUAL("other", other.value("SELECT min(x) FROM u").c_str());
+    one.run("INSERT INTO log VALUES(randomblob(60000))");
+    const std::string expected = one.rows("SELECT hex(x) FROM log");
+    const int code = other.attempt(
+        "SAVEPOINT s; UPDATE n SET x = zeroblob(3000) WHERE id < 9; ROLLBACK TO s; RELEASE s;"
+        "UPDATE n SET i = 1 - i; COMMIT");
+    CHECK(code == SQLITE_OK || code == SQLITE_BUSY_SNAPSHOT);
+    STRCMP_EQUAL("ok", one.value("PRAGMA integrity_check").c_str());
+    CHECK(expected == one.rows("SELECT hex(x) FROM log"));
+  }
+}
+
 TEST(ReadFirst, P16_that_a_table_has_grown_matters_to_those_alone_who_look_at_its_end) {
   Sql one(*node);
   Sql other(*node);
