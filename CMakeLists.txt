@@ -34,7 +34,7 @@ endif()
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
-include(packaging/static/libraries.cmake)  # the targets uv and lz4
+include(packaging/static/libraries.cmake)  # the targets uv, lz4 and openssl
 # xxHash is used as a header only (codec/checksum.cc). Before 0.8 its function returned other values.
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
 pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.35)  # only tests link it
@@ -52,7 +52,7 @@ endfunction()
 dqlite_module(base codec/base)
 dqlite_module(codec codec base lz4)
 target_include_directories(codec PRIVATE ${XXHASH_INCLUDE_DIRS})
-dqlite_module(raft raft codec uv)
+dqlite_module(raft raft codec uv openssl)
 dqlite_module(vfs vfs codec)
 target_include_directories(vfs PUBLIC ${SQLITE_INCLUDE_DIRS})
 
@@ -68,7 +68,8 @@ target_link_libraries(dqlite PRIVATE vfs raft)
 dqlite_runs_on_old_glibc(dqlite)
 set_target_properties(dqlite PROPERTIES PREFIX "" SUFFIX ".so" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 target_link_options(dqlite PRIVATE
-  -Wl,--version-script=${CMAKE_SOURCE_DIR}/extension/exports.map -Wl,--no-undefined -Wl,-z,nodelete)
+  -Wl,--version-script=${CMAKE_SOURCE_DIR}/extension/exports.map -Wl,--no-undefined -Wl,-z,nodelete
+  -Wl,--gc-sections)
 if(NOT DQLITE_SANITIZE)
   # gcc's reference to __cxa_pure_virtual is weak, and would be left to the host.
   target_link_options(dqlite PRIVATE -static-libstdc++ -static-libgcc -Wl,--undefined=__cxa_pure_virtual)

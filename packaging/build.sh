@@ -28,6 +28,16 @@ check_version() {
   [ "$tag" = "v$VERSION" ] || fail "CMakeLists.txt has the version $VERSION and the tag is $tag: change one of them"
 }
 
+# OpenSSL is inside the library, so its fixes reach users only with a release.
+check_openssl() {
+  local installed newest
+  git -C "$ROOT" describe --tags --exact-match --match 'v[0-9]*' >/dev/null 2>&1 || return 0
+  as_root apt-get update -q >/dev/null </dev/null
+  installed=$(dpkg-query -W -f='${Version}' libssl-dev)
+  newest=$(LC_ALL=C apt-cache policy libssl-dev | sed -n 's/^ *Candidate: //p')
+  [ "$installed" = "$newest" ] || fail "Debian has libssl-dev $newest, and this machine $installed: upgrade it before a release"
+}
+
 # configure_cross DIRECTORY PROCESSOR: the libraries are in a sysroot inside the directory, so dpkg gets no second architecture.
 configure_cross() {
   local directory=$1 processor=$2 sysroot=$ROOT/$1/sysroot compiler=g++-${2/_/-}-linux-gnu
@@ -36,7 +46,7 @@ configure_cross() {
   fi
   install_missing "$compiler"
   [ ! -f "$ROOT/$directory/build.ninja" ] || return 0
-  unpack_packages "$sysroot" bookworm "${DEBIAN_NAME[$processor]}" libuv1-dev liblz4-dev libxxhash-dev libsqlite3-dev ||
+  unpack_packages "$sysroot" bookworm "${DEBIAN_NAME[$processor]}" libuv1-dev liblz4-dev libssl-dev libxxhash-dev libsqlite3-dev ||
     fail "apt reaches no archive of Debian 12 for $processor here: use --native"
   configure "$directory" --toolchain "$ROOT/packaging/cross.cmake" -DCMAKE_SYSTEM_PROCESSOR="$processor" -DCMAKE_SYSROOT="$sysroot" \
     -DCPACK_DEBIAN_PACKAGE_ARCHITECTURE="${DEBIAN_NAME[$processor]}" -DBUILD_TESTING=OFF
@@ -86,6 +96,7 @@ folder=${1:-$ROOT/build/packages}
 
 check_version
 install_missing "${BUILD_PACKAGES[@]}" dpkg-dev file
+check_openssl
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 mkdir -p "$stage/done" "$folder"

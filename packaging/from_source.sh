@@ -7,7 +7,7 @@ exec >&2  # scripts read the standard output of `npm pack`
 
 if ! cmake -S "$(dirname "$0")/.." -B "$1" -DBUILD_TESTING=OFF -DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=24; then
   echo "sqlite-quorum is built from source here, and a tool or library for that is missing. On Debian and Ubuntu:"
-  echo "  apt-get install g++ make cmake pkg-config libuv1-dev liblz4-dev libxxhash-dev libsqlite3-dev"
+  echo "  apt-get install g++ make cmake pkg-config libuv1-dev liblz4-dev libssl-dev libxxhash-dev libsqlite3-dev"
   exit 1
 fi
 cmake --build "$1" --parallel "${CMAKE_BUILD_PARALLEL_LEVEL:-$(nproc)}"

@@ -1,11 +1,13 @@
-# The libraries that are linked into the extension: targets `uv` and `lz4`.
+# The libraries that are linked into the extension: targets `uv`, `lz4` and `openssl`.
 #
 # They are inside, with hidden symbols, so that the extension needs the C library alone and uses nothing that its host exports: a
-# program may have a libuv of its own, and Node.js has.
-option(DQLITE_SHARED_LIBS "Link the system's shared libuv and lz4, for distributions" OFF)
+# program may have a libuv and an OpenSSL of its own, and Node.js has.
+option(DQLITE_SHARED_LIBS "Link the system's shared libuv, lz4 and OpenSSL, for distributions" OFF)
 
 pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(LZ4 REQUIRED IMPORTED_TARGET liblz4)
+pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl>=3.0)
+add_library(openssl INTERFACE)
 add_library(uv INTERFACE)
 add_library(lz4 INTERFACE)
 
@@ -22,7 +24,14 @@ endfunction()
 if(DQLITE_SHARED_LIBS OR DQLITE_SANITIZE)
   target_link_libraries(uv INTERFACE PkgConfig::LIBUV)
   target_link_libraries(lz4 INTERFACE PkgConfig::LZ4)
+  target_link_libraries(openssl INTERFACE PkgConfig::OPENSSL)
+  set_source_files_properties(${CMAKE_SOURCE_DIR}/raft/tls/openssl.cc PROPERTIES COMPILE_DEFINITIONS DQLITE_SHARED_LIBS)
 else()
+  dqlite_find_archive(SSL_ARCHIVE OPENSSL libssl.a)
+  dqlite_find_archive(CRYPTO_ARCHIVE OPENSSL libcrypto.a)
+  target_include_directories(openssl INTERFACE ${OPENSSL_INCLUDE_DIRS})
+  target_link_libraries(openssl INTERFACE ${SSL_ARCHIVE} ${CRYPTO_ARCHIVE} Threads::Threads ${CMAKE_DL_LIBS})
+
   dqlite_find_archive(LZ4_ARCHIVE LZ4 liblz4.a)
   target_include_directories(lz4 INTERFACE ${LZ4_INCLUDE_DIRS})
   target_link_libraries(lz4 INTERFACE ${LZ4_ARCHIVE})

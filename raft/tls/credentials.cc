@@ -1,0 +1,222 @@
+// Reads credentials from their files, and writes new keys.
+#include "raft/tls/credentials.h"
+
+#include <openssl/ssl.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <limits>
+
+#include "raft/tls/certificates.h"
+
+namespace dqlite::raft::tls {
+namespace {
+
+constexpr size_t kMostClusterKeys = 16;  // each adds a certificate to every handshake
+constexpr long kMostCertificateBytes = 32 << 10;
+constexpr const char* kFolderAdvice = "A folder needs tls.crt and tls.key, and ca.crt for the authority";
+
+bool is_folder(const std::string& path) {
+  std::error_code ignored;
+  return std::filesystem::is_directory(path, ignored);
+}
+
+// There are no tickets and no session cache, so a key that is withdrawn ends at once. Of the groups those are
+// left out with which a stranger could make one handshake take long.
+Owned<SSL_CTX> make_context() {
+  Owned<SSL_CTX> made(SSL_CTX_new(TLS_method()));
+  SSL_CTX* context = made.get();
+  if (!made || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
+      SSL_CTX_set_ciphersuites(
+          context, "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_256_GCM_SHA384") != 1 ||
+      SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384") != 1) {
+    return nullptr;
+  }
+  SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
+  SSL_CTX_set_cert_verify_callback(context, judge_in_handshake, nullptr);
+  SSL_CTX_set_num_tickets(context, 0);
+  SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+  SSL_CTX_set_max_early_data(context, 0);
+  SSL_CTX_set_recv_max_early_data(context, 0);
+  SSL_CTX_set_max_cert_list(context, kMostCertificateBytes);
+  SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN | SSL_MODE_RELEASE_BUFFERS);
+  SSL_CTX_clear_options(context, SSL_OP_ENABLE_MIDDLEBOX_COMPAT);
+  return made;
+}
+
+// Returns the certificates by which the older keys vouch for the first one.
+std::vector<Certificate> vouchers_of(const std::vector<Key>& keys) {
+  std::vector<Certificate> vouchers;
+  for (size_t i = 1; i < keys.size(); i++)
+    vouchers.push_back(make_cluster_certificate(keys.front(), keys[i]));
+  return vouchers;
+}
+
+bool is_whole(const std::vector<Certificate>& certificates) {
+  return std::find(certificates.begin(), certificates.end(), nullptr) == certificates.end();
+}
+
+std::vector<Certificate> copy_of(const Certificate& certificate) {
+  std::vector<Certificate> one;
+  one.emplace_back(X509_dup(certificate.get()));
+  return one;
+}
+
+Status no_cluster_key(const std::string& path) {
+  return {Code::kInvalid, path +
+                              " holds no Ed25519 key in PEM: make one with SELECT dqlite_key(path), or "
+                              "openssl genpkey -algorithm ed25519"};
+}
+
+// Returns a path as it stands in SQL.
+std::string sql_quoted(const std::string& path) {
+  std::string text = "'";
+  for (const char c : path) text.append(c == '\'' ? 2 : 1, c);
+  return text + "'";
+}
+
+}  // namespace
+
+std::vector<std::string> Credentials::files_of(const std::string& path) {
+  if (!is_folder(path)) return {path};
+  return {path + "/tls.crt", path + "/tls.key", path + "/ca.crt"};
+}
+
+Result<std::shared_ptr<const Credentials>> Credentials::read(const std::string& path, Use use) {
+  const std::shared_ptr<Credentials> made(new Credentials);
+  if (Status read = is_folder(path) ? made->read_folder(path) : made->read_file(path, use); !read)
+    return read;
+  if (use == Use::kNode && !made->is_node_)
+    return Status(Code::kInvalid, path + " is a client's key: a node needs the cluster's");
+  return std::shared_ptr<const Credentials>(made);
+}
+
+Status Credentials::read_file(const std::string& path, Use use) {
+  Result<PemFile> file = read_pem_file(
+      path, use == Use::kNode
+                ? "Make it once with SELECT dqlite_key(" + sql_quoted(path) + "), and copy it to every node"
+                : "Make it on a node with SELECT dqlite_client_key(path, name), and copy it here");
+  if (!file) return file.status();
+  if (file->keys.empty()) return no_cluster_key(path);
+  const OpenSslScope scope;
+  std::vector<Certificate>& certificates = file->certificates;
+  if (certificates.empty()) {
+    if (!std::all_of(file->keys.begin(), file->keys.end(), is_ed25519)) return no_cluster_key(path);
+    if (file->keys.size() <= kMostClusterKeys) return use_cluster_keys(std::move(file->keys));
+    return {Code::kInvalid, path + " holds more than " + std::to_string(kMostClusterKeys) +
+                                " keys: delete the oldest ones, at its end"};
+  }
+  if (allows_server(certificates.front().get())) {
+    return {Code::kInvalid,
+            path + " holds a certificate: name a folder with tls.crt, tls.key and ca.crt, or a cluster key"};
+  }
+  certificate_path_ = path;
+  const std::vector<Certificate> accepted = copy_of(certificates.back());
+  if (certificates.size() > 1) certificates.pop_back();
+  return this->use(file->keys.front(), std::move(certificates), accepted).in(path);
+}
+
+Status Credentials::read_folder(const std::string& path) {
+  const std::vector<std::string> files = files_of(path);
+  certificate_path_ = files[0];
+  Result<PemFile> own = read_pem_file(files[0], kFolderAdvice);
+  if (!own) return own.status();
+  if (own->certificates.empty()) return {Code::kInvalid, files[0] + " holds no certificate in PEM"};
+  const Result<PemFile> key = read_pem_file(files[1], kFolderAdvice);
+  if (!key) return key.status();
+  if (key->keys.empty()) return {Code::kInvalid, files[1] + " holds no private key in PEM"};
+  Result<PemFile> authorities = read_pem_file(files[2], kFolderAdvice);
+  const OpenSslScope scope;
+  is_own_authority_ = authorities.status().code() == Code::kNotFound;
+  if (is_own_authority_) authorities = PemFile{{}, copy_of(own->certificates.front())};
+  if (!authorities) return authorities.status();
+  if (authorities->certificates.empty()) return {Code::kInvalid, files[2] + " holds no certificate in PEM"};
+  return use(key->keys.front(), std::move(own->certificates), authorities->certificates).in(path);
+}
+
+Status Credentials::use_cluster_keys(std::vector<Key> keys) {
+  std::vector<Certificate> accepted;
+  for (Key& key : keys) {
+    const auto is_same = [&key](const Key& other) { return EVP_PKEY_eq(key.get(), other.get()) == 1; };
+    if (std::any_of(cluster_keys_.begin(), cluster_keys_.end(), is_same)) continue;
+    accepted.push_back(make_cluster_certificate(key, key));
+    cluster_keys_.push_back(std::move(key));
+  }
+  const Key key = make_ed25519_key();
+  std::vector<Certificate> chain = vouchers_of(cluster_keys_);
+  chain.insert(chain.begin(),
+               make_holder_certificate(key, "dqlite node", Rights::kNode, cluster_keys_.front()));
+  return use(key, std::move(chain), accepted);
+}
+
+// `chain` begins with the certificate of `key`.
+Status Credentials::use(const Key& key, std::vector<Certificate> chain,
+                        const std::vector<Certificate>& accepted) {
+  context_ = make_context();
+  if (!context_ || !is_whole(chain) || !is_whole(accepted)) return openssl_failure("make certificates");
+  X509* own = chain.front().get();
+  if (X509_check_private_key(own, key.get()) != 1)
+    return {Code::kInvalid, "the private key is not that of the first certificate"};
+  bool is_taken =
+      SSL_CTX_use_certificate(context(), own) == 1 && SSL_CTX_use_PrivateKey(context(), key.get()) == 1;
+  end_ = std::numeric_limits<time_t>::max();
+  for (const Certificate& each : chain) {
+    is_taken = is_taken && (each.get() == own || SSL_CTX_add1_chain_cert(context(), each.get()) == 1);
+    end_ = std::min(end_, end_of(each.get()));
+  }
+  for (const Certificate& each : accepted)
+    is_taken = is_taken && X509_STORE_add_cert(SSL_CTX_get_cert_store(context()), each.get()) == 1;
+  if (!is_taken) return {Code::kInvalid, "OpenSSL does not take the certificate: " + newest_error()};
+  begin_ = begin_of(own);
+  fingerprint_ = shown_key_of(own);
+  is_node_ = allows_server(own);
+  is_of_cluster_key_ = !cluster_key_of(own).empty();
+  names_ = dns_names_of(own);
+  if (!names_.empty()) return Status::ok();
+  return {Code::kInvalid,
+          "the certificate has no DNS name (subjectAltName): all nodes and clients need one in common"};
+}
+
+Result<std::string> Credentials::write_cluster_key(const std::string& path) {
+  PemFile file;
+  std::string fingerprint;
+  {
+    const OpenSslScope scope;
+    fingerprint = fingerprint_of(file.keys.emplace_back(make_ed25519_key()).get());
+    if (fingerprint.empty()) return openssl_failure("make a key");
+  }
+  const Status written = write_pem_file(path, file);
+  if (written) return fingerprint;
+  if (written.code() != Code::kBusy) return written;
+  return Status(Code::kRefused, path +
+                                    " exists, and a key is never replaced: remove the file first, or put the "
+                                    "new key before the old one");
+}
+
+// The client accepts the newest key alone, since an older one may be on its way out because it was lost. The
+// vouchers come before that key's own certificate: OpenSSL takes the first issuer that it finds.
+Status Credentials::write_client_key(const std::string& path, const std::string& name, Rights rights) const {
+  if (cluster_keys_.empty()) {
+    return {Code::kRefused,
+            "this node has a certificate of its own: let its authority sign one for the client, for "
+            "clientAuth alone"};
+  }
+  PemFile file;
+  {
+    const OpenSslScope scope;
+    const Key& cluster_key = cluster_keys_.front();
+    const Key& key = file.keys.emplace_back(make_ed25519_key());
+    file.certificates = vouchers_of(cluster_keys_);
+    file.certificates.insert(file.certificates.begin(),
+                             make_holder_certificate(key, name, rights, cluster_key));
+    if (!file.certificates.front())
+      return {Code::kInvalid, "no certificate can be made for this name: give 1 to 64 characters of text"};
+    file.certificates.push_back(make_cluster_certificate(cluster_key, cluster_key));
+    if (!is_whole(file.certificates)) return openssl_failure("make certificates");
+  }
+  Status written = write_pem_file(path, file);
+  if (written.code() != Code::kBusy) return written;
+  return {Code::kRefused, path + " exists, and a key is never replaced: remove the file first"};
+}
+
+}  // namespace dqlite::raft::tls

@@ -1,0 +1,115 @@
+// Judges certificates: those that others show, and the dates of the own one.
+#include <openssl/ssl.h>
+
+#include <algorithm>
+
+#include "raft/tls/certificates.h"
+#include "raft/tls/credentials.h"
+
+namespace dqlite::raft::tls {
+namespace {
+
+constexpr time_t kClockToleranceSeconds = 3600;
+constexpr time_t kLongestNoticeSeconds = 14 * 86400;
+constexpr int kLongestChain = 8;
+constexpr int kSecurityLevel = 2;  // 112 bits: RSA from 2048 bits on, and no SHA-1
+constexpr const char* kRenewAdvice = ": put a new one there; no restart is needed";
+
+int forgive_slow_clock(int is_good, X509_STORE_CTX* verification) {
+  if (is_good == 1 || X509_STORE_CTX_get_error(verification) != X509_V_ERR_CERT_NOT_YET_VALID) return is_good;
+  const time_t now = X509_VERIFY_PARAM_get_time(X509_STORE_CTX_get0_param(verification));
+  return begin_of(X509_STORE_CTX_get_current_cert(verification)) <= now + kClockToleranceSeconds ? 1 : 0;
+}
+
+// Returns a text from a stranger's certificate in a form that may stand in a sentence.
+std::string printable(std::string text) {
+  constexpr size_t kLongest = 200;
+  if (text.size() > kLongest) text.replace(kLongest, text.npos, "...");
+  std::replace_if(
+      text.begin(), text.end(), [](char c) { return c < ' ' || c > '~'; }, '?');
+  return text;
+}
+
+std::string listed(const std::vector<std::string>& names) {
+  std::string all;
+  for (const std::string& name : names) all += (all.empty() ? "" : ", ") + name;
+  return all.empty() ? "no DNS name" : printable(all);
+}
+
+std::string begins_later(time_t begin, time_t now) {
+  return " begins on " + date_text(begin) + ", and the clock here says " + date_text(now) +
+         ": one of the two is wrong";
+}
+
+// An authority between the root and the certificate may be limited to one usage, too.
+bool whole_chain_allows(bool (*allows)(X509*), STACK_OF(X509) * chain) {
+  for (int i = 0; i < sk_X509_num(chain); i++) {
+    if (!allows(sk_X509_value(chain, i))) return false;
+  }
+  return true;
+}
+
+}  // namespace
+
+Result<Peer> Credentials::judge(X509* certificate, STACK_OF(X509) * chain, const std::string& other,
+                                std::optional<time_t> now) const {
+  const Owned<X509_STORE_CTX> owned(X509_STORE_CTX_new());
+  X509_STORE_CTX* verification = owned.get();
+  if (!owned || X509_STORE_CTX_init(verification, SSL_CTX_get_cert_store(context()), certificate, chain) != 1)
+    return openssl_failure("check a certificate");
+  X509_VERIFY_PARAM* rules = X509_STORE_CTX_get0_param(verification);
+  // PARTIAL_CHAIN: an accepted certificate need not be a root.
+  X509_VERIFY_PARAM_set_flags(rules, X509_V_FLAG_PARTIAL_CHAIN | (now ? 0 : X509_V_FLAG_NO_CHECK_TIME));
+  if (now) X509_VERIFY_PARAM_set_time(rules, *now);
+  X509_VERIFY_PARAM_set_depth(rules, kLongestChain);
+  X509_VERIFY_PARAM_set_auth_level(rules, kSecurityLevel);
+  X509_STORE_CTX_set_verify_cb(verification, forgive_slow_clock);
+  if (X509_verify_cert(verification) != 1) return untrusted(verification, other, now.value_or(0));
+
+  const std::vector<std::string> names = dns_names_of(certificate);
+  if (std::find_first_of(names.begin(), names.end(), names_.begin(), names_.end()) == names.end()) {
+    return Status(Code::kRefused, "the certificate of " + other + " is for " + listed(names) + ", and " +
+                                      self() + "'s for " + listed(names_) + ": they need a name in common");
+  }
+  STACK_OF(X509)* verified = X509_STORE_CTX_get0_chain(verification);
+  if (whole_chain_allows(allows_server, verified)) return Peer{Rights::kNode, shown_key_of(certificate)};
+  if (whole_chain_allows(allows_client, verified))
+    return Peer{is_read_only(certificate) ? Rights::kReader : Rights::kClient, shown_key_of(certificate)};
+  return Status(Code::kRefused, "the certificate of " + other +
+                                    " is not made for TLS: a node needs serverAuth, and a client clientAuth");
+}
+
+Status Credentials::untrusted(X509_STORE_CTX* verification, const std::string& other, time_t now) const {
+  const int error = X509_STORE_CTX_get_error(verification);
+  X509* faulty = X509_STORE_CTX_get_current_cert(verification);
+  X509* certificate = X509_STORE_CTX_get0_cert(verification);
+  const std::string theirs = "the certificate of " + other;
+  if (error == X509_V_ERR_CERT_HAS_EXPIRED)
+    return {Code::kRefused, theirs + " ended on " + date_text(end_of(faulty)) + kRenewAdvice};
+  if (error == X509_V_ERR_CERT_NOT_YET_VALID)
+    return {Code::kRefused, theirs + begins_later(begin_of(faulty), now)};
+  const std::string key = cluster_key_of(certificate);
+  if (key.empty() && !is_of_cluster_key_) {
+    return {Code::kRefused, theirs + ", signed by '" + printable(issuer_of(certificate)) +
+                                "', is not accepted (" + X509_verify_cert_error_string(error) +
+                                "): ca.crt here needs its authority"};
+  }
+  if (key == fingerprint_)
+    return {Code::kRefused, theirs + " is not accepted: " + X509_verify_cert_error_string(error)};
+  const std::string own_kind = "a certificate of its own";
+  const std::string both = other + " has " + (key.empty() ? own_kind : "the key " + key) + ", and " + self() +
+                           " " + (is_of_cluster_key_ ? fingerprint_ : own_kind);
+  return {Code::kRefused, both + (is_node_ ? ": all need the same file, tls= in the URI"
+                                           : ": make a new key for it there (dqlite_client_key)")};
+}
+
+std::string Credentials::warning(time_t now) const {
+  if (certificate_path_.empty()) return "";
+  const OpenSslScope scope;
+  const std::string own = "the certificate " + certificate_path_;
+  if (begin_ > now + kClockToleranceSeconds) return own + begins_later(begin_, now);
+  if (now < end_ - std::min(kLongestNoticeSeconds, (end_ - begin_) / 3)) return "";
+  return own + (now > end_ ? " ended on " : " ends on ") + date_text(end_) + kRenewAdvice;
+}
+
+}  // namespace dqlite::raft::tls

@@ -1,0 +1,56 @@
+// The credentials at a path, as they change while a node runs.
+//
+// `look` compares device, inode, size and time of the files, through symbolic links, since Kubernetes swaps
+// one. Changed content is taken when it has stood still for one look, and only whole: if anything is wrong
+// with it, the old credentials go on and `warning` says why. Any thread; only `open` and `look` block on the
+// disk, and one thread at a time calls `look`.
+#pragma once
+
+#include <atomic>
+#include <ctime>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "codec/base/status.h"
+#include "raft/tls/credentials.h"
+
+namespace dqlite::raft::tls {
+
+class Keyring {
+ public:
+  static Result<std::shared_ptr<Keyring>> open(const std::string& path, Credentials::Use use);
+
+  [[nodiscard]] const std::string& path() const { return path_; }
+  [[nodiscard]] std::shared_ptr<const Credentials> current() const;
+  // A number that rises with each change of `current`, from 1 on. Cheap.
+  [[nodiscard]] uint64_t generation() const { return generation_.load(); }
+  // Says what is wrong with the files or the certificate; empty if nothing is.
+  [[nodiscard]] std::string warning(time_t now) const;
+
+  // To be called once a second.
+  void look();
+
+ private:
+  Keyring(std::string path, Credentials::Use use) : path_(std::move(path)), use_(use) {}
+
+  void set_refusal(const std::string& refusal);
+
+  const std::string path_;
+  const Credentials::Use use_;
+  // The state of the files when they were last looked at, and when they were last taken.
+  std::string seen_stamp_;
+  std::string taken_stamp_;
+  std::atomic<uint64_t> generation_{1};
+  mutable std::mutex mutex_;  // guards what follows
+  std::shared_ptr<const Credentials> current_;
+  std::string refusal_;
+};
+
+// How a node or a client speaks to others.
+struct Security {
+  std::shared_ptr<Keyring> keyring{};  // null: in plain text
+  bool allows_plaintext = false;       // beside TLS, with those who have none
+};
+
+}  // namespace dqlite::raft::tls
