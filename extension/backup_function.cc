@@ -6,6 +6,7 @@
 
 #include "extension/gateway/remote_backup.h"
 #include "extension/interrupt_probe.h"
+#include "extension/key_functions.h"
 #include "extension/sharing/guest_backup.h"
 #include "vfs/database/backup.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -70,10 +71,14 @@ Result<BackupOutcome> run(sqlite3* handle,
 
 }  // namespace
 
-Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, const std::string& place) {
+Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, std::string place) {
   const Result<std::string> target = check_target(path);
   if (!target) return target.status();
-  return run(handle, [&](const auto& pause) { return fetch_backup(place, *target, pause); });
+  const Result<raft::tls::Security> security = take_security(handle, place);
+  if (!security) return security.status();
+  if (!is_remote_database(place))
+    return Status(Code::kInvalid, "name the database behind the address, as in 'db1.example:9001/app.db'");
+  return run(handle, [&](const auto& pause) { return fetch_backup(place, *security, *target, pause); });
 }
 
 Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const std::string& schema) {

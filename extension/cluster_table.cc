@@ -19,6 +19,8 @@ SqlRow row_of(const raft::MemberStatus& status) {
   }
   SqlValue problem;
   if (!status.problem.empty()) problem = status.problem;
+  SqlValue key;
+  if (!status.key.empty()) key = status.key;
   return {static_cast<int64_t>(status.member.id),
           status.member.address,
           std::string(role_of(status)),
@@ -28,7 +30,8 @@ SqlRow row_of(const raft::MemberStatus& status) {
           contact,
           domain,
           weight,
-          problem};
+          problem,
+          key};
 }
 
 Result<SqlRows> list_members(RunningNode& node, const RoutineCall&) {
@@ -52,7 +55,7 @@ const RowTable kClusterTable = {
     "dqlite_cluster",
     "CREATE TABLE dqlite_cluster(id INTEGER, address TEXT, role TEXT, is_leader INTEGER, is_self INTEGER, "
     "match_index INTEGER, last_contact_ms INTEGER, "
-    "failure_domain TEXT, weight INTEGER, problem TEXT)",
+    "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT)",
     rows_of_cluster};
 
 }  // namespace dqlite::extension

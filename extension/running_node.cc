@@ -127,6 +127,7 @@ Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& direct
                       "open it once for reading and writing");
   }
   if (!parameters.doubt.empty() && !is_directory(node->node_directory())) return refuse_doubtful(parameters);
+  if (Status status = node->security_.take_from_uri(parameters); !status) return status;
   Result<std::unique_ptr<raft::IdentityFile>> file =
       raft::IdentityFile::open(raft::posix_disk(), node->node_directory());
   if (file.status().code() == Code::kBusy) return std::unique_ptr<RunningNode>();
@@ -173,12 +174,15 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   // A copy of a member is judged by the other members or, if there are none, by its operator: see
   // raft/node/member_files.h.
   if (is_copy && file->identity().node_id == 0) return refuse_copy(node_directory());
+  if (Status status = security_.take_from_directory(node_directory()); !status) return status;
   if (Status status = remember_parameters(*file, parameters); !status) return status;
   GatewayLimits limits;
   limits.clients = parameters.clients.value_or(limits.clients);
   limits.idle_ms = parameters.idle_ms.value_or(limits.idle_ms);
   gateway_ = std::make_unique<Gateway>(limits);
   if (Status status = start_consensus(std::move(file)); !status) return status;
+  if (Status status = security_.remember(node_directory()); !status) return status;
+  note_open_port();
   start_lending(limits.idle_ms);
   if (Status status = open_door(); !status) return status;
   lends_ = true;
@@ -190,7 +194,7 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
 }
 
 void RunningNode::start_lending(int idle_ms) {
-  leader_dialer_ = std::make_unique<LeaderDialer>(*node_);
+  leader_dialer_ = std::make_unique<LeaderDialer>(*node_, security_.security());
   access_ = std::make_unique<vfs::OwnNode>(*databases_);
   access_->borrow_from(*leader_dialer_, milliseconds(idle_ms));
   lender_ = std::make_unique<vfs::Lender>(*access_, lender_service_);
@@ -213,15 +217,22 @@ Status RunningNode::open_door() {
 }
 
 // Followers are served whatever `clients` says. One that comes too early tries again.
-void RunningNode::connection_arrived(int descriptor, Bytes first_bytes) {
-  if (!is_borrower(first_bytes)) {
-    gateway_->client_arrived(descriptor, std::move(first_bytes));
-  } else if (lends_) {
-    tune_for_loans(descriptor);
-    lender_->admit(descriptor, std::move(first_bytes), vfs::Origin::kMember);
+void RunningNode::connection_arrived(raft::net::ClientArrival arrival) {
+  if (!is_borrower(arrival.first_bytes)) {
+    gateway_->client_arrived(std::move(arrival));
+  } else if (lends_ && arrival.rights == raft::tls::Rights::kNode) {
+    tune_for_loans(arrival.descriptor);
+    lender_->admit(arrival.descriptor, std::move(arrival.first_bytes), vfs::Origin::kMember,
+                   std::move(arrival.stream));
   } else {
-    ::close(descriptor);
+    ::close(arrival.descriptor);
   }
+}
+
+void RunningNode::note_open_port() {
+  const raft::NodeStatus status = node_->status();
+  if (security_.security().keyring || !status.is_on_network) return;
+  base::queue_log("encryption is " + security_.description(status.listening_on));
 }
 
 Status RunningNode::remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters) {
@@ -273,8 +284,9 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   options.roles.grace_ms = identity.grace_ms;
   options.failure_domain = identity.failure_domain;
   options.weight = identity.weight;
-  options.client_arrived = [this](int descriptor, Bytes first_bytes) {
-    connection_arrived(descriptor, std::move(first_bytes));
+  options.security = security_.security();
+  options.client_arrived = [this](raft::net::ClientArrival arrival) {
+    connection_arrived(std::move(arrival));
   };
   options.log_leaves_free = [databases = databases_.get()] { return databases->checkpoint_space(); };
   const bool is_new = file->identity().node_id == 0 && file->identity().join_target.empty();
@@ -301,14 +313,20 @@ Status RunningNode::check_parameters(const vfs::OpenParameters& parameters, vfs:
   if (Status status = check_addresses(parameters); !status) return status;
   note_doubt(parameters);
   const std::string listen = listen_address(parameters, listen_);
-  if (listen == listen_) return Status::ok();
+  if (listen == listen_ && security_.fits(parameters)) return Status::ok();
   const bool is_guest = origin == vfs::Origin::kGuest;
-  const bool is_shared = is_guest || has_guests(node_directory());
-  return {Code::kRefused, "listen=" + listen + " in the URI, but the node of " + directory_ + " runs in " +
-                              (is_guest ? "process " + std::to_string(::getpid()) : "this process") +
-                              (listen_.empty() ? " without network" : " at " + listen_) +
-                              (is_shared ? ": end all programs that use it," : ": end the process") +
-                              " to start it with another address"};
+  const std::string runs = " in the URI, but the node of " + directory_ + " runs in " +
+                           (is_guest ? "process " + std::to_string(::getpid()) : "this process");
+  const std::string end =
+      is_guest || has_guests(node_directory()) ? ": end all programs that use it," : ": end the process";
+  if (listen != listen_) {
+    return {Code::kRefused, "listen=" + listen + runs +
+                                (listen_.empty() ? " without network" : " at " + listen_) + end +
+                                " to start it with another address"};
+  }
+  const std::string key = security_.path();
+  return {Code::kRefused, "tls=" + (parameters.tls->empty() ? "off" : *parameters.tls) + runs +
+                              (key.empty() ? " without a key" : " with " + key) + end + " to change it"};
 }
 
 void RunningNode::note_doubt(const vfs::OpenParameters& parameters) {

@@ -15,6 +15,7 @@
 #include "extension/cluster_bootstrap.h"
 #include "extension/gateway/gateway.h"
 #include "extension/node_replicator.h"
+#include "extension/node_security.h"
 #include "extension/replicated_databases.h"
 #include "extension/sharing/door.h"
 #include "extension/sharing/leader_dialer.h"
@@ -46,6 +47,7 @@ class RunningNode {
   [[nodiscard]] vfs::Lender& lender() { return *lender_; }
   [[nodiscard]] raft::Node& node() { return *node_; }
   [[nodiscard]] const std::string& listen() const { return listen_; }
+  [[nodiscard]] const NodeSecurity& security() const { return security_; }
   [[nodiscard]] int timeout_ms() const { return timeout_ms_; }
   // What the operator should know of this start, or empty.
   [[nodiscard]] const std::string& notice() const { return notice_; }
@@ -89,7 +91,8 @@ class RunningNode {
   void end_sharing(Deadline deadline);
   void end_as_last(Deadline deadline);
   void release_locks(Deadline deadline);
-  void connection_arrived(int descriptor, Bytes first_bytes);
+  void connection_arrived(raft::net::ClientArrival arrival);
+  void note_open_port();
   void note_doubt(const vfs::OpenParameters& parameters);
   [[nodiscard]] bool is_in_place() const;
   [[nodiscard]] Deadline deadline() const;
@@ -100,6 +103,7 @@ class RunningNode {
   uint64_t inode_ = 0;  // of the node's directory
   bool inherits_guests_ = false;
   std::string listen_;
+  NodeSecurity security_;
   int timeout_ms_ = 0;
   std::string notice_;
   std::mutex mutex_;  // guards doubt_

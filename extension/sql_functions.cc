@@ -11,6 +11,7 @@
 #include "extension/ending_signals.h"
 #include "extension/gateway/remote_backup.h"
 #include "extension/interrupt_probe.h"
+#include "extension/key_functions.h"
 #include "extension/node_registry.h"
 #include "extension/node_routines.h"
 #include "extension/process_life.h"
@@ -136,6 +137,22 @@ void backup_of_any(sqlite3_context* context, int count, sqlite3_value** values) 
   }
 }
 
+// Needs no node: the key is made before the first one.
+void cluster_key(sqlite3_context* context, int count, sqlite3_value** values) {
+  try {
+    const Result<std::string> fingerprint = make_cluster_key(row_of_arguments({values, count}));
+    fingerprint ? return_text(context, *fingerprint) : fail(context, fingerprint.status());
+  } catch (const std::bad_alloc&) {
+    sqlite3_result_error_nomem(context);
+  }
+}
+
+Status client_key(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
+  const Result<std::string> fingerprint = make_client_key(node, row_of_arguments(arguments));
+  if (fingerprint) return_text(context, *fingerprint);
+  return fingerprint.status();
+}
+
 Status stop(sqlite3_context*, ConnectionNode& node, Arguments) {
   node_registry().stop(node.connection->node(), Clock::now() + kExitTime);
   return Status::ok();
@@ -214,6 +231,9 @@ constexpr Function kFunctions[] = {
     {"dqlite_role", 2, SQLITE_DIRECTONLY, with_node<run_routine<kRoleRoutine>>},
     {"dqlite_recover", 0, SQLITE_DIRECTONLY, with_node<run_routine<kRecoverRoutine>>},
     {"dqlite_recover", 1, SQLITE_DIRECTONLY, with_node<run_routine<kRecoverRoutine>>},
+    {"dqlite_key", 1, SQLITE_DIRECTONLY, cluster_key},
+    {"dqlite_client_key", 2, SQLITE_DIRECTONLY, with_node<client_key>},
+    {"dqlite_client_key", 3, SQLITE_DIRECTONLY, with_node<client_key>},
     {"dqlite_serve", 0, SQLITE_DIRECTONLY, with_node<serve_node>},
     {"dqlite_stop", 0, SQLITE_DIRECTONLY, with_node<stop>},
 };

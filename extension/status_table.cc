@@ -56,7 +56,10 @@ constexpr const char* kStatusNames[] = {"directory",
                                         "database",
                                         "host_process",
                                         "guests",
-                                        "writer"};
+                                        "writer",
+                                        "encryption",
+                                        "key",
+                                        "tls_library"};
 
 class Rows {
  public:
@@ -122,7 +125,8 @@ void add_identity(Rows& rows, RunningNode& node, const raft::NodeStatus& status)
 
 // Returns everything that needs attention at present, as one text.
 std::string warning_of(RunningNode& node, const raft::NodeStatus& status) {
-  std::vector<std::string> warnings = {status.warning, node.doubt(), node.notice()};
+  std::vector<std::string> warnings = {status.warning, node.security().warning(), node.doubt(),
+                                       node.notice()};
   for (vfs::Database* database : node.databases().databases()) {
     warnings.push_back(database->long_wait(Clock::now()));
   }
@@ -202,6 +206,12 @@ void add_processes(Rows& rows, RunningNode& node) {
   rows.text("writer", writers);
 }
 
+void add_encryption(Rows& rows, const NodeSecurity& security, const raft::NodeStatus& status) {
+  rows.text("encryption", security.description(status.listening_on));
+  rows.text("key", security.fingerprint());
+  rows.text("tls_library", raft::tls::library_version());
+}
+
 Result<SqlRows> describe_node(RunningNode& node, const RoutineCall&) {
   raft::NodeStatus status = node.node().status();
   Rows rows;
@@ -210,6 +220,7 @@ Result<SqlRows> describe_node(RunningNode& node, const RoutineCall&) {
   add_clients(rows, node.gateway());
   add_databases(rows, node.databases());
   add_processes(rows, node);
+  add_encryption(rows, node.security(), status);
   return rows.take();
 }
 

@@ -148,6 +148,7 @@ class RealNode final : public Node {
   Applier applier_;
   mutable Driver driver_;  // `status` posts to its loop
   StateMachine& machine_;
+  bool is_on_network_ = false;
   Index replay_to_ = 0;                        // last entry that `open` waits for
   Status failed_;                              // why this node fails right after its start; ok: it does not
   std::optional<NewClusterPlan> failed_plan_;  // if it could go on alone
@@ -196,6 +197,7 @@ Status RealNode::listen() {
   Status listening;
   for (const sockaddr_storage& each : *found) {
     listening = driver_.transport().listen(*address, each, bound);
+    is_on_network_ = !net::is_loopback(each);
     if (listening || listening.code() == Code::kBusy) break;
   }
   if (listening) driver_.set_address(bound.text());
@@ -517,6 +519,7 @@ NodeStatus RealNode::status() const {
   if (posted) (void)refreshed->wait(Clock::now() + kPatience);
   NodeStatus status = shared_.details();
   status.standing = standing();
+  status.is_on_network = is_on_network_;
   status.commit_index = shared_.commit.load();
   status.applied_index = shared_.applied.load();
   status.durable_index = shared_.durable.load();

@@ -20,13 +20,16 @@
 #include "codec/base/status.h"
 #include "raft/core/role_policy.h"
 #include "raft/log/identity.h"
+#include "raft/net/client_arrival.h"
 #include "raft/state_machine.h"
+#include "raft/tls/keyring.h"
 
 namespace dqlite::raft {
 
 struct NodeOptions {
-  std::string directory;  // the node's own: identity, lock, state and log
-  std::string listen;     // host:port; empty: a cluster of one without network
+  std::string directory;     // the node's own: identity, lock, state and log
+  std::string listen;        // host:port; empty: a cluster of one without network
+  tls::Security security{};  // the node takes changes of the keyring's files by itself
   int tick_ms = 50;
   int heartbeat_ticks = 2;
   // Shortest election time-out; the longest is twice that. A member may stand still for as long, less a
@@ -47,10 +50,9 @@ struct NodeOptions {
   // Bytes that the state machine may need on the disk to move its durable point, so that the log's prefix can
   // go. The log leaves them free. Called from any thread.
   std::function<uint64_t()> log_leaves_free{};
-  // Takes a connection to `listen` that does not begin as a node's: the socket, which does not block and is
-  // the callee's to close, and the first bytes that came from it. Called on the loop thread: must not wait.
+  // Takes a connection to `listen` that does not begin as a node's. Called on the loop thread: must not wait.
   // Unset: such connections are closed.
-  std::function<void(int descriptor, Bytes first_bytes)> client_arrived{};
+  std::function<void(net::ClientArrival)> client_arrived{};
   // Limit for the number of terms that the first campaign after a start leaves out, at random: see
   // CoreOptions. At least 1, and far below kUnheardTerms (raft/core/peer_record.h).
   uint64_t skipped_terms_below = 1000;
@@ -81,6 +83,7 @@ struct MemberStatus {
   std::optional<std::string> failure_domain{};  // unset: this node has not heard
   uint64_t weight = 0;
   std::string problem;          // why one of the two refuses to talk to the other, or empty
+  std::string key{};            // fingerprint of the key that it showed last; empty for plain text
   std::optional<bool> lends{};  // its version lends the write turn; unset: this node has not heard
 };
 
@@ -102,6 +105,7 @@ struct NodeStatus {
   uint64_t snapshot_received = 0;  // bytes of the arriving snapshot, with those held before
   uint64_t snapshot_size = 0;      // 0: none is arriving
   std::string listening_on;        // the bound address; empty without network
+  bool is_on_network = false;      // that is no loopback address
   std::string fault;               // the poisoning sentence, or empty
   std::string warning;             // what is in the way just now (a join that waits, a full disk), or empty
   // Members of the newest configuration in this node's log, committed or not.

@@ -9,7 +9,6 @@
 
 #include "codec/base/clock.h"
 #include "codec/command.h"
-#include "extension/gateway/client_rights.h"
 
 namespace dqlite::extension {
 namespace {
@@ -61,8 +60,10 @@ Failure ClientDatabase::open(const ClientRequest& request) {
                              "' cannot be the name of a database: expected a file name without a path"};
   }
   if (Failure failure = check_leader()) return failure;
-  constexpr int kFlags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI | SQLITE_OPEN_FULLMUTEX;
-  const int rc = sqlite3_open_v2(uri_of(directory_, request.text).c_str(), &handle_, kFlags, nullptr);
+  const bool only_reads = socket_.rights() == raft::tls::Rights::kReader;
+  const int flags = (only_reads ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE) |
+                    SQLITE_OPEN_URI | SQLITE_OPEN_FULLMUTEX;
+  const int rc = sqlite3_open_v2(uri_of(directory_, request.text).c_str(), &handle_, flags, nullptr);
   Failure failure = rc == SQLITE_OK ? set_up() : Failure(failure_of(handle_));
   if (failure) {
     sqlite3_close_v2(std::exchange(handle_, nullptr));
@@ -81,8 +82,8 @@ Failure ClientDatabase::set_up() {
   // Canonical's dqlite enforces foreign keys, and its applications expect that.
   sqlite3_db_config(handle_, SQLITE_DBCONFIG_ENABLE_FKEY, 1, nullptr);
   sqlite3_db_config(handle_, SQLITE_DBCONFIG_DEFENSIVE, 1, nullptr);
-  turn_patience_ms_ = timeout_ms_;
-  limit_rights(handle_, turn_patience_ms_);
+  rights_ = {socket_.rights(), timeout_ms_};
+  limit_rights(handle_, rights_);
   const auto look = [](void* self) -> int { return static_cast<ClientDatabase*>(self)->may_go_on() ? 0 : 1; };
   sqlite3_progress_handler(handle_, kStepsBetweenLooks, look, this);
   const auto committing = [](void* self) -> int {
@@ -101,7 +102,7 @@ Failure ClientDatabase::set_up() {
 // client that has gone leaves the line.
 int ClientDatabase::wait_for_turn(int attempt) {
   const steady_clock::time_point now = steady_clock::now();
-  if (attempt == 0) turn_deadline_ = now + milliseconds(turn_patience_ms_);
+  if (attempt == 0) turn_deadline_ = now + milliseconds(rights_.turn_patience_ms);
   if (!is_wanted() || now >= turn_deadline_) return 0;
   const auto slice = std::min<steady_clock::duration>(kTurnSlice, turn_deadline_ - now);
   vfs_->xSleep(vfs_, static_cast<int>(std::chrono::duration_cast<std::chrono::microseconds>(slice).count()));

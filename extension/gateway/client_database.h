@@ -13,6 +13,7 @@
 #include <map>
 #include <string>
 
+#include "extension/gateway/client_rights.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/client_transaction.h"
 #include "extension/gateway/failure.h"
@@ -87,7 +88,7 @@ class ClientDatabase {
   bool is_driver_ = false;
   sqlite3* handle_ = nullptr;
   sqlite3_vfs* vfs_ = nullptr;
-  int turn_patience_ms_ = 0;  // how long this client waits for the write turn
+  ClientRights rights_;
   std::chrono::steady_clock::time_point turn_deadline_;
   std::map<uint32_t, sqlite3_stmt*> statements_;
   uint32_t next_statement_ = 0;

@@ -2,17 +2,24 @@
 //
 // A client may use all databases of the node, and nothing else of the host: no other files, no settings that
 // all connections of the process share, and nothing that ends the node. A refused statement fails with
-// SQLITE_AUTH, "not authorized".
+// SQLITE_AUTH, "not authorized". With a client's key it may not change the members either, and with a key for
+// reading nothing at all.
 //
 // Many applications begin with PRAGMA busy_timeout. It would replace the busy handler, which also notices
 // that a client has gone, so here it sets `turn_patience_ms` instead.
 #pragma once
 
+#include "raft/tls/rights.h"
 #include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
 
-// `turn_patience_ms` must live as long as the handle.
-void limit_rights(sqlite3* handle, int& turn_patience_ms);
+struct ClientRights {
+  raft::tls::Rights rights = raft::tls::Rights::kReader;
+  int turn_patience_ms = 0;  // how long the client waits for the write turn
+};
+
+// `client` must live as long as the handle.
+void limit_rights(sqlite3* handle, ClientRights& client);
 
 }  // namespace dqlite::extension

@@ -18,6 +18,11 @@ constexpr uint64_t kHeartbeatMs = 15000;
 constexpr std::chrono::milliseconds kLongestElection{2000};
 constexpr std::chrono::milliseconds kBetweenLooks{5};
 
+bool changes_members(RequestType type) {
+  return type == RequestType::kAdd || type == RequestType::kAssign || type == RequestType::kRemove ||
+         type == RequestType::kTransfer || type == RequestType::kWeight;
+}
+
 }  // namespace
 
 void ClientSession::run() {
@@ -90,6 +95,8 @@ Failure ClientSession::open(const ClientRequest& request) {
 }
 
 Failure ClientSession::handle(const ClientRequest& request) {
+  if (socket_.rights() != raft::tls::Rights::kNode && changes_members(request.type))
+    return ClientFailure{SQLITE_AUTH, "a client's key may not change the members: use the cluster's"};
   switch (request.type) {
     case RequestType::kLeader:
       return cluster_.leader(is_legacy_, service_.is_over());

@@ -17,15 +17,22 @@ constexpr size_t kBufferSize = 16 << 10;
 constexpr size_t kKeptBody = 1 << 20;
 constexpr int kProtocolMs = 10000;  // how long the client's first word may take
 
+// A negative patience has no end.
+Deadline end_of_patience(int patience_ms) {
+  return patience_ms < 0 ? Deadline::max() : Clock::now() + std::chrono::milliseconds(patience_ms);
+}
+
 }  // namespace
 
-ClientSocket::ClientSocket(int descriptor, Bytes first_bytes, base::Descriptors& descriptors,
+ClientSocket::ClientSocket(raft::net::ClientArrival arrival, base::Descriptors& descriptors,
                            const Service& service, int patience_ms)
-    : descriptor_(descriptor),
+    : descriptor_(arrival.descriptor),
+      stream_(std::move(arrival.stream)),
+      rights_(arrival.rights),
       descriptors_(descriptors),
       service_(service),
       patience_ms_(patience_ms),
-      buffer_(std::move(first_bytes)),
+      buffer_(std::move(arrival.first_bytes)),
       end_(buffer_.size()) {
   try {
     buffer_.resize(std::max(kBufferSize, buffer_.size()));
@@ -42,21 +49,15 @@ ClientSocket::~ClientSocket() {
   ::close(descriptor_);
 }
 
-bool ClientSocket::wait_for(short events, int patience_ms) const {
-  pollfd polled{descriptor_, events, 0};
-  int count = 0;
-  do {
-    count = ::poll(&polled, 1, patience_ms);
-  } while (count < 0 && errno == EINTR);
-  return count > 0;
-}
-
+// An encrypted socket never blocks in the read, so that it notices when the client's key is withdrawn.
 ClientSocket::Arrival ClientSocket::fill(int patience_ms) {
-  if (patience_ms >= 0 && !wait_for(POLLIN, patience_ms)) return Arrival::kIdle;
+  const bool blocks = patience_ms < 0 && !stream_.is_encrypted();
+  const Deadline deadline = end_of_patience(patience_ms);
   ssize_t size = 0;
   do {
-    size = ::recv(descriptor_, buffer_.data(), buffer_.size(), 0);
-  } while (size < 0 && errno == EINTR);
+    if (!blocks && !stream_.wait_for_input(descriptor_, deadline)) return Arrival::kIdle;
+    size = stream_.receive(descriptor_, buffer_, blocks ? 0 : MSG_DONTWAIT);
+  } while (size < 0 && (errno == EINTR || errno == EAGAIN));
   if (size <= 0) return Arrival::kClosed;
   begin_ = 0;
   end_ = static_cast<size_t>(size);
@@ -87,7 +88,7 @@ ClientSocket::Arrival ClientSocket::receive_protocol(uint64_t& protocol) {
 
 ClientSocket::Arrival ClientSocket::receive(int idle_ms) {
   if (is_stuck_) return Arrival::kClosed;
-  is_idle_ = buffered() == 0;
+  is_idle_ = buffered() == 0 && !stream_.has_input();
   if (body_.capacity() > kKeptBody) Bytes().swap(body_);
   body_.clear();
   Arrival arrival = read(body_, codec::kMessageHeaderSize, idle_ms);
@@ -111,16 +112,10 @@ bool ClientSocket::skip_body() {
 }
 
 bool ClientSocket::send(ByteView bytes) {
-  while (!is_stuck_ && !bytes.empty()) {
-    const ssize_t sent = ::send(descriptor_, bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
-    if (sent > 0) {
-      bytes = bytes.subspan(static_cast<size_t>(sent));
-    } else if (errno == EAGAIN) {
-      is_stuck_ = !wait_for(POLLOUT, patience_ms_);
-    } else if (errno != EINTR) {
-      is_stuck_ = true;
-    }
-  }
+  const auto wait = [this] {
+    return base::wait_for_socket(descriptor_, POLLOUT, end_of_patience(patience_ms_));
+  };
+  is_stuck_ = is_stuck_ || stream_.send(descriptor_, bytes, wait) != 0;
   return !is_stuck_;
 }
 
@@ -128,14 +123,14 @@ bool ClientSocket::send(ByteView bytes) {
 ClientSocket::Wish ClientSocket::look() {
   if (is_stuck_) return Wish::kGone;
   pollfd polled{descriptor_, POLLIN | POLLRDHUP, 0};
-  if (::poll(&polled, 1, 0) > 0) {
-    if ((polled.revents & ~POLLIN) != 0) return Wish::kGone;
+  if (stream_.has_input() || ::poll(&polled, 1, 0) > 0) {
+    if ((polled.revents & ~POLLIN) != 0 || !stream_.failure()) return Wish::kGone;
     if (buffered() < codec::kMessageHeaderSize) {
       std::copy(buffer_.begin() + static_cast<ptrdiff_t>(begin_),
                 buffer_.begin() + static_cast<ptrdiff_t>(end_), buffer_.begin());
       end_ = buffered();
       begin_ = 0;
-      const ssize_t size = ::recv(descriptor_, buffer_.data() + end_, buffer_.size() - end_, MSG_DONTWAIT);
+      const ssize_t size = stream_.receive(descriptor_, std::span(buffer_).subspan(end_), MSG_DONTWAIT);
       if (size > 0) end_ += static_cast<size_t>(size);
     }
   }

@@ -10,6 +10,7 @@
 #include "codec/base/descriptors.h"
 #include "codec/client_request.h"
 #include "extension/gateway/service.h"
+#include "raft/net/client_arrival.h"
 
 namespace dqlite::extension {
 
@@ -18,13 +19,15 @@ constexpr uint64_t kLongestRequest = 64 << 20;
 
 class ClientSocket {
  public:
-  // Takes ownership of the descriptor, from which `first_bytes` were read already, and lists it in
-  // `descriptors`. `patience_ms` is how long the next byte of a request or answer may take.
-  ClientSocket(int descriptor, Bytes first_bytes, base::Descriptors& descriptors, const Service& service,
+  // Takes ownership of the descriptor, and lists it in `descriptors`. `patience_ms` is how long the next byte of
+  // a request or answer may take.
+  ClientSocket(raft::net::ClientArrival arrival, base::Descriptors& descriptors, const Service& service,
                int patience_ms);
   ~ClientSocket();
   ClientSocket(const ClientSocket&) = delete;
   ClientSocket& operator=(const ClientSocket&) = delete;
+
+  [[nodiscard]] raft::tls::Rights rights() const { return rights_; }
 
   enum class Arrival : uint8_t { kWhole, kClosed, kIdle, kTooLong };
   // Receives the client's first word, the version of its protocol.
@@ -56,10 +59,11 @@ class ClientSocket {
  private:
   Arrival read(Bytes& out, uint64_t size, int first_patience_ms);
   Arrival fill(int patience_ms);
-  bool wait_for(short events, int patience_ms) const;
   [[nodiscard]] size_t buffered() const { return end_ - begin_; }
 
   const int descriptor_;
+  base::SocketStream stream_;
+  const raft::tls::Rights rights_;
   base::Descriptors& descriptors_;
   const Service& service_;
   const int patience_ms_;

@@ -94,8 +94,8 @@ Failure ClusterRequests::add(const ClientRequest& request) {
   }
   const auto is_there = [&](const raft::MemberStatus& each) { return each.member.address == address; };
   if (std::none_of(status.members.begin(), status.members.end(), is_there)) {
-    Result<RemoteNode> other =
-        RemoteNode::connect(address, std::chrono::milliseconds(node_.timeout_ms()) * 2);
+    Result<RemoteNode> other = RemoteNode::connect(address, node_.security().security(),
+                                                   std::chrono::milliseconds(node_.timeout_ms()) * 2);
     if (!other) return failure_of(other.status());
     const Result<ByteView> joined =
         other->ask({.type = codec::RequestType::kAdd, .number = request.number, .text = status.listening_on},

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstring>
 #include <exception>
+#include <memory>
 
 #include "codec/base/clock.h"
 #include "codec/base/log_queue.h"
@@ -56,27 +57,31 @@ void Gateway::begin(RunningNode& node) {
   }
 }
 
-void Gateway::client_arrived(int descriptor, Bytes first_bytes) {
+void Gateway::client_arrived(raft::net::ClientArrival arrival) {
   std::lock_guard lock(mutex_);
-  if (node_ == nullptr) return refuse(descriptor, problem_);
+  if (node_ == nullptr) return refuse(arrival, problem_);
   if (threads_ >= limits_.clients) {
     problem_ = "a client was refused, since " + std::to_string(threads_) +
                " were connected already: clients= in the URI of the node's first open";
-    return refuse(descriptor, problem_);
+    return refuse(arrival, problem_);
   }
   try {
-    start(*node_, descriptor, std::move(first_bytes));
+    start(*node_, arrival);
   } catch (const std::exception& error) {
     problem_ = std::string("a client was refused, since there is no thread for it: ") + error.what();
-    refuse(descriptor, problem_);
+    refuse(arrival, problem_);
   }
 }
 
-// Requires mutex_. Throws if no thread can be started.
-void Gateway::start(RunningNode& node, int descriptor, Bytes first_bytes) {
-  base::start_thread("dqlite-client", [this, &node, descriptor, first = std::move(first_bytes)]() mutable {
-    serve(node, descriptor, std::move(first));
-  }).detach();
+// Requires mutex_. Throws if no thread can be started, and leaves `arrival` as it was then.
+void Gateway::start(RunningNode& node, raft::net::ClientArrival& arrival) {
+  const auto passed = std::make_shared<raft::net::ClientArrival>(std::move(arrival));
+  try {
+    base::start_thread("dqlite-client", [this, &node, passed] { serve(node, std::move(*passed)); }).detach();
+  } catch (const std::exception&) {
+    arrival = std::move(*passed);
+    throw;
+  }
   threads_++;
 }
 
@@ -91,7 +96,8 @@ Result<int> Gateway::connect_own(RunningNode& node) {
   }
   try {
     std::lock_guard lock(mutex_);
-    start(node, ends[1], {});
+    raft::net::ClientArrival arrival{ends[1]};
+    start(node, arrival);
     return ends[0];
   } catch (const std::exception& error) {
     for (const int end : ends) ::close(end);
@@ -100,17 +106,17 @@ Result<int> Gateway::connect_own(RunningNode& node) {
 }
 
 // Clients take whatever they find for the answer to their first request.
-void Gateway::refuse(int descriptor, const std::string& reason) {
+void Gateway::refuse(raft::net::ClientArrival& arrival, const std::string& reason) {
   if (!reason.empty()) {
     const Bytes answer = codec::encode_failure({SQLITE_BUSY, reason});
-    (void)!::send(descriptor, answer.data(), answer.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+    (void)arrival.stream.send(arrival.descriptor, answer, [] { return false; });
   }
-  ::close(descriptor);
+  ::close(arrival.descriptor);
 }
 
-void Gateway::serve(RunningNode& node, int descriptor, Bytes first_bytes) {
+void Gateway::serve(RunningNode& node, raft::net::ClientArrival arrival) {
   try {
-    ClientSocket socket(descriptor, std::move(first_bytes), descriptors_, service_, limits_.idle_ms);
+    ClientSocket socket(std::move(arrival), descriptors_, service_, limits_.idle_ms);
     {
       std::lock_guard lock(mutex_);
       sockets_.insert(&socket);

@@ -14,9 +14,9 @@
 #include "codec/base/clock.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/status.h"
-#include "codec/bytes.h"
 #include "extension/gateway/member_numbers.h"
 #include "extension/gateway/service.h"
+#include "raft/net/client_arrival.h"
 
 namespace dqlite::extension {
 
@@ -40,9 +40,8 @@ class Gateway {
   static bool may_call_sqlite();
   // Begins to serve clients. `node` must outlive this object.
   void begin(RunningNode& node);
-  // Takes over a new connection, and the first bytes that came from it. Called on the loop
-  // thread; never blocks.
-  void client_arrived(int descriptor, Bytes first_bytes);
+  // Takes over a new connection. Called on the loop thread; never blocks.
+  void client_arrived(raft::net::ClientArrival arrival);
   // Connects a client in this process, without network, even if no other clients are served. Returns the
   // client's end of the connection, which is non-blocking and which the caller must close. Called on
   // application threads.
@@ -67,9 +66,9 @@ class Gateway {
   [[nodiscard]] std::string problem();
 
  private:
-  void start(RunningNode& node, int descriptor, Bytes first_bytes);
-  void serve(RunningNode& node, int descriptor, Bytes first_bytes);
-  void refuse(int descriptor, const std::string& reason);
+  void start(RunningNode& node, raft::net::ClientArrival& arrival);
+  void serve(RunningNode& node, raft::net::ClientArrival arrival);
+  static void refuse(raft::net::ClientArrival& arrival, const std::string& reason);
 
   const GatewayLimits limits_;
   Service service_;

@@ -23,7 +23,7 @@ void serve_own_process(int descriptor, const std::string& directory, int timeout
   try {
     Service& service = own_service.get();
     base::Descriptors descriptors;
-    ClientSocket socket(descriptor, {}, descriptors, service, kNoLimit);
+    ClientSocket socket({descriptor}, descriptors, service, kNoLimit);
     uint64_t protocol = 0;
     if (socket.receive_protocol(protocol) != ClientSocket::Arrival::kWhole) return;
     ClientDatabase database(directory, timeout_ms, socket, service);

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/socket_stream.h"
 #include "codec/base/thread.h"
 #include "raft/net/address.h"
 
@@ -157,6 +158,16 @@ Result<int> connect_to(const std::string& address, Clock::time_point deadline, c
 Result<int> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
                            Clock::time_point deadline, const Pause& pause) {
   return Race(name, std::move(addresses)).run(deadline, pause);
+}
+
+Status wait_with_pauses(int socket, short events, const std::string& name, Deadline deadline,
+                        const Pause& pause) {
+  while (Clock::now() < deadline) {
+    if (base::wait_for_socket(socket, events, std::min(deadline, Clock::now() + kPauseInterval)))
+      return Status::ok();
+    if (Status status = pause ? pause() : Status::ok(); !status) return status;
+  }
+  return {Code::kTimeout, name + " did not answer in time"};
 }
 
 }  // namespace dqlite::extension

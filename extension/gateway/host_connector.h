@@ -27,5 +27,8 @@ Result<int> connect_to(const std::string& address, Clock::time_point deadline, c
 // Connects to the host `name` at one of `addresses`, of which there must be at least one.
 Result<int> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
                            Clock::time_point deadline, const Pause& pause);
+// Waits for the `events` of poll() on a socket to the host `name`. kTimeout: the deadline came first.
+Status wait_with_pauses(int socket, short events, const std::string& name, Deadline deadline,
+                        const Pause& pause);
 
 }  // namespace dqlite::extension

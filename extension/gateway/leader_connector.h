@@ -23,8 +23,8 @@ struct LeaderConnection {
 };
 
 // Asks `member`, 'host:port', who leads. It may be the leader itself.
-Result<LeaderConnection> connect_to_leader_of(const std::string& member, Clock::time_point deadline,
-                                              const Pause& pause);
+Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
+                                              Clock::time_point deadline, const Pause& pause);
 // Finds the leader of the cluster to which `node` belongs. `route`: the row of kRouteRoutine.
 Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
                                               Clock::time_point deadline, const Pause& pause);

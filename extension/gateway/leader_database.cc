@@ -9,6 +9,7 @@
 #include "extension/gateway/failure.h"
 #include "extension/gateway/leader_routines.h"
 #include "extension/gateway/sql_text.h"
+#include "extension/key_functions.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -46,7 +47,7 @@ Result<SqlRows> LeaderDatabase::run_on_node(const Routine& routine, SqlRow argum
 
 // --- finding the leader ---
 
-Result<LeaderDatabase::Target> LeaderDatabase::find(const std::optional<std::string>& place) {
+Result<LeaderDatabase::Target> LeaderDatabase::find(std::optional<std::string> place) {
   Target target;
   const Result<ConnectionNode> own = node_of_connection(handle_);
   if (own) {
@@ -55,6 +56,9 @@ Result<LeaderDatabase::Target> LeaderDatabase::find(const std::optional<std::str
     target.patience = milliseconds(own->connection->options().timeout_ms);
   }
   if (!place) return own ? Result<Target>(target) : own.status();
+  const Result<raft::tls::Security> security = take_security(handle_, *place);
+  if (!security) return security.status();
+  target.security = *security;
   const size_t slash = place->find('/');
   target.address = place->substr(0, slash);
   if (slash != std::string::npos) target.database = place->substr(slash + 1);
@@ -108,8 +112,9 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   // A leader that hangs may use half of the time; the next one gets the rest.
   const Clock::time_point now = Clock::now();
   const Clock::time_point half = now + (deadline - now) / 2;
-  Result<LeaderConnection> leader = route->empty() ? connect_to_leader_of(target_.address, half, look)
-                                                   : connect_to_leader_of(*own_, route->front(), half, look);
+  Result<LeaderConnection> leader = route->empty()
+                                        ? connect_to_leader_of(target_.address, target_.security, half, look)
+                                        : connect_to_leader_of(*own_, route->front(), half, look);
   if (!leader) return leader.status();
   is_here_ = leader->is_here;
   node_ = std::make_unique<RemoteNode>(std::move(leader->node));

@@ -26,8 +26,8 @@ class LeaderDatabase {
   // body of the first message.
   //
   // `place` is 'host:port/name', with the address of any member; without '/name' the database has the name of
-  // this connection's. Unset, it means the database of this connection in its own cluster, which a new node
-  // founds for the first statement that writes.
+  // this connection's, and `?tls=` may follow (extension/key_functions.h). Unset, it means the database of this
+  // connection in its own cluster, which a new node founds for the first statement that writes.
   std::optional<RemoteFailure> run(const std::optional<std::string>& place,
                                    const codec::ClientRequest& request, codec::ResponseType expected,
                                    ByteView& answer);
@@ -45,10 +45,11 @@ class LeaderDatabase {
   struct Target {
     std::string address;  // empty: the leader of this connection's own cluster
     std::string database;
+    raft::tls::Security security;  // for `address`
     std::chrono::milliseconds patience{5000};
   };
 
-  Result<Target> find(const std::optional<std::string>& place);
+  Result<Target> find(std::optional<std::string> place);
   [[nodiscard]] std::optional<RemoteFailure> obstacle(const codec::ClientRequest& request) const;
   Result<SqlRows> run_on_node(const Routine& routine, SqlRow arguments = {});
   Result<SqlRows> find_route();

@@ -58,13 +58,13 @@ bool is_remote_database(const std::string& text) {
   return slash != std::string::npos && slash > 0 && slash + 1 < text.size();
 }
 
-Result<uint64_t> fetch_backup(const std::string& place, const std::string& path,
-                              const std::function<Status()>& pause) {
+Result<uint64_t> fetch_backup(const std::string& place, const raft::tls::Security& security,
+                              const std::string& path, const std::function<Status()>& pause) {
   vfs::BackupFile file(vfs::posix_files(), path);
   if (Status status = file.begin(); !status) return status;
   const size_t slash = place.find('/');
   const std::string name = place.substr(slash + 1);
-  Result<RemoteNode> node = RemoteNode::connect(place.substr(0, slash), kPatience, pause);
+  Result<RemoteNode> node = RemoteNode::connect(place.substr(0, slash), security, kPatience, pause);
   if (!node) return node.status();
   const Result<uint64_t> body =
       node->ask_for_parts({.type = codec::RequestType::kDump, .text = name}, codec::ResponseType::kFiles);

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "codec/base/status.h"
+#include "raft/tls/keyring.h"
 
 namespace dqlite::extension {
 
@@ -17,7 +18,7 @@ bool is_remote_database(const std::string& text);
 
 // Writes the database `place` to the new file `path`, and returns its size in bytes. `pause` is called now
 // and then, and its failure ends the backup. After any failure no file is left.
-Result<uint64_t> fetch_backup(const std::string& place, const std::string& path,
-                              const std::function<Status()>& pause);
+Result<uint64_t> fetch_backup(const std::string& place, const raft::tls::Security& security,
+                              const std::string& path, const std::function<Status()>& pause);
 
 }  // namespace dqlite::extension

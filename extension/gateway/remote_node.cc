@@ -1,14 +1,11 @@
 #include "extension/gateway/remote_node.h"
 
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <utility>
 
 #include "codec/base/clock.h"
@@ -16,24 +13,21 @@
 namespace dqlite::extension {
 namespace {
 
-using std::chrono::milliseconds;
-
 // Answers are read in parts of this size, since the claimed length may be wrong and is not allocated at once.
 constexpr size_t kAnswerPart = 1 << 20;
 
 }  // namespace
 
-Result<RemoteNode> RemoteNode::connect(const std::string& address, Clock::duration patience, Pause pause) {
-  const Result<int> descriptor = connect_to(address, Clock::now() + patience, pause);
-  if (!descriptor) return descriptor.status();
-  const int yes = 1;
-  ::setsockopt(*descriptor, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
-  return over(*descriptor, address, patience, std::move(pause));
+Result<RemoteNode> RemoteNode::connect(const std::string& address, const raft::tls::Security& security,
+                                       Clock::duration patience, Pause pause) {
+  Result<OpenedSocket> socket = connect_securely(address, security, Clock::now() + patience, pause);
+  if (!socket) return socket.status();
+  return over(std::move(*socket), address, patience, std::move(pause));
 }
 
-Result<RemoteNode> RemoteNode::over(int descriptor, const std::string& name, Clock::duration patience,
+Result<RemoteNode> RemoteNode::over(OpenedSocket socket, const std::string& name, Clock::duration patience,
                                     Pause pause) {
-  RemoteNode node(descriptor, name, patience, std::move(pause));
+  RemoteNode node(std::move(socket), name, patience, std::move(pause));
   Bytes protocol;
   codec::Writer(protocol).u64(codec::kClientProtocol);
   if (Status sent = node.send(protocol); !sent) return sent;
@@ -42,6 +36,7 @@ Result<RemoteNode> RemoteNode::over(int descriptor, const std::string& name, Clo
 
 RemoteNode::RemoteNode(RemoteNode&& other) noexcept
     : descriptor_(std::exchange(other.descriptor_, -1)),
+      stream_(std::move(other.stream_)),
       process_(other.process_),
       name_(std::move(other.name_)),
       patience_(other.patience_),
@@ -55,29 +50,20 @@ RemoteNode::~RemoteNode() {
 }
 
 Status RemoteNode::wait_for(short events) {
-  const Clock::time_point deadline = Clock::now() + patience_;
-  while (true) {
-    const auto left = std::chrono::duration_cast<milliseconds>(deadline - Clock::now());
-    if (left.count() <= 0) return {Code::kTimeout, name_ + " did not answer in time"};
-    pollfd polled{descriptor_, events, 0};
-    if (::poll(&polled, 1, static_cast<int>(std::min(left, kPauseInterval).count())) > 0) return Status::ok();
-    if (!pause_) continue;
-    if (Status status = pause_(); !status) return status;
-  }
+  return wait_with_pauses(descriptor_, events, name_, Clock::now() + patience_, pause_);
+}
+
+// A node that refuses this side's key has taken nothing. If this side withdraws its trust, it may have.
+Status RemoteNode::lost(int error) const {
+  if (!has_answered_ && stream_.failure().code() == Code::kRefused) return stream_.failure();
+  return {Code::kUnknown, "the connection to " + name_ + " was lost: " + stream_.reason_of(error)};
 }
 
 Status RemoteNode::send(ByteView bytes) {
-  while (!bytes.empty()) {
-    const ssize_t sent = ::send(own_descriptor(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
-    if (sent >= 0) {
-      bytes = bytes.subspan(static_cast<size_t>(sent));
-    } else if (errno != EAGAIN) {
-      return {Code::kUnknown, "the connection to " + name_ + " was lost: " + std::strerror(errno)};
-    } else if (Status ready = wait_for(POLLOUT); !ready) {
-      return ready;
-    }
-  }
-  return Status::ok();
+  Status ready;
+  const int error =
+      stream_.send(own_descriptor(), bytes, [&] { return (ready = wait_for(POLLOUT)).is_ok(); });
+  return error == 0 || !ready ? ready : lost(error);
 }
 
 Status RemoteNode::read(Bytes& out, uint64_t size) {
@@ -85,13 +71,12 @@ Status RemoteNode::read(Bytes& out, uint64_t size) {
   while (out.size() < size) {
     const size_t before = out.size();
     out.resize(before + std::min<uint64_t>(size - before, kAnswerPart));
-    const ssize_t got = ::recv(own_descriptor(), out.data() + before, out.size() - before, 0);
+    const ssize_t got = stream_.receive(own_descriptor(), std::span(out).subspan(before), 0);
     out.resize(before + static_cast<size_t>(std::max<ssize_t>(got, 0)));
+    has_answered_ = has_answered_ || got > 0;
     if (got > 0) continue;
     if (got == 0) return {Code::kUnknown, name_ + " closed the connection before it had answered"};
-    if (errno != EAGAIN) {
-      return {Code::kUnknown, "the connection to " + name_ + " was lost: " + std::strerror(errno)};
-    }
+    if (errno != EAGAIN) return lost(errno);
     if (Status ready = wait_for(POLLIN); !ready) return ready;
   }
   return Status::ok();

@@ -10,7 +10,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/client_response.h"
-#include "extension/gateway/host_connector.h"
+#include "extension/gateway/secure_connector.h"
 
 namespace dqlite::extension {
 
@@ -18,9 +18,10 @@ class RemoteNode {
  public:
   // `patience` limits the connection attempt, over all addresses of the host, and then each wait for further
   // bytes. A whole answer has no time limit, since the node may work on it for long.
-  static Result<RemoteNode> connect(const std::string& address, Clock::duration patience, Pause pause = {});
+  static Result<RemoteNode> connect(const std::string& address, const raft::tls::Security& security,
+                                    Clock::duration patience, Pause pause = {});
   // Takes ownership of a socket that is connected already.
-  static Result<RemoteNode> over(int descriptor, const std::string& name, Clock::duration patience,
+  static Result<RemoteNode> over(OpenedSocket socket, const std::string& name, Clock::duration patience,
                                  Pause pause = {});
   RemoteNode(RemoteNode&& other) noexcept;
   RemoteNode& operator=(RemoteNode&&) = delete;
@@ -42,23 +43,30 @@ class RemoteNode {
   [[nodiscard]] uint64_t failure_code() const { return failure_code_; }
 
  private:
-  RemoteNode(int descriptor, std::string name, Clock::duration patience, Pause pause)
-      : descriptor_(descriptor), name_(std::move(name)), patience_(patience), pause_(std::move(pause)) {}
+  RemoteNode(OpenedSocket socket, std::string name, Clock::duration patience, Pause pause)
+      : descriptor_(socket.descriptor),
+        stream_(std::move(socket.stream)),
+        name_(std::move(name)),
+        patience_(patience),
+        pause_(std::move(pause)) {}
 
   Status send(ByteView bytes);
   Result<uint64_t> receive_head(codec::ResponseType expected);
   Status read(Bytes& out, uint64_t size);
   Status wait_for(short events);
+  [[nodiscard]] Status lost(int error) const;
   // Negative in a forked child: the connection is its parent's [G18].
   [[nodiscard]] int own_descriptor() const { return process_ == ::getpid() ? descriptor_ : -1; }
 
   int descriptor_ = -1;
+  base::SocketStream stream_;
   pid_t process_ = ::getpid();
   std::string name_;
   Clock::duration patience_;
   Pause pause_;
   Bytes body_;
   uint64_t failure_code_ = 0;
+  bool has_answered_ = false;
 };
 
 }  // namespace dqlite::extension

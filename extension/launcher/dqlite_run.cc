@@ -27,8 +27,8 @@ constexpr int kCannotRun = 126;
 constexpr int kNotFound = 127;
 
 constexpr const char* kHelp =
-    "usage: dqlite-run --database FILE [--listen HOST:PORT] [--join HOST:PORT,...] [--PARAMETER VALUE ...]\n"
-    "                  [-- PROGRAM [ARGUMENT...]]\n"
+    "usage: dqlite-run --database FILE [--listen HOST:PORT] [--join HOST:PORT,...] [--tls KEY]\n"
+    "                  [--PARAMETER VALUE ...] [-- PROGRAM [ARGUMENT...]]\n"
     "\n"
     "Runs the program; the database FILE is replicated when it opens it by its plain path. With a directory, DIR/,\n"
     "every database in it is. Without a program only the node runs, until SIGTERM; a new one without\n"

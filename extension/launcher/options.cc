@@ -5,6 +5,7 @@
 #include <system_error>
 
 #include "vfs/sqlite/database_path.h"
+#include "vfs/sqlite/key_path.h"
 #include "vfs/sqlite/parameter_names.h"
 
 namespace dqlite::launcher {
@@ -86,6 +87,12 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
   options.program.assign(arguments.begin() + static_cast<ptrdiff_t>(at), arguments.end());
   // An option comes before the environment, also where that has the parameter's other name.
   if (options.variables.contains("DQLITE_TIMEOUT")) options.variables.emplace("DQLITE_COMMIT_TIMEOUT", "");
+  // The program may change its directory before it opens the database.
+  if (const auto tls = options.variables.find("DQLITE_TLS"); tls != options.variables.end()) {
+    const Result<std::string> path = vfs::key_path_of(tls->second);
+    if (!path) return path.status().in("--tls");
+    if (!path->empty()) tls->second = *path;
+  }
   const auto given = options.variables.extract("DQLITE_DATABASE");
   if (Status set = set_database(given ? given.mapped() : database, options); !set) return set;
   return options;

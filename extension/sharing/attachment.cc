@@ -83,6 +83,7 @@ Status Attachment::ask_host(const vfs::OpenRequest& request, bool create, Deadli
     // A shell that takes over must not begin to serve clients where the application said clients=0.
     own_parameters_.clients = parameters.clients.value_or(static_cast<int>(host->clients));
     own_parameters_.idle_ms = parameters.idle_ms.value_or(static_cast<int>(host->idle_ms));
+    own_parameters_.plaintext = parameters.plaintext.value_or(host->plaintext != 0);
   }
   if (parameters.join) own_parameters_.join = parameters.join;
   accepted_.emplace(request.path.name, parameters);
@@ -96,7 +97,7 @@ bool Attachment::was_accepted(const vfs::OpenRequest& request) {
   return std::any_of(first, end, [&](const auto& entry) {
     const vfs::OpenParameters& known = entry.second;
     return (!asked.listen || asked.listen == known.listen) && (!asked.join || asked.join == known.join) &&
-           (asked.doubt.empty() || asked.doubt == known.doubt);
+           (!asked.tls || asked.tls == known.tls) && (asked.doubt.empty() || asked.doubt == known.doubt);
   });
 }
 

@@ -10,22 +10,29 @@
 #include <optional>
 
 #include "codec/base/thread.h"
-#include "extension/gateway/host_connector.h"
+#include "extension/gateway/secure_connector.h"
 #include "vfs/commit/replicator.h"
 
 namespace dqlite::extension {
+
+struct LoanSocket {
+  vfs::HeldDescriptor descriptor;
+  base::SocketStream stream;
+};
+
 namespace {
 
 constexpr std::chrono::seconds kDialTime{10};
 constexpr std::chrono::milliseconds kLookForLeader{20};
 
-Result<vfs::HeldDescriptor> connect_for_loans(const std::string& address) noexcept {
+Result<LoanSocket> connect_for_loans(const std::string& address,
+                                     const raft::tls::Security& security) noexcept {
   try {
-    const Result<int> socket = connect_to(address, Clock::now() + kDialTime, {});
+    Result<OpenedSocket> socket = connect_securely(address, security, Clock::now() + kDialTime, {});
     if (!socket)
       return Status(Code::kNoQuorum, "the leader cannot be reached: " + socket.status().sentence());
-    tune_for_loans(*socket);
-    return vfs::HeldDescriptor(*socket);
+    tune_for_loans(socket->descriptor);
+    return LoanSocket{vfs::HeldDescriptor(socket->descriptor), std::move(socket->stream)};
   } catch (const std::exception&) {
     return Status(Code::kFull, "no memory");
   }
@@ -38,7 +45,7 @@ struct LeaderDialer::Attempts {
   std::mutex mutex;
   std::condition_variable ended;
   uint64_t term = 0;  // 0: none is under way, or waits to be taken
-  std::optional<Result<vfs::HeldDescriptor>> result;
+  std::optional<Result<LoanSocket>> result;
 };
 
 bool is_borrower(ByteView first_bytes) {
@@ -56,7 +63,8 @@ void tune_for_loans(int socket) {
   ::setsockopt(socket, IPPROTO_TCP, TCP_KEEPINTVL, &seconds, sizeof(seconds));
 }
 
-LeaderDialer::LeaderDialer(raft::Node& node) : node_(node), attempts_(std::make_shared<Attempts>()) {}
+LeaderDialer::LeaderDialer(raft::Node& node, raft::tls::Security security)
+    : node_(node), security_(std::move(security)), attempts_(std::make_shared<Attempts>()) {}
 
 Status LeaderDialer::obstacle() {
   const raft::NodeStatus status = node_.status();
@@ -78,8 +86,9 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   if (term == 0 || status.leader_address.empty()) return Status(Code::kNoQuorum, silence());
   std::unique_lock lock(attempts_->mutex);
   if (attempts_->term != term) {
-    base::start_thread("dqlite-dial", [attempts = attempts_, term, address = status.leader_address] {
-      Result<vfs::HeldDescriptor> socket = connect_for_loans(address);
+    base::start_thread("dqlite-dial", [attempts = attempts_, term, address = status.leader_address,
+                                       security = security_] {
+      Result<LoanSocket> socket = connect_for_loans(address, security);
       std::lock_guard ended(attempts->mutex);
       if (attempts->term == term) attempts->result.emplace(std::move(socket));
       attempts->ended.notify_all();
@@ -89,16 +98,16 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   }
   attempts_->ended.wait_until(lock, std::min(deadline, Clock::now() + kLookForLeader),
                               [&] { return attempts_->result || attempts_->term != term; });
-  std::optional<Result<vfs::HeldDescriptor>>& result = attempts_->result;
+  std::optional<Result<LoanSocket>>& result = attempts_->result;
   if (!result || attempts_->term != term) return Status(Code::kTimeout, silence());
-  Result<vfs::HeldDescriptor> socket = std::move(*result);
+  Result<LoanSocket> socket = std::move(*result);
   result.reset();
   attempts_->term = 0;
   if (!socket) return socket.status();
   const codec::sharing::Hello hello{.who = "member " + status.identity.listen,
                                     .cluster = status.identity.cluster_id.text(),
                                     .member = status.identity.node_id};
-  return std::make_unique<vfs::Link>(std::move(*socket), hello);
+  return std::make_unique<vfs::Link>(std::move(socket->descriptor), hello, std::move(socket->stream));
 }
 
 std::string LeaderDialer::silence() {

@@ -19,7 +19,7 @@ void tune_for_loans(int socket);
 
 class LeaderDialer final : public vfs::Dialer {
  public:
-  explicit LeaderDialer(raft::Node& node);
+  LeaderDialer(raft::Node& node, raft::tls::Security security);
 
   uint64_t peer() override { return node_.leader_term(); }
   Status obstacle() override;
@@ -30,6 +30,7 @@ class LeaderDialer final : public vfs::Dialer {
   struct Attempts;
 
   raft::Node& node_;
+  const raft::tls::Security security_;
   const std::shared_ptr<Attempts> attempts_;  // shared with the threads, for which nobody waits
 };
 

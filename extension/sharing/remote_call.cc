@@ -7,6 +7,7 @@
 #include "codec/sharing.h"
 #include "extension/cluster_table.h"
 #include "extension/gateway/leader_routines.h"
+#include "extension/key_functions.h"
 #include "extension/node_routines.h"
 #include "extension/running_node.h"
 #include "extension/status_table.h"
@@ -26,7 +27,7 @@ const Routine* find_routine(const std::string& name) {
   for (const Routine* routine :
        {&kPingRoutine, &kJoinRoutine, &kFoundRoutine, &kLeaderRoutine, &kCheckpointRoutine, &kRecoverRoutine,
         &kTransferRoutine, &kRemoveRoutine, &kRoleRoutine, &kClusterRoutine, &kStatusRoutine, &kVerifyRoutine,
-        &kRouteRoutine, &kFirstWriteRoutine, &kCatchUpRoutine}) {
+        &kRouteRoutine, &kFirstWriteRoutine, &kCatchUpRoutine, &kSecurityRoutine}) {
     if (name == routine->name) return routine;
   }
   return nullptr;

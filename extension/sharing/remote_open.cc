@@ -16,7 +16,10 @@ struct OpenCall {
   std::vector<std::string> listen{};
   std::vector<std::string> join{};
   std::vector<uint32_t> timeout_ms{};
-  static void fields(auto& m, auto& each) { each(m.name, m.create, m.doubt, m.listen, m.join, m.timeout_ms); }
+  std::vector<std::string> tls{};
+  static void fields(auto& m, auto& each) {
+    each(m.name, m.create, m.doubt, m.listen, m.join, m.timeout_ms, m.tls);
+  }
 };
 
 // Fails if the open would call SQLite on this thread, and must not [G37].
@@ -41,6 +44,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.listen) call.listen.push_back(*parameters.listen);
   if (parameters.join) call.join.push_back(*parameters.join);
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
+  if (parameters.tls) call.tls.push_back(*parameters.tls);
   const Bytes bytes = codec::sharing::encode_fields(call, {kOpenCall});
   const Result<Bytes> answer = guest.call(bytes, deadline, goes_on);
   if (!answer) return answer.status();
@@ -58,13 +62,15 @@ Result<Bytes> answer_open(RunningNode& node, ByteView rest) {
   if (!call.listen.empty()) request.parameters.listen = call.listen.front();
   if (!call.join.empty()) request.parameters.join = call.join.front();
   if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());
+  if (!call.tls.empty()) request.parameters.tls = call.tls.front();
   Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
   if (status) status = check_settled(node, call.name);
   if (status) status = node.open_database(request, call.create != 0).status();
   if (!status) return status;
   const GatewayLimits& limits = node.gateway().limits();
   const HostSettings settings{static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
-                              static_cast<uint32_t>(limits.idle_ms)};
+                              static_cast<uint32_t>(limits.idle_ms),
+                              node.security().security().allows_plaintext ? 1U : 0U};
   return codec::sharing::encode_fields(settings);
 }
 

@@ -18,7 +18,8 @@ struct HostSettings {
   uint32_t timeout_ms = 0;
   uint32_t clients = 0;
   uint32_t idle_ms = 0;
-  static void fields(auto& m, auto& each) { each(m.timeout_ms, m.clients, m.idle_ms); }
+  uint32_t plaintext = 0;
+  static void fields(auto& m, auto& each) { each(m.timeout_ms, m.clients, m.idle_ms, m.plaintext); }
 };
 
 // Called in the guest; may be repeated. Waits and fails as vfs::GuestNode::call does.

@@ -2,6 +2,8 @@
 export interface Parameters {
   listen?: string;
   join?: string | readonly string[];
+  /** The cluster key, or a folder with certificates. */
+  tls?: string;
   read?: 'local' | 'linearizable';
   timeout?: string | number;
   [name: string]: string | number | readonly string[] | undefined;

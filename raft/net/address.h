@@ -48,6 +48,9 @@ Result<std::vector<sockaddr_storage>> resolve_blocking(const Address& address);
 // directory without /etc/hosts: it always names the machine itself (RFC 6761, 6.3).
 bool unlisted_localhost(const Address& address, sockaddr_storage& out);
 
+// True for an address that only this machine reaches.
+bool is_loopback(const sockaddr_storage& address);
+
 // True for 0.0.0.0 and [::]: a node can listen there, but no other node can reach anything there.
 bool is_wildcard(const sockaddr_storage& address);
 

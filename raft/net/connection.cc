@@ -43,7 +43,8 @@ void Context::flush_all() {
   for (Connection*& connection : connections) connection->flush();
 }
 
-Connection::Connection(Context& context, ConnectionOwner& owner) : context_(context), owner_(&owner) {
+Connection::Connection(Context& context, ConnectionOwner& owner)
+    : context_(context), owner_(&owner), offers_tls_(context.security.keyring != nullptr) {
   uv_tcp_init(context.loop, &handle_);
   handle_.data = this;
   began_ms_ = uv_now(context.loop);
@@ -70,6 +71,11 @@ Connection* Connection::accept(Context& context, ConnectionOwner& owner, int des
     return nullptr;
   }
   connection->note_descriptor();
+  connection->is_accepted_ = true;
+  sockaddr_storage from{};
+  socklen_t size = sizeof(from);
+  (void)::getpeername(descriptor, reinterpret_cast<sockaddr*>(&from), &size);
+  connection->peer_text_ = numeric_address(reinterpret_cast<const sockaddr&>(from)).host;
   connection->owner_ = nullptr;  // the owner does not have the pointer yet
   connection->begin_reading();
   if (connection->closing_) return nullptr;
@@ -106,6 +112,8 @@ void Connection::resolve(const Address& address, unsigned choice) {
 
 void Connection::begin_connect(const sockaddr* address) {
   place_ = numeric_address(*address);
+  std::memmove(&socket_address_, address,
+               address->sa_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in));
   connect_request_.data = this;
   const auto connected = [](uv_connect_t* request, int code) {
     Connection& connection = *static_cast<Connection*>(request->data);
@@ -115,6 +123,9 @@ void Connection::begin_connect(const sockaddr* address) {
       return;
     }
     connection.begin_reading();
+    if (!connection.closing_ && connection.offers_tls_)
+      connection.begin_tls(tls::SecureChannel::Side::kConnector);
+    if (std::exchange(connection.was_connected_, true)) return connection.flush();
     if (connection.owner_ != nullptr) connection.owner_->on_connected(connection);
   };
   const int code = uv_tcp_connect(&connect_request_, &handle_, address, connected);
@@ -154,37 +165,60 @@ void Connection::note_descriptor() {
 void Connection::begin_reading() {
   uv_tcp_nodelay(&handle_, 1);
   uv_tcp_keepalive(&handle_, 1, kKeepAliveSeconds);
+  is_open_ = is_paused_ = true;
+  resume_reading();
+}
+
+// libuv answers an empty buffer with UV_ENOBUFS, and leaves the bytes in the socket.
+void Connection::resume_reading() {
+  if (closing_ || !std::exchange(is_paused_, false)) return;
   const auto allocate = [](uv_handle_t* handle, size_t, uv_buf_t* buffer) {
     std::vector<char>& shared = of(handle).context_.read_buffer;
-    *buffer = uv_buf_init(shared.data(), static_cast<unsigned>(shared.size()));
+    *buffer = uv_buf_init(shared.data(), static_cast<unsigned>(of(handle).read_size(shared.size())));
   };
   const auto read = [](uv_stream_t* stream, ssize_t size, const uv_buf_t* buffer) {
     Connection& connection = of(reinterpret_cast<uv_handle_t*>(stream));
     if (connection.closing_ || size == 0) return;
-    if (size < 0) {
-      const char* reason =
-          size == UV_EOF ? "the other side closed the connection" : uv_strerror(static_cast<int>(size));
-      connection.fail({Code::kIo, connection.peer_text_ + ": " + reason});
-      return;
+    connection.references_++;  // the owner may close the connection meanwhile
+    if (size > 0) {
+      connection.received({reinterpret_cast<const uint8_t*>(buffer->base), static_cast<size_t>(size)});
+    } else if (buffer->len == 0 && size == UV_ENOBUFS) {
+      connection.is_paused_ = true;
+      uv_read_stop(stream);
+    } else {
+      connection.input_ended(static_cast<int>(size));
     }
-    connection.received({reinterpret_cast<const uint8_t*>(buffer->base), static_cast<size_t>(size)});
+    connection.release();
   };
   const int code = uv_read_start(reinterpret_cast<uv_stream_t*>(&handle_), allocate, read);
   if (code != 0) fail({Code::kIo, peer_text_ + ": " + uv_strerror(code)});
 }
 
+size_t Connection::read_size(size_t most) {
+  const bool is_limited = offers_tls_ && owner_ != nullptr && peer() == nullptr;
+  return is_limited ? std::min(most, owner_->bytes_wanted(*this)) : most;
+}
+
+void Connection::input_ended(int code) {
+  if (code != UV_EOF) return fail({Code::kIo, peer_text_ + ": " + uv_strerror(code)});
+  if (const Status refusal = channel_ ? channel_->end_of_input() : Status::ok(); !refusal)
+    return fail_handshake(refusal);
+  fail({Code::kIo, peer_text_ + ": the other side closed the connection"});
+}
+
 void Connection::received(ByteView bytes) {
-  const bool is_first = received_bytes_ == 0;
+  const bool asks_for_tls = is_accepted_ && received_bytes_ == 0 && bytes.front() == tls::kHandshakeRecord;
   received_bytes_ += bytes.size();
-  references_++;  // the owner may close the connection while it handles a frame
-  if (is_first && owner_ != nullptr && classify_first_word(bytes) == FirstWord::kUnknown) {
-    owner_->on_foreign(*this, bytes);
-  }
-  if (!closing_) {
-    reader_.append(bytes);
-    deliver_frames();
-  }
-  release();
+  if (is_turned_away_) return;
+  if (asks_for_tls && offers_tls_) begin_tls(tls::SecureChannel::Side::kAcceptor);
+  channel_ ? received_encrypted(bytes) : received_plain(bytes);
+}
+
+void Connection::received_plain(ByteView bytes) {
+  if (!std::exchange(has_first_bytes_, true) && owner_ != nullptr) owner_->on_first_bytes(*this, bytes);
+  if (closing_ || is_turned_away_) return;
+  reader_.append(bytes);
+  deliver_frames();
 }
 
 void Connection::deliver_frames() {
@@ -206,42 +240,45 @@ void Connection::send(Bytes frame) {
 }
 
 void Connection::flush() {
-  if (closing_ || pending_.empty()) return;
-  std::vector<uv_buf_t> buffers;
-  buffers.reserve(pending_.size());
-  for (Bytes& frame : pending_) {
-    buffers.push_back(
-        uv_buf_init(reinterpret_cast<char*>(frame.data()), static_cast<unsigned>(frame.size())));
-  }
+  if (closing_ || !is_open_ || pending_.empty()) return;
+  if (channel_) return flush_encrypted();
+  pending_bytes_ = 0;
+  write(pending_, false);
+}
+
+void Connection::write(std::vector<Bytes>& buffers, bool calls_back) {
+  std::vector<uv_buf_t> parts;
+  parts.reserve(buffers.size());
+  for (Bytes& buffer : buffers)
+    parts.push_back(
+        uv_buf_init(reinterpret_cast<char*>(buffer.data()), static_cast<unsigned>(buffer.size())));
+  auto* stream = reinterpret_cast<uv_stream_t*>(&handle_);
   // The socket mostly takes everything at once. Then no request is allocated, and what is polled does not
   // change.
-  const auto count = static_cast<unsigned>(buffers.size());
-  const int taken = uv_try_write(reinterpret_cast<uv_stream_t*>(&handle_), buffers.data(), count);
-  if (taken < 0 && taken != UV_EAGAIN) {
-    return fail({Code::kIo, peer_text_ + ": " + uv_strerror(taken)});
-  }
-  const size_t written_bytes = taken > 0 ? static_cast<size_t>(taken) : 0;
-  if (written_bytes == std::exchange(pending_bytes_, 0)) {
-    pending_.clear();
+  const int taken = calls_back ? 0 : uv_try_write(stream, parts.data(), static_cast<unsigned>(parts.size()));
+  if (taken < 0 && taken != UV_EAGAIN) return fail({Code::kIo, peer_text_ + ": " + uv_strerror(taken)});
+  drop_front(parts, taken > 0 ? static_cast<size_t>(taken) : 0);
+  if (parts.empty()) {
+    buffers.clear();
     if (close_when_sent_ && queued_bytes() == 0) close();
     return;
   }
-  drop_front(buffers, written_bytes);
   auto* write = new WriteRequest;
   write->connection = this;
   write->request.data = write;
-  write->frames.swap(pending_);
+  write->frames.swap(buffers);
   writes_under_way_++;
   const auto written = [](uv_write_t* request, int code) {
     std::unique_ptr<WriteRequest> done(static_cast<WriteRequest*>(request->data));
     Connection& connection = *done->connection;
     connection.writes_under_way_--;
-    if (connection.closing_) return;
+    if (connection.closing_ || !connection.is_open_) return;
     if (code != 0) return connection.fail({Code::kIo, connection.peer_text_ + ": " + uv_strerror(code)});
+    if (connection.channel_) connection.flush();
     if (connection.close_when_sent_ && connection.queued_bytes() == 0) connection.close();
   };
-  const int code = uv_write(&write->request, reinterpret_cast<uv_stream_t*>(&handle_), buffers.data(),
-                            static_cast<unsigned>(buffers.size()), written);
+  const int code =
+      uv_write(&write->request, stream, parts.data(), static_cast<unsigned>(parts.size()), written);
   if (code == 0) return;
   writes_under_way_--;
   delete write;
@@ -281,10 +318,13 @@ void Connection::begin_patience() {
 
 // The socket is duplicated: libuv closes its own descriptor, and the connection stays up while another one is
 // open.
-int Connection::take_socket() {
-  const int taken = descriptor_ < 0 ? -1 : ::fcntl(descriptor_, F_DUPFD_CLOEXEC, 0);
+ClientArrival Connection::hand_over(ByteView first_bytes) {
+  ClientArrival arrival{.first_bytes = Bytes(first_bytes.begin(), first_bytes.end())};
+  if (channel_) arrival.rights = channel_->peer().rights;
+  arrival.stream = base::SocketStream(std::move(channel_));
+  arrival.descriptor = descriptor_ < 0 ? -1 : ::fcntl(descriptor_, F_DUPFD_CLOEXEC, 0);
   close();
-  return taken;
+  return arrival;
 }
 
 void Connection::close() {
@@ -295,7 +335,9 @@ void Connection::close() {
   pending_.clear();
   if (descriptor_ >= 0) context_.descriptors.remove(descriptor_);
   const auto closed = [](uv_handle_t* handle) { of(handle).release(); };
-  uv_close(reinterpret_cast<uv_handle_t*>(&handle_), closed);
+  // A handle that is closing for `reconnect_in_plain_text` is released there.
+  auto* handle = reinterpret_cast<uv_handle_t*>(&handle_);
+  if (uv_is_closing(handle) == 0) uv_close(handle, closed);
   if (has_patience_) uv_close(reinterpret_cast<uv_handle_t*>(&patience_), closed);
 }
 

@@ -3,6 +3,10 @@
 // Created by `connect` (outbound) or `accept` (inbound). It owns itself, and lives until libuv has closed its
 // handle. The owner holds a plain pointer, which is valid until the owner closes the connection or
 // `on_closed` is called; the connection never calls the owner after that. Loop thread only; no call blocks.
+//
+// If the context has a keyring, frames are encrypted: they wait until the handshake has ended. An outbound
+// connection begins the handshake, and an inbound one answers it if its first byte asks for that. Where plain
+// text is allowed and the other side turns out to have no TLS, an outbound connection connects again without.
 #pragma once
 
 #include <uv.h>
@@ -11,10 +15,13 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/status.h"
 #include "raft/net/address.h"
+#include "raft/net/client_arrival.h"
 #include "raft/net/frame.h"
+#include "raft/tls/secure_channel.h"
 
 namespace dqlite::raft::net {
 
@@ -24,8 +31,10 @@ class Connection;
 struct Context {
   uv_loop_t* loop = nullptr;
   base::Descriptors descriptors;
+  tls::Security security;
   std::vector<Connection*> unflushed;  // connections with frames that wait for `flush_all`
   std::vector<char> read_buffer = std::vector<char>(256 << 10);
+  Bytes plain_buffer;  // what one read has decrypted
 
   // Sends what the connections have collected since the last call, with one system call for each.
   void flush_all();
@@ -35,9 +44,14 @@ class ConnectionOwner {
  public:
   virtual ~ConnectionOwner() = default;
   virtual void on_connected(Connection&) {}
-  // The first bytes of the connection are not a node's. The owner may call `take_socket`; otherwise the
-  // connection fails.
-  virtual void on_foreign(Connection&, ByteView /*first_bytes*/) {}
+  // Asked before each read of a connection whose other side has proved nothing yet, if there is a keyring.
+  // Returns how many more bytes it may send; 0: it waits unread until `resume_reading`.
+  virtual size_t bytes_wanted(Connection&) { return SIZE_MAX; }
+  // A step of the TLS handshake has taken `time`. The owner must not close the connection here.
+  virtual void on_handshake(Connection&, Clock::duration /*time*/, const Status& /*outcome*/) {}
+  // The first bytes have arrived, and were decrypted if need be. The owner may close the connection, or call
+  // `hand_over` or `turn_away`; otherwise the bytes must begin a frame.
+  virtual void on_first_bytes(Connection&, ByteView /*bytes*/) {}
   // The owner may close the connection from inside this call.
   virtual void on_frame(Connection& connection, const Frame& frame) = 0;
   // Bytes have arrived, and the newest frame, of `type`, is not complete yet.
@@ -59,13 +73,15 @@ class Connection {
   void send(Bytes frame);  // leaves with the next flush
   void flush();
   void close();  // at once; frames that were not sent are dropped
-  // Closes the connection and hands out its socket, still connected: a descriptor that does not block, closes
-  // on exec, and belongs to the caller. Returns -1 if there is none.
-  int take_socket();
+  // Closes the connection, and hands out its socket, still connected. The descriptor is -1 if there is none.
+  ClientArrival hand_over(ByteView first_bytes);
+  // Sends a short answer in plain text, and ignores all that arrives until the other side closes.
+  void turn_away(Bytes answer);
   // Closes the connection when everything that was passed to `send` has left, or after a few seconds if the
   // other side does not take it. Nothing more is read.
   void close_when_sent();
 
+  void resume_reading();
   void set_max_body(uint32_t max_body) { reader_.set_max_body(max_body); }
   // Bytes that the operating system has not taken yet.
   [[nodiscard]] size_t queued_bytes() const;
@@ -76,7 +92,10 @@ class Connection {
   [[nodiscard]] bool is_resolving() const { return is_resolving_; }
   // The loop's time (uv_now) of the creation or, for a name, of the end of its lookup.
   [[nodiscard]] uint64_t began_ms() const { return began_ms_; }
-  [[nodiscard]] std::string peer_text() const { return peer_text_; }
+  // host:port as it was dialled; for an accepted connection the numeric host.
+  [[nodiscard]] const std::string& peer_text() const { return peer_text_; }
+  // Who has proved to be on the other side; null in plain text, and during the handshake.
+  [[nodiscard]] const tls::Peer* peer() const;
   // The numeric address to which it connects; empty while a name is looked up, and for an accepted
   // connection.
   [[nodiscard]] const Address& place() const { return place_; }
@@ -90,13 +109,26 @@ class Connection {
   void resolve(const Address& address, unsigned choice);
   void begin_connect(const sockaddr* address);
   void begin_reading();
+  size_t read_size(size_t most);
   void received(ByteView bytes);
+  void received_plain(ByteView bytes);
+  void input_ended(int code);
+  // Takes the buffers. `calls_back`: the loop calls `flush` when they have left, even if they do so at once.
+  void write(std::vector<Bytes>& buffers, bool calls_back);
   void deliver_frames();
   void fail(const Status& why);
   void fail_later(const Status& why);
   void note_descriptor();
   void begin_patience();
   void release();
+
+  // --- connection_tls.cc ---
+  void begin_tls(tls::SecureChannel::Side side);
+  void send_handshake();
+  void received_encrypted(ByteView wire);
+  void fail_handshake(const Status& why);
+  void reconnect_in_plain_text();
+  void flush_encrypted();
 
   Context& context_;
   ConnectionOwner* owner_;
@@ -106,17 +138,27 @@ class Connection {
   bool has_patience_ = false;
   int references_ = 1;  // held by the handle, the timers and a lookup that still runs
   int descriptor_ = -1;
+  bool is_accepted_ = false;
+  bool was_connected_ = false;  // the owner was told
+  bool is_open_ = false;        // the socket is connected
+  bool is_paused_ = false;
+  bool is_turned_away_ = false;
+  bool has_first_bytes_ = false;
   bool closing_ = false;
   bool close_when_sent_ = false;
   FrameReader reader_{kMaxStrangerBody};
   std::vector<Bytes> pending_;
   size_t pending_bytes_ = 0;
+  bool offers_tls_;
+  std::unique_ptr<tls::SecureChannel> channel_;  // null in plain text
+  size_t encrypted_of_first_ = 0;                // bytes of the first pending frame that have left
   size_t writes_under_way_ = 0;
   uint64_t received_bytes_ = 0;
   bool is_resolving_ = false;
   uint64_t began_ms_ = 0;
   std::string peer_text_;
   Address place_;
+  sockaddr_storage socket_address_{};  // of `place_`
 };
 
 }  // namespace dqlite::raft::net

@@ -1,15 +1,34 @@
 #include "raft/net/inbound.h"
 
+#include <algorithm>
+#include <utility>
+
+#include "codec/client_response.h"
+
 namespace dqlite::raft::net {
 
 namespace {
 
-constexpr uint64_t kStrangerTimeoutMs = 10000;  // time to send a greeting
+constexpr uint64_t kStrangerTimeoutMs = 10000;  // time to send a greeting to a node without TLS
 // Silence of a node without a cluster after its greeting; a join is answered sooner.
 constexpr uint64_t kStrangerSilenceMs = 60000;
 // Limits for answers that the other side does not read.
 constexpr size_t kMaxUnreadByStranger = 1 << 20;
 constexpr size_t kMaxUnreadByMember = 64 << 20;
+
+constexpr uint64_t kNotAuthorized = 23;  // SQLITE_AUTH, for clients
+
+// Returns what tells somebody without TLS, in his own protocol, that this node wants it.
+Bytes answer_to_plain_text(FirstWord word) {
+  if (word == FirstWord::kUnknown) {
+    return codec::encode_failure(
+        {kNotAuthorized,
+         "this cluster is encrypted: give the client a key (dqlite_client_key) and connect with TLS"});
+  }
+  return encode(
+      Refusal{{Code::kRefused,
+               "this cluster is encrypted: open the node with tls= and the file that the others have"}});
+}
 
 // Returns ok if there is a version that both sides know.
 Status check_versions(const Hello& hello) {
@@ -42,7 +61,11 @@ void Transport::Inbound::send(Bytes frame) {
 void Transport::Inbound::tick(uint64_t now_ms) {
   if (connection_ == nullptr) return;
   if (!greeted_) {
-    if (now_ms >= connection_->began_ms() + kStrangerTimeoutMs) transport_.forget(id_);
+    const uint64_t patience_ms = transport_.is_encrypted() ? StrangerLimits::kPatienceMs : kStrangerTimeoutMs;
+    const bool has_said_too_much = transport_.is_encrypted() && connection_->peer() == nullptr &&
+                                   connection_->received_bytes() >= StrangerLimits::kMostBytes;
+    if (has_said_too_much || now_ms >= connection_->began_ms() + patience_ms) return transport_.forget(id_);
+    connection_->resume_reading();
   } else if (node_id() == 0) {
     check_silence(now_ms);
   }
@@ -57,12 +80,36 @@ void Transport::Inbound::check_silence(uint64_t now_ms) {
   if (now_ms >= heard_ms_ + kStrangerSilenceMs) transport_.forget(id_);
 }
 
-void Transport::Inbound::on_foreign(Connection& connection, ByteView first_bytes) {
+size_t Transport::Inbound::bytes_wanted(Connection& connection) {
+  if (greeted_) return SIZE_MAX;  // a member in plain text
+  const uint64_t left =
+      StrangerLimits::kMostBytes - std::min(StrangerLimits::kMostBytes, connection.received_bytes());
+  return transport_.limits_.has_time(pool_) ? left : 0;
+}
+
+void Transport::Inbound::on_handshake(Connection& connection, Clock::duration time, const Status& outcome) {
+  transport_.limits_.spend(pool_, time);
+  if (outcome.code() == Code::kRefused) transport_.log_refusal(outcome);
+  if (outcome && connection.peer() != nullptr) transport_.limits_.note_proof(connection.peer_text());
+}
+
+void Transport::Inbound::on_first_bytes(Connection& connection, ByteView bytes) {
+  const FirstWord word = classify_first_word(bytes);
+  const tls::Peer* peer = connection.peer();
+  if (!transport_.is_encrypted() && bytes.front() == tls::kHandshakeRecord)
+    return connection.turn_away(encode(Refusal{{Code::kRefused, "this node has no tls="}}));
+  if (transport_.is_encrypted() && peer == nullptr && !transport_.context_.security.allows_plaintext)
+    return connection.turn_away(answer_to_plain_text(word));
+  if (word == FirstWord::kUnknown) return hand_over(bytes);
+  if (peer != nullptr && peer->rights != tls::Rights::kNode)
+    refuse(tls::showed_client_key(connection.peer_text()));
+}
+
+void Transport::Inbound::hand_over(ByteView first_bytes) {
   if (!transport_.delegate_.takes_clients()) return;
-  connection_ = nullptr;
-  const int descriptor = connection.take_socket();
+  ClientArrival arrival = std::exchange(connection_, nullptr)->hand_over(first_bytes);
   transport_.forget(id_);
-  if (descriptor >= 0) transport_.delegate_.handle_client(descriptor, first_bytes);
+  if (arrival.descriptor >= 0) transport_.delegate_.handle_client(std::move(arrival));
 }
 
 void Transport::Inbound::on_frame(Connection&, const Frame& frame) {
@@ -85,7 +132,11 @@ void Transport::Inbound::handle_hello(const Frame& frame) {
   if (!judged) return refuse(judged);
   greeted_ = true;
   hello_ = std::move(*hello);
-  if (hello_.node_id != 0) connection_->set_max_body(kMaxFrameBody);
+  transport_.limits_.remove(id_);
+  if (hello_.node_id != 0) {
+    connection_->set_max_body(kMaxFrameBody);
+    transport_.note_key(hello_.node_id, connection_->peer());
+  }
   send(encode(HelloAck{transport_.delegate_.greeting(hello_.node_id)}));
   transport_.greeted(*this);
 }

@@ -10,7 +10,10 @@ class Transport::Inbound final : public ConnectionOwner {
   Inbound(Transport& transport, ConnectionId id) : transport_(transport), id_(id) {}
   ~Inbound() override;
 
-  void attach(Connection* connection) { connection_ = connection; }
+  void attach(Connection* connection, StrangerLimits::Pool pool) {
+    connection_ = connection;
+    pool_ = pool;
+  }
   // May drop the connection, if the other side does not read.
   void send(Bytes frame);
   void close();
@@ -26,11 +29,14 @@ class Transport::Inbound final : public ConnectionOwner {
   [[nodiscard]] uint64_t arrived_ms() const { return arrived_ms_; }
 
  private:
-  void on_foreign(Connection& connection, ByteView first_bytes) override;
+  size_t bytes_wanted(Connection& connection) override;
+  void on_handshake(Connection& connection, Clock::duration time, const Status& outcome) override;
+  void on_first_bytes(Connection& connection, ByteView bytes) override;
   void on_frame(Connection& connection, const Frame& frame) override;
   void on_partial(Connection& connection, FrameType type) override;
   void on_closed(Connection& connection, const Status& why) override;
 
+  void hand_over(ByteView first_bytes);
   void handle_hello(const Frame& frame);
   void handle_member_frame(const Frame& frame);
   void handle_request(const Frame& frame);
@@ -40,6 +46,7 @@ class Transport::Inbound final : public ConnectionOwner {
   Transport& transport_;
   const ConnectionId id_;
   Connection* connection_ = nullptr;
+  StrangerLimits::Pool pool_ = StrangerLimits::Pool::kStrangers;
   bool greeted_ = false;
   Hello hello_;
   uint64_t arrived_ms_ = 0;

@@ -61,7 +61,21 @@ void PeerLink::set_address(const Address& address) {
   found_at_ = tried_at_ = {};
 }
 
+bool PeerLink::has_shown_older_key() const {
+  return (state_ == State::kIdle || state_ == State::kReady) &&
+         shown_generation_ != context_.security.keyring->generation();
+}
+
+void PeerLink::renew() {
+  if (state_ == State::kReady) {
+    lose(Status::ok());
+    state_ = State::kIdle;
+  }
+  if (state_ == State::kIdle) begin();
+}
+
 void PeerLink::begin() {
+  if (context_.security.keyring) offered_generation_ = context_.security.keyring->generation();
   state_ = State::kGreeting;
   connection_ = Connection::connect(context_, *this, address_, attempts_++);
 }
@@ -129,6 +143,8 @@ void PeerLink::become_ready() {
   backoff_ms_ = 0;
   last_failure_ = Status::ok();
   found_at_ = connection_->place();
+  shown_generation_ = offered_generation_;
+  delegate_.note_key(peer_, connection_->peer());
   connection_->set_max_body(kMaxFrameBody);
   progress_ms_ = uv_now(context_.loop);
   next_ping_ms_ = progress_ms_ + kPingIntervalMs;

@@ -25,6 +25,8 @@ class PeerLinkDelegate {
   virtual void link_frame(NodeId peer, const Frame& frame) = 0;
   // The link is gone. What was sent and not answered may or may not have arrived.
   virtual void link_lost(NodeId peer) = 0;
+  // The member has answered the greeting. `proof` is null in plain text.
+  virtual void note_key(NodeId peer, const tls::Peer* proof) = 0;
 };
 
 class PeerLink final : private ConnectionOwner {
@@ -40,6 +42,8 @@ class PeerLink final : private ConnectionOwner {
   void wake();
   // Closes the connection if the address is a new one.
   void set_address(const Address& address);
+  // Replaces the connection by a new one, with the credentials that the keyring has now.
+  void renew();
   void close();  // for good
   void tick(uint64_t now_ms);
 
@@ -47,6 +51,13 @@ class PeerLink final : private ConnectionOwner {
   // Why the last attempt failed, or ok.
   [[nodiscard]] const Status& last_failure() const { return last_failure_; }
   [[nodiscard]] bool is_ready() const { return state_ == State::kReady; }
+  // True if the member has not been greeted with the keyring's newest credentials, and no attempt is under
+  // way.
+  [[nodiscard]] bool has_shown_older_key() const;
+  // True if `host` is a numeric address of the member.
+  [[nodiscard]] bool is_at(const std::string& host) const {
+    return host == address_.host || host == found_at_.host || host == tried_at_.host;
+  }
   // Where to look for a member that cannot be reached, or in whose place a node without a cluster answers:
   // the numeric addresses at which it was last found and last looked for. For a name these may differ.
   [[nodiscard]] std::vector<Address> lost_at() const;
@@ -87,6 +98,9 @@ class PeerLink final : private ConnectionOwner {
   size_t progress_queued_ = 0;
   uint64_t next_ping_ms_ = 0;
   Status last_failure_;
+  // Generations of the keyring: when the newest attempt began, and when the newest one that succeeded did.
+  uint64_t offered_generation_ = 0;
+  uint64_t shown_generation_ = 0;
 };
 
 }  // namespace dqlite::raft::net

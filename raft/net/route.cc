@@ -14,13 +14,6 @@ namespace dqlite::raft::net {
 
 namespace {
 
-bool is_loopback(const sockaddr_storage& address) {
-  if (address.ss_family == AF_INET) {
-    return ntohl(reinterpret_cast<const sockaddr_in&>(address).sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
-  }
-  return IN6_IS_ADDR_LOOPBACK(&reinterpret_cast<const sockaddr_in6&>(address).sin6_addr) != 0;
-}
-
 std::string host_text(const sockaddr_storage& address) {
   char text[INET6_ADDRSTRLEN] = "";
   const void* host = address.ss_family == AF_INET

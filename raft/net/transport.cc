@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/log_queue.h"
 #include "raft/net/inbound.h"
 
 namespace dqlite::raft::net {
@@ -11,6 +12,10 @@ namespace {
 constexpr size_t kMaxInbound = 1024;
 constexpr uint64_t kReceivingIntervalMs = 50;
 constexpr uint64_t kHeardMs = 2500;  // more than twice the interval at which members ping each other
+constexpr uint64_t kRenewalIntervalMs = 1000;
+// Strangers must not fill the host's log: a refusal is noted this long after another one, and after itself.
+constexpr uint64_t kNextRefusalMs = 1000;
+constexpr uint64_t kSameRefusalMs = 60000;
 
 }  // namespace
 
@@ -39,14 +44,54 @@ void Transport::accept_one(int descriptor) {
   Connection* connection = Connection::accept(context_, *inbound, descriptor);
   if (connection == nullptr) return;
   if (inbound_.size() >= kMaxInbound) return connection->close();
-  inbound->attach(connection);
+  const StrangerLimits::Pool pool = pool_of(connection->peer_text());
+  inbound->attach(connection, pool);
   inbound_.emplace(id, std::move(inbound));
+  if (!is_encrypted()) return;
+  if (const std::optional<ConnectionId> oldest = limits_.add(id, pool)) forget(*oldest);
+}
+
+StrangerLimits::Pool Transport::pool_of(const std::string& host) const {
+  const auto is_there = [&host](const auto& link) { return link.second->is_at(host); };
+  const bool is_known = limits_.has_proved(host) || std::any_of(links_.begin(), links_.end(), is_there);
+  return is_known ? StrangerLimits::Pool::kAcquainted : StrangerLimits::Pool::kStrangers;
+}
+
+void Transport::log_refusal(const Status& refusal) {
+  const uint64_t now = uv_now(context_.loop);
+  const uint64_t pause_ms = refusal.sentence() == logged_refusal_ ? kSameRefusalMs : kNextRefusalMs;
+  if (!logged_refusal_.empty() && now < logged_refusal_ms_ + pause_ms) return;
+  logged_refusal_ = refusal.sentence();
+  logged_refusal_ms_ = now;
+  base::queue_log(logged_refusal_);
+}
+
+void Transport::note_key(NodeId peer, const tls::Peer* proof) {
+  if (is_encrypted()) keys_[peer] = proof == nullptr ? "" : proof->key;
+}
+
+std::string Transport::key_of(NodeId peer) const {
+  const auto key = keys_.find(peer);
+  return key == keys_.end() ? "" : key->second;
+}
+
+// Shows the members this node's newest key, one after the other: a leader keeps its majority meanwhile.
+void Transport::renew_one_link(uint64_t now_ms) {
+  if (!is_encrypted() || now_ms < renewed_ms_ + kRenewalIntervalMs) return;
+  const auto is_due = [](const auto& link) { return link.second->has_shown_older_key(); };
+  auto next = std::find_if(links_.upper_bound(renewed_peer_), links_.end(), is_due);
+  if (next == links_.end()) next = std::find_if(links_.begin(), links_.end(), is_due);
+  if (next == links_.end()) return;
+  renewed_ms_ = now_ms;
+  renewed_peer_ = next->first;
+  next->second->renew();
 }
 
 void Transport::forget(ConnectionId id) {
   const auto found = inbound_.find(id);
   if (found == inbound_.end()) return;
   found->second->close();
+  limits_.remove(id);
   forgotten_.push_back(std::move(found->second));
   inbound_.erase(found);
 }
@@ -195,11 +240,13 @@ void Transport::tick() {
   if (closed_) return;
   forgotten_.clear();
   listener_.tick();
+  limits_.begin_tick();
   const uint64_t now = uv_now(context_.loop);
   std::vector<Inbound*> inbound;
   for (const auto& [id, each] : inbound_) inbound.push_back(each.get());
   for (Inbound* each : inbound) each->tick(now);
   for (const auto& [peer, link] : links_) link->tick(now);
+  renew_one_link(now);
 }
 
 std::vector<std::pair<NodeId, Address>> Transport::lost_peers() const {

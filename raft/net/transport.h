@@ -4,7 +4,8 @@
 // Used by the node on its loop thread only; no call blocks. Messages may be lost (a member that cannot be
 // reached, a full queue), and Raft repeats what matters. Every connection begins with a greeting that the
 // delegate judges: another cluster, an unknown version or a copied directory is refused with a message. A
-// hostile or broken sender costs its own connection and nothing else.
+// hostile or broken sender costs its own connection and nothing else. With a keyring in the context, every
+// connection begins with a TLS handshake before that (raft/net/stranger_limits.h).
 #pragma once
 
 #include <functional>
@@ -16,6 +17,7 @@
 #include "raft/net/network.h"
 #include "raft/net/peer_link.h"
 #include "raft/net/requests.h"
+#include "raft/net/stranger_limits.h"
 
 namespace dqlite::raft::net {
 
@@ -38,10 +40,9 @@ class TransportDelegate {
   // said enough.
   virtual void handle_founding(ConnectionId /*from*/, const FoundingRequest& /*request*/) {}
   // Connections that do not begin like a node's may be those of clients. If this returns true,
-  // `handle_client` gets their sockets, with the bytes that were read from them. It owns the descriptor then
-  // (Connection::take_socket).
+  // `handle_client` gets them.
   virtual bool takes_clients() { return false; }
-  virtual void handle_client(int /*descriptor*/, ByteView /*first_bytes*/) {}
+  virtual void handle_client(ClientArrival&& /*arrival*/) {}
   // The link is gone: requests on it have an unknown outcome.
   virtual void handle_link_lost(NodeId peer) = 0;
 };
@@ -83,6 +84,9 @@ class Transport final : public Network, private PeerLinkDelegate {
   // Members whose links are down, and where to look for them; see PeerLink::lost_at.
   [[nodiscard]] std::vector<std::pair<NodeId, Address>> lost_peers() const;
 
+  // Returns the fingerprint of the key that a member showed last; empty for plain text, or if it showed none.
+  [[nodiscard]] std::string key_of(NodeId peer) const;
+
   void tick();
   [[nodiscard]] bool has_peers() const { return !links_.empty(); }
   [[nodiscard]] uint64_t messages_sent() const { return messages_sent_; }
@@ -96,12 +100,17 @@ class Transport final : public Network, private PeerLinkDelegate {
   Status check_ack(NodeId peer, const Hello& answer) override;
   void link_frame(NodeId peer, const Frame& frame) override;
   void link_lost(NodeId peer) override;
+  void note_key(NodeId peer, const tls::Peer* proof) override;
 
   void accept_one(int descriptor);
   void forget(ConnectionId id);
   Inbound* find(ConnectionId id);
   void greeted(Inbound& inbound);
   void note_partial(NodeId from);
+  [[nodiscard]] bool is_encrypted() const { return context_.security.keyring != nullptr; }
+  [[nodiscard]] StrangerLimits::Pool pool_of(const std::string& host) const;
+  void log_refusal(const Status& refusal);
+  void renew_one_link(uint64_t now_ms);
 
   Context& context_;
   TransportDelegate& delegate_;
@@ -113,6 +122,12 @@ class Transport final : public Network, private PeerLinkDelegate {
   std::map<NodeId, std::unique_ptr<PeerLink>> links_;
   std::map<NodeId, uint64_t> partial_noted_ms_;
   uint64_t messages_sent_ = 0;
+  StrangerLimits limits_;
+  std::map<NodeId, std::string> keys_;
+  std::string logged_refusal_;
+  uint64_t logged_refusal_ms_ = 0;
+  uint64_t renewed_ms_ = 0;
+  NodeId renewed_peer_ = 0;
 };
 
 }  // namespace dqlite::raft::net

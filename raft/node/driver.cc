@@ -13,6 +13,7 @@ Driver::Driver(const Parts& parts)
       identity_(parts.file.identity()),
       probes_(loop_.context()),
       lost_probes_(loop_.context(), kPatienceWithLostMs) {
+  loop_.context().security = parts.options.security;
   set_address("");
   handshake_.set_place({parts.options.failure_domain, parts.options.weight});
   handshake_.set_hears(
@@ -40,7 +41,24 @@ void Driver::on_tick() {
   answer_unclaimed();
   look_for_members();
   greet_lost_members();
+  watch_keyring();
   if (member_) member_->tick();
+}
+
+void Driver::watch_keyring() {
+  constexpr uint64_t kIntervalMs = 900;  // with a tick's delay: two looks within two seconds
+  if (!parts_.options.security.keyring || life_ms_ < keyring_due_ms_) return;
+  keyring_due_ms_ = UINT64_MAX;
+  parts_.reader.post([this] {
+    parts_.options.security.keyring->look();
+    loop_.post([this] { keyring_due_ms_ = life_ms_ + kIntervalMs; });
+  });
+}
+
+void Driver::add_keys(NodeStatus& status) const {
+  if (!parts_.options.security.keyring) return;
+  const std::string own = parts_.options.security.keyring->current()->fingerprint();
+  for (MemberStatus& each : status.members) each.key = each.is_self ? own : transport_.key_of(each.member.id);
 }
 
 void Driver::on_soon() {
@@ -69,6 +87,7 @@ void Driver::refresh_details() {
   status.identity = identity_;
   status.listening_on = address_;
   if (member_) member_->fill(status);
+  add_keys(status);
   const std::string claimed = warning_of_claims();
   if (!claimed.empty()) status.warning += (status.warning.empty() ? "" : "; ") + claimed;
   parts_.shared.messages_sent.store(transport_.messages_sent());

@@ -133,9 +133,13 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void handle_boot_report(NodeId from, const net::BootReport& report) override;
   void handle_link_lost(NodeId peer) override;
   bool takes_clients() override { return parts_.options.client_arrived != nullptr; }
-  void handle_client(int descriptor, ByteView first_bytes) override {
-    parts_.options.client_arrived(descriptor, Bytes(first_bytes.begin(), first_bytes.end()));
+  void handle_client(net::ClientArrival&& arrival) override {
+    parts_.options.client_arrived(std::move(arrival));
   }
+
+  // --- keys ---
+  void watch_keyring();
+  void add_keys(NodeStatus& status) const;
 
   // --- becoming a member ---
   void founded(const Result<MemberFiles>& files);
@@ -214,6 +218,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   // Age of the driver, counted in ticks: after a pause of the whole process, the greetings that wait are read
   // before time passes.
   uint64_t life_ms_ = 0;
+  uint64_t keyring_due_ms_ = 0;  // by `life_ms_`; the maximum while the reader looks
   std::vector<std::pair<bool, StatusCompletion>> claim_waiters_;
   std::vector<IndexCompletion> join_waiters_;
   std::vector<StatusCompletion> founding_waiters_;

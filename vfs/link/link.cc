@@ -13,6 +13,7 @@ namespace {
 
 constexpr size_t kInputStep = 32 << 10;
 constexpr size_t kMostDescriptors = 2;
+constexpr const char* kTakesNoMore = "it takes no more data";
 
 struct alignas(cmsghdr) ControlData {
   char bytes[CMSG_SPACE(kMostDescriptors * sizeof(int))];
@@ -38,13 +39,18 @@ ssize_t send_with(int socket, std::span<uint8_t> bytes, std::span<const int> des
 
 }  // namespace
 
-Link::Link(HeldDescriptor socket, const sharing::Hello& hello)
-    : socket_(std::move(socket)), output_(sharing::kPreamble.begin(), sharing::kPreamble.end()) {
+Link::Link(HeldDescriptor socket, const sharing::Hello& hello, base::SocketStream stream)
+    : socket_(std::move(socket)),
+      stream_(std::move(stream)),
+      output_(sharing::kPreamble.begin(), sharing::kPreamble.end()) {
   queue(hello);
 }
 
-Link::Link(HeldDescriptor socket, Bytes first_bytes)
-    : socket_(std::move(socket)), input_(std::move(first_bytes)), end_(input_.size()) {}
+Link::Link(HeldDescriptor socket, Bytes first_bytes, base::SocketStream stream)
+    : socket_(std::move(socket)),
+      stream_(std::move(stream)),
+      input_(std::move(first_bytes)),
+      end_(input_.size()) {}
 
 Status Link::broken(const std::string& reason) {
   is_broken_ = true;
@@ -53,37 +59,39 @@ Status Link::broken(const std::string& reason) {
 }
 
 bool Link::wait(short events, Deadline deadline) {
-  pollfd watched{socket_.number(), events, 0};
-  if (watched.fd < 0) return true;
-  for (;;) {
-    const Deadline now = Clock::now();
-    const int64_t left = std::chrono::nanoseconds(std::max(deadline, now) - now).count();
-    const timespec timeout{left / std::nano::den, left % std::nano::den};
-    const int ready = ::ppoll(&watched, 1, deadline == Deadline::max() ? nullptr : &timeout, nullptr);
-    if (ready >= 0 || errno != EINTR) return ready != 0;
-  }
+  return base::wait_for_socket(socket_.number(), events, deadline);
 }
 
 Status Link::flush(Deadline deadline, std::span<const int> descriptors) {
   if (is_broken_ || !socket_.is_ours()) return broken("the connection was closed");
-  for (std::span<uint8_t> rest = output_; !rest.empty();) {
-    const ssize_t sent = send_with(socket_.number(), rest, descriptors);
-    if (sent >= 0) {
-      rest = rest.subspan(static_cast<size_t>(sent));
-      descriptors = {};
-    } else if (errno != EAGAIN && errno != EINTR) {
-      return broken(std::strerror(errno));
-    } else if (!wait(POLLOUT, deadline)) {
-      return broken("it takes no more data");
-    }
+  size_t sent = 0;
+  while (!descriptors.empty() && sent == 0) {
+    const ssize_t count = send_with(socket_.number(), output_, descriptors);
+    if (count < 0 && errno != EAGAIN && errno != EINTR) return broken(std::strerror(errno));
+    if (count < 0 && !wait(POLLOUT, deadline)) return broken(kTakesNoMore);
+    sent = static_cast<size_t>(std::max<ssize_t>(count, 0));
   }
+  const int error = stream_.send(socket_.number(), ByteView(output_).subspan(sent),
+                                 [this, deadline] { return wait(POLLOUT, deadline); });
+  if (error != 0) return broken(error == ETIMEDOUT ? kTakesNoMore : stream_.reason_of(error));
   output_.clear();
   return Status::ok();
 }
 
 Status Link::read_some() {
   if (!socket_.is_ours()) return broken("the connection was closed");
-  iovec data{input_.data() + end_, input_.size() - end_};
+  const std::span<uint8_t> room = std::span(input_).subspan(end_);
+  const ssize_t got = stream_.is_encrypted() ? stream_.receive(socket_.number(), room, MSG_DONTWAIT)
+                                             : receive_with_descriptors(room);
+  if (got == 0) return broken("it closed the connection");
+  if (got < 0) return errno == EAGAIN || errno == EINTR ? Status::ok() : broken(stream_.reason_of(errno));
+  end_ += static_cast<size_t>(got);
+  last_heard_ = Clock::now();
+  return Status::ok();
+}
+
+ssize_t Link::receive_with_descriptors(std::span<uint8_t> out) {
+  iovec data{out.data(), out.size()};
   ControlData control{};
   msghdr message{};
   message.msg_iov = &data;
@@ -91,19 +99,15 @@ Status Link::read_some() {
   message.msg_control = &control;
   message.msg_controllen = sizeof(control);
   const ssize_t got = ::recvmsg(socket_.number(), &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
-  if (got == 0) return broken("it closed the connection");
-  if (got < 0) return errno == EAGAIN || errno == EINTR ? Status::ok() : broken(std::strerror(errno));
-  end_ += static_cast<size_t>(got);
-  last_heard_ = Clock::now();
-  const cmsghdr* head = CMSG_FIRSTHDR(&message);
-  if (head == nullptr || head->cmsg_level != SOL_SOCKET || head->cmsg_type != SCM_RIGHTS) return Status::ok();
+  const cmsghdr* head = got > 0 ? CMSG_FIRSTHDR(&message) : nullptr;
+  if (head == nullptr || head->cmsg_level != SOL_SOCKET || head->cmsg_type != SCM_RIGHTS) return got;
   descriptors_.clear();
   for (size_t at = 0; CMSG_LEN(at) < head->cmsg_len; at += sizeof(int)) {
     int descriptor = -1;
     std::memcpy(&descriptor, CMSG_DATA(head) + at, sizeof(int));
     descriptors_.emplace_back(descriptor);
   }
-  return Status::ok();
+  return got;
 }
 
 // Reads until `size` bytes are unread. The buffer grows with what arrives, and not with what is claimed.
@@ -114,7 +118,7 @@ Status Link::fill(size_t size, Deadline deadline) {
       end_ -= std::exchange(begin_, 0);
     }
     if (input_.size() < std::max(end_ + 1, kInputStep)) input_.resize(std::max(2 * end_, kInputStep));
-    if (!wait(POLLIN, deadline)) return {Code::kTimeout, "no answer"};
+    if (!stream_.wait_for_input(socket_.number(), deadline)) return {Code::kTimeout, "no answer"};
     if (Status status = read_some(); !status) return status;
   }
   return Status::ok();

@@ -1,5 +1,5 @@
 // A stream socket that carries the messages of codec/sharing.h: a Unix socket between a guest and its host,
-// or TCP between a follower and the leader.
+// or TCP between a follower and the leader, which may be encrypted.
 //
 // One thread at a time, but for what says otherwise. Calls block until their deadline at most. After any
 // failure but the kTimeout of `receive` the link is broken for good.
@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/socket_stream.h"
 #include "codec/sharing.h"
 #include "vfs/link/held_descriptor.h"
 
@@ -19,9 +20,9 @@ namespace sharing = codec::sharing;
 class Link {
  public:
   // The connecting side. The greeting goes out with the first message.
-  Link(HeldDescriptor socket, const sharing::Hello& hello);
+  Link(HeldDescriptor socket, const sharing::Hello& hello, base::SocketStream stream = {});
   // The accepting side. `first_bytes`: what was read from the socket already.
-  Link(HeldDescriptor socket, Bytes first_bytes);
+  Link(HeldDescriptor socket, Bytes first_bytes, base::SocketStream stream = {});
 
   // Keeps a message for the next `flush`.
   void queue(const auto& message) { sharing::append_frame(output_, message); }
@@ -41,6 +42,8 @@ class Link {
   // When the last bytes were read.
   [[nodiscard]] Deadline last_heard() const { return last_heard_; }
   [[nodiscard]] bool is_broken() const { return is_broken_; }
+  // See base::Cipher::is_outdated.
+  [[nodiscard]] bool is_outdated() const { return stream_.is_outdated(); }
 
   // --- any thread ---
   // Ends the link for both sides, and wakes whoever waits on it.
@@ -55,10 +58,12 @@ class Link {
  private:
   Status fill(size_t size, Deadline deadline);
   Status read_some();
+  ssize_t receive_with_descriptors(std::span<uint8_t> out);
   bool wait(short events, Deadline deadline);
   Status broken(const std::string& reason);
 
   HeldDescriptor socket_;
+  base::SocketStream stream_;
   Bytes output_;
   Bytes input_;  // unread in [begin_, end_)
   size_t begin_ = 0;

@@ -16,7 +16,7 @@ Result<std::unique_ptr<Link>> LinkPool::take(Deadline deadline) {
     while (!idle_.empty()) {
       std::unique_ptr<Link> link = std::move(idle_.back());
       idle_.pop_back();
-      if (is_current(*link)) return link;
+      if (is_current(*link) && !link->is_outdated()) return link;
     }
   }
   for (;; pause(deadline)) {

@@ -33,12 +33,12 @@ LentTurn::~LentTurn() {
   if (--lender.turns_ == 0 && lender.is_leaving()) lender.changed_.notify_all();
 }
 
-void Lender::admit(int descriptor, Bytes first_bytes, Origin origin) noexcept {
+void Lender::admit(int descriptor, Bytes first_bytes, Origin origin, base::SocketStream stream) noexcept {
   try {
     HeldDescriptor socket(descriptor);
     std::list<Served> one(1);
     Served& served = one.front();
-    served.link = std::make_unique<Link>(std::move(socket), std::move(first_bytes));
+    served.link = std::make_unique<Link>(std::move(socket), std::move(first_bytes), std::move(stream));
     std::lock_guard lock(mutex_);
     join_ended();
     if (is_closed_ || (origin == Origin::kMember && served_.size() >= kMostStandIns)) return;

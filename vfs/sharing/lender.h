@@ -64,7 +64,7 @@ class Lender {
   Lender& operator=(const Lender&) = delete;
 
   // Takes over a connected socket, and what was read from it. Never waits.
-  void admit(int descriptor, Bytes first_bytes, Origin origin) noexcept;
+  void admit(int descriptor, Bytes first_bytes, Origin origin, base::SocketStream stream = {}) noexcept;
   // Number of other processes that read a database here.
   [[nodiscard]] size_t guest_count();
 

@@ -8,6 +8,7 @@
 #include "codec/page.h"
 #include "vfs/sqlite/database_path.h"
 #include "vfs/sqlite/environment.h"
+#include "vfs/sqlite/key_path.h"
 #include "vfs/sqlite/parameter_names.h"
 #include "vfs/sqlite/sqlite_api.h"
 #include "vfs/sqlite/uri_parameters.h"
@@ -26,6 +27,15 @@ Status take(Result<std::optional<Value>> read, std::optional<Value>& out) {
   return Status::ok();
 }
 
+Status read_tls(const UriParameters& uri, OpenParameters& out) {
+  if (Status status = take(uri.boolean("plaintext"), out.plaintext); !status) return status;
+  if (Status status = take(uri.text("tls"), out.tls); !status || !out.tls) return status;
+  Result<std::string> path = key_path_of(*out.tls);
+  if (!path) return path.status().in("tls=" + uri.place_of("tls"));
+  out.tls = std::move(*path);
+  return Status::ok();
+}
+
 Status read_node(const UriParameters& uri, OpenParameters& out) {
   out.failure_domain = uri.find("failure_domain");  // an empty value removes the one that the node remembers
   out.doubt = uri.doubt();
@@ -40,6 +50,7 @@ Status read_node(const UriParameters& uri, OpenParameters& out) {
   if (status) status = take(uri.number("weight", 0, 1000000), out.weight);
   if (status) status = take(uri.number("clients", 0, 10000), out.clients);
   if (status) status = take(uri.duration_ms("idle", 1, kDayMs), out.idle_ms);
+  if (status) status = read_tls(uri, out);
   return status;
 }
 
@@ -99,8 +110,8 @@ Status check_name(const std::string& name) {
 void add_environment(const char* file_name, bool node_runs, UriParameters& uri) {
   std::vector<EnvironmentVariable> variables = environment_of(file_name);
   std::erase_if(variables, [&](const EnvironmentVariable& variable) {
-    // A node that runs may have its address from the URI of an earlier open, which comes first.
-    if (variable.parameter == "listen") return node_runs;
+    // A node that runs may have its address and key from the URI of an earlier open, which comes first.
+    if (variable.parameter == "listen" || variable.parameter == "tls") return node_runs;
     return variable.parameter == "commit_timeout" && uri.find("timeout").has_value();
   });
   uri.add(variables);

@@ -24,6 +24,9 @@ struct OpenParameters {
   // its client.
   std::optional<int> clients;
   std::optional<int> idle_ms;
+  // The key file or folder, as an absolute path in which symbolic links stay; empty for `tls=off`.
+  std::optional<std::string> tls;
+  std::optional<bool> plaintext;
   // What looks like a mistake (UriParameters::doubt), or empty. A new node is refused for that, since a typo
   // may change which cluster it belongs to. An existing one opens with a warning.
   std::string doubt;

@@ -9,9 +9,10 @@
 
 namespace dqlite::vfs {
 
-constexpr std::array<std::string_view, 14> kParameterNames = {
-    "listen", "join",    "timeout", "commit_timeout", "read",      "voters",          "standbys",
-    "grace",  "clients", "idle",    "failure_domain", "page_size", "max_transaction", "weight"};
+constexpr std::array<std::string_view, 16> kParameterNames = {
+    "listen",          "join",   "timeout", "commit_timeout", "read",           "voters",
+    "standbys",        "grace",  "clients", "idle",           "failure_domain", "page_size",
+    "max_transaction", "weight", "tls",     "plaintext"};
 
 inline std::string lower_case(std::string text) {
   std::transform(text.begin(), text.end(), text.begin(),

@@ -14,6 +14,10 @@ namespace {
 
 constexpr const auto& kNames = kParameterNames;
 
+// Too many words of SQLite and of drivers are two letters away from these names, such as `vfs` and `ttl`.
+constexpr std::string_view kShortNames[] = {"tls"};
+constexpr std::string_view kMistakenForTls[] = {"tsl", "lts", "ssl", "tlss", "ttls", "mtls"};
+
 constexpr UriParameters::Unit kCount[] = {{"", 1}};
 constexpr UriParameters::Unit kTimes[] = {{"", 1},      {"ms", 1},      {"s", 1000},    {"sec", 1000},
                                           {"m", 60000}, {"min", 60000}, {"h", 3600000}, {"d", 86400000}};
@@ -55,10 +59,12 @@ std::string_view nearest(std::string_view name) {
   constexpr std::string_view kEscapedSeparator = "amp;";  // a URI from an XML file has `&amp;`
   if (name.starts_with(kEscapedSeparator)) name.remove_prefix(kEscapedSeparator.size());
   if (name.starts_with('_') || name.size() < 3) return {};
-  const auto* found = std::min_element(
-      kNames.begin(), kNames.end(),
-      [name](std::string_view a, std::string_view b) { return distance(name, a) < distance(name, b); });
-  return distance(name, *found) <= 2 ? *found : std::string_view();
+  if (std::ranges::count(kMistakenForTls, name) != 0) return "tls";
+  const auto remoteness = [name](std::string_view known) {
+    return name != known && std::ranges::count(kShortNames, known) != 0 ? SIZE_MAX : distance(name, known);
+  };
+  const std::string_view found = std::ranges::min(kNames, {}, remoteness);
+  return remoteness(found) <= 2 ? found : std::string_view();
 }
 
 }  // namespace
@@ -145,6 +151,16 @@ Result<std::optional<int>> UriParameters::measure(std::string_view name, int low
 
 Result<std::optional<int>> UriParameters::number(std::string_view name, int lowest, int highest) const {
   return measure(name, lowest, highest, kCount, "");
+}
+
+Result<std::optional<bool>> UriParameters::boolean(std::string_view name) const {
+  const Result<std::optional<std::string>> text = this->text(name);
+  if (!text) return text.status();
+  if (!*text) return std::optional<bool>();
+  const std::string word = lower_case(**text);
+  if (word == "1" || word == "on" || word == "true" || word == "yes") return std::optional(true);
+  if (word == "0" || word == "off" || word == "false" || word == "no") return std::optional(false);
+  return Status(Code::kInvalid, std::string(name) + "=" + **text + place_of(name) + ": expected 1 or 0");
 }
 
 Result<std::optional<int>> UriParameters::duration_ms(std::string_view name, int lowest, int highest) const {

@@ -40,6 +40,8 @@ class UriParameters {
   // functions do so, too.
   [[nodiscard]] Result<std::optional<std::string>> text(std::string_view name) const;
   [[nodiscard]] Result<std::optional<int>> number(std::string_view name, int lowest, int highest) const;
+  // Takes `1`, `on`, `true` and `yes`, and their opposites.
+  [[nodiscard]] Result<std::optional<bool>> boolean(std::string_view name) const;
   // Returns milliseconds, from `500`, `500ms`, `5s`, `2min` or `1h`.
   [[nodiscard]] Result<std::optional<int>> duration_ms(std::string_view name, int lowest, int highest) const;
   // Returns bytes, from `4096`, `4096B`, `4K` or `4KB`.

@@ -25,7 +25,7 @@ __all__ = ["connect", "load", "path", "uri"]
 _HERE = pathlib.Path(__file__).resolve().parent
 # URI parameters that connect() finds among its options. `timeout` is left to sqlite3.connect().
 _PARAMETERS = ("commit_timeout", "read", "voters", "standbys", "grace", "failure_domain", "weight", "clients", "idle", "page_size",
-               "max_transaction")
+               "max_transaction", "tls", "plaintext")
 _lock = threading.Lock()
 _is_loaded = False
 
@@ -95,7 +95,7 @@ def connect(database: Union[str, "os.PathLike[str]"], *, listen: Optional[str] =
 
     listen   where the other machines reach this one: "10.0.0.1:9001". Without it the database is on this machine alone.
     join     all machines of the cluster, or any one member
-    options  other URI parameters of docs/reference.md, such as read="linearizable", and those of sqlite3.connect().
+    options  other URI parameters of docs/reference.md, such as tls="/etc/app/cluster.key", and those of sqlite3.connect().
              `timeout` is that of sqlite3.connect(); the cluster's is `commit_timeout`.
     """
     load()

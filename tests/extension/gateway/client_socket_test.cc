@@ -43,8 +43,8 @@ TEST_GROUP(ClientSocket) {
     int ends[2];
     CHECK(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) == 0);
     client = ends[0];
-    socket =
-        std::make_unique<ClientSocket>(ends[1], std::move(first_bytes), descriptors, service, kPatienceMs);
+    socket = std::make_unique<ClientSocket>(raft::net::ClientArrival{ends[1], std::move(first_bytes)},
+                                            descriptors, service, kPatienceMs);
   }
   void hang_up() {
     if (client >= 0) close(client);

@@ -2,174 +2,20 @@
 #include "raft/net/transport.h"
 
 #include <CppUTest/TestHarness.h>
-#include <arpa/inet.h>
 #include <fcntl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <chrono>
-#include <functional>
+
+#include "tests/raft/net/transport_fixture.h"
 
 using namespace dqlite;
 using namespace dqlite::raft;
 using namespace dqlite::raft::net;
+using namespace dqlite::raft::net::test;
 
-namespace {
-
-constexpr std::chrono::seconds kLoopPatience{30};
-
-// One member: greets others, accepts those of its cluster, and keeps what arrives.
-class End final : public TransportDelegate {
- public:
-  End(Context& context, NodeId id, uint64_t cluster)
-      : id_(id), cluster_{cluster, 1}, transport(context, *this) {
-    const Address any = *parse_address("127.0.0.1:0");
-    Status listening = transport.listen(any, resolve_blocking(any)->front(), address);
-    CHECK_TEXT(listening.is_ok(), listening.sentence().c_str());
-  }
-
-  Hello greeting(NodeId) override {
-    Hello hello;
-    hello.cluster_id = cluster_;
-    hello.node_id = id_;
-    hello.address = address.text();
-    return hello;
-  }
-  Status judge_greeting(const Hello& hello) override {
-    if (hello.cluster_id == cluster_) return Status::ok();
-    return {Code::kRefused, "another cluster"};
-  }
-  Status judge_answer(NodeId peer, const Hello& answer) override {
-    if (answer.node_id == peer) return Status::ok();
-    return {Code::kRefused, "somebody else"};
-  }
-  void handle_message(Message message) override { messages.push_back(std::move(message)); }
-  void handle_heard(NodeId) override { heard++; }
-  void handle_request(ConnectionId from, Request request) override {
-    std::visit([this, from](auto& each) { answer(from, each); }, request);
-  }
-  void handle_reply(NodeId, Reply reply) override {
-    if (const auto* forward = std::get_if<ForwardReply>(&reply)) replies.push_back(*forward);
-    if (const auto* change = std::get_if<MemberReply>(&reply)) member_replies.push_back(*change);
-    if (const auto* inquiry = std::get_if<InquiryReply>(&reply)) inquiry_replies.push_back(*inquiry);
-  }
-  void handle_boot_report(NodeId, const BootReport&) override {}
-  void handle_link_lost(NodeId) override { lost++; }
-  bool takes_clients() override { return client == -1; }
-  void handle_client(int descriptor, ByteView first_bytes) override {
-    client = descriptor;
-    client_said.assign(first_bytes.begin(), first_bytes.end());
-  }
-
-  void know(const End& other) { transport.set_peer(other.id_, other.address); }
-  bool send_to(const End& other, Body body) {
-    return transport.send(Message{id_, other.id_, 1, std::move(body)});
-  }
-
- private:
-  void answer(ConnectionId from, const JoinRequest&) {
-    JoinReply reply;
-    reply.code = JoinCode::kLater;
-    transport.reply(from, reply);
-  }
-  void answer(ConnectionId from, const ForwardRequest& request) {
-    transport.reply(from, ForwardReply{request.request_id, Status::ok(), request.payload.size()});
-  }
-  void answer(ConnectionId from, const MemberRequest& request) {
-    MemberReply reply;
-    reply.request_id = request.request_id;
-    reply.index = request.change.id;
-    transport.reply(from, reply);
-  }
-  void answer(ConnectionId from, const Inquiry& inquiry) {
-    transport.reply(from, InquiryReply{inquiry.id, {}, inquiry.question});
-  }
-
-  const NodeId id_;
-  const ClusterId cluster_;
-
- public:
-  Transport transport;
-  Address address;
-  std::vector<Message> messages;
-  std::vector<ForwardReply> replies;
-  std::vector<MemberReply> member_replies;
-  std::vector<InquiryReply> inquiry_replies;
-  int heard = 0;
-  int lost = 0;
-  int client = -2;  // descriptor of the client; -1: the next client is accepted
-  Bytes client_said;
-};
-
-// A client that is no node: a plain socket.
-class Stranger {
- public:
-  explicit Stranger(const Address& address) {
-    sockaddr_storage to{};
-    numeric_socket_address(address, to);
-    socket_ = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    CHECK(connect(socket_, reinterpret_cast<sockaddr*>(&to), sizeof(sockaddr_in)) == 0);
-    fcntl(socket_, F_SETFL, O_NONBLOCK);
-  }
-  ~Stranger() { close(socket_); }
-  void send(const Bytes& bytes) {
-    CHECK(::send(socket_, bytes.data(), bytes.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(bytes.size()));
-  }
-  // Sends as much as possible without blocking, and reads nothing. False once the other side has closed.
-  bool push(const Bytes& bytes) {
-    const ssize_t sent = ::send(socket_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
-    if (sent > 0) pushed += static_cast<size_t>(sent);
-    return sent > 0 || errno == EAGAIN || errno == EWOULDBLOCK;
-  }
-  size_t pushed = 0;
-  // Reads what is there. True once the other side has closed.
-  bool is_closed() {
-    uint8_t buffer[4096];
-    ssize_t size = 0;
-    while ((size = recv(socket_, buffer, sizeof(buffer), 0)) > 0)
-      received.insert(received.end(), buffer, buffer + size);
-    return size == 0 || (errno != EAGAIN && errno != EWOULDBLOCK);
-  }
-  Bytes received;
-
- private:
-  int socket_ = -1;
-};
-
-}  // namespace
-
-TEST_GROUP(Transport) {
-  uv_loop_t loop;
-  std::unique_ptr<Context> context;
-
-  void setup() override {
-    uv_loop_init(&loop);
-    context = std::make_unique<Context>();
-    context->loop = &loop;
-  }
-  void teardown() override {
-    uv_run(&loop, UV_RUN_DEFAULT);  // returns only if every handle was closed
-    LONGS_EQUAL(0, uv_loop_close(&loop));
-    context.reset();
-  }
-
-  bool eventually(const std::function<bool()>& condition, const std::vector<Transport*>& transports) {
-    const auto deadline = std::chrono::steady_clock::now() + kLoopPatience;
-    while (!condition()) {
-      if (std::chrono::steady_clock::now() > deadline) return false;
-      for (Transport* transport : transports) transport->tick();
-      context->flush_all();
-      uv_run(&loop, UV_RUN_NOWAIT);
-    }
-    return true;
-  }
-  // Lets the transport tick as if so much time had passed without another event.
-  void tick_after(Transport & transport, uint64_t ms) {
-    loop.time += ms;
-    transport.tick();
-    uv_update_time(&loop);
-  }
-};
+TEST_GROUP_BASE(Transport, TransportFixture){};
 
 TEST(Transport, a_message_arrives) {
   End a(*context, 1, 7), b(*context, 2, 7);

@@ -1,0 +1,65 @@
+#include "extension/node_security.h"
+
+#include <ctime>
+#include <filesystem>
+#include <utility>
+
+namespace dqlite::extension {
+namespace {
+
+constexpr const char* kTlsParameter = "tls";
+constexpr const char* kTlsOff = "off";
+
+}  // namespace
+
+Status NodeSecurity::open_keyring(const std::string& path) {
+  Result<std::shared_ptr<raft::tls::Keyring>> keyring =
+      raft::tls::Keyring::open(path, raft::tls::Credentials::Use::kNode);
+  if (keyring) security_.keyring = std::move(*keyring);
+  return keyring.status();
+}
+
+Status NodeSecurity::take_from_uri(const vfs::OpenParameters& parameters) {
+  security_.allows_plaintext = parameters.plaintext.value_or(false);
+  is_in_uri_ = parameters.tls.has_value();
+  return is_in_uri_ && !parameters.tls->empty() ? open_keyring(*parameters.tls) : Status::ok();
+}
+
+Status NodeSecurity::take_from_directory(const std::string& node_directory) {
+  Result<RememberedParameters> remembered = read_remembered(node_directory);
+  if (!remembered) return remembered.status();
+  remembered_ = std::move(*remembered);
+  const std::string& known = remembered_.try_emplace(kTlsParameter, kTlsOff).first->second;
+  return is_in_uri_ || known == kTlsOff ? Status::ok() : open_keyring(known);
+}
+
+Status NodeSecurity::remember(const std::string& node_directory) {
+  const std::string value = security_.keyring ? path() : kTlsOff;
+  if (std::exchange(remembered_[kTlsParameter], value) == value) return Status::ok();
+  return write_remembered(node_directory, remembered_);
+}
+
+bool NodeSecurity::fits(const vfs::OpenParameters& parameters) const {
+  if (!parameters.tls || *parameters.tls == path()) return true;
+  std::error_code ignored;
+  return std::filesystem::equivalent(*parameters.tls, path(), ignored);
+}
+
+std::string NodeSecurity::description(const std::string& address) const {
+  if (security_.keyring) {
+    return security_.allows_plaintext ? "on, but plaintext=1 lets others in: leave it out at the next start"
+                                      : "on";
+  }
+  if (address.empty()) return "off: this node has no address";
+  return "off: whoever reaches " + address + " can join, read and write (tls= ends that)";
+}
+
+std::string NodeSecurity::fingerprint() const {
+  return security_.keyring ? security_.keyring->current()->fingerprint() : "";
+}
+
+std::string NodeSecurity::warning() const {
+  return security_.keyring ? security_.keyring->warning(std::time(nullptr)) : "";
+}
+
+}  // namespace dqlite::extension

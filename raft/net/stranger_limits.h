@@ -1,0 +1,56 @@
+// What connections to an encrypted node may cost before they have proved who made them.
+//
+// They are counted in two pools: those from the addresses of members or of earlier good certificates, and all
+// others. So strangers can neither push a member's connection out nor use up the time for its handshake.
+// Loop thread only.
+#pragma once
+
+#include <array>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "codec/base/clock.h"
+#include "raft/net/network.h"
+
+namespace dqlite::raft::net {
+
+class StrangerLimits {
+ public:
+  static constexpr uint64_t kPatienceMs = 3000;  // for the handshake and the first word
+  static constexpr uint64_t kMostBytes = 64 << 10;
+
+  enum class Pool : uint8_t { kStrangers, kAcquainted };
+
+  // Counts a new connection. Returns the oldest one of its pool if that has to go.
+  std::optional<ConnectionId> add(ConnectionId id, Pool pool);
+  void remove(ConnectionId id);
+
+  // False: the pool's handshakes have had their share of this tick, and wait unread for the next.
+  [[nodiscard]] bool has_time(Pool pool) const;
+  void spend(Pool pool, Clock::duration time) { of(pool).spent += time; }
+  void begin_tick();
+
+  // Remembers a host from which a good certificate came.
+  void note_proof(const std::string& host);
+  [[nodiscard]] bool has_proved(const std::string& host) const { return proved_hosts_.contains(host); }
+
+ private:
+  struct Share {
+    size_t most_connections;
+    Clock::duration time_per_tick;
+    std::set<ConnectionId> connections{};  // ids rise, so the first is the oldest
+    Clock::duration spent{};
+  };
+
+  Share& of(Pool pool) { return shares_[static_cast<size_t>(pool)]; }
+
+  // The second pool has room for all clients of a node, which come back at once after its restart.
+  std::array<Share, 2> shares_ = {Share{128, std::chrono::milliseconds(5)},
+                                  Share{512, std::chrono::milliseconds(25)}};
+  std::set<std::string> proved_hosts_;
+};
+
+}  // namespace dqlite::raft::net

@@ -1,0 +1,30 @@
+// The value of `tls=`, as the extension and dqlite-run read it. Any thread.
+#pragma once
+
+#include <filesystem>
+#include <string>
+#include <system_error>
+
+#include "codec/base/status.h"
+#include "vfs/sqlite/parameter_names.h"
+
+namespace dqlite::vfs {
+
+// Returns the absolute path, or an empty text for `off`. Symbolic links stay, since a key may be replaced by
+// swapping one.
+inline Result<std::string> key_path_of(const std::string& typed) {
+  const std::string word = lower_case(typed);
+  if (word == "off" || word == "0" || word == "false" || word == "no") return std::string();
+  const bool is_switch = word == "on" || word == "1" || word == "true" || word == "yes";
+  if (typed.empty() || is_switch || typed.find('\n') != std::string::npos)
+    return Status(Code::kInvalid, "expected the path of a key, such as /etc/app/cluster.key, or off");
+  std::error_code failure;
+  std::filesystem::path path;
+  for (const std::filesystem::path& part : std::filesystem::absolute(typed, failure)) {
+    if (!part.empty() && part != ".") path /= part;
+  }
+  if (failure) return Status(Code::kIo, "the working directory cannot be found: " + failure.message());
+  return path.string();
+}
+
+}  // namespace dqlite::vfs
