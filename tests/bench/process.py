@@ -102,7 +102,7 @@ def start_node(root, name, parameters="", before=()):
     return start_measure(f"file:{root}/{name}/app.db?vfs=dqlite{parameters}", before=before)
 
 
-def start_cluster(root, names, far=None):
+def start_cluster(root, names, far=None, parameters=""):
     """Starts a cluster with a table `t`; the first node is the leader. `far` is the network (far.py) in which
     the last node runs."""
     nodes = []
@@ -111,7 +111,7 @@ def start_cluster(root, names, far=None):
         is_far = far and name == names[-1]
         address = f"{(far.there if is_far else far.here) if far else '127.0.0.1'}:{free_port()}"
         join = f"&join={first}" if nodes else ""
-        nodes.append(start_node(root, name, f"&listen={address}{join}", before=far.enter if is_far else ()))
+        nodes.append(start_node(root, name, f"&listen={address}{join}{parameters}", before=far.enter if is_far else ()))
         if len(nodes) == 1:
             first = address
             if nodes[0].ask("sql SELECT count(*) FROM sqlite_schema WHERE name = 't'") == "0":

@@ -12,6 +12,7 @@ from report import ratios
 from sharing_rows import SHARING_ROWS
 from subjects import (INSERT, ONE_INSERT_OF_A_THOUSAND, READ_THEN_WRITE, READ_WORK_WRITE, SELECT, THOUSAND_INSERTS, UPDATE,
                       Clients, Dqlite, Etcd, Extension, Stock, WithoutOne)
+from tls_rows import TLS_ROWS
 
 
 def column(figures, field):
@@ -294,4 +295,4 @@ def restart(bench, table):
 
 ROWS = {function.__name__: function for function in (latency, writers, clients, deferred, read_first, read_first_beside_others,
                                                      read_first_and_append, sizes_of_rows, selects, mixed, bytes_written, costs,
-                                                     sizes_of_databases, followers, restart, *SHARING_ROWS)}
+                                                     sizes_of_databases, followers, restart, *SHARING_ROWS, *TLS_ROWS)}

@@ -3,8 +3,10 @@
 import os
 import re
 import subprocess
+import unittest
 
 from cluster import REPOSITORY, Cluster, free_port, wait_until
+from encrypted import make_key, make_folder
 from processes import ScratchTest
 
 NAMES = ("n1", "n2", "n3")
@@ -12,9 +14,11 @@ NAMES = ("n1", "n2", "n3")
 
 class ClientsTest(ScratchTest):
     PARAMETERS = ""
+    shell_options, environment = (), {}
 
     def setUp(self):
         super().setUp()
+        self.prepare()
         self.cluster = Cluster(self.directory)
         self.addCleanup(self.cluster.end)
         self.addresses = [self.cluster.address(name) for name in NAMES]
@@ -25,13 +29,16 @@ class ClientsTest(ScratchTest):
             self.cluster.open(name, f"listen={address}&join={self.addresses[0]}{self.PARAMETERS}")
         self.cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
 
+    def prepare(self):
+        """Makes the files that PARAMETERS names."""
+
     def command(self, *arguments):
         done = subprocess.run(arguments, cwd=self.directory, capture_output=True, text=True, timeout=120)
         self.assertEqual(0, done.returncode, done.stdout + done.stderr)
         return done.stdout.strip()
 
     def shell(self, command):
-        return self.command("dqlite", "-s", ",".join(self.addresses), "app.db", command)
+        return self.command("dqlite", *self.shell_options, "-s", ",".join(self.addresses), "app.db", command)
 
     def members(self):
         """Returns {address: role} as the shell lists the members."""
@@ -93,7 +100,8 @@ class BenchmarkTest(ClientsTest):
 class GoClient(ClientsTest):
     def start_client(self, *scenarios):
         client = subprocess.Popen([REPOSITORY / "build" / "go_client", ",".join(self.addresses), *scenarios], text=True,
-                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                  env={**os.environ, **self.environment})
 
         def end():
             client.kill()
@@ -208,3 +216,52 @@ class LedgerTest(GoClient):
             for follower in followers:
                 follower.go_on()
         self.audit(disturb)
+
+
+class OverTls:
+    """The same tests with an encrypted cluster, and a client's key [K28]."""
+
+    def setUp(self):
+        self.PARAMETERS += "&tls=cluster.key"
+        super().setUp()
+        self.cluster.run("n1", "SELECT dqlite_client_key('web1.pem', 'web1');")
+        self.shell_options = ("--cert", "web1.pem", "--key", "web1.pem")
+        self.environment = {"CLIENT_KEY": str(self.directory / "web1.pem")}
+
+    def prepare(self):
+        make_key(self.directory / "cluster.key")
+
+
+class ShellOverTlsTest(OverTls, ShellTest):
+    def check_refused(self, command):
+        done = subprocess.run(["dqlite", *self.shell_options, "-s", self.addresses[0], "app.db", command], cwd=self.directory,
+                              capture_output=True, text=True, timeout=120)
+        self.assertIn("a client's key may not change the members: use the cluster's", done.stderr)
+
+    def test_the_leader_and_the_members(self):
+        self.assertEqual(self.addresses[0], self.shell(".leader"))
+        self.check_refused(f".remove {self.addresses[2]}")
+        self.assertEqual(dict.fromkeys(self.addresses, "voter"), self.members())
+
+    def test_what_a_node_says_of_itself(self):
+        self.check_refused(f".weight {self.addresses[1]} 7")
+        self.assertEqual(f"{self.addresses[1]}|0|0", self.shell(f".describe {self.addresses[1]}"))
+
+
+class ShellWithOnePairForAllTest(ShellTest):
+    """Nodes and shell share a certificate that signs itself, as in clusters of Canonical's dqlite [K10, K28]."""
+
+    PARAMETERS = "&tls=pair"
+    shell_options = ("--cert", "pair/tls.crt", "--key", "pair/tls.key")
+
+    def prepare(self):
+        make_folder(self.directory / "pair", kind="rsa:2048")
+
+
+class GoDriverOverTlsTest(OverTls, GoDriverTest):
+    test_the_example = None  # it has no key
+
+
+@unittest.skipUnless(os.environ.get("DQLITE_LONG"), "in the long run")
+class LedgerOverTlsTest(OverTls, LedgerTest):
+    pass

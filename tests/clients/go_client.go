@@ -2,10 +2,14 @@
 // the addresses is a scenario. The program prints "ok NAME" for it, or ends with the reason of its failure.
 //
 //	go_client 127.0.0.1:9001,127.0.0.1:9002 types prepared ...
+//
+// With CLIENT_KEY in the environment, the path of a file from dqlite_client_key(), it speaks TLS.
 package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"database/sql"
 	"fmt"
 	"os"
@@ -47,7 +51,11 @@ func run(addresses, names []string) error {
 	if err := store.Set(context.Background(), nodes); err != nil {
 		return err
 	}
-	dqlite, err := driver.New(store)
+	dial, err := dialer(os.Getenv("CLIENT_KEY"))
+	if err != nil {
+		return err
+	}
+	dqlite, err := driver.New(store, driver.WithDialFunc(dial))
 	if err != nil {
 		return err
 	}
@@ -64,6 +72,20 @@ func run(addresses, names []string) error {
 		fmt.Println("ok", name)
 	}
 	return nil
+}
+
+func dialer(key string) (client.DialFunc, error) {
+	if key == "" {
+		return client.DefaultDialFunc, nil
+	}
+	pem, err := os.ReadFile(key)
+	if err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(pem, pem)
+	config := &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool(), ServerName: "dqlite"}
+	config.RootCAs.AppendCertsFromPEM(pem)
+	return client.DialFuncWithTLS(client.DefaultDialFunc, config), err
 }
 
 func expect(found, wanted interface{}) error {

@@ -7,6 +7,7 @@ describe the formats.
 """
 
 import socket
+import ssl
 import struct
 
 LEADER, CLIENT, OPEN, PREPARE, EXEC, QUERY, FINALIZE, EXEC_SQL, QUERY_SQL, INTERRUPT = 0, 1, 3, 4, 5, 6, 7, 8, 9, 10
@@ -55,10 +56,15 @@ def parameters(values):
 
 
 class Client:
-    def __init__(self, address, protocol=PROTOCOL, timeout=30.0):
+    def __init__(self, address, protocol=PROTOCOL, timeout=30.0, key=None):
+        """`key`: a file from dqlite_client_key(), for TLS."""
         host, _, port = address.rpartition(":")
         self.socket = socket.create_connection((host, int(port)), timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if key:
+            context = ssl.create_default_context(cafile=key)
+            context.load_cert_chain(key)
+            self.socket = context.wrap_socket(self.socket, server_hostname="dqlite")
         self.send(number(protocol))
 
     def __enter__(self):

@@ -34,6 +34,12 @@ class LibraryTest(ScratchTest):
             self.assertIn("libc", needed)
             self.assertEqual(set(), needed - C_LIBRARY, file)
 
+    def test_k34_it_has_no_text_relocations_and_one_folder_knows_openssl(self):
+        self.assertNotIn("TEXTREL", output("readelf", "--dynamic", EXTENSION))
+        sources = (path for module in ("codec", "raft", "vfs", "extension") for path in (REPOSITORY / module).rglob("*.[ch]*"))
+        including = {path.relative_to(REPOSITORY) for path in sources if "#include <openssl/" in path.read_text()}
+        self.assertEqual({("raft/tls", ".cc")}, {(str(path.parent), path.suffix) for path in including})
+
     def test_it_takes_no_symbol_from_its_host(self):
         """The exceptions are weak hooks of gcc, for profiling and transactional memory."""
         imports = output("nm", "-D", "--undefined-only", "--just-symbols", EXTENSION).split()

@@ -1,6 +1,6 @@
 /* Preloaded into a process to give names several addresses. The environment variable HOSTS names a file with one line
- * for each name: the name, then its addresses in the order in which they are returned. Other names are resolved by the
- * system. */
+ * for each name: the name, then its addresses in the order in which they are returned. Other names, and all without
+ * ".test", are resolved by the system. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <netdb.h>
@@ -12,13 +12,13 @@ typedef int (*lookup)(const char*, const char*, const struct addrinfo*, struct a
 
 int getaddrinfo(const char* name, const char* service, const struct addrinfo* hints, struct addrinfo** result) {
   lookup real = (lookup)dlsym(RTLD_NEXT, "getaddrinfo");
-  FILE* hosts = fopen(getenv("HOSTS"), "re");
+  FILE* hosts = name != NULL && strstr(name, ".test") != NULL ? fopen(getenv("HOSTS"), "re") : NULL;
   char line[500];
   *result = NULL;
   while (hosts != NULL && fgets(line, sizeof(line), hosts) != NULL) {
     char* rest = NULL;
     const char* word = strtok_r(line, " \n", &rest);
-    if (word == NULL || name == NULL || strcmp(word, name) != 0) continue;
+    if (word == NULL || strcmp(word, name) != 0) continue;
     struct addrinfo** end = result;
     while ((word = strtok_r(NULL, " \n", &rest)) != NULL && real(word, service, hints, end) == 0) end = &(*end)->ai_next;
   }

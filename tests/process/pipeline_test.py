@@ -8,6 +8,7 @@ import sqlite3
 import subprocess
 import time
 
+from encrypted import changing_keys
 from history import Histories, Judge
 from processes import EXTENSION, ScratchTest, free_port, wait_until
 
@@ -72,6 +73,7 @@ class Node:
 
 class PipelineTest(ScratchTest):
     LONGEST_S = 3600  # with 200 rounds
+    parameters = ""  # of the node {name}
 
     def setUp(self):
         super().setUp()
@@ -90,7 +92,7 @@ class PipelineTest(ScratchTest):
         # With a short time-out of COMMIT some outcomes remain unknown. n1 keeps a long one for the final questions.
         timeout = 5000 if name == "n1" or self.lives <= len(NAMES) else self.dice.choice((300, 5000))
         self.nodes[name] = Node(self.directory, name, self.lives,
-                                f"listen=127.0.0.1:{self.ports[name]}&timeout={timeout}{join}")
+                                f"listen=127.0.0.1:{self.ports[name]}&timeout={timeout}{join}{self.parameters.format(name=name)}")
         return self.nodes[name]
 
     def leads(self, name):
@@ -171,6 +173,14 @@ class PipelineTest(ScratchTest):
         return judge
 
     def test_every_transaction_is_as_its_writer_was_told_whatever_befalls_the_leader(self):
+        self.campaign()
+
+    def test_the_same_with_tls_while_the_keys_are_replaced(self):
+        self.parameters = f"&tls={self.directory}/{{name}}.key"
+        with changing_keys([self.directory / f"{name}.key" for name in NAMES], self.seed):
+            self.campaign()
+
+    def campaign(self):
         print(f"(DQLITE_SEED={self.seed}", end="", flush=True)
         self.assertEqual([""], self.begin("n1").ask(SCHEMA))
         for name in NAMES[1:]:

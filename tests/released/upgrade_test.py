@@ -9,6 +9,7 @@ import time
 import unittest
 
 from cluster import REPOSITORY, Cluster
+from encrypted import make_key
 from processes import EXTENSION, ScratchTest, WritersTest, wait_until
 from states import HERE
 
@@ -123,6 +124,23 @@ class MixedTest(ScratchTest):
         self.assertEqual(["3003"], run("guest2", "SELECT dqlite_exec('DELETE FROM t');"))
         self.assertEqual(["ok|12"], run("n3", "SELECT result, count(*) FROM dqlite_verify GROUP BY result;"))
 
+    def test_k32_an_older_version_opens_a_directory_that_remembers_a_key(self):
+        make_key(self.directory / "cluster.key")
+        self.cluster.open("n1", "tls=cluster.key")
+        self.cluster.run("n1", "CREATE TABLE t AS SELECT 7 AS x;")
+        self.cluster.quit("n1")
+        self.cluster.extensions["n1"] = released(COMMITS[0])
+        self.assertEqual([], self.cluster.open("n1"))
+        self.assertEqual(["7"], self.cluster.run("n1", "SELECT x FROM t;"))
+
+    def test_k14_an_older_member_is_asked_for_tls(self):
+        self.open("n1", released(COMMITS[0]))
+        self.cluster.run("n1", "CREATE TABLE t(x);")
+        make_key(self.directory / "cluster.key")
+        self.cluster.open("n2", f"listen={self.cluster.address('n2')}&tls=cluster.key")
+        self.assertIn(f"{self.cluster.address('n1')} closed the connection when it was asked for TLS: it has no tls= yet, or is an older version",
+                      self.cluster.run("n2", f"SELECT dqlite_join('{self.cluster.address('n1')}');")[0])
+
     def check_both_ways(self, old, new):
         cluster = self.cluster
         self.open("n1", old)
@@ -154,7 +172,7 @@ class MixedTest(ScratchTest):
 class UpgradeTest(WritersTest):
     """Under load, as an operator does it: each node ends in order, and starts again with the other library."""
 
-    def change_all(self, extension):
+    def change_all(self, extension, parameters=None):
         """Returns the longest time for which nobody's COMMIT returned, in seconds."""
         longest = 0.0
         done = threading.Event()
@@ -172,7 +190,7 @@ class UpgradeTest(WritersTest):
             for name in reversed(NAMES):  # the one that leads is the last
                 self.assertEqual(0, self.workers[name].quit(), self.workers[name].errors())
                 self.extension = extension
-                self.begin(name)
+                self.begin(name, parameters)
                 self.wait_for_progress(100)
         finally:
             done.set()
@@ -183,6 +201,18 @@ class UpgradeTest(WritersTest):
         super().check()
         for worker in self.workers.values():
             worker.tell("go")
+
+    def test_k13_tls_is_turned_on_with_the_upgrade_and_off_with_the_downgrade(self):
+        self.extension = old = released(COMMITS[0])
+        self.found("n1")
+        for name in NAMES:
+            self.begin(name)
+        self.wait_until_all_vote()
+        tls = f"&tls={self.directory}/cluster.key"
+        make_key(self.directory / "cluster.key")
+        for extension, parameters in ((EXTENSION, f"{tls}&plaintext=1"), (EXTENSION, tls), (EXTENSION, "&plaintext=1"), (old, "")):
+            self.change_all(extension, parameters)
+            self.check()
 
     def check_there_and_back(self, old, new):
         self.extension = old
