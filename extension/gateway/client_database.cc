@@ -83,7 +83,7 @@ Failure ClientDatabase::set_up() {
   sqlite3_db_config(handle_, SQLITE_DBCONFIG_ENABLE_FKEY, 1, nullptr);
   sqlite3_db_config(handle_, SQLITE_DBCONFIG_DEFENSIVE, 1, nullptr);
   rights_ = {socket_.rights(), timeout_ms_};
-  limit_rights(handle_, rights_);
+  if (limit_rights(handle_, rights_) != SQLITE_OK) return failure_of(handle_);
   const auto look = [](void* self) -> int { return static_cast<ClientDatabase*>(self)->may_go_on() ? 0 : 1; };
   sqlite3_progress_handler(handle_, kStepsBetweenLooks, look, this);
   const auto committing = [](void* self) -> int {

@@ -6,35 +6,60 @@
 #include <cstdlib>
 #include <iterator>
 
+#include "extension/gateway/query_table.h"
+
 namespace dqlite::extension {
 namespace {
+
+using raft::tls::Rights;
+
+enum class Caller : uint8_t { kWriter, kNode, kNobody };
+
+struct LimitedFunction {
+  const char* name;
+  Caller least;
+};
+
+// Nobody may call those that write files, reach other machines, end the node, or never return.
+constexpr LimitedFunction kLimitedFunctions[] = {
+    {"dqlite_checkpoint", Caller::kWriter}, {"dqlite_join", Caller::kNode},
+    {"dqlite_found", Caller::kNode},        {"dqlite_remove", Caller::kNode},
+    {"dqlite_role", Caller::kNode},         {"dqlite_transfer", Caller::kNode},
+    {"dqlite_backup", Caller::kNobody},     {"dqlite_recover", Caller::kNobody},
+    {"dqlite_stop", Caller::kNobody},       {"dqlite_serve", Caller::kNobody},
+    {"dqlite_exec", Caller::kNobody},       {"dqlite_key", Caller::kNobody},
+    {"dqlite_client_key", Caller::kNobody}, {"load_extension", Caller::kNobody}};
+constexpr int kMostLimitedArguments = 3;
 
 // Pragmas that change settings of the whole process.
 constexpr const char* kDeniedPragmas[] = {"temp_store_directory", "data_store_directory", "soft_heap_limit",
                                           "hard_heap_limit"};
-// Functions that write files, reach other machines, end the node, or never return.
-constexpr const char* kDeniedFunctions[] = {"dqlite_backup", "dqlite_recover",   "dqlite_stop",
-                                            "dqlite_serve",  "dqlite_exec",      "load_extension",
-                                            "dqlite_key",    "dqlite_client_key"};
-constexpr const char* kNodeFunctions[] = {"dqlite_join", "dqlite_found", "dqlite_remove", "dqlite_role",
-                                          "dqlite_transfer"};
-// What SQLite allows on a read-only connection, and changes something here.
-constexpr const char* kWriterFunctions[] = {"dqlite_checkpoint"};
-constexpr const char* kWriterPragmas[] = {"wal_checkpoint"};
-constexpr const char* kDeniedTables[] = {"dqlite_query"};
 
-template <size_t size>
-int judge(const char* name, const char* const (&denied)[size]) {
-  const auto is_it = [name](const char* each) { return ::strcasecmp(name, each) == 0; };
-  return name != nullptr && std::any_of(std::begin(denied), std::end(denied), is_it) ? SQLITE_DENY
-                                                                                     : SQLITE_OK;
+bool is_named(const char* given, const char* name) {
+  return given != nullptr && ::strcasecmp(given, name) == 0;
 }
 
-int judge_function(const char* name, raft::tls::Rights rights) {
-  int verdict = judge(name, kDeniedFunctions);
-  if (verdict == SQLITE_OK && rights != raft::tls::Rights::kNode) verdict = judge(name, kNodeFunctions);
-  if (verdict == SQLITE_OK && rights == raft::tls::Rights::kReader) verdict = judge(name, kWriterFunctions);
-  return verdict;
+bool may_call(const LimitedFunction& function, Rights rights) {
+  if (function.least == Caller::kWriter) return rights != Rights::kReader;
+  return function.least == Caller::kNode && rights == Rights::kNode;
+}
+
+int judge_function(const char* name, Rights rights) {
+  for (const LimitedFunction& function : kLimitedFunctions) {
+    if (is_named(name, function.name) && !may_call(function, rights)) return SQLITE_DENY;
+  }
+  return SQLITE_OK;
+}
+
+int judge_pragma(ClientRights& client, const char* name, const char* value) {
+  if (is_named(name, "busy_timeout") && value != nullptr) {
+    client.turn_patience_ms = std::atoi(value);  // as SQLite, which also sets it while it compiles
+    return SQLITE_IGNORE;
+  }
+  // SQLite allows this one on a read-only connection.
+  if (client.rights == Rights::kReader && is_named(name, "wal_checkpoint")) return SQLITE_DENY;
+  const auto is_it = [name](const char* each) { return is_named(name, each); };
+  return std::any_of(std::begin(kDeniedPragmas), std::end(kDeniedPragmas), is_it) ? SQLITE_DENY : SQLITE_OK;
 }
 
 int judge_action(void* rights, int action, const char* first, const char* second, const char*, const char*) {
@@ -44,26 +69,41 @@ int judge_action(void* rights, int action, const char* first, const char* second
       // VACUUM attaches a file without a name.
       return first != nullptr && *first == '\0' ? SQLITE_OK : SQLITE_DENY;
     case SQLITE_PRAGMA:
-      if (::strcasecmp(first, "busy_timeout") == 0 && second != nullptr) {
-        client.turn_patience_ms = std::atoi(second);  // as SQLite, which also sets it while it compiles
-        return SQLITE_IGNORE;
-      }
-      if (client.rights == raft::tls::Rights::kReader && judge(first, kWriterPragmas) != SQLITE_OK)
-        return SQLITE_DENY;
-      return judge(first, kDeniedPragmas);
+      return judge_pragma(client, first, second);
     case SQLITE_FUNCTION:
       return judge_function(second, client.rights);
     case SQLITE_READ:
-      return judge(first, kDeniedTables);
+      return is_named(first, "dqlite_query") ? SQLITE_DENY : SQLITE_OK;
     default:
       return SQLITE_OK;
   }
 }
 
+void refuse_call(sqlite3_context* context, int, sqlite3_value**) {
+  sqlite3_result_error(context, "not authorized", -1);
+  sqlite3_result_error_code(context, SQLITE_AUTH);
+}
+
+int withdraw_function(sqlite3* handle, const char* name) {
+  int rc = SQLITE_OK;
+  for (int count = -1; count <= kMostLimitedArguments && rc == SQLITE_OK; count++) {
+    rc = sqlite3_create_function_v2(handle, name, count, SQLITE_UTF8, nullptr, refuse_call, nullptr, nullptr,
+                                    nullptr);
+  }
+  return rc;
+}
+
 }  // namespace
 
-void limit_rights(sqlite3* handle, ClientRights& client) {
+// The authorizer is not enough: SQLite does not ask it about the DEFAULT of a temporary table, nor about a table
+// that is read only through USING.
+int limit_rights(sqlite3* handle, ClientRights& client) {
   sqlite3_set_authorizer(handle, judge_action, &client);
+  for (const LimitedFunction& function : kLimitedFunctions) {
+    if (may_call(function, client.rights)) continue;
+    if (int rc = withdraw_function(handle, function.name); rc != SQLITE_OK) return rc;
+  }
+  return withdraw_query_table(handle);
 }
 
 }  // namespace dqlite::extension

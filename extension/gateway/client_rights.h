@@ -19,7 +19,7 @@ struct ClientRights {
   int turn_patience_ms = 0;  // how long the client waits for the write turn
 };
 
-// `client` must live as long as the handle.
-void limit_rights(sqlite3* handle, ClientRights& client);
+// `client` must live as long as the handle. Returns an SQLite result code.
+[[nodiscard]] int limit_rights(sqlite3* handle, ClientRights& client);
 
 }  // namespace dqlite::extension

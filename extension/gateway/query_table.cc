@@ -8,6 +8,7 @@
 
 #include "extension/gateway/leader_database.h"
 #include "extension/gateway/sql_value.h"
+#include "extension/json_text.h"
 #include "extension/read_only_table.h"
 
 namespace dqlite::extension {
@@ -64,22 +65,6 @@ int QueryTable::best_index(sqlite3_index_info* info) {
   return SQLITE_OK;
 }
 
-void append_quoted(std::string& json, std::string_view text) {
-  json += '"';
-  for (const char c : text) {
-    if (c == '"' || c == '\\') {
-      json += {'\\', c};
-    } else if (static_cast<unsigned char>(c) < 0x20) {
-      std::array<char, 8> escaped{};
-      std::snprintf(escaped.data(), escaped.size(), "\\u%04x", static_cast<unsigned>(c));
-      json += escaped.data();
-    } else {
-      json += c;
-    }
-  }
-  json += '"';
-}
-
 // A blob becomes hexadecimal digits, since JSON has no bytes.
 void append_value(std::string& json, const Value& value) {
   std::array<char, 40> number{};
@@ -97,7 +82,7 @@ void append_value(std::string& json, const Value& value) {
       return;
     case ValueType::kText:
     case ValueType::kIso8601:
-      return append_quoted(json, value.text());
+      return append_json_text(json, value.text());
     case ValueType::kBlob:
       json += '"';
       for (const uint8_t byte : value.bytes) {
@@ -115,7 +100,7 @@ std::string json_of(const std::vector<std::string_view>& names, const std::vecto
   std::string json = "{";
   for (size_t i = 0; i < row.size(); i++) {
     if (i > 0) json += ',';
-    append_quoted(json, names[i]);
+    append_json_text(json, names[i]);
     json += ':';
     append_value(json, row[i]);
   }
@@ -191,7 +176,18 @@ int QueryCursor::column(sqlite3_context* context, int number) const {
   return SQLITE_OK;
 }
 
+struct RefusingCursor : QueryCursor {
+  int filter(int, sqlite3_value**) {
+    return static_cast<QueryTable*>(pVtab)->fail(SQLITE_AUTH, "not authorized");
+  }
+};
+
 }  // namespace
+
+int withdraw_query_table(sqlite3* handle) {
+  static const sqlite3_module module = ReadOnlyModule<QueryTable, RefusingCursor>::make();
+  return sqlite3_create_module_v2(handle, "dqlite_query", &module, nullptr, nullptr);
+}
 
 int register_query_table(sqlite3* handle) {
   static const sqlite3_module module = ReadOnlyModule<QueryTable, QueryCursor>::make();
