@@ -71,7 +71,7 @@ Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
             "this node has no address at which a cluster could reach it: end this process, and open the "
             "database with listen=host:port in its URI"};
   }
-  if (address == listen_ && node_.standing() <= Standing::kJoining) {
+  if (node_.standing() <= Standing::kJoining && (address == listen_ || address == node_.status().address)) {
     return {Code::kRefused, address + " is this node itself: name a member of the cluster to join"};
   }
   for (const raft::net::Address& target : *targets) {

@@ -6,7 +6,19 @@
 namespace dqlite::extension {
 namespace {
 
-SqlRow row_of(const raft::MemberStatus& status) {
+Result<SqlRows> list_members(RunningNode& node, const RoutineCall&) {
+  SqlRows all;
+  for (const raft::MemberStatus& member : node.node().status().members) all.push_back(cluster_row(member));
+  return all;
+}
+
+Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
+  return node.run(kClusterRoutine);
+}
+
+}  // namespace
+
+SqlRow cluster_row(const raft::MemberStatus& status) {
   SqlValue match;
   if (status.match_index != 0) match = static_cast<int64_t>(status.match_index);
   SqlValue contact;
@@ -21,6 +33,8 @@ SqlRow row_of(const raft::MemberStatus& status) {
   if (!status.problem.empty()) problem = status.problem;
   SqlValue key;
   if (!status.key.empty()) key = status.key;
+  SqlValue url;
+  if (!status.url.empty()) url = status.url;
   return {static_cast<int64_t>(status.member.id),
           status.member.address,
           std::string(role_of(status)),
@@ -31,20 +45,9 @@ SqlRow row_of(const raft::MemberStatus& status) {
           domain,
           weight,
           problem,
-          key};
+          key,
+          url};
 }
-
-Result<SqlRows> list_members(RunningNode& node, const RoutineCall&) {
-  SqlRows all;
-  for (const raft::MemberStatus& member : node.node().status().members) all.push_back(row_of(member));
-  return all;
-}
-
-Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
-  return node.run(kClusterRoutine);
-}
-
-}  // namespace
 
 const char* role_of(const raft::MemberStatus& status) {
   return status.is_removed ? "removed" : raft::role_name(status.member.role);
@@ -55,7 +58,7 @@ const RowTable kClusterTable = {
     "dqlite_cluster",
     "CREATE TABLE dqlite_cluster(id INTEGER, address TEXT, role TEXT, is_leader INTEGER, is_self INTEGER, "
     "match_index INTEGER, last_contact_ms INTEGER, "
-    "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT)",
+    "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT)",
     rows_of_cluster};
 
 }  // namespace dqlite::extension

@@ -10,6 +10,12 @@ namespace dqlite::extension {
 extern const Routine kClusterRoutine;
 extern const RowTable kClusterTable;
 
+constexpr const char* kClusterColumns[] = {
+    "id",     "address", "role", "is_leader", "is_self", "match_index", "last_contact_ms", "failure_domain",
+    "weight", "problem", "key",  "url"};
+
+// Returns a value for each of kClusterColumns.
+SqlRow cluster_row(const raft::MemberStatus& status);
 // Returns "voter", "standby" or "spare"; for this node after its removal "removed".
 const char* role_of(const raft::MemberStatus& status);
 

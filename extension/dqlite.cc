@@ -46,6 +46,7 @@ int register_on(sqlite3* handle, char** message) {
 }
 
 int refuse_connection(char** message, const std::string& sentence) {
+  vfs::log_refused_open(sentence);
   if (message != nullptr) *message = sqlite3_mprintf("%s", sentence.c_str());
   return SQLITE_CANTOPEN;
 }

@@ -11,7 +11,7 @@ using raft::tls::Credentials;
 using raft::tls::Security;
 
 Result<SqlRows> describe_security(RunningNode& node, const RoutineCall&) {
-  const Security& security = node.security().security();
+  const Security& security = node.security().settings();
   if (!security.keyring) return SqlRows{};
   return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
 }
@@ -40,11 +40,14 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
   const std::string path = text_at(arguments, 0);
   const std::string name = text_at(arguments, 1);
   const bool only_reads = arguments.size() > 2;
-  if (path.empty() || name.empty() || (only_reads && vfs::lower_case(text_at(arguments, 2)) != "read")) {
+  // Such a name comes from arguments in the wrong place.
+  const bool is_name =
+      !name.empty() && name.find('/') == std::string::npos && vfs::lower_case(name) != "read";
+  if (path.empty() || !is_name || (only_reads && vfs::lower_case(text_at(arguments, 2)) != "read")) {
     return Status(
         Code::kInvalid,
         "dqlite_client_key takes the path of a file that is not there yet, a name and, for a client "
-        "that may not write, 'read', as in dqlite_client_key('/tmp/web1.pem', 'web1')");
+        "that may not write, 'read', as in dqlite_client_key('/tmp/report.pem', 'report', 'read')");
   }
   const Result<Security> security = security_of(node);
   if (!security) return security.status();
@@ -59,7 +62,7 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
 }
 
 Result<Security> security_of(const ConnectionNode& node) {
-  if (RunningNode* running = node.running()) return running->security().security();
+  if (RunningNode* running = node.running()) return running->security().settings();
   const Result<SqlRows> rows = node.run(kSecurityRoutine);
   if (!rows) return rows.status();
   if (rows->empty()) return Security{};
@@ -71,6 +74,8 @@ Result<Security> take_security(sqlite3* handle, std::string& place) {
   constexpr std::string_view kParameter = "?tls=";
   const size_t at = place.find(kParameter);
   if (at == std::string::npos) {
+    if (place.find('=', place.find('?')) != std::string::npos)
+      return Status(Code::kInvalid, place + ": the only parameter behind an address is ?tls=");
     const Result<ConnectionNode> node = node_of_connection(handle);
     return node && (node->running() != nullptr || !node->is_stopped()) ? security_of(*node) : Security{};
   }

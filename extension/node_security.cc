@@ -5,12 +5,6 @@
 #include <utility>
 
 namespace dqlite::extension {
-namespace {
-
-constexpr const char* kTlsParameter = "tls";
-constexpr const char* kTlsOff = "off";
-
-}  // namespace
 
 Status NodeSecurity::open_keyring(const std::string& path) {
   Result<std::shared_ptr<raft::tls::Keyring>> keyring =
@@ -25,18 +19,13 @@ Status NodeSecurity::take_from_uri(const vfs::OpenParameters& parameters) {
   return is_in_uri_ && !parameters.tls->empty() ? open_keyring(*parameters.tls) : Status::ok();
 }
 
-Status NodeSecurity::take_from_directory(const std::string& node_directory) {
-  Result<RememberedParameters> remembered = read_remembered(node_directory);
-  if (!remembered) return remembered.status();
-  remembered_ = std::move(*remembered);
-  const std::string& known = remembered_.try_emplace(kTlsParameter, kTlsOff).first->second;
-  return is_in_uri_ || known == kTlsOff ? Status::ok() : open_keyring(known);
-}
-
-Status NodeSecurity::remember(const std::string& node_directory) {
-  const std::string value = security_.keyring ? path() : kTlsOff;
-  if (std::exchange(remembered_[kTlsParameter], value) == value) return Status::ok();
-  return write_remembered(node_directory, remembered_);
+Status NodeSecurity::settle(RememberedParameters& remembered) {
+  if (is_in_uri_) {
+    remembered.set(RememberedParameters::kTls, security_.keyring ? path() : RememberedParameters::kNoTls);
+    return Status::ok();
+  }
+  const std::string known = remembered.value(RememberedParameters::kTls);
+  return known == RememberedParameters::kNoTls ? Status::ok() : open_keyring(known);
 }
 
 bool NodeSecurity::fits(const vfs::OpenParameters& parameters) const {

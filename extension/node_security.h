@@ -2,7 +2,7 @@
 // them, and what its status says.
 //
 // A node never goes back to plain text by accident: one that remembers a key and cannot read it does not
-// start. The first three calls belong to the node's start, and block on the disk; then any thread may call the
+// start. The first two calls belong to the node's start, and block on the disk; then any thread may call the
 // others.
 #pragma once
 
@@ -19,12 +19,10 @@ class NodeSecurity {
  public:
   // Reads the key that the URI names. Called before anything is made in the node's directory.
   Status take_from_uri(const vfs::OpenParameters& parameters);
-  // Reads the remembered key, unless the URI has `tls=`. Needs the lock on the directory.
-  Status take_from_directory(const std::string& node_directory);
-  // Stores what the URI has changed. Called when nothing else can fail the start.
-  Status remember(const std::string& node_directory);
+  // Reads the remembered key or, if the URI has `tls=`, puts that into `remembered`.
+  Status settle(RememberedParameters& remembered);
 
-  [[nodiscard]] const raft::tls::Security& security() const { return security_; }
+  [[nodiscard]] const raft::tls::Security& settings() const { return security_; }
   // Empty without encryption.
   [[nodiscard]] std::string path() const { return security_.keyring ? security_.keyring->path() : ""; }
   // True if a further open with these parameters asks for the encryption that the node has.
@@ -41,7 +39,6 @@ class NodeSecurity {
 
   raft::tls::Security security_;
   bool is_in_uri_ = false;
-  RememberedParameters remembered_;
 };
 
 }  // namespace dqlite::extension

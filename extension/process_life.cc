@@ -6,11 +6,14 @@
 #include <cstdlib>
 
 #include "codec/base/clock.h"
+#include "codec/base/event_log.h"
 #include "extension/node_registry.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 namespace {
+
+constexpr std::chrono::milliseconds kLastLinesTime{250};
 
 std::atomic<pid_t> owner{0};  // the process that has the nodes: a child inherits the exit handler
 
@@ -18,6 +21,7 @@ void stop_all_nodes() {
   if (::getpid() != owner) return;
   vfs::end_log();
   node_registry().stop_all(Clock::now() + kExitTime);
+  base::flush_events(Clock::now() + kLastLinesTime, true);
 }
 
 void at_exit() {

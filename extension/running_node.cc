@@ -18,7 +18,6 @@
 #include "extension/process_life.h"
 #include "extension/sharing/backoff.h"
 #include "extension/sharing/life_file.h"
-#include "raft/net/address_list.h"
 
 namespace dqlite::extension {
 namespace {
@@ -39,23 +38,6 @@ Status told_to_end() {
 bool is_directory(const std::string& path) {
   struct stat found {};
   return ::stat(path.c_str(), &found) == 0 && S_ISDIR(found.st_mode);
-}
-
-Status check_addresses(const vfs::OpenParameters& parameters) {
-  if (parameters.listen) {
-    const Result<std::string> address = raft::net::complete_address(*parameters.listen);
-    if (!address) return address.status().in("listen= in the URI");
-  }
-  if (parameters.join) {
-    Result<std::vector<raft::net::Address>> addresses = raft::net::parse_address_list(*parameters.join);
-    if (!addresses) return addresses.status().in("join= in the URI");
-  }
-  return Status::ok();
-}
-
-// Requires parameters that `check_addresses` has accepted.
-std::string listen_address(const vfs::OpenParameters& parameters, const std::string& otherwise) {
-  return parameters.listen ? *raft::net::complete_address(*parameters.listen) : otherwise;
 }
 
 // A misspelt `join=` would make the new node found a cluster of its own, and take writes that no other
@@ -142,6 +124,7 @@ Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& direct
 }
 
 RunningNode::~RunningNode() {
+  http_.stop();
   door_.reset();
   if (gateway_) gateway_->stop(Deadline::max());
   if (node_) node_->stop(Clock::now() + kUndoTime);
@@ -174,15 +157,23 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   // A copy of a member is judged by the other members or, if there are none, by its operator: see
   // raft/node/member_files.h.
   if (is_copy && file->identity().node_id == 0) return refuse_copy(node_directory());
-  if (Status status = security_.take_from_directory(node_directory()); !status) return status;
+  Result<RememberedParameters> remembered = RememberedParameters::read(node_directory());
+  if (!remembered) return remembered.status();
+  if (Status status = security_.settle(*remembered); !status) return status;
+  Result<NodeAddresses> addresses = settle_addresses(parameters, file->identity().listen, *remembered);
+  if (!addresses) return addresses.status();
+  addresses_ = std::move(*addresses);
+  if (!addresses_.http_port.empty()) {
+    if (Status status = http_.listen(addresses_.http_port); !status) return status;
+  }
   if (Status status = remember_parameters(*file, parameters); !status) return status;
   GatewayLimits limits;
   limits.clients = parameters.clients.value_or(limits.clients);
   limits.idle_ms = parameters.idle_ms.value_or(limits.idle_ms);
   gateway_ = std::make_unique<Gateway>(limits);
   if (Status status = start_consensus(std::move(file)); !status) return status;
-  if (Status status = security_.remember(node_directory()); !status) return status;
-  note_open_port();
+  if (Status status = remembered->save(); !status) return status;
+  note_start();
   start_lending(limits.idle_ms);
   if (Status status = open_door(); !status) return status;
   lends_ = true;
@@ -190,11 +181,12 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   if (how_ == Start::kTakeOver && parameters.join && node_->standing() > raft::Standing::kJoining)
     node_->look_for_members_at(*parameters.join);
   if (!listen_.empty()) gateway_->begin(*this);
+  http_.begin();
   return Status::ok();
 }
 
 void RunningNode::start_lending(int idle_ms) {
-  leader_dialer_ = std::make_unique<LeaderDialer>(*node_, security_.security());
+  leader_dialer_ = std::make_unique<LeaderDialer>(*node_, security_.settings());
   access_ = std::make_unique<vfs::OwnNode>(*databases_);
   access_->borrow_from(*leader_dialer_, milliseconds(idle_ms));
   lender_ = std::make_unique<vfs::Lender>(*access_, lender_service_);
@@ -218,9 +210,12 @@ Status RunningNode::open_door() {
 
 // Followers are served whatever `clients` says. One that comes too early tries again.
 void RunningNode::connection_arrived(raft::net::ClientArrival arrival) {
-  if (!is_borrower(arrival.first_bytes)) {
+  const bool is_http = raft::net::is_http(arrival.first_bytes);
+  if (is_http && addresses_.http_at_listen && !arrival.stream.is_encrypted()) {
+    http_.take(arrival.descriptor, arrival.first_bytes);
+  } else if (!is_http && !is_borrower(arrival.first_bytes)) {
     gateway_->client_arrived(std::move(arrival));
-  } else if (lends_ && arrival.rights == raft::tls::Rights::kNode) {
+  } else if (!is_http && lends_ && arrival.rights == raft::tls::Rights::kNode) {
     tune_for_loans(arrival.descriptor);
     lender_->admit(arrival.descriptor, std::move(arrival.first_bytes), vfs::Origin::kMember,
                    std::move(arrival.stream));
@@ -229,9 +224,15 @@ void RunningNode::connection_arrived(raft::net::ClientArrival arrival) {
   }
 }
 
-void RunningNode::note_open_port() {
+void RunningNode::note_start() {
   const raft::NodeStatus status = node_->status();
-  if (security_.security().keyring || !status.is_on_network) return;
+  base::log_event(base::Level::kInfo, "the node has started",
+                  {{"version", DQLITE_VERSION},
+                   {"listen", status.listening_on},
+                   {addresses_.is_guessed ? "guessed_address" : "address", status.address},
+                   {"http", addresses_.http_port},
+                   {"node", directory_}});
+  if (security_.settings().keyring || !status.is_on_network) return;
   base::queue_log("encryption is " + security_.description(status.listening_on));
 }
 
@@ -278,13 +279,18 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   raft::NodeOptions options;
   options.directory = node_directory();
   options.listen = listen_;
+  options.advertise = addresses_.advertise;
+  options.url = addresses_.url;
+  options.each_second = [this] {
+    if (lends_ && !is_stopped()) monitor_.look(*this);
+  };
   const raft::Identity& identity = file->identity();
   options.roles.voters = identity.voters;
   if (identity.standbys != raft::Identity::kNoLimit) options.roles.standbys = identity.standbys;
   options.roles.grace_ms = identity.grace_ms;
   options.failure_domain = identity.failure_domain;
   options.weight = identity.weight;
-  options.security = security_.security();
+  options.security = security_.settings();
   options.client_arrived = [this](raft::net::ClientArrival arrival) {
     connection_arrived(std::move(arrival));
   };
@@ -382,6 +388,7 @@ Result<std::string> RunningNode::recover(bool force, Deadline deadline) {
 
 void RunningNode::stop(Deadline deadline) {
   if (stopped_.exchange(true)) return;
+  base::log_event(base::Level::kInfo, "the node ends in this process", {{"node", directory_}});
   end_sharing(deadline);
   // The list is read after the door is closed: see Attachment::is_left_to_this_process.
   if (is_in_place() && has_guests(node_directory(), Rank::kUnable)) {
@@ -391,6 +398,7 @@ void RunningNode::stop(Deadline deadline) {
     end_as_last(deadline);
   }
   databases_->checkpointer().end();
+  http_.stop();  // its port is free before the directory is
   release_locks(deadline);
   // The gateway ends last, so that it can name another member to clients for as long as possible.
   gateway_->stop(deadline);

@@ -14,6 +14,10 @@
 #include "codec/base/clock.h"
 #include "extension/cluster_bootstrap.h"
 #include "extension/gateway/gateway.h"
+#include "extension/http/endpoints.h"
+#include "extension/http/server.h"
+#include "extension/node_addresses.h"
+#include "extension/node_monitor.h"
 #include "extension/node_replicator.h"
 #include "extension/node_security.h"
 #include "extension/replicated_databases.h"
@@ -48,6 +52,8 @@ class RunningNode {
   [[nodiscard]] raft::Node& node() { return *node_; }
   [[nodiscard]] const std::string& listen() const { return listen_; }
   [[nodiscard]] const NodeSecurity& security() const { return security_; }
+  [[nodiscard]] const NodeAddresses& addresses() const { return addresses_; }
+  [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
   [[nodiscard]] int timeout_ms() const { return timeout_ms_; }
   // What the operator should know of this start, or empty.
   [[nodiscard]] const std::string& notice() const { return notice_; }
@@ -92,7 +98,7 @@ class RunningNode {
   void end_as_last(Deadline deadline);
   void release_locks(Deadline deadline);
   void connection_arrived(raft::net::ClientArrival arrival);
-  void note_open_port();
+  void note_start();
   void note_doubt(const vfs::OpenParameters& parameters);
   [[nodiscard]] bool is_in_place() const;
   [[nodiscard]] Deadline deadline() const;
@@ -103,6 +109,7 @@ class RunningNode {
   uint64_t inode_ = 0;  // of the node's directory
   bool inherits_guests_ = false;
   std::string listen_;
+  NodeAddresses addresses_;
   NodeSecurity security_;
   int timeout_ms_ = 0;
   std::string notice_;
@@ -111,6 +118,9 @@ class RunningNode {
   std::optional<raft::Identity> before_;  // the identity whose parameters this open has changed, if any
 
   // Members in the order in which they are created; each uses those above it.
+  NodeMonitor monitor_;
+  http::Endpoints endpoints_{*this};
+  http::Server http_{[this](const http::Request& request) { return endpoints_.answer(request); }};
   NodeReplicator replicator_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<ReplicatedDatabases> machine_;

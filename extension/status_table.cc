@@ -9,6 +9,7 @@
 #include "codec/base/clock.h"
 #include "extension/cluster_table.h"
 #include "extension/connection_node.h"
+#include "extension/node_condition.h"
 #include "extension/sharing/attachment.h"
 #include "raft/node.h"
 
@@ -59,7 +60,8 @@ constexpr const char* kStatusNames[] = {"directory",
                                         "writer",
                                         "encryption",
                                         "key",
-                                        "tls_library"};
+                                        "tls_library",
+                                        "advertise"};
 
 class Rows {
  public:
@@ -82,28 +84,6 @@ class Rows {
   SqlRows rows_;
 };
 
-const char* standing_name(raft::Standing standing) {
-  switch (standing) {
-    case raft::Standing::kNew:
-      return "new";
-    case raft::Standing::kJoining:
-      return "joining";
-    case raft::Standing::kLeader:
-      return "leader";
-    case raft::Standing::kFollower:
-      return "follower";
-    case raft::Standing::kLeaderless:
-      return "leaderless";
-    case raft::Standing::kRemoved:
-      return "removed";
-    case raft::Standing::kPoisoned:
-      return "failed";
-    case raft::Standing::kStopped:
-      break;
-  }
-  return "stopped";
-}
-
 void add_identity(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
   const raft::Identity& identity = status.identity;
   auto self = std::find_if(status.members.begin(), status.members.end(),
@@ -121,20 +101,6 @@ void add_identity(Rows& rows, RunningNode& node, const raft::NodeStatus& status)
   rows.text("join_target", identity.join_target);
   rows.number("timeout_ms", static_cast<uint64_t>(node.timeout_ms()));
   rows.number("boot_counter", identity.boot_counter);
-}
-
-// Returns everything that needs attention at present, as one text.
-std::string warning_of(RunningNode& node, const raft::NodeStatus& status) {
-  std::vector<std::string> warnings = {status.warning, node.security().warning(), node.doubt(),
-                                       node.notice()};
-  for (vfs::Database* database : node.databases().databases()) {
-    warnings.push_back(database->long_wait(Clock::now()));
-  }
-  std::string all;
-  for (const std::string& warning : warnings) {
-    if (!warning.empty()) all += (all.empty() ? "" : "; ") + warning;
-  }
-  return all;
 }
 
 void add_log(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
@@ -160,7 +126,7 @@ void add_log(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
   rows.number_or_null("snapshot_size", status.snapshot_size);
   rows.number("is_caught_up", node.node().is_caught_up() ? 1 : 0);
   rows.text("fault", status.fault);
-  rows.text("warning", warning_of(node, status));
+  rows.text("warning", joined(warnings_of(node, status)));
 }
 
 std::string describe(const vfs::DatabaseStatus& database) {
@@ -198,12 +164,7 @@ void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
 void add_processes(Rows& rows, RunningNode& node) {
   rows.number_or_null("host_process", node.is_stopped() ? 0 : static_cast<uint64_t>(::getpid()));
   rows.number("guests", node.lender().guest_count());
-  std::string writers;
-  for (vfs::Database* database : node.databases().databases()) {
-    const std::string holder = database->turn().long_holder();
-    if (!holder.empty()) writers += (writers.empty() ? "" : "; ") + database->name() + ": " + holder;
-  }
-  rows.text("writer", writers);
+  rows.text("writer", long_writers(node));
 }
 
 void add_encryption(Rows& rows, const NodeSecurity& security, const raft::NodeStatus& status) {
@@ -213,15 +174,7 @@ void add_encryption(Rows& rows, const NodeSecurity& security, const raft::NodeSt
 }
 
 Result<SqlRows> describe_node(RunningNode& node, const RoutineCall&) {
-  raft::NodeStatus status = node.node().status();
-  Rows rows;
-  add_identity(rows, node, status);
-  add_log(rows, node, status);
-  add_clients(rows, node.gateway());
-  add_databases(rows, node.databases());
-  add_processes(rows, node);
-  add_encryption(rows, node.security(), status);
-  return rows.take();
+  return status_rows(node, node.node().status());
 }
 
 // Returns the value of `name`, which is added as NULL if it is missing.
@@ -263,6 +216,18 @@ Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
 }
 
 }  // namespace
+
+SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status) {
+  Rows rows;
+  add_identity(rows, node, status);
+  add_log(rows, node, status);
+  add_clients(rows, node.gateway());
+  add_databases(rows, node.databases());
+  add_processes(rows, node);
+  add_encryption(rows, node.security(), status);
+  rows.text("advertise", status.address);
+  return rows.take();
+}
 
 const Routine kStatusRoutine = {"dqlite_status", describe_node};
 const RowTable kStatusTable = {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)",

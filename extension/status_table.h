@@ -12,4 +12,7 @@ namespace dqlite::extension {
 extern const Routine kStatusRoutine;
 extern const RowTable kStatusTable;
 
+// Returns the rows that do not depend on the process that asks.
+SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status);
+
 }  // namespace dqlite::extension

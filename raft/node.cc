@@ -148,6 +148,7 @@ class RealNode final : public Node {
   Applier applier_;
   mutable Driver driver_;  // `status` posts to its loop
   StateMachine& machine_;
+  std::string listening_on_;
   bool is_on_network_ = false;
   Index replay_to_ = 0;                        // last entry that `open` waits for
   Status failed_;                              // why this node fails right after its start; ok: it does not
@@ -185,7 +186,10 @@ Status RealNode::listen() {
   if (!address) return address.status().in("listen");
   const Result<std::vector<sockaddr_storage>> found = net::resolve_blocking(*address);
   if (!found) return found.status().in("listen");
-  if (net::is_wildcard(found->front())) {
+  Result<net::Address> advertised =
+      options_.advertise.empty() ? address : net::parse_address(options_.advertise);
+  if (!advertised) return advertised.status().in("advertise");
+  if (options_.advertise.empty() && net::is_wildcard(found->front())) {
     return {Code::kInvalid,
             "listen=" + options_.listen +
                 " is no address that other nodes could connect to: give the host name or address under "
@@ -200,8 +204,11 @@ Status RealNode::listen() {
     is_on_network_ = !net::is_loopback(each);
     if (listening || listening.code() == Code::kBusy) break;
   }
-  if (listening) driver_.set_address(bound.text());
-  return listening;
+  if (!listening) return listening;
+  if (advertised->port == 0) advertised->port = bound.port;
+  listening_on_ = bound.text();
+  driver_.set_address(advertised->text());
+  return Status::ok();
 }
 
 Status RealNode::begin_as_what_it_is() {
@@ -519,6 +526,7 @@ NodeStatus RealNode::status() const {
   if (posted) (void)refreshed->wait(Clock::now() + kPatience);
   NodeStatus status = shared_.details();
   status.standing = standing();
+  status.listening_on = listening_on_;
   status.is_on_network = is_on_network_;
   status.commit_index = shared_.commit.load();
   status.applied_index = shared_.applied.load();

@@ -27,8 +27,10 @@
 namespace dqlite::raft {
 
 struct NodeOptions {
-  std::string directory;     // the node's own: identity, lock, state and log
-  std::string listen;        // host:port; empty: a cluster of one without network
+  std::string directory;  // the node's own: identity, lock, state and log
+  std::string listen;     // host:port; empty: a cluster of one without network
+  std::string
+      advertise{};  // host:port at which others reach it; empty: `listen`. Port 0: the one that is bound
   tls::Security security{};  // the node takes changes of the keyring's files by itself
   int tick_ms = 50;
   int heartbeat_ticks = 2;
@@ -44,6 +46,7 @@ struct NodeOptions {
   RoleTargets roles{};
   std::string failure_domain{};
   uint64_t weight = 0;
+  std::string url{};  // a free text that the other members are told
   // Log that is kept before the state machine's durable point, for lagging followers.
   uint64_t log_tail_bytes = 256ULL << 20;
   uint64_t segment_bytes = 8 << 20;
@@ -53,6 +56,8 @@ struct NodeOptions {
   // Takes a connection to `listen` that does not begin as a node's. Called on the loop thread: must not wait.
   // Unset: such connections are closed.
   std::function<void(net::ClientArrival)> client_arrived{};
+  // Called about once a second on the reader thread, which may block for a moment.
+  std::function<void()> each_second{};
   // Limit for the number of terms that the first campaign after a start leaves out, at random: see
   // CoreOptions. At least 1, and far below kUnheardTerms (raft/core/peer_record.h).
   uint64_t skipped_terms_below = 1000;
@@ -72,6 +77,9 @@ enum class Standing : uint8_t {
   kStopped,
 };
 
+// The lag of a member that needs a snapshot, since the log does not reach back to what it has.
+constexpr uint64_t kBeyondLog = UINT64_MAX;
+
 struct MemberStatus {
   Member member;
   bool is_removed = false;  // this node itself, after its removal; `member` has only id and address
@@ -85,6 +93,11 @@ struct MemberStatus {
   std::string problem;          // why one of the two refuses to talk to the other, or empty
   std::string key{};            // fingerprint of the key that it showed last; empty for plain text
   std::optional<bool> lends{};  // its version lends the write turn; unset: this node has not heard
+  std::string url{};
+  bool is_refused = false;  // `problem` is about the link to it
+  int64_t silent_ms = 0;    // leader only: `last_contact_ms`, or since it was elected or the member joined
+  // Bytes of the committed log that it lacks. A leader knows that of all members, a follower of itself.
+  std::optional<uint64_t> lag_bytes{};
 };
 
 struct NodeStatus {
@@ -93,6 +106,9 @@ struct NodeStatus {
   Term term = 0;
   NodeId leader = 0;
   std::string leader_address;
+  uint64_t leaderless_ms = 0;    // for how long no leader has been known
+  uint64_t leader_changes = 0;   // since the start of the node
+  bool is_handing_over = false;  // an election is under way, or was just now, at the leader's wish
   Index commit_index = 0;
   Index applied_index = 0;
   Index durable_index = 0;
@@ -104,6 +120,7 @@ struct NodeStatus {
   uint64_t messages_sent = 0;
   uint64_t snapshot_received = 0;  // bytes of the arriving snapshot, with those held before
   uint64_t snapshot_size = 0;      // 0: none is arriving
+  std::string address;             // at which others reach this node; empty without network
   std::string listening_on;        // the bound address; empty without network
   bool is_on_network = false;      // that is no loopback address
   std::string fault;               // the poisoning sentence, or empty

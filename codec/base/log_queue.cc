@@ -27,7 +27,8 @@ LogQueue& log_queue() {
 
 }  // namespace
 
-void queue_log(std::string line) {
+void queue_log(std::string line, Level level) {
+  log_event(level, line);
   std::lock_guard lock(log_queue().mutex);
   if (log_queue().lines.size() == kLogLimit) log_queue().lines.pop_front();
   log_queue().lines.push_back(std::move(line));

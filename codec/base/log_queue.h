@@ -6,10 +6,12 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/event_log.h"
+
 namespace dqlite::base {
 
-// Adds a line. If the queue is full, the oldest one is dropped.
-void queue_log(std::string line);
+// Adds a line. If the queue is full, the oldest one is dropped. The operator's log gets it, too.
+void queue_log(std::string line, Level level = Level::kWarning);
 // Removes and returns all lines. If there are none, that costs one atomic load and no allocation: each read
 // transaction asks.
 std::vector<std::string> take_log();

@@ -94,11 +94,11 @@ Failure ClusterRequests::add(const ClientRequest& request) {
   }
   const auto is_there = [&](const raft::MemberStatus& each) { return each.member.address == address; };
   if (std::none_of(status.members.begin(), status.members.end(), is_there)) {
-    Result<RemoteNode> other = RemoteNode::connect(address, node_.security().security(),
+    Result<RemoteNode> other = RemoteNode::connect(address, node_.security().settings(),
                                                    std::chrono::milliseconds(node_.timeout_ms()) * 2);
     if (!other) return failure_of(other.status());
     const Result<ByteView> joined =
-        other->ask({.type = codec::RequestType::kAdd, .number = request.number, .text = status.listening_on},
+        other->ask({.type = codec::RequestType::kAdd, .number = request.number, .text = status.address},
                    codec::ResponseType::kEmpty);
     if (!joined) return failure_of(joined.status());
   }

@@ -85,8 +85,9 @@ Status Attempt::receive_input(SecureChannel& channel) {
   if (size < 0) return errno == EAGAIN || errno == EINTR ? Status::ok() : lost(std::strerror(errno));
   Bytes plain;
   if (size > 0) return channel.decrypt({wire, static_cast<size_t>(size)}, plain);
+  // A proxy whose node is down closes the connection, too. So a later attempt may succeed.
   const Status refusal = channel.end_of_input();
-  return refusal ? lost("it closed the connection") : refusal;
+  return refusal ? lost("it closed the connection") : Status(Code::kNoQuorum, refusal.sentence());
 }
 
 }  // namespace

@@ -28,11 +28,12 @@ constexpr int kNotFound = 127;
 
 constexpr const char* kHelp =
     "usage: dqlite-run --database FILE [--listen HOST:PORT] [--join HOST:PORT,...] [--tls KEY]\n"
-    "                  [--PARAMETER VALUE ...] [-- PROGRAM [ARGUMENT...]]\n"
+    "                  [--PARAMETER VALUE ...] [--serve] [-- PROGRAM [ARGUMENT...]]\n"
     "\n"
     "Runs the program; the database FILE is replicated when it opens it by its plain path. With a directory, DIR/,\n"
     "every database in it is. Without a program only the node runs, until SIGTERM; a new one without\n"
-    "--join founds a cluster.\n"
+    "--join founds a cluster. With --serve the node runs beside the program, from its start to its end, whether\n"
+    "the program has opened the database or not.\n"
     "\n"
     "Each URI parameter is an option: --timeout, --voters, --read and others (docs/reference.md). The environment does\n"
     "the same: DQLITE_DATABASE, DQLITE_LISTEN, DQLITE_JOIN ...\n";
@@ -120,6 +121,10 @@ int run(const std::vector<std::string>& words) {
     return ended ? 0 : fail(1, ended.sentence());
   }
 
+  if (options->serves) {
+    if (const Status run = launcher::run_node_beside(options->database, extension); !run)
+      return fail(1, run.sentence());
+  }
   if (const Status set = preload(preloaded); !set) return fail(1, set.sentence());
   if (const std::string obstacle = obstacle_in(options->program[0], extension); !obstacle.empty()) {
     std::cerr << "dqlite-run: " << obstacle << "\n";

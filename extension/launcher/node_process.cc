@@ -1,14 +1,21 @@
 #include "extension/launcher/node_process.h"
 
 #include <dlfcn.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <atomic>
+#include <cerrno>
 #include <csignal>
 #include <cstdlib>
+#include <filesystem>
 #include <iostream>
 #include <string_view>
 #include <thread>
+#include <vector>
 
 extern "C" {
 #include "extension/launcher/sqlite_library.h"
@@ -48,12 +55,12 @@ bool found_if_new(void* library, void* handle) {
 }
 
 // Starts the node. A failure goes to `open_failure`, and ends the wait for a signal.
-void open_database(void* library, const std::string& database) {
+void open_database(void* library, const std::string& database, bool founds) {
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   void* handle = nullptr;
   if (open(database.c_str(), &handle) != 0) {
     ask_last_error(library, open_failure, sizeof open_failure);
-  } else if (!found_if_new(library, handle)) {
+  } else if (founds && !found_if_new(library, handle)) {
     run_sql(library, handle, "SELECT dqlite_last_error()", open_failure, sizeof open_failure);
   } else {
     std::cerr << "dqlite-run: the node of " + database + " runs\n";
@@ -66,9 +73,31 @@ void open_database(void* library, const std::string& database) {
   ::kill(::getpid(), SIGTERM);
 }
 
-}  // namespace
+// Ends this process when `program` has ended. Without pidfd_open(), before Linux 5.3, it looks from time to time.
+void end_with(pid_t program) {
+  constexpr int kLookMs = 200;
+  pollfd end{static_cast<int>(::syscall(SYS_pidfd_open, program, 0)), POLLIN, 0};
+  while (::poll(&end, 1, kLookMs) <= 0 && (::kill(program, 0) == 0 || errno == EPERM)) {
+  }
+  ::kill(::getpid(), SIGTERM);
+}
 
-Status run_node(const std::string& database, const std::string& extension) {
+// Whoever waits for the end of the program's output, or has passed it a socket, is not kept waiting.
+void give_up_descriptors() {
+  const int nothing = ::open("/dev/null", O_RDWR);
+  ::dup2(nothing, STDIN_FILENO);
+  ::dup2(STDERR_FILENO, STDOUT_FILENO);
+  std::vector<int> inherited;
+  std::error_code ignored;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", ignored))
+    inherited.push_back(std::stoi(entry.path().filename()));
+  for (const int descriptor : inherited) {
+    if (descriptor > STDERR_FILENO) ::close(descriptor);
+  }
+}
+
+// `program`: the process with which the node ends, or 0.
+Status serve(const std::string& database, const std::string& extension, pid_t program) {
   void* library = ::dlopen("libsqlite3.so.0", RTLD_NOW);
   if (library == nullptr) return {Code::kRefused, "SQLite is not installed here (Debian: libsqlite3-0)"};
   char reason[kSentenceBytes];
@@ -77,11 +106,35 @@ Status run_node(const std::string& database, const std::string& extension) {
 
   // The open has its own thread: it may wait long for the other machines, and a signal must end that, too.
   const sigset_t ends = block_ending_signals();
-  std::thread(open_database, library, database).detach();
+  std::thread(open_database, library, database, program == 0).detach();
+  if (program != 0) std::thread(end_with, program).detach();
   int signal = 0;
   sigwait(&ends, &signal);
   if (!has_failed) return Status::ok();
   return {Code::kRefused, *open_failure != 0 ? open_failure : database + " cannot be opened"};
+}
+
+}  // namespace
+
+Status run_node(const std::string& database, const std::string& extension) {
+  return serve(database, extension, 0);
+}
+
+Status run_node_beside(const std::string& database, const std::string& extension) {
+  const pid_t program = ::getpid();
+  const pid_t between = ::fork();
+  if (between == 0) {
+    if (const pid_t node = ::fork(); node != 0) ::_exit(node < 0 ? 1 : 0);
+    give_up_descriptors();
+    if (const Status ended = serve(database, extension, program); !ended)
+      std::cerr << "dqlite-run: " + ended.sentence() + "\n";
+    std::exit(
+        0);  // the first process of a container inherits this one, and may take another code for a worker's
+  }
+  int outcome = 0;
+  if (between > 0) ::waitpid(between, &outcome, 0);
+  if (between > 0 && outcome == 0) return Status::ok();
+  return {Code::kFull, "--serve: the system allows no further process"};
 }
 
 }  // namespace dqlite::launcher

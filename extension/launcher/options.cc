@@ -6,6 +6,7 @@
 
 #include "vfs/sqlite/database_path.h"
 #include "vfs/sqlite/key_path.h"
+#include "vfs/sqlite/log_destination.h"
 #include "vfs/sqlite/parameter_names.h"
 
 namespace dqlite::launcher {
@@ -19,7 +20,7 @@ std::string parameter_of(std::string option) {
 }
 
 Status unknown(const std::string& option) {
-  std::string names = "--database";
+  std::string names = "--database, --serve";
   for (const std::string_view name : vfs::kParameterNames) names += ", --" + std::string(name);
   return {Code::kInvalid, "there is no option " + option + "; there are " + names};
 }
@@ -57,8 +58,9 @@ Status set_database(const std::string& typed, Options& options) {
     return {Code::kInvalid, "the directory " + directory +
                                 " cannot be used: " + (failure ? failure.message() : "it is a file")};
   }
-  if (options.program.empty() && !path.has_filename()) {
-    return {Code::kInvalid, "without a program name one file: --database " + path.string() + "app.db"};
+  if ((options.program.empty() || options.serves) && !path.has_filename()) {
+    return {Code::kInvalid, std::string(options.serves ? "with --serve" : "without a program") +
+                                " name one file: --database " + path.string() + "app.db"};
   }
   options.database = *absolute;
   return Status::ok();
@@ -75,6 +77,10 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
     options.wants_help = argument == "--help" || argument == "-h";
     options.wants_version = argument == "--version";
     if (options.wants_help || options.wants_version) return options;
+    if (argument == "--serve") {
+      options.serves = true;
+      continue;
+    }
     const size_t equals = argument.find('=');
     const std::string option = argument.substr(0, equals);
     if (!is_option(option)) return unknown(option);
@@ -93,6 +99,8 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
     if (!path) return path.status().in("--tls");
     if (!path->empty()) tls->second = *path;
   }
+  if (const auto log = options.variables.find("DQLITE_LOG"); log != options.variables.end())
+    log->second = vfs::log_destination_of(log->second);
   const auto given = options.variables.extract("DQLITE_DATABASE");
   if (Status set = set_database(given ? given.mapped() : database, options); !set) return set;
   return options;

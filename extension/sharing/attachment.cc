@@ -83,7 +83,8 @@ Status Attachment::ask_host(const vfs::OpenRequest& request, bool create, Deadli
     // A shell that takes over must not begin to serve clients where the application said clients=0.
     own_parameters_.clients = parameters.clients.value_or(static_cast<int>(host->clients));
     own_parameters_.idle_ms = parameters.idle_ms.value_or(static_cast<int>(host->idle_ms));
-    own_parameters_.plaintext = parameters.plaintext.value_or(host->plaintext != 0);
+    // A URI with the key and without plaintext=1 is that of a restart which ends the plain text.
+    own_parameters_.plaintext = parameters.plaintext.value_or(!parameters.tls && host->plaintext != 0);
   }
   if (parameters.join) own_parameters_.join = parameters.join;
   accepted_.emplace(request.path.name, parameters);

@@ -104,7 +104,7 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   result.reset();
   attempts_->term = 0;
   if (!socket) return socket.status();
-  const codec::sharing::Hello hello{.who = "member " + status.identity.listen,
+  const codec::sharing::Hello hello{.who = "member " + status.address,
                                     .cluster = status.identity.cluster_id.text(),
                                     .member = status.identity.node_id};
   return std::make_unique<vfs::Link>(std::move(socket->descriptor), hello, std::move(socket->stream));

@@ -15,7 +15,7 @@ Status NodeLenderService::admit_member(const codec::sharing::Hello& hello) {
   const bool is_member = hello.cluster == status.identity.cluster_id.text() &&
                          std::any_of(status.members.begin(), status.members.end(), is_it);
   if (is_member) return Status::ok();
-  return {Code::kBusy, node_.listen() + " does not know this node as a member of its cluster"};
+  return {Code::kBusy, node_.node().status().address + " does not know this node as a member of its cluster"};
 }
 
 void NodeLenderService::hand_over(uint64_t member, Deadline deadline) {

@@ -70,7 +70,7 @@ Result<Bytes> answer_open(RunningNode& node, ByteView rest) {
   const GatewayLimits& limits = node.gateway().limits();
   const HostSettings settings{static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
                               static_cast<uint32_t>(limits.idle_ms),
-                              node.security().security().allows_plaintext ? 1U : 0U};
+                              node.security().settings().allows_plaintext ? 1U : 0U};
   return codec::sharing::encode_fields(settings);
 }
 

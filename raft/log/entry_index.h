@@ -4,6 +4,7 @@
 // compacted. Offsets are stored in units of 8 bytes, terms as runs. Not synchronised: Log guards it.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -39,6 +40,11 @@ class EntryIndex {
   [[nodiscard]] Term term_at(Index index) const;
   [[nodiscard]] std::vector<EntryId> term_runs() const { return {runs_.begin(), runs_.end()}; }
   [[nodiscard]] uint64_t size_bytes() const { return end_of(last_index()) - base_; }
+  // Size of the records after `from` up to `to`, as far as they are in the log.
+  [[nodiscard]] uint64_t bytes_between(Index from, Index to) const {
+    to = std::min(to, last_index());
+    return from < to ? end_of(to) - end_of(from) : 0;
+  }
   // The smallest index above which the records have at most `bytes`.
   [[nodiscard]] Index tail_begin(uint64_t bytes) const;
 

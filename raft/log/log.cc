@@ -317,6 +317,11 @@ Index Log::tail_begin(uint64_t bytes) const {
   return state_->index.tail_begin(bytes);
 }
 
+uint64_t Log::bytes_between(Index from, Index to) const {
+  std::lock_guard lock(state_->mutex);
+  return state_->index.bytes_between(from, to);
+}
+
 std::string Log::shortage() const {
   return state_->spares.shortage();
 }

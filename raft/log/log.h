@@ -119,6 +119,8 @@ class Log {
   [[nodiscard]] uint64_t dropped_bytes() const;
   // The smallest index above which the records have at most `bytes`: where a tail of that size begins.
   [[nodiscard]] Index tail_begin(uint64_t bytes) const;
+  // Size of the records after `from` up to `to`, as far as they are in the log.
+  [[nodiscard]] uint64_t bytes_between(Index from, Index to) const;
   // True if there is no space for another segment.
   [[nodiscard]] bool is_short_of_space() const;
   [[nodiscard]] std::string shortage() const;  // the reason

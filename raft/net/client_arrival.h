@@ -14,4 +14,9 @@ struct ClientArrival {
   tls::Rights rights = tls::Rights::kNode;
 };
 
+// True if a connection that begins so is a request of HTTP. No other protocol here begins with a capital letter.
+inline bool is_http(ByteView first_bytes) {
+  return !first_bytes.empty() && first_bytes.front() >= 'A' && first_bytes.front() <= 'Z';
+}
+
 }  // namespace dqlite::raft::net

@@ -76,6 +76,8 @@ Connection* Connection::accept(Context& context, ConnectionOwner& owner, int des
   socklen_t size = sizeof(from);
   (void)::getpeername(descriptor, reinterpret_cast<sockaddr*>(&from), &size);
   connection->peer_text_ = numeric_address(reinterpret_cast<const sockaddr&>(from)).host;
+  constexpr std::string_view kMapped = "::ffff:";  // IPv4 at a socket that listens on [::]
+  if (connection->peer_text_.starts_with(kMapped)) connection->peer_text_.erase(0, kMapped.size());
   connection->owner_ = nullptr;  // the owner does not have the pointer yet
   connection->begin_reading();
   if (connection->closing_) return nullptr;

@@ -19,8 +19,14 @@ constexpr size_t kMaxUnreadByMember = 64 << 20;
 constexpr uint64_t kNotAuthorized = 23;  // SQLITE_AUTH, for clients
 
 // Returns what tells somebody without TLS, in his own protocol, that this node wants it.
-Bytes answer_to_plain_text(FirstWord word) {
-  if (word == FirstWord::kUnknown) {
+Bytes answer_to_plain_text(ByteView first_bytes) {
+  if (is_http(first_bytes)) {
+    constexpr std::string_view kAnswer =
+        "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n"
+        "this port is encrypted: give HTTP a port of its own, with http=host:port in the node's URI\n";
+    return {kAnswer.begin(), kAnswer.end()};
+  }
+  if (classify_first_word(first_bytes) == FirstWord::kUnknown) {
     return codec::encode_failure(
         {kNotAuthorized,
          "this cluster is encrypted: give the client a key (dqlite_client_key) and connect with TLS"});
@@ -94,13 +100,12 @@ void Transport::Inbound::on_handshake(Connection& connection, Clock::duration ti
 }
 
 void Transport::Inbound::on_first_bytes(Connection& connection, ByteView bytes) {
-  const FirstWord word = classify_first_word(bytes);
   const tls::Peer* peer = connection.peer();
   if (!transport_.is_encrypted() && bytes.front() == tls::kHandshakeRecord)
     return connection.turn_away(encode(Refusal{{Code::kRefused, "this node has no tls="}}));
   if (transport_.is_encrypted() && peer == nullptr && !transport_.context_.security.allows_plaintext)
-    return connection.turn_away(answer_to_plain_text(word));
-  if (word == FirstWord::kUnknown) return hand_over(bytes);
+    return connection.turn_away(answer_to_plain_text(bytes));
+  if (classify_first_word(bytes) == FirstWord::kUnknown) return hand_over(bytes);
   if (peer != nullptr && peer->rights != tls::Rights::kNode)
     refuse(tls::showed_client_key(connection.peer_text()));
 }
@@ -116,7 +121,7 @@ void Transport::Inbound::on_frame(Connection&, const Frame& frame) {
   arrived_ms_ = uv_now(transport_.context_.loop);
   if (frame.type == FrameType::kHello) return handle_hello(frame);
   if (!greeted_) return refuse({Code::kInvalid, "a connection begins with a greeting"});
-  if (frame.type == FrameType::kPing) return send(encode_empty(FrameType::kPong));
+  if (frame.type == FrameType::kPing) return handle_ping(frame);
   if (frame.type == FrameType::kJoinRequest) return handle_request(frame);
   if (frame.type == FrameType::kFoundingRequest) return handle_founding(frame);
   if (hello_.node_id == 0)
@@ -139,6 +144,12 @@ void Transport::Inbound::handle_hello(const Frame& frame) {
   }
   send(encode(HelloAck{transport_.delegate_.greeting(hello_.node_id)}));
   transport_.greeted(*this);
+}
+
+void Transport::Inbound::handle_ping(const Frame& frame) {
+  if (const std::optional<LagReport> report = decode_lag_report(frame.body))
+    return transport_.delegate_.handle_lag_report(hello_.node_id, *report);
+  send(encode_empty(FrameType::kPong));
 }
 
 void Transport::Inbound::handle_request(const Frame& frame) {

@@ -38,6 +38,7 @@ class Transport::Inbound final : public ConnectionOwner {
 
   void hand_over(ByteView first_bytes);
   void handle_hello(const Frame& frame);
+  void handle_ping(const Frame& frame);
   void handle_member_frame(const Frame& frame);
   void handle_request(const Frame& frame);
   void handle_founding(const Frame& frame);

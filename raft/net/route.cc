@@ -23,8 +23,8 @@ std::string host_text(const sockaddr_storage& address) {
   return text;
 }
 
-// Returns the address from which packets to `target` would leave: `target` itself if that is this machine.
-// Empty if there is no route.
+}  // namespace
+
 std::string source_towards(const sockaddr_storage& target) {
   const int descriptor = ::socket(target.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   if (descriptor < 0) return "";
@@ -36,8 +36,6 @@ std::string source_towards(const sockaddr_storage& target) {
   ::close(descriptor);
   return known ? host_text(source) : "";
 }
-
-}  // namespace
 
 Status check_reachable_from(const std::string& target, const std::string& listen) {
   const Result<Address> own = parse_address(listen);

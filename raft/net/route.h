@@ -3,6 +3,8 @@
 // Blocks as the resolver does: for application threads only.
 #pragma once
 
+#include <sys/socket.h>
+
 #include <string>
 
 #include "codec/base/status.h"
@@ -12,5 +14,9 @@ namespace dqlite::raft::net {
 // Returns kInvalid, with the address to use instead, if `listen` is a loopback address and `target` is on
 // another machine. Returns ok if that cannot be found out, too. Both must be complete addresses.
 Status check_reachable_from(const std::string& target, const std::string& listen);
+
+// Returns the address from which packets to `target` would leave: `target` itself if that is this machine.
+// Empty if there is no route.
+std::string source_towards(const sockaddr_storage& target);
 
 }  // namespace dqlite::raft::net

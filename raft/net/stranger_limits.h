@@ -1,4 +1,4 @@
-// What connections to an encrypted node may cost before they have proved who made them.
+// What connections to a node may cost before they have said, and with TLS proved, who made them.
 //
 // They are counted in two pools: those from the addresses of members or of earlier good certificates, and all
 // others. So strangers can neither push a member's connection out nor use up the time for its handshake.

@@ -47,13 +47,14 @@ void Transport::accept_one(int descriptor) {
   const StrangerLimits::Pool pool = pool_of(connection->peer_text());
   inbound->attach(connection, pool);
   inbound_.emplace(id, std::move(inbound));
-  if (!is_encrypted()) return;
   if (const std::optional<ConnectionId> oldest = limits_.add(id, pool)) forget(*oldest);
 }
 
 StrangerLimits::Pool Transport::pool_of(const std::string& host) const {
   const auto is_there = [&host](const auto& link) { return link.second->is_at(host); };
-  const bool is_known = limits_.has_proved(host) || std::any_of(links_.begin(), links_.end(), is_there);
+  // Without TLS nobody can prove anything, and everybody has the wider limits.
+  const bool is_known =
+      !is_encrypted() || limits_.has_proved(host) || std::any_of(links_.begin(), links_.end(), is_there);
   return is_known ? StrangerLimits::Pool::kAcquainted : StrangerLimits::Pool::kStrangers;
 }
 
@@ -189,6 +190,11 @@ void Transport::wake(NodeId peer) {
 bool Transport::send_boot_report(NodeId peer, const BootReport& report) {
   const auto link = links_.find(peer);
   return !closed_ && link != links_.end() && link->second->is_ready() && link->second->send(encode(report));
+}
+
+void Transport::send_lag_report(NodeId peer, const LagReport& report) {
+  const auto link = links_.find(peer);
+  if (!closed_ && link != links_.end() && link->second->is_ready()) link->second->send(encode(report));
 }
 
 bool Transport::answers(NodeId peer) const {

@@ -36,6 +36,7 @@ class TransportDelegate {
   virtual void handle_request(ConnectionId from, Request request) = 0;
   virtual void handle_reply(NodeId from, Reply reply) = 0;
   virtual void handle_boot_report(NodeId from, const BootReport& report) = 0;
+  virtual void handle_lag_report(NodeId /*from*/, const LagReport& /*report*/) {}
   // A question about founding a cluster, from a node that has none. Members do not answer: their greeting has
   // said enough.
   virtual void handle_founding(ConnectionId /*from*/, const FoundingRequest& /*request*/) {}
@@ -71,6 +72,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   bool send_inquiry(NodeId peer, const Inquiry& inquiry) override;
   void wake(NodeId peer) override;
   bool send_boot_report(NodeId peer, const BootReport& report) override;
+  void send_lag_report(NodeId peer, const LagReport& report) override;
   [[nodiscard]] bool hears(uint64_t instance, uint64_t boot_nonce) const override;
   [[nodiscard]] bool answers(NodeId peer) const override;
   void refuse_members(const std::function<Status(const Hello&)>& judge) override;

@@ -79,6 +79,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
     writer.u64(ended.nonce);
     writer.u64((hello.lends ? kFeatureLends : 0) |
                (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
+    if (!hello.url.empty()) writer.text(hello.url);
   }
   return seal_frame(type, std::move(frame));
 }
@@ -108,6 +109,8 @@ Result<Hello> read_hello(ByteView body, const char* what) {
     const uint64_t features = reader.u64();
     hello.lends = (features & kFeatureLends) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
+    Reader rest = reader;  // what is no text is a later version's
+    if (std::string url = rest.text(); !rest.failed()) hello.url = std::move(url);
   }
   if (reader.failed()) return malformed(what);
   return hello;
@@ -123,6 +126,18 @@ Bytes encode(const HelloAck& ack) {
 }
 Bytes encode_empty(FrameType type) {
   return seal_frame(type, begin_frame(0));
+}
+
+Bytes encode(const LagReport& report) {
+  Bytes frame = begin_frame(sizeof(report.bytes));
+  Writer(frame).u64(report.bytes);
+  return seal_frame(FrameType::kPing, std::move(frame));
+}
+
+std::optional<LagReport> decode_lag_report(ByteView body) {
+  Reader reader(body);
+  const LagReport report{reader.u64()};
+  return reader.failed() ? std::nullopt : std::optional(report);
 }
 
 Bytes encode(const Refusal& refusal) {

@@ -38,8 +38,8 @@ struct MemberStart {
 // adds its peer record (raft/core/peer_record.h): u64 term, index and term of the log's end, index and term
 // of the newest committed entry, the term in which that was known, term and index of the promise; and then
 // u64 counter and nonce of `ended_start`, zeros if there is none; and then u64 features, a bit each:
-// 1 `lends`, 2 `takes_entries_back` of the peer record. Older versions end before the peer record or before
-// the features, and ignore the rest.
+// 1 `lends`, 2 `takes_entries_back` of the peer record; and then text url, unless that is empty. Older
+// versions end before the peer record or before the features, and ignore the rest.
 struct Hello {
   uint16_t min_version = kMinProtocolVersion;
   uint16_t max_version = kMaxProtocolVersion;
@@ -56,12 +56,22 @@ struct Hello {
   // The newest start of the greeted member that the sender knows, if nobody hears that process any more.
   std::optional<MemberStart> ended_start{};
   bool lends = false;  // the sender lends the write turn to other members while it leads
+  std::string url{};   // as the user gave it, see NodeOptions
 };
 
 // The greeting of the side that accepts.
 struct HelloAck {
   Hello hello;
 };
+
+// How many bytes of the committed log a member lacks, as its leader tells it. It travels as the body of a
+// ping, which older versions ignore. Body: u64 bytes.
+struct LagReport {
+  uint64_t bytes = 0;
+};
+Bytes encode(const LagReport& report);
+// Returns nothing for a plain ping.
+std::optional<LagReport> decode_lag_report(ByteView body);
 
 // The reason why a connection is closed. In answer to a greeting, kNotFound tells a member that it was
 // removed from the cluster. Body: u8 code, text sentence.

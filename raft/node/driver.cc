@@ -5,6 +5,12 @@
 
 namespace dqlite::raft {
 
+namespace {
+
+constexpr int64_t kLostAfterMs = 2000;  // of silence, for the operator's log
+
+}  // namespace
+
 Driver::Driver(const Parts& parts)
     : parts_(parts),
       loop_(*this),
@@ -12,10 +18,11 @@ Driver::Driver(const Parts& parts)
       handshake_(parts.file, parts.reader),
       identity_(parts.file.identity()),
       probes_(loop_.context()),
-      lost_probes_(loop_.context(), kPatienceWithLostMs) {
+      lost_probes_(loop_.context(), kPatienceWithLostMs),
+      reporter_(parts.options.directory.substr(0, parts.options.directory.rfind('/')), kLostAfterMs) {
   loop_.context().security = parts.options.security;
   set_address("");
-  handshake_.set_place({parts.options.failure_domain, parts.options.weight});
+  handshake_.set_place({parts.options.failure_domain, parts.options.weight, parts.options.url});
   handshake_.set_hears(
       [this](uint64_t instance, uint64_t nonce) { return transport_.hears(instance, nonce); });
   handshake_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
@@ -41,17 +48,20 @@ void Driver::on_tick() {
   answer_unclaimed();
   look_for_members();
   greet_lost_members();
-  watch_keyring();
+  look_around();
   if (member_) member_->tick();
 }
 
-void Driver::watch_keyring() {
+// Gives the reader what is due once a second.
+void Driver::look_around() {
   constexpr uint64_t kIntervalMs = 900;  // with a tick's delay: two looks within two seconds
-  if (!parts_.options.security.keyring || life_ms_ < keyring_due_ms_) return;
-  keyring_due_ms_ = UINT64_MAX;
-  parts_.reader.post([this] {
-    parts_.options.security.keyring->look();
-    loop_.post([this] { keyring_due_ms_ = life_ms_ + kIntervalMs; });
+  const NodeOptions& options = parts_.options;
+  if (life_ms_ < look_due_ms_ || (!options.security.keyring && !options.each_second)) return;
+  look_due_ms_ = UINT64_MAX;
+  parts_.reader.post([this, &options] {
+    if (options.security.keyring) options.security.keyring->look();
+    if (options.each_second) options.each_second();
+    loop_.post([this] { look_due_ms_ = life_ms_ + kIntervalMs; });
   });
 }
 
@@ -85,13 +95,14 @@ void Driver::refresh_details() {
   details_are_stale_ = false;
   NodeStatus status;
   status.identity = identity_;
-  status.listening_on = address_;
+  status.address = address_;
   if (member_) member_->fill(status);
   add_keys(status);
   const std::string claimed = warning_of_claims();
   if (!claimed.empty()) status.warning += (status.warning.empty() ? "" : "; ") + claimed;
   parts_.shared.messages_sent.store(transport_.messages_sent());
   parts_.shared.set_details(status);
+  reporter_.observe(status);
 }
 
 // Sets the new address of a member that moved at once: the change of the configuration may need its vote
@@ -129,6 +140,10 @@ void Driver::handle_reply(NodeId from, net::Reply reply) {
 
 void Driver::handle_boot_report(NodeId from, const net::BootReport& report) {
   if (phase_ == Phase::kMember) member_->handle_boot_report(from, report);
+}
+
+void Driver::handle_lag_report(NodeId from, const net::LagReport& report) {
+  if (phase_ == Phase::kMember) member_->handle_lag_report(from, report);
 }
 
 void Driver::handle_link_lost(NodeId peer) {

@@ -19,6 +19,7 @@
 #include "raft/net/transport.h"
 #include "raft/node.h"
 #include "raft/node/address_claims.h"
+#include "raft/node/event_reporter.h"
 #include "raft/node/force_new_cluster.h"
 #include "raft/node/founding_client.h"
 #include "raft/node/join_client.h"
@@ -92,7 +93,9 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void transfer_leadership(StatusCompletion completion);
   void recover(bool force, const NewClusterCompletion& completion);
   void set_doubt(const std::string& reason);
-  void set_weight(uint64_t weight) { handshake_.set_place({parts_.options.failure_domain, weight}); }
+  void set_weight(uint64_t weight) {
+    handshake_.set_place({parts_.options.failure_domain, weight, parts_.options.url});
+  }
   void durable_point_moved();
   void drop_log_prefix(const BytesCompletion& completion);
   void shut_down();
@@ -131,14 +134,14 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void handle_reply(NodeId from, net::Reply reply) override;
   void handle_founding(net::ConnectionId from, const net::FoundingRequest& request) override;
   void handle_boot_report(NodeId from, const net::BootReport& report) override;
+  void handle_lag_report(NodeId from, const net::LagReport& report) override;
   void handle_link_lost(NodeId peer) override;
   bool takes_clients() override { return parts_.options.client_arrived != nullptr; }
   void handle_client(net::ClientArrival&& arrival) override {
     parts_.options.client_arrived(std::move(arrival));
   }
 
-  // --- keys ---
-  void watch_keyring();
+  void look_around();
   void add_keys(NodeStatus& status) const;
 
   // --- becoming a member ---
@@ -215,10 +218,11 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   net::Probes lost_probes_;
   int ticks_to_greet_ = 0;
   AddressClaims claims_;
+  EventReporter reporter_;
   // Age of the driver, counted in ticks: after a pause of the whole process, the greetings that wait are read
   // before time passes.
   uint64_t life_ms_ = 0;
-  uint64_t keyring_due_ms_ = 0;  // by `life_ms_`; the maximum while the reader looks
+  uint64_t look_due_ms_ = 0;  // by `life_ms_`; the maximum while the reader looks
   std::vector<std::pair<bool, StatusCompletion>> claim_waiters_;
   std::vector<IndexCompletion> join_waiters_;
   std::vector<StatusCompletion> founding_waiters_;

@@ -54,6 +54,7 @@ net::Hello HandshakePolicy::greeting(NodeId to) const {
   hello.address = address_;
   hello.failure_domain = place_.failure_domain;
   hello.weight = place_.weight;
+  hello.url = place_.url;
   if (identity_.node_id != 0 && peer_records_.speak) {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
@@ -181,7 +182,7 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
                              "a copy, end this one and " +
                              kJoinAnew};
   }
-  places_[hello.node_id] = {hello.failure_domain, hello.weight};
+  places_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
   lends_[hello.node_id] = hello.lends;
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return Status::ok();

@@ -31,6 +31,7 @@ namespace dqlite::raft {
 struct Place {
   std::string failure_domain;
   uint64_t weight = 0;
+  std::string url{};
 };
 
 // Refusals for a removed node: what members tell it, and what it tells its own users.

@@ -2,17 +2,27 @@
 
 #include <algorithm>
 
+#include "codec/base/event_log.h"
+
 namespace dqlite::raft {
 
 namespace {
 
 constexpr size_t kMaxBatchBytes = 1 << 20;
 constexpr std::chrono::milliseconds kFullRetryInterval{100};
+constexpr std::chrono::milliseconds kSlowWrite{500};  // the shortest election time-out
 
 size_t size_of(const Persist& persist) {
   size_t size = 64;
   for (const Entry& entry : persist.entries) size += 64 + entry.size_bytes();
   return size;
+}
+
+void report_if_slow(Clock::duration time, size_t bytes) {
+  if (time < kSlowWrite) return;
+  base::log_event(
+      base::Level::kWarning, "the disk of the Raft log is slow",
+      {{"write_ms", static_cast<uint64_t>(time / std::chrono::milliseconds(1))}, {"bytes", bytes}});
 }
 
 }  // namespace
@@ -64,7 +74,9 @@ void LogWriter::fill_batch() {
 }
 
 Status LogWriter::write_batch() {
+  const Deadline began = base::is_logging() ? Clock::now() : Deadline::max();
   Status written = log_->append(batch_);
+  if (began != Deadline::max()) report_if_slow(Clock::now() - began, batch_bytes_);
   if (!written) return written;
   if (std::exchange(is_full_, false)) events_.full(Status::ok());
   uint64_t newest = durable_token_.load(std::memory_order_relaxed);

@@ -123,6 +123,9 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
 void MemberRuntime::step(const Message& message) {
   silent_ticks_ = 0;
   core_.step(message);
+  const auto* vote = std::get_if<VoteRequest>(&message.body);
+  if ((vote != nullptr && vote->transfer) || std::holds_alternative<TimeoutNow>(message.body))
+    hand_over_seen_at_ = ticks_;
   // A commit index that comes without entries was hurried, or nothing follows that is worth waiting for.
   const auto* append = std::get_if<AppendRequest>(&message.body);
   if (append != nullptr && append->entries.empty()) expect_entry(core_.commit_index());
@@ -248,6 +251,7 @@ void MemberRuntime::tick() {
   give_way();
   ticks_++;
   links_.tick();
+  tell_lags();
   handler_.announce_moves(services_.handshake, own_address_);
 }
 
@@ -369,6 +373,7 @@ void MemberRuntime::process(Output& output) {
     reads_.erase(found);
   }
   if (output.transfer) {
+    if (*output.transfer) hand_over_seen_at_ = ticks_;
     services_.shared.standing.store(standing());  // before anybody is told that another member leads
     for (const StatusCompletion& waiter : transfers_) waiter->complete(*output.transfer);
     transfers_.clear();

@@ -124,6 +124,7 @@ class MemberRuntime {
   // State of the link to the member with that address: ok, or why one of the two refuses to talk to the
   // other. Nothing: there is no such member.
   [[nodiscard]] std::optional<Status> link_to(const std::string& address) const;
+  void handle_lag_report(NodeId from, const net::LagReport& report);
   // Fills in the part of the status that only the loop knows.
   void fill(NodeStatus& status) const;
 
@@ -158,6 +159,8 @@ class MemberRuntime {
   void propose_to_core(Origin origin, Proposal proposal);
   [[nodiscard]] bool has_followers() const;
   void update_shared_state();
+  void tell_lags();
+  [[nodiscard]] std::optional<uint64_t> lag_of(const PeerStatus& peer) const;
   [[nodiscard]] Index report_at() const;
   [[nodiscard]] Standing standing() const;
 
@@ -199,7 +202,13 @@ class MemberRuntime {
   int ticks_ = 0;
   int leaderless_ticks_ = 0;
   int silent_ticks_ = 0;  // since a message of any member
-  Index noop_ = 0;        // first entry of the term that this node leads
+  // For the status. The times are in `ticks_`.
+  std::optional<int> hand_over_seen_at_;
+  std::optional<int> lag_told_at_;
+  uint64_t told_lag_bytes_ = 0;
+  Term counted_term_ = 0;  // of the newest leader
+  uint64_t leader_changes_ = 0;
+  Index noop_ = 0;  // first entry of the term that this node leads
   uint64_t next_read_ = 1;
   std::unordered_map<uint64_t, std::function<void(const Status&, Index)>> reads_;
   Index waited_for_ = 0;  // highest entry that is applied without delay

@@ -8,6 +8,13 @@
 
 namespace dqlite::raft {
 
+namespace {
+
+constexpr int kLagReportTicks = 5;
+constexpr int kLagHoldsTicks = 8 * kLagReportTicks;
+
+}  // namespace
+
 Standing MemberRuntime::standing() const {
   if (is_removed() && core_.role() != Role::kLeader) return Standing::kRemoved;
   if (core_.role() == Role::kLeader) return Standing::kLeader;
@@ -30,6 +37,7 @@ void MemberRuntime::update_shared_state() {
   const Index applied = shared.applied.load();
   const bool caught_up = shared.caught_up.load() || removed_ || std::min(commit, applied) >= caught_up_at_ ||
                          (is_spare() && applied >= commit);
+  if (core_.leader() != 0 && std::exchange(counted_term_, core_.term()) != core_.term()) leader_changes_++;
   shared.leader_term.store(removed_ || core_.leader() == 0 ? 0 : core_.term());
   shared.standing.store(standing());
   shared.commit.store(commit);
@@ -50,6 +58,35 @@ Index MemberRuntime::report_at() const {
   if (!services_.shared.caught_up.load()) return 0;
   const Index later = applied_told_ + kUnreported;
   return noop_ > applied_told_ ? std::min(noop_, later) : later;
+}
+
+// A follower cannot know its lag by itself: the leader tells it of no commit beyond what it has.
+void MemberRuntime::tell_lags() {
+  if (core_.role() != Role::kLeader || ticks_ % kLagReportTicks != 0) return;
+  for (const PeerStatus& peer : core_.peers()) {
+    if (const std::optional<uint64_t> lag = lag_of(peer))
+      services_.network.send_lag_report(peer.member.id, {*lag});
+  }
+}
+
+void MemberRuntime::handle_lag_report(NodeId from, const net::LagReport& report) {
+  if (from == 0 || from != core_.leader()) return;
+  lag_told_at_ = ticks_;
+  told_lag_bytes_ = report.bytes;
+}
+
+std::optional<uint64_t> MemberRuntime::lag_of(const PeerStatus& peer) const {
+  const bool is_self = peer.member.id == core_.self();
+  if (peer.member.role == MemberRole::kSpare) return std::nullopt;
+  if (core_.role() == Role::kLeader) {
+    if (is_self) return 0;
+    if (peer.match == 0) return std::nullopt;  // it has acknowledged nothing to this leader
+    return peer.match < log_->start().last.index ? kBeyondLog
+                                                 : log_->bytes_between(peer.match, core_.commit_index());
+  }
+  if (!is_self || !lag_told_at_ || ticks_ - *lag_told_at_ > kLagHoldsTicks) return std::nullopt;
+  const uint64_t unapplied = log_->bytes_between(services_.shared.applied.load(), core_.commit_index());
+  return told_lag_bytes_ + std::min(unapplied, kBeyondLog - told_lag_bytes_);
 }
 
 std::optional<Status> MemberRuntime::link_to(const std::string& address) const {
@@ -90,6 +127,11 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.sync_count = log_->sync_count();
   const Member* leader = core_.configuration().find(status.leader);
   status.leader_address = leader == nullptr ? "" : leader->address;
+  status.leaderless_ms =
+      static_cast<uint64_t>(leaderless_ticks_) * static_cast<uint64_t>(services_.options.tick_ms);
+  status.leader_changes = leader_changes_;
+  status.is_handing_over =
+      hand_over_seen_at_ && ticks_ - *hand_over_seen_at_ < services_.options.election_ticks;
   status.warning = own_trouble();
   std::tie(status.snapshot_received, status.snapshot_size) = receiver_.progress();
   status.members.clear();
@@ -105,9 +147,13 @@ void MemberRuntime::fill(NodeStatus& status) const {
     if (const std::optional<Place> place = services_.handshake.place_of(peer.member.id)) {
       member.failure_domain = place->failure_domain;
       member.weight = place->weight;
+      member.url = place->url;
     }
     member.lends = services_.handshake.lends(peer.member.id);
     member.problem = problem_of(peer.member);
+    member.is_refused = !services_.network.link_refusal(peer.member.id);
+    member.silent_ms = member.is_self ? 0 : static_cast<int64_t>(role_manager_.silent_ms(peer.member.id));
+    member.lag_bytes = lag_of(peer);
     if (!removed_ || !member.is_self) status.members.push_back(std::move(member));
   }
   if (!removed_) return;

@@ -72,7 +72,8 @@ Result<Peer> Credentials::judge(X509* certificate, STACK_OF(X509) * chain, const
                                       self() + "'s for " + listed(names_) + ": they need a name in common");
   }
   STACK_OF(X509)* verified = X509_STORE_CTX_get0_chain(verification);
-  if (whole_chain_allows(allows_server, verified)) return Peer{Rights::kNode, shown_key_of(certificate)};
+  if (whole_chain_allows(allows_server, verified) && !is_read_only(certificate))
+    return Peer{Rights::kNode, shown_key_of(certificate)};
   if (whole_chain_allows(allows_client, verified))
     return Peer{is_read_only(certificate) ? Rights::kReader : Rights::kClient, shown_key_of(certificate)};
   return Status(Code::kRefused, "the certificate of " + other +

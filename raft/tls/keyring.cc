@@ -55,11 +55,12 @@ void Keyring::look() {
   if (read && (*read)->is_own_authority() && !current()->is_own_authority())
     read = Status(Code::kNotFound, path_ + "/ca.crt is missing");
   if (!read) {
-    return set_refusal("what is now in " + path_ +
-                       " is not taken, and the old key goes on: " + read.status().sentence());
+    return set_refusal(
+        "what is now in " + path_ +
+        " is not taken, and the old key goes on until the next start: " + read.status().sentence());
   }
   taken_stamp_ = stamp;
-  base::queue_log(path_ + " was read anew: the key in use is " + (*read)->fingerprint());
+  base::queue_log(path_ + " was read anew: the key in use is " + (*read)->fingerprint(), base::Level::kInfo);
   std::lock_guard lock(mutex_);
   current_.swap(*read);  // the old ones are freed after the mutex
   refusal_.clear();

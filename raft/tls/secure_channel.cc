@@ -175,15 +175,15 @@ Status SecureChannel::lacks_tls(const std::string& reason) {
 
 Status SecureChannel::end_of_input() {
   if (!failure_ || has_heard_ || side_ == Side::kAcceptor) return failure_;
-  return lacks_tls(
-      " closed the connection when it was asked for TLS: it has no tls= yet, or is an older version");
+  return lacks_tls(" closed the connection when it was asked for TLS: it is down, or a version without tls=");
 }
 
 Status SecureChannel::decrypt(ByteView wire, Bytes& plain) {
   if (!check_peer() || wire.empty()) return failure_;
   const bool is_first_answer = !std::exchange(has_heard_, true) && side_ == Side::kConnector;
   if (is_first_answer && wire.front() != SSL3_RT_HANDSHAKE && wire.front() != SSL3_RT_ALERT)
-    return lacks_tls(" has no tls= yet: open that node with the file that the others have");
+    return lacks_tls(
+        " has no tls= yet: open that node with the same key, or this one with plaintext=1 or tls=off");
   const OpenSslScope scope;
   input_ = wire;
   failure_ = read_records(plain);

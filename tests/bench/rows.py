@@ -7,6 +7,7 @@ computed within a round, so that a slow moment of the machine affects both sides
 
 from costs import spent
 from far import FarNetwork
+from http_rows import watched
 from process import Process, start_measure, start_node
 from report import ratios
 from sharing_rows import SHARING_ROWS
@@ -295,4 +296,4 @@ def restart(bench, table):
 
 ROWS = {function.__name__: function for function in (latency, writers, clients, deferred, read_first, read_first_beside_others,
                                                      read_first_and_append, sizes_of_rows, selects, mixed, bytes_written, costs,
-                                                     sizes_of_databases, followers, restart, *SHARING_ROWS, *TLS_ROWS)}
+                                                     sizes_of_databases, followers, restart, *SHARING_ROWS, *TLS_ROWS, watched)}

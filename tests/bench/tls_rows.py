@@ -10,7 +10,6 @@ from storage import make_file
 from subjects import INSERT, Extension
 
 
-
 def key_parameter(folder):
     key = folder / "cluster.key"
     if not key.exists():

@@ -12,6 +12,7 @@ from sharing import SharingTest
 
 IS_LONG = bool(os.environ.get("DQLITE_LONG"))
 NAMES = ("n1", "n2", "n3")
+OWN_NETWORK = ["unshare", "-U", "-r", "-n", "sh", "-c", 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"', "sh"]
 
 
 def openssl(*arguments, **options):
@@ -94,6 +95,11 @@ class EncryptedTest(SharingTest):
     def open(self, name, parameters=None, joins=False):
         self.nodes[name] = self.enter(self.uri(name, parameters) + (f"&join={self.addresses['n1']}" if joins else ""))
         return self.nodes[name]
+
+    def in_own_network(self, program, *arguments):
+        if subprocess.run([*OWN_NETWORK, "true"], capture_output=True).returncode != 0:
+            self.skipTest("no network namespace can be made here")
+        return self.start(program, *arguments, prefix=OWN_NETWORK).stdout.read()
 
     def refusal(self, uri):
         """Returns the sentence with which the open is refused."""

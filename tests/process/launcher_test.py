@@ -17,7 +17,7 @@ class CommandLineTest(LaunchingTest):
         (self.directory / "file").touch()
         for words, sentence in (("", "say which database is replicated"),
                                 ("true --database x", "before the program"),
-                                ("--databse x", "there is no option --databse; there are --database, --listen"),
+                                ("--databse x", "there is no option --databse; there are --database, --serve, --listen"),
                                 ("-d x", "there is no option -d"),
                                 ("--database", "--database needs a value behind it"),
                                 ("--database x --listen -- true", "--listen needs a value behind it"),
@@ -27,6 +27,7 @@ class CommandLineTest(LaunchingTest):
                                 ("--database missing/app.db", "missing does not exist: make it first (mkdir -p"),
                                 ("--database missing/ true", "missing does not exist"),
                                 ("--database file/app.db true", "file cannot be used: it is a file"),
+                                ("--database n1/ --serve true", "with --serve name one file"),
                                 ("--database n1/", "without a program name one file")):
             done = self.execute(RUN, *words.split())
             self.assertEqual(2, done.returncode, words)
@@ -42,7 +43,8 @@ class CommandLineTest(LaunchingTest):
             self.assertEqual((code, said), (done.returncode, done.stderr))
 
     def test_a_wrong_value_is_named_by_option_and_by_variable(self):
-        for name in "listen join timeout commit-timeout read voters standbys grace clients idle page-size max-transaction weight tls plaintext".split():
+        for name in "listen join timeout commit-timeout read voters standbys grace clients idle page-size max-transaction weight".split() + [
+                "tls", "plaintext", "advertise", "http"]:
             parameter = name.replace("-", "_")
             by_option = self.execute(RUN, "--database", "n1/app.db", f"--{name}", "127.0.0.1:x")
             by_variable = self.execute(RUN, DQLITE_DATABASE="n1/app.db", **{f"DQLITE_{parameter.upper()}": "127.0.0.1:x"})

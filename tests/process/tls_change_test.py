@@ -73,7 +73,7 @@ class ChangeTest(EncryptedTest):
         _, second, _ = self.form()
         path = self.directory / "n2.key"
         put(path, b"")
-        self.assertEqual(f"what is now in {path} is not taken, and the old key goes on: {path} holds no Ed25519 key in PEM: make one with "
+        self.assertEqual(f"what is now in {path} is not taken, and the old key goes on until the next start: {path} holds no Ed25519 key in PEM: make one with "
                          "SELECT dqlite_key(path), or openssl genpkey -algorithm ed25519",
                          wait_until(lambda: second.status("warning"), "a warning"))
         second.insert(1)

@@ -12,8 +12,6 @@ from processes import wait_until
 from protocol_client import (ADD, ASSIGN, CLUSTER, DESCRIBE, DUMP, LEADER, REMOVE, TRANSFER, WEIGHT, Client, Failure, number,
                              text)
 
-OWN_NETWORK = ["unshare", "-U", "-r", "-n", "sh", "-c", 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"', "sh"]
-
 # Three nodes and a client use every kind of connection. Prints what a listener on the network has seen of that.
 OVERHEARD = """
 import socket
@@ -38,11 +36,6 @@ print(*(secret.encode() in heard for secret in ("a page of 3", "DELETE FROM", "1
 
 
 class NodesTest(EncryptedTest):
-    def in_own_network(self, program, *arguments):
-        if subprocess.run([*OWN_NETWORK, "true"], capture_output=True).returncode != 0:
-            self.skipTest("no network namespace can be made here")
-        return self.start(program, *arguments, prefix=OWN_NETWORK).stdout.read()
-
     def test_k11_the_main_job_with_a_leader_that_is_killed_and_catches_up(self):
         first, second, third = self.form()
         self.wait_for_keys(fingerprint(self.key))
@@ -87,7 +80,7 @@ class NodesTest(EncryptedTest):
                 ("tls=other.key", f"{one} has the key {ours}, and this node {other}: all need the same file, tls= in the URI",
                  f"has the key {other}, and this node {ours}: all need the same file, tls= in the URI"),
                 ("tls=off", f"{one}: this cluster is encrypted: open the node with tls= and the file that the others have",
-                 "has no tls= yet: open that node with the file that the others have")):
+                 "has no tls= yet: open that node with the same key, or this one with plaintext=1 or tls=off")):
             new = self.directory / parameters
             new.mkdir()
             self.assertIn(there, self.refusal(f"file:{parameters}/app.db?vfs=dqlite&listen={self.addresses['n3']}&join={one}&{parameters}"))
@@ -181,6 +174,14 @@ os._exit(0)
         guest.insert(3)
         self.assertEqual(("host", "on", [1, 2, 3]), (guest.status("process"), guest.status("encryption"), guest.rows()))
 
+    def test_a_reload_that_overlaps_ends_the_plain_text(self):
+        host = self.open("n1", "tls=n1.key&plaintext=1")
+        host.sql("CREATE TABLE t(x)")
+        guest = self.enter(self.uri("n1"))
+        host.end()
+        guest.insert(1)
+        self.assertEqual(("host", "on"), (guest.status("process"), guest.status("encryption")))
+
     def test_a_forked_child_takes_an_encrypted_node_over(self):
         self.form()
         self.nodes["n2"].end()
@@ -247,6 +248,23 @@ class ClientsTest(EncryptedTest):
         self.assertEqual([[1]], reader.query("SELECT x FROM t"))
         self.assertEqual(["app.db"], [path.name for path in (self.directory / "n1").glob("*.db")])
         self.assertEqual(before, self.leader.status("transactions"))
+
+    def test_k29_what_sqlite_does_not_show_to_an_authorizer_is_refused_too(self):
+        reader = self.client(self.client_key("report", "read")).open("app.db")
+        harmless = {"dqlite_version", "dqlite_leader", "dqlite_last_error", "dqlite_position", "dqlite_wait", "dqlite_transaction", "dqlite_outcome"}
+        functions = reader.query("SELECT name, narg FROM pragma_function_list WHERE name LIKE 'dqlite%'")
+        self.assertGreater(len(functions), 15)
+        for number_, (name, count) in enumerate(each for each in functions if each[0] not in harmless):
+            reader.execute(f"CREATE TEMP TABLE e{number_}(a DEFAULT ({name}({', '.join(['1'] * abs(count))})))")
+            self.assertEqual((23, "not authorized"), self.failure(reader.execute, f"INSERT INTO e{number_} DEFAULT VALUES"), name)
+        hidden = "SELECT 1 FROM dqlite_query(NULL, 'INSERT INTO t VALUES(2) RETURNING x') JOIN (SELECT 2 AS row) USING(row)"
+        self.assertEqual(23, self.failure(reader.query, hidden)[0])
+        self.assertEqual([[1]], reader.query("SELECT x FROM t"))
+
+    def test_arguments_in_the_wrong_place_make_no_key_and_no_database(self):
+        for sql, words in (("dqlite_client_key('a.pem', 'read')", "a name and"), ("dqlite_client_key('web1', '/tmp/a.pem')", "a name and"),
+                           (f"* FROM dqlite_query('{self.address}/app.db?tsl=a.pem', 'SELECT 1')", "the only parameter behind an address")):
+            self.assertIn(words, self.leader.fails(f"sql({'SELECT ' + sql!r})")[1])
 
     def test_k29_a_clients_key_borrows_no_write_turn(self):
         borrower = Client(self.address, int.from_bytes(b"dqshare\0", "little"), key=self.client_key("web1"))

@@ -138,7 +138,7 @@ class MixedTest(ScratchTest):
         self.cluster.run("n1", "CREATE TABLE t(x);")
         make_key(self.directory / "cluster.key")
         self.cluster.open("n2", f"listen={self.cluster.address('n2')}&tls=cluster.key")
-        self.assertIn(f"{self.cluster.address('n1')} closed the connection when it was asked for TLS: it has no tls= yet, or is an older version",
+        self.assertIn(f"{self.cluster.address('n1')} closed the connection when it was asked for TLS: it is down, or a version without tls=",
                       self.cluster.run("n2", f"SELECT dqlite_join('{self.cluster.address('n1')}');")[0])
 
     def check_both_ways(self, old, new):

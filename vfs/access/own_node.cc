@@ -139,9 +139,16 @@ Status OwnNode::refuse_write() {
   }
 }
 
+Status OwnNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
+  const Deadline began = Clock::now();
+  Status status = commit_anywhere(parts, terms);
+  statistics_.count(status, Clock::now() - began);
+  return status;
+}
+
 // A follower returns when it has applied the entry itself, so that whoever reads here next sees it [G42]. If
 // it cannot in time, the transaction is committed all the same [G47].
-Status OwnNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
+Status OwnNode::commit_anywhere(std::span<CommitPart> parts, const CommitTerms& terms) {
   const auto is_borrowed = [](const CommitPart& part) { return part.permit.loan != nullptr; };
   if (std::none_of(parts.begin(), parts.end(), is_borrowed)) return commit_here(parts, terms);
   if (Status status = borrower_->commit(parts, terms); !status) return status;

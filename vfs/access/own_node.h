@@ -8,6 +8,7 @@
 #include <mutex>
 
 #include "vfs/access/borrower.h"
+#include "vfs/access/commit_statistics.h"
 #include "vfs/access/node_access.h"
 #include "vfs/replica/database_set.h"
 
@@ -50,6 +51,7 @@ class OwnNode final : public NodeAccess {
   void borrow_from(Dialer& leader, Clock::duration idle);
   [[nodiscard]] DatabaseSet& databases() { return databases_; }
   [[nodiscard]] OwnWriter& writer(Database& database);
+  [[nodiscard]] const CommitStatistics& statistics() const { return statistics_; }
 
   Result<DatabaseAccess> access(const std::string& name, int timeout_ms) override;
   [[nodiscard]] const std::string& directory() const override { return databases_.paths().directory; }
@@ -67,9 +69,11 @@ class OwnNode final : public NodeAccess {
 
  private:
   Status refuse_write();
+  Status commit_anywhere(std::span<CommitPart> parts, const CommitTerms& terms);
   Status commit_here(std::span<CommitPart> parts, const CommitTerms& terms);
 
   DatabaseSet& databases_;
+  CommitStatistics statistics_;
   std::mutex mutex_;  // guards writers_
   std::map<Database*, OwnWriter> writers_;
   std::unique_ptr<Borrower> borrower_;  // null: a follower refuses writes

@@ -8,7 +8,9 @@
 #include <memory>
 #include <string_view>
 
+#include "codec/base/event_log.h"
 #include "vfs/sqlite/database_path.h"
+#include "vfs/sqlite/log_destination.h"
 #include "vfs/sqlite/open_request.h"
 #include "vfs/sqlite/parameter_names.h"
 
@@ -68,6 +70,10 @@ Status read_environment() {
     if (!names_database) return Status::ok();
     return {Code::kRefused,
             "DQLITE_DATABASE does not count in a program that is set-uid or has capabilities: use a URI"};
+  }
+  for (const EnvironmentVariable& variable : present->variables) {
+    if (variable.parameter == "log" && !base::is_logging())
+      base::set_event_destination(log_destination_of(variable.value));
   }
   if (names_database) {
     const Result<std::string> path = absolute_database_path(present->typed_database);

@@ -5,6 +5,7 @@
 #include <mutex>
 #include <new>
 
+#include "codec/base/event_log.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "vfs/sqlite/connection_registry.h"
@@ -22,12 +23,26 @@ struct Errors {
   uint64_t count = 0;
   std::map<sqlite3*, Failure> by_connection;
   Failure of_process;
+  std::map<int, uint64_t> by_code;
 };
+
+// A program often ends right after a refused open, and in a way that runs no exit handler.
+constexpr std::chrono::milliseconds kLastWordsTime{500};
 
 std::atomic<bool> log_has_ended{false};
 
 void log(int code, const std::string& sentence) {
   if (!log_has_ended.load()) sqlite3_log(code, "dqlite: %s", sentence.c_str());
+}
+
+void log_failure(int code, const std::string& sentence) {
+  try {
+    if (code == SQLITE_CANTOPEN) return log_refused_open(sentence);
+    base::log_event(base::Level::kWarning, "a statement has failed",
+                    {{"code", static_cast<uint64_t>(code)}, {"why", sentence}});
+  } catch (const std::bad_alloc&) {
+    // The application still gets the code.
+  }
 }
 
 // True if a statement of the connection has begun since the last call, or if none runs. SQLite counts the runs of
@@ -58,10 +73,24 @@ void report_error(sqlite3* connection, int code, const std::string& sentence) {
     is_news |= kept.sentence != sentence;
     kept.sentence = sentence;
     kept.number = ++errors().count;
+    if (is_news) errors().by_code[code]++;
   } catch (const std::bad_alloc&) {
     // The application still gets the code, which says more than "out of memory" would.
   }
   if (is_news) log(code, sentence);
+  // SQLITE_BUSY is the everyday business of writers.
+  if (is_news && code != SQLITE_BUSY && code != SQLITE_BUSY_SNAPSHOT && base::is_logging())
+    log_failure(code, sentence);
+}
+
+void log_refused_open(const std::string& sentence) {
+  base::log_event(base::Level::kError, "an open was refused", {{"why", sentence}});
+  base::flush_events(Clock::now() + kLastWordsTime);
+}
+
+std::map<int, uint64_t> error_counts() {
+  std::lock_guard lock(errors().mutex);
+  return errors().by_code;
 }
 
 std::string last_error(sqlite3* connection) {

@@ -4,6 +4,8 @@
 // extended code says more. Tests compare the table in docs/reference.md with this file.
 #pragma once
 
+#include <cstdint>
+#include <map>
 #include <string>
 
 #include "codec/base/status.h"
@@ -32,6 +34,10 @@ constexpr int kReadUnconfirmed = SQLITE_IOERR | (45 << 8);
 // Failures of a statement that SQLite repeats, since the busy handler waits, get one line in the log, and another
 // one when the sentence changes.
 void report_error(sqlite3* connection, int code, const std::string& sentence);
+// Tells the operator's log alone. `report_error` does so for SQLITE_CANTOPEN.
+void log_refused_open(const std::string& sentence);
+// Returns how many failures this process has reported, by their code.
+std::map<int, uint64_t> error_counts();
 // Returns the newest sentence of `connection` or of the process, which may be about an ATTACH of this
 // connection. Empty if there is none.
 std::string last_error(sqlite3* connection);

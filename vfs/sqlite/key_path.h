@@ -14,9 +14,8 @@ namespace dqlite::vfs {
 // swapping one.
 inline Result<std::string> key_path_of(const std::string& typed) {
   const std::string word = lower_case(typed);
-  if (word == "off" || word == "0" || word == "false" || word == "no") return std::string();
-  const bool is_switch = word == "on" || word == "1" || word == "true" || word == "yes";
-  if (typed.empty() || is_switch || typed.find('\n') != std::string::npos)
+  if (means_off(word)) return std::string();
+  if (typed.empty() || means_on(word) || typed.find('\n') != std::string::npos)
     return Status(Code::kInvalid, "expected the path of a key, such as /etc/app/cluster.key, or off");
   std::error_code failure;
   std::filesystem::path path;

@@ -4,11 +4,13 @@
 
 #include <vector>
 
+#include "codec/base/event_log.h"
 #include "codec/command.h"
 #include "codec/page.h"
 #include "vfs/sqlite/database_path.h"
 #include "vfs/sqlite/environment.h"
 #include "vfs/sqlite/key_path.h"
+#include "vfs/sqlite/log_destination.h"
 #include "vfs/sqlite/parameter_names.h"
 #include "vfs/sqlite/sqlite_api.h"
 #include "vfs/sqlite/uri_parameters.h"
@@ -18,6 +20,7 @@ namespace {
 
 constexpr int kDayMs = 86400000;
 constexpr int kHighestTransactionMb = 1 << 20;  // 1 TB
+constexpr size_t kLongestUrl = 1000;
 
 // Puts a value that was read into `out`, or returns its error.
 template <typename Value>
@@ -36,6 +39,19 @@ Status read_tls(const UriParameters& uri, OpenParameters& out) {
   return Status::ok();
 }
 
+Status read_places(const UriParameters& uri, OpenParameters& out) {
+  out.advertise = uri.find("advertise");
+  out.url = uri.find("url");
+  if (out.url && (out.url->size() > kLongestUrl || out.url->find('\n') != std::string::npos)) {
+    return {Code::kInvalid, "url=" + uri.place_of("url") + ": expected one line of at most " +
+                                std::to_string(kLongestUrl) + " bytes"};
+  }
+  if (Status status = take(uri.text("http"), out.http); !status || !out.http) return status;
+  const std::string word = lower_case(*out.http);
+  if (means_on(word) || means_off(word)) out.http = means_on(word) ? "on" : "off";
+  return Status::ok();
+}
+
 Status read_node(const UriParameters& uri, OpenParameters& out) {
   out.failure_domain = uri.find("failure_domain");  // an empty value removes the one that the node remembers
   out.doubt = uri.doubt();
@@ -51,6 +67,7 @@ Status read_node(const UriParameters& uri, OpenParameters& out) {
   if (status) status = take(uri.number("clients", 0, 10000), out.clients);
   if (status) status = take(uri.duration_ms("idle", 1, kDayMs), out.idle_ms);
   if (status) status = read_tls(uri, out);
+  if (status) status = read_places(uri, out);
   return status;
 }
 
@@ -110,9 +127,10 @@ Status check_name(const std::string& name) {
 void add_environment(const char* file_name, bool node_runs, UriParameters& uri) {
   std::vector<EnvironmentVariable> variables = environment_of(file_name);
   std::erase_if(variables, [&](const EnvironmentVariable& variable) {
-    // A node that runs may have its address and key from the URI of an earlier open, which comes first.
-    if (variable.parameter == "listen" || variable.parameter == "tls") return node_runs;
-    return variable.parameter == "commit_timeout" && uri.find("timeout").has_value();
+    // A node that runs may have these from the URI of an earlier open, which comes first.
+    const std::string& name = variable.parameter;
+    if (name == "listen" || name == "tls") return node_runs;
+    return name == "commit_timeout" && uri.find("timeout").has_value();
   });
   uri.add(variables);
 }
@@ -143,6 +161,8 @@ Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
   OpenRequest request;
   request.path = split_path(file_name);
   UriParameters uri(file_name);
+  // The log comes first, so that it gets the refusal of this very open.
+  if (const auto log = uri.find("log")) base::set_event_destination(log_destination_of(*log));
   add_environment(file_name, node_runs, uri);
   Status status = read_node(uri, request.parameters);
   if (status) status = read_connection(uri, request);

@@ -13,6 +13,9 @@ namespace dqlite::vfs {
 // What the URI says about the node. Unset: as the node's directory remembers it, or the default.
 struct OpenParameters {
   std::optional<std::string> listen;
+  std::optional<std::string> advertise;  // these two are empty where the URI removes what the node remembers
+  std::optional<std::string> url;
+  std::optional<std::string> http;  // `on`, `off`, or an address
   std::optional<std::string> join;
   std::optional<int> timeout_ms;
   std::optional<int> voters;

@@ -9,15 +9,40 @@
 
 namespace dqlite::vfs {
 
-constexpr std::array<std::string_view, 16> kParameterNames = {
-    "listen",          "join",   "timeout", "commit_timeout", "read",           "voters",
-    "standbys",        "grace",  "clients", "idle",           "failure_domain", "page_size",
-    "max_transaction", "weight", "tls",     "plaintext"};
+constexpr std::array<std::string_view, 20> kParameterNames = {"listen",
+                                                              "join",
+                                                              "timeout",
+                                                              "commit_timeout",
+                                                              "read",
+                                                              "voters",
+                                                              "standbys",
+                                                              "grace",
+                                                              "clients",
+                                                              "idle",
+                                                              "failure_domain",
+                                                              "page_size",
+                                                              "max_transaction",
+                                                              "weight",
+                                                              "tls",
+                                                              "plaintext",
+                                                              "advertise",
+                                                              "url",
+                                                              "http",
+                                                              "log"};
 
 inline std::string lower_case(std::string text) {
   std::transform(text.begin(), text.end(), text.begin(),
                  [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
   return text;
+}
+
+// These two take a value in lower case.
+inline bool means_on(std::string_view word) {
+  return word == "1" || word == "on" || word == "true" || word == "yes";
+}
+
+inline bool means_off(std::string_view word) {
+  return word == "0" || word == "off" || word == "false" || word == "no";
 }
 
 // Returns the name in the environment: DQLITE_LISTEN for `listen`.

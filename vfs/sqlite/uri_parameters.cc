@@ -14,8 +14,8 @@ namespace {
 
 constexpr const auto& kNames = kParameterNames;
 
-// Too many words of SQLite and of drivers are two letters away from these names, such as `vfs` and `ttl`.
-constexpr std::string_view kShortNames[] = {"tls"};
+// Too many words of SQLite and of drivers are two letters away from these names, such as `vfs` and `uri`.
+constexpr std::string_view kShortNames[] = {"tls", "url", "http", "log"};
 constexpr std::string_view kMistakenForTls[] = {"tsl", "lts", "ssl", "tlss", "ttls", "mtls"};
 
 constexpr UriParameters::Unit kCount[] = {{"", 1}};
@@ -158,8 +158,7 @@ Result<std::optional<bool>> UriParameters::boolean(std::string_view name) const 
   if (!text) return text.status();
   if (!*text) return std::optional<bool>();
   const std::string word = lower_case(**text);
-  if (word == "1" || word == "on" || word == "true" || word == "yes") return std::optional(true);
-  if (word == "0" || word == "off" || word == "false" || word == "no") return std::optional(false);
+  if (means_on(word) || means_off(word)) return std::optional(means_on(word));
   return Status(Code::kInvalid, std::string(name) + "=" + **text + place_of(name) + ": expected 1 or 0");
 }
 

@@ -106,8 +106,10 @@ TEST(TransportTls, K8_nodes_at_ip_addresses_need_dns_names_alone) {
 
 TEST(TransportTls, K14_K24_nodes_with_and_without_a_key_tell_each_other_what_to_do) {
   End &with = add("key"), &without = add("");
-  CHECK_EQUAL(without.address.text() + " has no tls= yet: open that node with the file that the others have",
-              refusal(with, without));
+  CHECK_EQUAL(
+      without.address.text() +
+          " has no tls= yet: open that node with the same key, or this one with plaintext=1 or tls=off",
+      refusal(with, without));
   CHECK_EQUAL(with.address.text() +
                   ": this cluster is encrypted: open the node with tls= and the file that the others have",
               refusal(without, with));
@@ -136,8 +138,7 @@ TEST(TransportTls, K14_K24_who_closes_or_answers_in_plain_text_gets_nothing_in_p
   };
   CHECK(comes([&] { return hear(3); }));
   CHECK_EQUAL(
-      at.text() +
-          " closed the connection when it was asked for TLS: it has no tls= yet, or is an older version",
+      at.text() + " closed the connection when it was asked for TLS: it is down, or a version without tls=",
       a.transport.link_refusal(2).sentence());
   answer = encode(HelloAck{});
   CHECK(comes([&] { return hear(6); }));

@@ -40,7 +40,7 @@ TEST_GROUP(Keyring) {
     CHECK_EQUAL(generation, keyring->generation());
     const std::string warning = keyring->warning(std::time(nullptr));
     CHECK(warning.starts_with("what is now in " + keyring->path() +
-                              " is not taken, and the old key goes on: "));
+                              " is not taken, and the old key goes on until the next start: "));
     STRCMP_CONTAINS(reason.c_str(), warning.c_str());
   }
 };

@@ -1,0 +1,21 @@
+// The answers for load balancers and orchestrators: 200, or 503 with the reason. Pure functions.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "extension/http/message.h"
+#include "raft/node.h"
+
+namespace dqlite::extension::http {
+
+Response unavailable(const std::string& reason);
+// Says in a sentence what the node is to its cluster.
+std::string condition_of(const raft::NodeStatus& status);
+
+Response check_health(const raft::NodeStatus& status);
+Response check_readiness(const raft::NodeStatus& status, bool is_caught_up);
+// `lag`: a number of bytes as the request has it, such as 10MB.
+Response check_replica(const raft::NodeStatus& status, const std::optional<std::string>& lag);
+
+}  // namespace dqlite::extension::http

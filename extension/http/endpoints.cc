@@ -1,0 +1,53 @@
+#include "extension/http/endpoints.h"
+
+#include "extension/http/checks.h"
+#include "extension/http/metrics.h"
+#include "extension/http/page.h"
+#include "extension/http/status_json.h"
+#include "extension/running_node.h"
+
+namespace dqlite::extension::http {
+namespace {
+
+constexpr std::chrono::milliseconds kRecent{20};
+constexpr std::chrono::milliseconds kConfirmationTime{500};  // the shortest election time-out
+
+}  // namespace
+
+Response Endpoints::answer(const Request& request) {
+  const std::string& path = request.path;
+  if (node_.is_stopped()) return unavailable("the node ends in this process");
+  if (path == "/leader" || path == "/primary") return leader();
+  if (path == "/replica") return check_replica(recent_status(), request.parameter("lag"));
+  if (path == "/health") return check_health(recent_status());
+  if (path == "/ready") return check_readiness(recent_status(), node_.node().is_caught_up());
+  if (path == "/status") return status_json(node_, recent_status());
+  if (path == "/metrics")
+    return metrics(node_, recent_status(),
+                   request.accept.find("application/openmetrics-text") != std::string::npos);
+  if (path == "/") return page(node_, recent_status());
+  return {404, "there are /, /leader, /primary, /replica, /health, /ready, /status and /metrics\n"};
+}
+
+// A leader that is cut off goes on believing that it leads, for an election time-out. So it asks the others.
+Response Endpoints::leader() {
+  const raft::Term term = node_.databases().write_term();
+  if (term == 0 || node_.node().standing() != raft::Standing::kLeader)
+    return unavailable(condition_of(recent_status()));
+  if (term != confirmed_term_ || Clock::now() >= confirmed_until_) {
+    is_confirmed_ = node_.node().confirm_leadership(term, Clock::now() + kConfirmationTime).is_ok();
+    confirmed_term_ = term;
+    confirmed_until_ = Clock::now() + kRecent;
+  }
+  return is_confirmed_ ? Response{200, "leader\n"} : unavailable("no majority answers this leader");
+}
+
+const raft::NodeStatus& Endpoints::recent_status() {
+  if (Clock::now() >= status_until_ || status_.standing != node_.node().standing()) {
+    status_ = node_.node().status();
+    status_until_ = Clock::now() + kRecent;
+  }
+  return status_;
+}
+
+}  // namespace dqlite::extension::http

@@ -1,0 +1,33 @@
+// The paths that a node serves over HTTP; docs/reference.md describes them. For the server's thread.
+#pragma once
+
+#include "codec/base/clock.h"
+#include "extension/http/message.h"
+#include "raft/node.h"
+
+namespace dqlite::extension {
+class RunningNode;
+}
+
+namespace dqlite::extension::http {
+
+class Endpoints {
+ public:
+  explicit Endpoints(RunningNode& node) : node_(node) {}
+
+  Response answer(const Request& request);
+
+ private:
+  Response leader();
+  const raft::NodeStatus& recent_status();
+
+  RunningNode& node_;
+  // What the consensus has said last is used for a moment, so that no flood of requests reaches it.
+  raft::NodeStatus status_;
+  Deadline status_until_;
+  raft::Term confirmed_term_ = 0;
+  bool is_confirmed_ = false;
+  Deadline confirmed_until_;
+};
+
+}  // namespace dqlite::extension::http

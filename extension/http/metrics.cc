@@ -1,0 +1,124 @@
+#include "extension/http/metrics.h"
+
+#include "extension/cluster_table.h"
+#include "extension/http/exposition.h"
+#include "extension/http/number_text.h"
+#include "extension/node_condition.h"
+#include "extension/running_node.h"
+#include "vfs/sqlite/error_codes.h"
+
+namespace dqlite::extension::http {
+namespace {
+
+using Type = Exposition::Type;
+
+std::string seconds_of_us(uint64_t us) {
+  return exact_text(static_cast<double>(us) / 1e6);
+}
+
+void write_node(Exposition& out, RunningNode& node, const raft::NodeStatus& status) {
+  using raft::Standing;
+  out.family("build_info", Type::kGauge, "The version of the library.");
+  out.sample(1, {{"version", DQLITE_VERSION}});
+  out.family("state", Type::kGauge, "1 for the state that this node is in.");
+  for (const Standing each : {Standing::kNew, Standing::kJoining, Standing::kLeader, Standing::kFollower,
+                              Standing::kLeaderless, Standing::kRemoved, Standing::kPoisoned})
+    out.sample(each == status.standing ? 1 : 0, {{"state", standing_name(each)}});
+  out.gauge("has_leader", "1 if this node knows a leader.", status.leader != 0 ? 1 : 0);
+  out.gauge("term", "The term of Raft.", status.term);
+  out.counter("leader_changes", "Leaders that this node has seen since its start.", status.leader_changes);
+  out.gauge("warnings", "Things that need attention: see warning in /status.",
+            warnings_of(node, status).size());
+  out.gauge("clients", "Clients that are connected.", node.gateway().client_count());
+  out.gauge("guests", "Other processes that use this node.", node.lender().guest_count());
+  out.family("errors", Type::kCounter,
+             "Failures that the process of the node has reported, by extended result code.");
+  for (const auto& [code, count] : vfs::error_counts()) out.sample(count, {{"code", std::to_string(code)}});
+}
+
+void write_members(Exposition& out, const raft::NodeStatus& status) {
+  const auto write = [&](const raft::MemberStatus& each, const std::string& value) {
+    out.sample(value, {{"id", std::to_string(each.member.id)}, {"address", each.member.address}});
+  };
+  out.family("member_info", Type::kGauge, "The members, as this node knows them.");
+  for (const raft::MemberStatus& each : status.members) {
+    out.sample(1, {{"id", std::to_string(each.member.id)},
+                   {"address", each.member.address},
+                   {"role", role_of(each)},
+                   {"failure_domain", each.failure_domain.value_or("")}});
+  }
+  out.family(
+      "member_lag_bytes", Type::kGauge,
+      "Committed log that a member lacks; +Inf if it needs a snapshot. A follower knows only its own.");
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.lag_bytes)
+      write(each, *each.lag_bytes == raft::kBeyondLog ? "+Inf" : std::to_string(*each.lag_bytes));
+  }
+  out.family("member_silence_seconds", Type::kGauge,
+             "Time since the leader has heard a member. Only on the leader.");
+  for (const raft::MemberStatus& each : status.members) {
+    if (status.standing == raft::Standing::kLeader && each.member.role != raft::MemberRole::kSpare)
+      write(each, seconds_of_us(static_cast<uint64_t>(each.silent_ms) * 1000));
+  }
+}
+
+void write_commits(Exposition& out, RunningNode& node) {
+  const vfs::CommitStatistics& statistics = node.access().statistics();
+  out.counter("commits", "Transactions that this node has committed as the leader.",
+              node.databases().committer().committed_count());
+  out.family("commit_duration_seconds", Type::kHistogram,
+             "COMMITs that have succeeded through this node. A leader counts those of followers, too.");
+  const vfs::CommitStatistics::Buckets buckets = statistics.buckets();
+  uint64_t count = 0;
+  for (size_t i = 0; i < buckets.size(); i++) {
+    count += buckets[i];
+    std::string bound = i + 1 < buckets.size() ? seconds_of_us(vfs::CommitStatistics::kBoundsUs[i]) : "+Inf";
+    if (bound.find_first_of(".+") == std::string::npos) bound += ".0";  // as OpenMetrics writes whole numbers
+    out.sample(std::to_string(count), {{"le", bound}}, "_bucket");
+  }
+  out.sample(seconds_of_us(statistics.total_us()), {}, "_sum");
+  out.sample(std::to_string(count), {}, "_count");
+  out.family("commit_failures", Type::kCounter, "COMMITs that have failed, in any process of this node.");
+  const uint64_t unknown = statistics.failures(Code::kUnknown) + statistics.failures(Code::kTimeout);
+  uint64_t failures = 0;
+  for (size_t code = 0; code <= static_cast<size_t>(Code::kPoisoned); code++)
+    failures += statistics.failures(static_cast<Code>(code));
+  out.sample(unknown, {{"outcome", "unknown"}});
+  out.sample(failures - unknown, {{"outcome", "other"}});
+}
+
+void write_storage(Exposition& out, RunningNode& node, const raft::NodeStatus& status) {
+  out.gauge("commit_index", "The newest entry that is known to be committed.", status.commit_index);
+  out.gauge("applied_index", "The newest entry that readers here see.", status.applied_index);
+  out.gauge("log_bytes", "Size of the Raft log.", status.log_bytes);
+  out.counter("log_syncs", "Syncs of the Raft log.", status.sync_count);
+  out.counter("messages_sent", "Messages to other members.", status.messages_sent);
+  vfs::Checkpointer& checkpointer = node.databases().checkpointer();
+  out.counter("checkpoints", "Checkpoints that this node has completed.", checkpointer.completed());
+  out.gauge("checkpoint_waiting", "1 while a checkpoint waits for readers.",
+            checkpointer.waiting_for().empty() ? 0 : 1);
+  const std::vector<vfs::DatabaseStatus> databases = node.databases().status();
+  const auto write = [&](const char* name, const char* help, auto value_of) {
+    out.family(name, Type::kGauge, help);
+    for (const vfs::DatabaseStatus& each : databases) out.sample(value_of(each), {{"database", each.name}});
+  };
+  write("database_bytes", "Size of a database.",
+        [](const auto& each) { return uint64_t{each.page_count} * each.page_size; });
+  write("wal_bytes", "Size of what no checkpoint has moved into the file yet.",
+        [](const auto& each) { return each.wal_bytes; });
+  write("writers_waiting", "Connections in the queue for the write turn.",
+        [](const auto& each) { return each.writers_waiting; });
+}
+
+}  // namespace
+
+Response metrics(RunningNode& node, const raft::NodeStatus& status, bool is_open_metrics) {
+  Exposition out(is_open_metrics);
+  write_node(out, node, status);
+  write_members(out, status);
+  write_commits(out, node);
+  write_storage(out, node, status);
+  return out.finish();
+}
+
+}  // namespace dqlite::extension::http

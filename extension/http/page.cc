@@ -1,0 +1,173 @@
+#include "extension/http/page.h"
+
+#include <vector>
+
+#include "codec/base/utf8.h"
+#include "extension/cluster_table.h"
+#include "extension/http/checks.h"
+#include "extension/http/number_text.h"
+#include "extension/http/plot.h"
+#include "extension/node_condition.h"
+#include "extension/running_node.h"
+
+namespace dqlite::extension::http {
+namespace {
+
+using raft::Standing;
+
+constexpr int64_t kDownAfterMs = 2000;
+
+constexpr const char* kPageHead = R"(<!doctype html>
+<html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="refresh" content="5">
+<style>
+:root { color-scheme: light dark; --line: #8885; --good: #1f8a4c; --bad: #d9453a }
+body { font: 16px/1.45 system-ui, sans-serif; max-width: 56rem; margin: 1.5rem auto; padding: 0 1rem; overflow-wrap: anywhere }
+h1 { font-size: 1.5rem; margin: 0 } h2 { font-size: 1.1rem; margin: 1.6rem 0 .4rem }
+small, th { opacity: .7; font-size: .85rem; font-weight: normal }
+.good, .bad { border-left: .3rem solid var(--good); background: #8881; padding: .5rem .8rem; margin: .6rem 0 }
+.bad { border-color: var(--bad) } strong { color: var(--bad) }
+table { border-collapse: collapse; width: 100% }
+th, td { text-align: left; vertical-align: top; padding: .35rem .6rem .35rem 0; border-bottom: 1px solid var(--line) }
+td + td, th { overflow-wrap: normal } td small { display: block }
+.plots { display: flex; flex-wrap: wrap; gap: 1.5rem } figure { flex: 1 1 17rem; margin: 0 }
+figcaption, figure small { display: flex; justify-content: space-between; gap: .5rem }
+svg { display: block; width: 100%; height: 5rem; fill: #3b82c4; border-bottom: 1px solid var(--line) }
+footer { margin-top: 2rem }
+</style>
+)";
+
+std::string escaped(std::string_view text) {
+  std::string html;
+  for (const char c : base::printable_utf8(text)) {
+    const bool is_markup = c == '<' || c == '>' || c == '&' || c == '"' || c == '\'';
+    html += is_markup ? "&#" + std::to_string(int{c}) + ";" : std::string(1, c);
+  }
+  return html;
+}
+
+std::string size_text(uint64_t bytes) {
+  if (bytes < 1024) return std::to_string(bytes) + "&nbsp;B";
+  constexpr const char* kUnits[] = {"kB", "MB", "GB", "TB"};
+  double size = static_cast<double>(bytes) / 1024;
+  size_t unit = 0;
+  for (; size >= 1024 && unit + 1 < std::size(kUnits); unit++) size /= 1024;
+  return rounded_text(size, 1) + "&nbsp;" + kUnits[unit];
+}
+
+// A text of another kind, such as javascript:, is shown and cannot be clicked.
+std::string link_or_text(const std::string& url) {
+  const bool is_web = url.starts_with("http://") || url.starts_with("https://");
+  return is_web ? "<a href=\"" + escaped(url) + "\">" + escaped(url) + "</a>" : escaped(url);
+}
+
+bool is_down(const raft::NodeStatus& status, const raft::MemberStatus& member) {
+  return status.standing == Standing::kLeader && member.member.role != raft::MemberRole::kSpare &&
+         member.silent_ms >= kDownAfterMs;
+}
+
+// Returns plain texts, each with what to do.
+std::vector<std::string> troubles_of(RunningNode& node, const raft::NodeStatus& status) {
+  std::vector<std::string> troubles = warnings_of(node, status);
+  if (status.standing == Standing::kLeaderless && status.warning.empty())
+    troubles.emplace_back(
+        "Nothing can be written without a leader: start a majority of the voters, and let them reach each other");
+  for (const raft::MemberStatus& member : status.members) {
+    if (!member.problem.empty()) {
+      troubles.push_back(member.member.address + ": " + member.problem);
+    } else if (is_down(status, member)) {
+      troubles.push_back(member.member.address +
+                         " does not answer: start it or, if it is gone for good, run SELECT dqlite_remove(" +
+                         std::to_string(member.member.id) + ")");
+    }
+  }
+  if (const std::string writers = long_writers(node); !writers.empty())
+    troubles.push_back("Other writers wait until this transaction ends: " + writers);
+  if (const std::string problem = node.gateway().problem();
+      !problem.empty() && node.gateway().limits().clients != 0)
+    troubles.push_back(problem);
+  if (status.is_on_network && !node.security().settings().keyring)
+    troubles.push_back("Encryption is " + node.security().description(status.listening_on));
+  return troubles;
+}
+
+std::string summary_html(RunningNode& node, const raft::NodeStatus& status) {
+  const bool is_well = status.standing == Standing::kLeader || status.standing == Standing::kFollower ||
+                       status.standing == Standing::kNew;
+  std::string condition = condition_of(status);
+  condition.front() = static_cast<char>(condition.front() - 'a' + 'A');
+  std::string html =
+      std::string("<p class=\"") + (is_well ? "good" : "bad") + "\">" + escaped(condition) + ".</p>\n";
+  for (const std::string& trouble : troubles_of(node, status)) {
+    if (condition.find(trouble) == std::string::npos)
+      html += "<p class=\"bad\">" + escaped(trouble) + "</p>\n";
+  }
+  return html;
+}
+
+std::string progress_html(const raft::NodeStatus& status, const raft::MemberStatus& member) {
+  if (is_down(status, member))
+    return "<strong>silent for " + std::to_string(member.silent_ms / 1000) + "&nbsp;s</strong>";
+  if (member.is_leader) return "<b>leads</b>";
+  if (member.member.role == raft::MemberRole::kSpare) return "has no data";
+  if (!member.lag_bytes)
+    return "<small>" + std::string(status.standing == Standing::kFollower ? "the leader knows" : "unknown") +
+           "</small>";
+  if (*member.lag_bytes == raft::kBeyondLog) return "needs a snapshot";
+  return *member.lag_bytes == 0 ? "up to date" : size_text(*member.lag_bytes) + " behind";
+}
+
+std::string members_html(const raft::NodeStatus& status) {
+  if (status.members.empty()) return "";
+  std::string html = "<h2>Members</h2><table><tr><th>address<th>id<th>role<th>state\n";
+  for (const raft::MemberStatus& member : status.members) {
+    html += "<tr><td>" + escaped(member.member.address) + (member.is_self ? "<small>this node</small>" : "");
+    if (member.failure_domain.value_or("") != "")
+      html += "<small>" + escaped(member.failure_domain.value_or("")) + "</small>";
+    if (!member.url.empty()) html += "<small>" + link_or_text(member.url) + "</small>";
+    html += "<td>" + std::to_string(member.member.id) + "<td>" + role_of(member) + "<td>" +
+            progress_html(status, member) + "\n";
+  }
+  return html + "</table>\n";
+}
+
+std::string commits_html(RunningNode& node) {
+  std::vector<std::optional<double>> rates;
+  std::vector<std::optional<double>> durations;
+  for (const NodeMonitor::Sample& sample : node.monitor().history()) {
+    rates.emplace_back(sample.commits_per_second);
+    durations.push_back(sample.commit_ms);
+  }
+  return "<h2>Commits</h2><div class=\"plots\">" +
+         plot("In the cluster, a second", "", rates, NodeMonitor::kSamples) +
+         plot("Mean time through this node", "&nbsp;ms", durations, NodeMonitor::kSamples) + "</div>\n";
+}
+
+std::string databases_html(RunningNode& node) {
+  std::string html = "<h2>Databases</h2><table><tr><th>name<th>size<th>WAL<th>writers waiting\n";
+  for (const vfs::DatabaseStatus& each : node.databases().status()) {
+    html += "<tr><td>" + escaped(each.name) + "<td>" + size_text(uint64_t{each.page_count} * each.page_size) +
+            "<td>" + size_text(each.wal_bytes) + "<td>" + std::to_string(each.writers_waiting) + "\n";
+  }
+  return html + "</table>\n";
+}
+
+}  // namespace
+
+Response page(RunningNode& node, const raft::NodeStatus& status) {
+  const std::string name = escaped(status.address.empty() ? node.directory() : status.address);
+  std::string html = kPageHead;
+  html += "<title>" + name + ": " + standing_name(status.standing) + "</title>\n<h1>" + name + "</h1>\n";
+  html += "<small>" + escaped(node.directory()) +
+          (node.addresses().is_guessed ? " &middot; the address is a guess: advertise= sets another" : "") +
+          "</small>\n";
+  html += summary_html(node, status) + members_html(status) + commits_html(node) + databases_html(node);
+  html +=
+      "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
+      " &middot; entry " + std::to_string(status.commit_index) + " &middot; log " +
+      size_text(status.log_bytes) +
+      " &middot; <a href=\"status\">status</a> &middot; <a href=\"metrics\">metrics</a></small></footer></html>\n";
+  return {200, std::move(html), "text/html; charset=utf-8"};
+}
+
+}  // namespace dqlite::extension::http

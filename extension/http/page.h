@@ -1,0 +1,12 @@
+// The page for people: who leads, who is how far, what is wrong, and the commits of the last minutes.
+//
+// It needs no script and no other file. Whatever is not a literal of this code is escaped.
+#pragma once
+
+#include "extension/http/endpoints.h"
+
+namespace dqlite::extension::http {
+
+Response page(RunningNode& node, const raft::NodeStatus& status);
+
+}  // namespace dqlite::extension::http

@@ -1,0 +1,194 @@
+#include "extension/http/server.h"
+
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <exception>
+#include <system_error>
+#include <vector>
+
+#include "codec/base/fork.h"
+#include "codec/base/log_queue.h"
+#include "codec/base/patient_memory.h"
+#include "codec/base/thread.h"
+#include "extension/sharing/backoff.h"
+#include "raft/net/address.h"
+
+namespace dqlite::extension::http {
+namespace {
+
+using std::chrono::milliseconds;
+
+constexpr int kSocketFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
+constexpr milliseconds kLongestWait{1000};  // the program may close the bell [G43]
+constexpr milliseconds kShortagePause{50};
+constexpr milliseconds kPortPatience{300};  // the node's previous process may be ending
+constexpr int kAcceptsAtOnce = 16;
+
+// Returns the value of errno.
+int open_listener(const sockaddr_storage& address, std::optional<vfs::HeldDescriptor>& out) {
+  const base::NoFork no_fork;
+  const int descriptor = ::socket(address.ss_family, SOCK_STREAM | kSocketFlags, 0);
+  if (descriptor < 0) return errno;
+  vfs::HeldDescriptor socket(descriptor);
+  const int yes = 1;
+  ::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
+  const socklen_t size = address.ss_family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
+  if (::bind(descriptor, reinterpret_cast<const sockaddr*>(&address), size) != 0) return errno;
+  if (::listen(descriptor, SOMAXCONN) != 0) return errno;
+  out.emplace(std::move(socket));
+  return 0;
+}
+
+void drop_oldest(std::list<Exchange>& exchanges) {
+  while (exchanges.size() > Server::kMostConnections) exchanges.pop_front();
+}
+
+}  // namespace
+
+Status Server::listen(const std::string& address) {
+  const Result<raft::net::Address> parsed = raft::net::parse_address(address);
+  const Result<std::vector<sockaddr_storage>> found =
+      parsed ? raft::net::resolve_blocking(*parsed) : parsed.status();
+  if (!found) return found.status().in("http=" + address);
+  const Deadline deadline = Clock::now() + kPortPatience;
+  int error = 0;
+  for (const sockaddr_storage& each : *found) {
+    for (Backoff backoff;
+         (error = open_listener(each, listener_)) == EADDRINUSE && backoff.pause(deadline);) {
+    }
+    if (error == 0) return Status::ok();
+    if (error == EADDRINUSE) break;
+  }
+  return {error == EADDRINUSE ? Code::kBusy : Code::kInvalid,
+          "http=" + address + ": " + std::strerror(error) + ": give another address, or http=off"};
+}
+
+void Server::begin() {
+  std::lock_guard lock(mutex_);
+  phase_ = Phase::kServing;
+  try {
+    if (listener_) start_thread();
+  } catch (const std::system_error& error) {
+    listener_.reset();
+    base::queue_log(std::string("HTTP is not served: ") + error.what());
+  }
+}
+
+void Server::take(int socket, ByteView first_bytes) noexcept {
+  try {
+    vfs::HeldDescriptor held(socket);
+    std::list<Exchange> arrival;
+    arrival.emplace_back(std::move(held), std::string(first_bytes.begin(), first_bytes.end()));
+    std::lock_guard lock(mutex_);
+    if (phase_ != Phase::kServing) return;
+    if (!thread_.joinable()) start_thread();
+    arrivals_.splice(arrivals_.end(), arrival);
+    drop_oldest(arrivals_);
+    wake();
+  } catch (const std::exception&) {
+    // The system has refused memory, a descriptor or a thread. The connection is closed.
+  }
+}
+
+void Server::stop() {
+  std::unique_lock lock(mutex_);
+  phase_ = Phase::kStopped;
+  std::thread thread = std::move(thread_);
+  if (thread.joinable()) wake();
+  lock.unlock();
+  if (thread.joinable()) thread.join();
+  lock.lock();
+  arrivals_.clear();
+  exchanges_.clear();
+  listener_.reset();
+  bell_.reset();
+  ear_.reset();
+}
+
+// Needs the mutex. Throws if the system refuses something.
+void Server::start_thread() {
+  int ends[2];
+  if (::socketpair(AF_UNIX, SOCK_STREAM | kSocketFlags, 0, ends) != 0)
+    throw std::system_error(errno, std::generic_category());
+  bell_.emplace(ends[0]);
+  ear_.emplace(ends[1]);
+  thread_ = base::start_thread("dqlite-http", [this] { run(); });
+}
+
+void Server::wake() {
+  if (bell_->is_ours()) (void)!::send(bell_->number(), "", 1, MSG_NOSIGNAL);
+}
+
+void Server::run() {
+  base::have_thread_data();
+  for (bool goes_on = true; goes_on;) {
+    try {
+      goes_on = take_arrivals();
+      if (goes_on) serve_ready();
+    } catch (const std::bad_alloc&) {
+      exchanges_.clear();
+      std::this_thread::sleep_for(kShortagePause);
+    }
+  }
+}
+
+// False: the server stops.
+bool Server::take_arrivals() {
+  std::list<Exchange> arrivals;
+  {
+    std::lock_guard lock(mutex_);
+    if (phase_ == Phase::kStopped) return false;
+    arrivals.swap(arrivals_);
+  }
+  // The first bytes may be the whole request.
+  arrivals.remove_if([this](Exchange& exchange) { return !exchange.advance(handler_); });
+  exchanges_.splice(exchanges_.end(), arrivals);
+  drop_oldest(exchanges_);
+  return true;
+}
+
+void Server::serve_ready() {
+  const bool has_port = listener_ && listener_->is_ours();
+  const bool accepts = has_port && Clock::now() >= accepts_from_;
+  std::vector<pollfd> watched = {{ear_->is_ours() ? ear_->number() : -1, POLLIN, 0},
+                                 {accepts ? listener_->number() : -1, POLLIN, 0}};
+  Deadline until = has_port && !accepts ? accepts_from_ : Clock::now() + kLongestWait;
+  for (const Exchange& exchange : exchanges_) {
+    watched.push_back(exchange.interest());
+    until = std::min(until, exchange.deadline());
+  }
+  const int64_t wait_ms = std::max<int64_t>(std::chrono::ceil<milliseconds>(until - Clock::now()).count(), 0);
+  ::poll(watched.data(), watched.size(), static_cast<int>(wait_ms));
+
+  char rings[256];
+  // Without its bell the thread looks for arrivals after each wait.
+  if (watched[0].revents != 0 && ear_->is_ours() && ::recv(ear_->number(), rings, sizeof(rings), 0) == 0)
+    std::this_thread::sleep_for(kShortagePause);
+  auto event = watched.begin() + 2;
+  for (auto exchange = exchanges_.begin(); exchange != exchanges_.end(); ++event) {
+    const bool goes_on =
+        (event->revents == 0 || exchange->advance(handler_)) && Clock::now() < exchange->deadline();
+    exchange = goes_on ? std::next(exchange) : exchanges_.erase(exchange);
+  }
+  if (watched[1].revents != 0) accept_some();
+}
+
+void Server::accept_some() {
+  for (int i = 0; i < kAcceptsAtOnce && listener_->is_ours(); i++) {
+    const base::NoFork no_fork;
+    const int socket = ::accept4(listener_->number(), nullptr, nullptr, kSocketFlags);
+    if (socket < 0) {
+      if (errno != EAGAIN) accepts_from_ = Clock::now() + kShortagePause;
+      return;
+    }
+    exchanges_.emplace_back(vfs::HeldDescriptor(socket), "");
+    drop_oldest(exchanges_);
+  }
+}
+
+}  // namespace dqlite::extension::http

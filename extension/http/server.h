@@ -1,0 +1,65 @@
+// Serves HTTP on one thread, `dqlite-http`: connections that the node's port hands over, or those of a port of
+// its own.
+//
+// The thread starts with the first connection or with that port, and never calls SQLite. It keeps a bounded
+// number of connections, and drops the oldest for a new one. So no flood of requests costs more than that thread,
+// and the consensus goes on.
+#pragma once
+
+#include <list>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+
+#include "codec/base/bytes.h"
+#include "codec/base/status.h"
+#include "extension/http/exchange.h"
+
+namespace dqlite::extension::http {
+
+class Server {
+ public:
+  static constexpr size_t kMostConnections = 128;
+
+  // `handler` is called on the server's thread, between `begin` and the return of `stop`.
+  explicit Server(Handler handler) : handler_(std::move(handler)) {}
+  ~Server() { stop(); }
+  Server(const Server&) = delete;
+  Server& operator=(const Server&) = delete;
+
+  // Opens a port of its own. Called before `begin`; blocks as the resolver does.
+  Status listen(const std::string& address);
+  void begin();
+  // Takes over a socket whose request has begun. For the loop thread: waits for no client.
+  void take(int socket, ByteView first_bytes) noexcept;
+  // Closes all sockets, and ends the thread.
+  void stop();
+
+ private:
+  enum class Phase : uint8_t { kNew, kServing, kStopped };
+
+  void start_thread();
+  void wake();
+  void run();
+  bool take_arrivals();
+  void accept_some();
+  void serve_ready();
+
+  const Handler handler_;
+  std::optional<vfs::HeldDescriptor> listener_;
+  // The two ends of a socket pair, which wakes the thread.
+  std::optional<vfs::HeldDescriptor> bell_;
+  std::optional<vfs::HeldDescriptor> ear_;
+
+  // The thread's own.
+  std::list<Exchange> exchanges_;  // the oldest comes first
+  Deadline accepts_from_;          // a pause, after the process has run out of descriptors
+
+  std::mutex mutex_;  // guards what follows
+  Phase phase_ = Phase::kNew;
+  std::list<Exchange> arrivals_;
+  std::thread thread_;
+};
+
+}  // namespace dqlite::extension::http

@@ -1,0 +1,10 @@
+// The rows of dqlite_status and dqlite_cluster as JSON.
+#pragma once
+
+#include "extension/http/endpoints.h"
+
+namespace dqlite::extension::http {
+
+Response status_json(RunningNode& node, const raft::NodeStatus& status);
+
+}  // namespace dqlite::extension::http

@@ -1,0 +1,22 @@
+// Says in words how a running node is, for dqlite_status, the log and HTTP alike. Any thread.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "raft/node.h"
+
+namespace dqlite::extension {
+
+class RunningNode;
+
+// Returns the value of `state` in dqlite_status.
+const char* standing_name(raft::Standing standing);
+// Returns everything that needs attention at present.
+std::vector<std::string> warnings_of(RunningNode& node, const raft::NodeStatus& status);
+// Says who has had a write turn for more than a second; else empty.
+std::string long_writers(RunningNode& node);
+// Returns the sentences as one text.
+std::string joined(const std::vector<std::string>& sentences);
+
+}  // namespace dqlite::extension

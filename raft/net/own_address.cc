@@ -1,0 +1,116 @@
+#include "raft/net/own_address.h"
+
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <netinet/in.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <memory>
+
+#include "raft/net/route.h"
+
+namespace dqlite::raft::net {
+
+namespace {
+
+struct InterfaceAddress {
+  std::string name;
+  std::string host;
+};
+
+std::string host_of(const sockaddr_storage& address) {
+  return numeric_address(reinterpret_cast<const sockaddr&>(address)).host;
+}
+
+std::vector<sockaddr_storage> addresses_of(const Address& address) {
+  const Result<std::vector<sockaddr_storage>> found = resolve_blocking(address);
+  return found ? *found : std::vector<sockaddr_storage>();
+}
+
+bool is_this_machine(const sockaddr_storage& address) {
+  return is_loopback(address) || source_towards(address) == host_of(address);
+}
+
+// Returns the name itself if all its addresses are this machine's, and else the one that is, as of a service
+// with several machines. Empty if none is.
+std::string own_host_in(const Address& address) {
+  const std::vector<sockaddr_storage> all = addresses_of(address);
+  const auto own = std::find_if(all.begin(), all.end(), is_this_machine);
+  if (own == all.end()) return "";
+  return std::all_of(all.begin(), all.end(), is_this_machine) ? address.host : host_of(*own);
+}
+
+std::vector<InterfaceAddress> network_addresses() {
+  ifaddrs* first = nullptr;
+  if (::getifaddrs(&first) != 0) return {};
+  const std::unique_ptr<ifaddrs, void (*)(ifaddrs*)> owner(first, ::freeifaddrs);
+  std::vector<InterfaceAddress> found;
+  for (const ifaddrs* each = first; each != nullptr; each = each->ifa_next) {
+    const bool is_up = (each->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP;
+    if (is_up && each->ifa_addr != nullptr && each->ifa_addr->sa_family == AF_INET)
+      found.push_back({each->ifa_name, numeric_address(*each->ifa_addr).host});
+  }
+  return found;
+}
+
+// A line of the file has the interface, the destination, five more fields and the mask (route(8)).
+std::string default_interface() {
+  const std::unique_ptr<FILE, int (*)(FILE*)> routes(std::fopen("/proc/thread-self/net/route", "re"),
+                                                     std::fclose);
+  char line[256];
+  while (routes != nullptr && std::fgets(line, sizeof(line), routes.get()) != nullptr) {
+    char name[IF_NAMESIZE];
+    char mask[9];
+    if (std::sscanf(line, "%15s %*s %*s %*s %*s %*s %*s %8s", name, mask) == 2 &&
+        std::string_view(mask) == "00000000")
+      return name;
+  }
+  return "";
+}
+
+Result<std::string> only_network_host(uint16_t port) {
+  const std::vector<InterfaceAddress> all = network_addresses();
+  std::vector<InterfaceAddress> likely = all;
+  if (all.size() > 1)
+    std::erase_if(likely,
+                  [name = default_interface()](const InterfaceAddress& each) { return each.name != name; });
+  if (likely.size() == 1) return likely.front().host;
+  std::string hosts;
+  for (const InterfaceAddress& each : all) hosts += (hosts.empty() ? "" : ", ") + each.host;
+  return Status(Code::kInvalid,
+                "this machine has " +
+                    (all.empty() ? "no IPv4 address on a network" : "the addresses " + hosts) +
+                    ": say at which one the other nodes reach it, as in advertise=" +
+                    Address{all.empty() ? "10.0.0.1" : all.front().host, port}.text());
+}
+
+}  // namespace
+
+Result<std::string> complete_listen_address(std::string_view typed) {
+  const bool is_port = typed.size() > 1 && typed.front() == ':' &&
+                       typed.find_first_not_of("0123456789", 1) == std::string_view::npos;
+  return complete_address(is_port ? "0.0.0.0" + std::string(typed) : std::string(typed));
+}
+
+bool is_wildcard(const std::string& address) {
+  const Result<Address> parsed = parse_address(address);
+  sockaddr_storage numeric{};
+  return parsed && numeric_socket_address(*parsed, numeric) && is_wildcard(numeric);
+}
+
+Result<std::string> guess_own_host(uint16_t port, const std::vector<Address>& members,
+                                   const std::string& earlier) {
+  for (const Address& member : members) {
+    if (std::string own = member.port == port ? own_host_in(member) : ""; !own.empty()) return own;
+  }
+  if (!earlier.empty() && own_host_in({earlier, port}) == earlier) return earlier;
+  for (const Address& member : members) {
+    for (const sockaddr_storage& address : addresses_of(member)) {
+      if (std::string source = source_towards(address); !source.empty()) return source;
+    }
+  }
+  return only_network_host(port);
+}
+
+}  // namespace dqlite::raft::net

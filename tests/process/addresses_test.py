@@ -1,0 +1,81 @@
+"""Nodes that bind to another address than the one at which they are reached, and nodes that start with their program."""
+
+import subprocess
+
+from launching import RUN
+from processes import PYTHON, free_port, wait_until
+from web import PATIENCE_S, WebTest
+
+# Runs the commands and opens the URIs among its arguments. Prints the address of each node, or why it was refused.
+ADDRESSES = """
+import subprocess
+for number, step in enumerate(sys.argv[1:]):
+    if step.startswith("ip "):
+        subprocess.run(step.split(), check=True)
+        continue
+    os.mkdir(f"g{number}")
+    try:
+        node = connect(f"file:g{number}/app.db?vfs=dqlite&timeout=60s&{step}")
+        node.execute("CREATE TABLE IF NOT EXISTS t(x)")
+        print(*node.execute("SELECT address FROM dqlite_cluster WHERE is_self").fetchone())
+    except sqlite3.OperationalError:
+        print(*connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
+"""
+LAZY = "import sqlite3, sys; sys.stdin.readline(); sqlite3.connect(sys.argv[1], isolation_level=None).execute('INSERT INTO t VALUES(1)')"
+
+
+class AdvertiseTest(WebTest):
+    def test_the_others_are_told_the_advertised_address_also_after_a_restart(self):
+        port = self.addresses["n1"].split(":")[1]
+        first = self.open("n1", "advertise=localhost")
+        first.sql("CREATE TABLE t(x)")
+        second = self.open("n2", joins=True)
+        first.end()
+        first = self.enter("file:n1/app.db?vfs=dqlite&timeout=60s")
+        second.insert(1)
+        self.assertEqual([f"localhost:{port}", self.addresses["n2"]], second.sql("SELECT address FROM dqlite_cluster ORDER BY id"))
+        self.assertEqual([f"localhost:{port}", self.addresses["n1"]], [first.status("advertise"), first.status("listening_on")])
+
+    def test_a_node_that_moves_or_is_told_so_forgets_what_it_advertised(self):
+        moved = f"127.0.0.1:{free_port()}"
+        for parameters, address in ((f"listen={self.addresses['n1']}&advertise=db1.example:7000", "db1.example:7000"), (f"listen={moved}", moved),
+                                    ("advertise=db1.example:7000", "db1.example:7000"), ("advertise=", moved)):
+            node = self.enter(f"file:n1/app.db?vfs=dqlite&{parameters}")
+            self.assertEqual(address, node.status("advertise"), parameters)
+            node.end()
+
+    def test_a_wrong_address_gets_a_sentence(self):
+        for parameters, words in (("advertise=db1", "advertise= needs listen="), ("listen=:9001&advertise=0.0.0.0", "no address that other nodes"),
+                                  ("listen=:9001&advertise=a:b", "advertise= in the URI")):
+            self.assertIn(words, self.refusal(f"file:n1/app.db?vfs=dqlite&{parameters}"))
+
+    def test_a_node_on_all_addresses_guesses_its_own_or_asks(self):
+        said = self.in_own_network(
+            ADDRESSES, "listen=:9001", "listen=0.0.0.0:9002&advertise=192.0.2.1", "listen=:9003&join=192.0.2.1:9002",
+            "ip link add a type veth peer name b", "ip link set a up", "ip link set b up", "ip address add 198.51.100.1/24 dev a", "listen=0.0.0.0",
+            "ip address add 203.0.113.1/24 dev b", "listen=:9004", "ip route add default via 203.0.113.9", "listen=:9005").splitlines()
+        self.assertEqual(6, len(said), said)
+        self.assertIn("no IPv4 address on a network: say at which one the other nodes reach it, as in advertise=", said[0])
+        self.assertRegex(said[4], r"has the addresses [\d., ]+: say at which one")
+        self.assertEqual(["192.0.2.1:9002", "192.0.2.1:9003", "198.51.100.1:9001", "203.0.113.1:9005"], said[1:4] + said[5:])
+
+
+class ServeTest(WebTest):
+    def launch(self, name):
+        """Starts a program that opens its database only when it gets a line."""
+        program = subprocess.Popen([RUN, "--serve", "--database", f"{name}/app.db", "--timeout", "60s", "--", PYTHON, "-c", LAZY, f"{name}/app.db"],
+                                   cwd=self.directory, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        self.addCleanup(lambda: program.stderr.closed or (program.kill(), program.communicate()))
+        return program
+
+    def test_three_programs_that_restart_together_serve_the_first_write_and_their_nodes_end_with_them(self):
+        for node in self.form():
+            node.kill()
+        first, second, third = map(self.launch, self.nodes)
+        for name in self.nodes:
+            self.wait_for(name, "/ready", 200)
+        _, said = first.communicate("write\n", PATIENCE_S)
+        self.assertEqual(0, first.returncode, said)
+        self.assertEqual([1], self.enter("file:n2/app.db?vfs=dqlite&timeout=60s&read=linearizable").rows())
+        third.kill()
+        wait_until(lambda: [self.get(name, "/health")[0] for name in self.nodes] == [0, 200, 0], "the end of two nodes", PATIENCE_S)

@@ -1,0 +1,92 @@
+"""The log for operators: where it goes, what it says, and that it stays small."""
+
+import re
+import subprocess
+
+from processes import wait_until
+from web import PATIENCE_S, WebTest
+
+LINE = re.compile(r'\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z (info|warning|error) "([^"\\]|\\.)*"( \w+=("([^"\\]|\\.)*"|[^ "]+))*')
+REFUSED = """
+for number in range(int(sys.argv[2])):
+    try: connect(sys.argv[1].format(number))
+    except sqlite3.OperationalError: pass
+"""
+
+
+class EventLogTest(WebTest):
+    def lines(self, name):
+        path = self.directory / name
+        lines = path.read_text().split("\n")[:-1] if path.exists() else []
+        self.assertEqual([], [line for line in lines if not LINE.fullmatch(line)])
+        return lines
+
+    def wait_for_line(self, name, pattern):
+        wait_until(lambda: any(re.search(pattern, line) for line in self.lines(name)), f"{pattern} in {name}", PATIENCE_S)
+
+    def test_without_a_log_nothing_is_written_and_no_thread_runs(self):
+        node = self.open("n1")
+        node.sql("CREATE TABLE t(x)")
+        node.fails("sql('SELECT dqlite_remove(77)')")
+        self.assertNotIn("dqlite-events\n", node.do("[open(f'/proc/self/task/{task}/comm').read() for task in os.listdir('/proc/self/task')]"))
+        node.end()
+
+    def test_a_refused_open_says_why_on_standard_error_although_the_program_dies(self):
+        program = self.start("connect('file:missing/app.db?vfs=dqlite')", prefix=("env", "DQLITE_LOG=stderr"))
+        self.assertRegex(program.stdout.read(), r'Z error "an open was refused" why=".*missing does not exist')
+
+    def test_a_line_that_is_repeated_is_counted_and_text_stays_text(self):
+        self.program(REFUSED, 'file:n1/app.db?vfs=dqlite&log=a.log&voters=%0A"%1B[2J', 100)
+        first, last = self.lines("a.log")
+        self.assertIn(r'voters=\n\"' + "\ufffd[2J", first)
+        self.assertIn(" repeated=99", last)
+
+    def test_a_full_file_is_rotated(self):
+        for round_ in range(3):
+            with open(self.directory / "a.log", "a") as log:
+                log.truncate(10 << 20)
+            self.program(REFUSED, f"file:n1/app.db?vfs=dqlite&log=a.log&voters=round{round_}", 1)
+        self.program(REFUSED, "file:n1/app.db?vfs=dqlite&log=a.log&voters=last", 1)
+        logs = {path.name: re.findall(r"voters=(\w+)", path.read_text()) for path in self.directory.glob("a.log*")}
+        self.assertEqual({"a.log": ["last"], "a.log.1": ["round2"], "a.log.2": ["round1"]}, logs)
+
+    def test_a_log_that_cannot_be_written_is_a_warning_and_no_failure(self):
+        node = self.open("n1", "log=missing/a.log")
+        node.sql("CREATE TABLE t(x)")
+        wait_until(lambda: "the log cannot be written to" in (node.status("warning") or ""), "the warning", PATIENCE_S)
+
+    def test_syslog_gets_the_level_and_the_line(self):
+        own_devices = ["unshare", "-U", "-r", "-m", "sh", "-c", 'mount -t tmpfs none /dev && exec "$@"', "sh"]
+        if subprocess.run([*own_devices, "true"], capture_output=True).returncode != 0:
+            self.skipTest("no mount namespace can be made here")
+        program = self.start("""
+import socket
+system = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+system.bind("/dev/log")
+""" + REFUSED + "print(system.recv(1000).decode())", "file:n1/app.db?vfs=dqlite&log=syslog&voters=x", 1, prefix=own_devices)
+        self.assertRegex(program.stdout.read(), r'^<27>dqlite: "an open was refused" why="voters=x')
+
+    def test_joins_elections_and_losses_are_told_with_their_reasons(self):
+        self.form("log={}.log")
+        self.wait_for_line("n1.log", rf'info "the node has started" .*listen={self.addresses["n1"]}')
+        self.wait_for_line("n1.log", rf'info "a member has joined" member={self.addresses["n2"]}')
+        old, *others = self.roles()
+        self.nodes[old].kill()
+        self.wait_for_line(f"{others[0]}.log", r'"a leader was elected" .*why=".* was not heard by a majority"')
+        wait_until(lambda: any(f'"a member does not answer" member={self.addresses[old]}' in line for name in others
+                               for line in self.lines(f"{name}.log")), "the loss", PATIENCE_S)
+
+    def test_who_keeps_writers_and_checkpoints_waiting_is_named(self):
+        host = self.open("n1", "log=n1.log")
+        host.sql("CREATE TABLE t(x)")
+        guest = self.enter()
+        guest.sql("BEGIN IMMEDIATE")
+        self.wait_for_line("n1.log", rf'warning "a write turn is held for long" by="app.db: process {guest.pid}')
+        guest.sql("COMMIT")
+        guest.sql("BEGIN")
+        guest.rows()
+        host.insert(1)
+        host.tell("sql('SELECT dqlite_checkpoint()')")
+        self.wait_for_line("n1.log", rf'warning "a checkpoint waits" for=".*{guest.pid}')
+        guest.sql("COMMIT")
+        host.answer()

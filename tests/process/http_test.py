@@ -1,0 +1,224 @@
+"""What a node answers over HTTP, and what it does with requests that are slow, many or malformed."""
+
+import json
+import re
+import resource
+import socket
+import subprocess
+
+from encrypted import IS_LONG, NAMES
+from processes import HERE, free_port, wait_until
+from web import PATIENCE_S, WebTest, fetch, samples
+
+HOSTILE = '<script>alert("a\\b")</script>'
+
+
+class ChecksTest(WebTest):
+    def test_a_node_alone_from_new_to_stopped(self):
+        node = self.open("n1")
+        self.assertEqual([(200, "new\n")] * 2, [self.get("n1", path) for path in ("/health", "/ready")])
+        self.assertEqual((503, "this node belongs to no cluster yet: its first write founds one\n"), self.get("n1", "/leader"))
+        node.sql("CREATE TABLE t(x)")
+        for path in ("/leader", "/primary", "/health", "/ready/", "/ready?from=balancer"):
+            self.assertEqual((200, "leader\n"), self.get("n1", path), path)
+        self.assertEqual((503, "this node leads\n"), self.get("n1", "/replica"))
+        node.sql("SELECT dqlite_stop()")
+        self.assertEqual(0, self.get("n1", "/health")[0])
+        self.assertNotIn("dqlite-http\n", node.do("[open(f'/proc/self/task/{task}/comm').read() for task in os.listdir('/proc/self/task')]"))
+
+    def test_a_node_that_waits_for_others_lives_and_is_not_ready(self):
+        self.enter(self.uri("n1", "join=" + ",".join(self.addresses.values())).replace("timeout=60s", "timeout=100ms"))
+        self.assertEqual((200, "joining\n"), self.get("n1", "/health"))
+        self.wait_for("n1", "/ready", 503, f"waiting for {self.addresses['n2']}")
+
+    def test_the_answers_follow_the_leader_and_its_majority(self):
+        self.form()
+        leader, second, third = self.roles()
+        self.wait_for(second, "/leader", 503, "this node follows")
+        self.wait_for(second, "/replica", 200)
+        self.nodes[leader].kill()
+        leader = self.roles()[0]
+        self.nodes[third if leader == second else second].stop()
+        self.wait_for(leader, "/leader", 503)
+        self.wait_for(leader, "/ready", 503, "no leader is known")
+        self.assertEqual(200, self.get(leader, "/health")[0])
+
+    def test_a_follower_says_how_far_behind_it_is(self):
+        leader, follower, _ = self.form_around_one_voter()
+        self.wait_for(follower, "/replica?lag=0", 200)
+        self.assertEqual(400, self.get(follower, "/replica?lag=soon")[0])
+        self.nodes[follower].stop()
+        self.nodes[leader].insert("randomblob(2000000)")
+        lag = re.compile(rf'dqlite_member_lag_bytes.*"{self.addresses[follower]}"}} [2-9]\d{{6}}\n')
+        wait_until(lambda: lag.search(self.get(leader, "/metrics")[1]), "the lag in the leader's metrics", PATIENCE_S)
+        self.nodes[follower].go_on()
+        self.wait_for(follower, "/replica?lag=10MB", 200)
+        self.wait_for(follower, "/replica?lag=1kB", 200)
+
+    def test_a_spare_is_no_replica_and_not_ready(self):
+        _, _, spare = self.form_around_one_voter()
+        self.nodes["n1"].sql(f"SELECT dqlite_role('{self.addresses[spare]}', 'spare')")
+        for path in ("/ready", "/replica"):
+            self.wait_for(spare, path, 503)
+
+
+class ReportsTest(WebTest):
+    def test_the_status_has_what_the_two_tables_have(self):
+        node = self.open("n1", "url=https://db1.example/?a=1")
+        node.sql("CREATE TABLE t(x)")
+        status = self.status("n1")
+        self.assertEqual(set(node.sql("SELECT name FROM dqlite_status")) - {"process", "host_changes"}, set(status["status"]))
+        for name in ("state", "term", "cluster_id", "commit_index", "fault", "advertise"):
+            self.assertEqual(node.status(name), status["status"][name])
+        self.assertEqual([node.status("database")], status["status"]["database"])
+        member, = status["cluster"]
+        self.assertEqual(node.sql("SELECT name FROM pragma_table_info('dqlite_cluster')"), list(member))
+        self.assertEqual(node.do("node.execute('SELECT * FROM dqlite_cluster').fetchone()"), tuple(member.values()))
+        self.assertEqual("https://db1.example/?a=1", member["url"])
+
+    def test_every_member_learns_the_url_of_the_others_and_each_remembers_its_own(self):
+        self.form_around_one_voter("url=https://{}.example")
+        self.nodes["n2"].kill()
+        self.open("n2")
+        urls = [f"https://{name}.example" for name in NAMES]
+        wait_until(lambda: all(node.sql("SELECT url FROM dqlite_cluster ORDER BY 1") == urls for node in self.nodes.values()), "the urls")
+
+    def test_the_metrics_count_what_happens_in_every_process(self):
+        node = self.open("n1")
+        node.sql("CREATE TABLE t(x)")
+        before = samples(self.get("n1", "/metrics")[1])
+        guest = self.enter(self.uri("n1"))
+        for program in (node, guest, guest):
+            program.insert(1)
+        node.sql("SELECT dqlite_checkpoint()")
+        node.fails("sql('SELECT dqlite_remove(77)')")
+
+        def growth():
+            after = samples(self.get("n1", "/metrics")[1])
+            return [after.get(f"dqlite_{name}", 0) - before.get(f"dqlite_{name}", 0) for name in (
+                "commits_total", "commit_duration_seconds_count", 'commit_duration_seconds_bucket{le="+Inf"}', "checkpoints_total", "guests",
+                'errors_total{code="1"}')]
+        self.assertEqual([3, 3, 3, 1, 1, 1], growth())
+        self.assertEqual(1, before['dqlite_state{state="leader"}'])
+
+    def test_the_format_of_the_metrics_is_that_which_is_asked_for(self):
+        self.open("n1").sql("CREATE TABLE t(x)")
+        _, text, headers = fetch(self.addresses["n1"], "/metrics", Accept="application/openmetrics-text;version=1.0.0,text/plain;q=0.5")
+        self.assertIn("application/openmetrics-text", headers["Content-Type"])
+        self.assertTrue(text.endswith("\n# EOF\n") and "# TYPE dqlite_commits counter\n" in text, text)
+        _, text, headers = fetch(self.addresses["n1"], "/metrics")
+        self.assertIn("version=0.0.4", headers["Content-Type"])
+        self.assertTrue("# EOF" not in text and "# TYPE dqlite_commits_total counter\n" in text, text)
+
+    def test_what_users_have_typed_stays_text(self):
+        node = self.enter(self.uri("n1", f"failure_domain={HOSTILE}%FF&url=javascript:{HOSTILE}").replace("app.db", "<b>\"%0A.db"))
+        node.sql("CREATE TABLE t(x)")
+        self.assertEqual(HOSTILE + "\ufffd", self.status("n1")["cluster"][0]["failure_domain"])
+        metrics = self.get("n1", "/metrics")[1]
+        self.assertIn(f"failure_domain={json.dumps(HOSTILE)[:-1]}\ufffd\"}} 1\n", metrics)
+        self.assertIn('dqlite_wal_bytes{database="<b>\\"\\n.db"}', metrics)
+        _, page, headers = fetch(self.addresses["n1"], "/")
+        self.assertIn("&#60;script&#62;", page)
+        self.assertEqual([], re.findall(r"<script|<b>\"|href=.javascript", page))
+        self.assertIn("default-src 'none'", headers["Content-Security-Policy"])
+
+    def test_the_page_says_who_leads_who_is_down_and_what_to_do(self):
+        leader, follower, lost = self.form_around_one_voter()
+        self.nodes[lost].kill()
+        page = self.wait_for(leader, "/", 200, "SELECT dqlite_remove(")
+        self.assertIn("This node leads.", page)
+        self.assertIn(self.addresses[lost], page)
+        self.wait_for(follower, "/", 200, f"This node follows {self.addresses[leader]}.")
+        wait_until(lambda: self.nodes[leader].insert(1) or self.get(leader, "/")[1].count('<path d="M') == 2, "bars in both plots", PATIENCE_S)
+
+
+class PortsTest(WebTest):
+    def test_http_moves_to_a_port_of_its_own_is_closed_and_comes_back(self):
+        own = f"127.0.0.1:{free_port()}"
+        for parameters, answers in ((f"http={own}", (0, 200)), ("", (0, 200)), ("http=off", (0, 0)), ("", (0, 0)), ("http=on", (200, 0))):
+            node = self.open("n1", parameters)
+            self.assertEqual(answers, (self.get("n1", "/health")[0], fetch(own, "/health")[0]), parameters)
+            node.end()
+
+    def test_an_encrypted_node_shows_nothing_at_its_port_and_its_guest_takes_the_other_over(self):
+        own = f"127.0.0.1:{free_port()}"
+        host = self.open("n1", f"tls=n1.key&http={own}")
+        host.sql("CREATE TABLE t(x)")
+        self.wait_for("n1", "/status", 403, "give HTTP a port of its own")
+        guest = self.enter()
+        host.kill()
+        guest.insert(1)
+        self.assertEqual(guest.pid, json.loads(fetch(own, "/status")[1])["status"]["host_process"])
+
+    def test_a_node_without_network_may_have_http_and_a_forked_child_does_not_keep_the_port(self):
+        own = f"127.0.0.1:{free_port()}"
+        node = self.enter(f"file:n1/app.db?vfs=dqlite&http={own}")
+        self.assertEqual(200, fetch(own, "/")[0])
+        node.do("os.fork() or (time.sleep(5), os._exit(0))")
+        node.kill()
+        self.enter(f"file:n1/app.db?vfs=dqlite&http={own}")
+
+    def test_a_wrong_address_gets_a_sentence_and_is_not_remembered(self):
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            for value, words in ((f"127.0.0.1:{taken.getsockname()[1]}", "Address already in use: give another address, or http=off"),
+                                 ("localhost", "an address with a port"), ("http://a:1", "an address with a port"), ("", "is empty")):
+                self.assertIn(words, self.refusal(self.uri("n1", f"http={value}")))
+        self.open("n1")
+        self.assertEqual(200, self.get("n1", "/health")[0])
+
+    def test_the_manual_names_every_path(self):
+        self.open("n1")
+        status, text = self.get("n1", "/nothing")
+        manual = (HERE.parents[1] / "docs" / "reference.md").read_text()
+        self.assertEqual((404, []), (status, [path for path in re.findall(r"/\w*", text) if f"`{path}`" not in manual]))
+
+
+class RequestsTest(WebTest):
+    def connect(self, address):
+        host, port = address.split(":")
+        connection = socket.create_connection((host, int(port)), PATIENCE_S)
+        self.addCleanup(connection.close)
+        return connection
+
+    def exchange(self, address, *parts):
+        connection = self.connect(address)
+        for part in parts:
+            connection.sendall(part)
+        return connection.makefile("rb").read()
+
+    def test_methods_and_malformed_requests(self):
+        self.open("n1").sql("CREATE TABLE t(x)")
+        for request, begin, end in ((b"OPTIONS /leader HTTP/1.0\r\n\r\n", b"200", b"leader\n"), (b"HEAD / HTTP/1.1\r\nHost: a\r\n\r\n", b"200", b"\r\n\r\n"),
+                                    (b"GET /leader HTTP/1.1\n\n", b"200", b"leader\n"), (b"GET http://a/leader HTTP/1.1\r\n\r\n", b"200", b"leader\n"),
+                                    (b"POST /leader HTTP/1.1\r\nContent-Length: 2\r\n\r\nab", b"405", b"OPTIONS\n"),
+                                    (b"GET /leader\r\n\r\n", b"400", b"HTTP/1\n"), (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", b"400", b"HTTP/1\n"),
+                                    (b"GET / HTTP/1.1\r\n" + (b"C: " + b"d" * 1000 + b"\r\n") * 1024, b"431", b"16 KB\n")):
+            answer = self.exchange(self.addresses["n1"], request)
+            self.assertTrue(answer.startswith(b"HTTP/1.1 " + begin) and answer.endswith(end), (request[:40], answer))
+        slow = [bytes([byte]) for byte in b"GET /leader HTTP/1.1\r\n\r\n"]
+        self.assertTrue(self.exchange(self.addresses["n1"], *slow).endswith(b"leader\n"))
+
+    def test_thousands_of_idle_and_half_open_connections_are_bounded_and_cause_no_election(self):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        own = f"127.0.0.1:{free_port()}"
+        # A pause of a busy machine ends the term of three voters, too: that is for the long run.
+        leader = self.open("n1", f"voters={3 if IS_LONG else 1}")
+        leader.sql("CREATE TABLE t(x)")
+        follower = self.open("n2", f"http={own}", joins=True)
+        self.open("n3", joins=True).insert(0)
+        term = leader.status("term")
+        for node, address, most in ((leader, self.addresses["n1"], 512 + 2 * 128), (follower, own, 128)):
+            def descriptors():
+                return int(subprocess.getoutput(f"ls /proc/{node.pid}/fd | wc -l"))
+            before, flood = descriptors(), []
+            for number in range(2000):
+                flood.append(self.connect(address))
+                flood[-1].send(b"GET /status HTTP/1.1\r\nHost:"[:number % 3 * 12])
+                if number % 200 == 0:
+                    follower.insert(number)
+                    self.assertLessEqual(descriptors(), before + most + 20)
+            wait_until(lambda: fetch(address, "/health")[0] == 200, "an answer amid the flood", PATIENCE_S)
+            wait_until(lambda: descriptors() < before + 20, "the end of idle connections", PATIENCE_S)
+            for connection in flood:
+                connection.close()
+        self.assertEqual((term, 21), (leader.status("term"), len(leader.rows())))
