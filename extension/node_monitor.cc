@@ -65,9 +65,6 @@ void NodeMonitor::report_troubles(RunningNode& node) {
       base::log_event(base::Level::kWarning, words, {{key, sentence}, {"node", node.directory()}});
   };
   report("a write turn is held for long", "by", long_writers(node));
-  // Every checkpoint waits for a moment.
-  const std::string waits_for = node.databases().checkpointer().waiting_for();
-  if (std::exchange(did_checkpoint_wait_, !waits_for.empty())) report("a checkpoint waits", "for", waits_for);
   for (const std::string& warning : warnings_of(node, node.node().status()))
     report("the node needs attention", "why", warning);
   troubles_ = std::move(troubles);

@@ -44,7 +44,6 @@ class NodeMonitor {
 
   std::optional<Counters> counters_;  // at the last sample
   std::set<std::string> troubles_;    // those of the last look, without their numbers
-  bool did_checkpoint_wait_ = false;
   std::mutex mutex_;  // guards history_
   std::deque<Sample> history_;
 };

@@ -95,7 +95,7 @@ void write_storage(Exposition& out, RunningNode& node, const raft::NodeStatus& s
   out.counter("messages_sent", "Messages to other members.", status.messages_sent);
   vfs::Checkpointer& checkpointer = node.databases().checkpointer();
   out.counter("checkpoints", "Checkpoints that this node has completed.", checkpointer.completed());
-  out.gauge("checkpoint_waiting", "1 while a checkpoint waits for readers.",
+  out.gauge("checkpoint_waiting", "1 while a checkpoint waits, as for a plain reader or for space.",
             checkpointer.waiting_for().empty() ? 0 : 1);
   const std::vector<vfs::DatabaseStatus> databases = node.databases().status();
   const auto write = [&](const char* name, const char* help, auto value_of) {

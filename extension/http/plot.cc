@@ -27,9 +27,9 @@ std::string plot(const char* title, const char* unit, const std::vector<std::opt
     bars += "M" + std::to_string(capacity - values.size() + i) + " 100v-" +
             rounded_text(std::max(value / highest * kPlotHeight, 1.0), 1) + "h.8V100z";
   }
-  const std::optional<double> newest = values.empty() ? std::nullopt : values.back();
+  const bool has_newest = !values.empty() && values.back().has_value();
   return std::string("<figure><figcaption>") + title + " <b>" +
-         (newest ? short_text(*newest) + unit : "&ndash;") +
+         (has_newest ? short_text(values.back().value_or(0)) + unit : "&ndash;") +
          "</b></figcaption><svg role=\"img\" aria-label=\"" + title + "\" viewBox=\"0 0 " +
          std::to_string(capacity) + " 100\" preserveAspectRatio=\"none\"><path d=\"" + bars +
          "\"/></svg><small><span>5 minutes ago</span><span>highest: " + short_text(highest) + unit +

@@ -12,8 +12,8 @@
 #include <string>
 #include <thread>
 
-#include "codec/base/bytes.h"
 #include "codec/base/status.h"
+#include "codec/bytes.h"
 #include "extension/http/exchange.h"
 
 namespace dqlite::extension::http {

@@ -52,8 +52,8 @@ class AdvertiseTest(WebTest):
     def test_a_node_on_all_addresses_guesses_its_own_or_asks(self):
         said = self.in_own_network(
             ADDRESSES, "listen=:9001", "listen=0.0.0.0:9002&advertise=192.0.2.1", "listen=:9003&join=192.0.2.1:9002",
-            "ip link add a type veth peer name b", "ip link set a up", "ip link set b up", "ip address add 198.51.100.1/24 dev a", "listen=0.0.0.0",
-            "ip address add 203.0.113.1/24 dev b", "listen=:9004", "ip route add default via 203.0.113.9", "listen=:9005").splitlines()
+            "ip link add v0 type veth peer name v1", "ip link set v0 up", "ip link set v1 up", "ip address add 198.51.100.1/24 dev v0", "listen=0.0.0.0",
+            "ip address add 203.0.113.1/24 dev v1", "listen=:9004", "ip route add default via 203.0.113.9", "listen=:9005").splitlines()
         self.assertEqual(6, len(said), said)
         self.assertIn("no IPv4 address on a network: say at which one the other nodes reach it, as in advertise=", said[0])
         self.assertRegex(said[4], r"has the addresses [\d., ]+: say at which one")
