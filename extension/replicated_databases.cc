@@ -56,7 +56,8 @@ void ReplicatedDatabases::proposal_dropped(raft::ProposalId id, const Status& re
 }
 
 void ReplicatedDatabases::poisoned(const Status& reason) {
-  base::queue_log("the node of " + databases_.paths().directory + " stopped: " + reason.sentence());
+  base::queue_log("the node of " + databases_.paths().directory + " stopped: " + reason.sentence(),
+                  expects_end_ ? base::Level::kInfo : base::Level::kError);
   databases_.failed(reason);
 }
 

@@ -5,6 +5,7 @@
 // for snapshots by its reader thread. A failure of `apply` stops the node (see raft/state_machine.h).
 #pragma once
 
+#include <atomic>
 #include <memory>
 
 #include "raft/state_machine.h"
@@ -15,6 +16,9 @@ namespace dqlite::extension {
 class ReplicatedDatabases : public raft::StateMachine {
  public:
   explicit ReplicatedDatabases(vfs::DatabaseSet& databases) : databases_(databases) {}
+
+  // Says that the node is being ended on purpose, so that the log does not call that an error.
+  void expect_end() { expects_end_ = true; }
 
   Status apply(const raft::Entry& entry, std::optional<raft::ProposalId> own) override;
   void leadership_gained(raft::Term term) override;
@@ -30,6 +34,7 @@ class ReplicatedDatabases : public raft::StateMachine {
 
  private:
   vfs::DatabaseSet& databases_;
+  std::atomic<bool> expects_end_{false};
 };
 
 }  // namespace dqlite::extension

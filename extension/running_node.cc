@@ -388,7 +388,7 @@ Result<std::string> RunningNode::recover(bool force, Deadline deadline) {
 
 void RunningNode::stop(Deadline deadline) {
   if (stopped_.exchange(true)) return;
-  base::log_event(base::Level::kInfo, "the node ends in this process", {{"node", directory_}});
+  machine_->expect_end();
   end_sharing(deadline);
   // The list is read after the door is closed: see Attachment::is_left_to_this_process.
   if (is_in_place() && has_guests(node_directory(), Rank::kUnable)) {

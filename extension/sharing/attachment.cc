@@ -168,7 +168,7 @@ void Attachment::take_over() {
   if (node) own_node_ = *node;
   if (own_node_ != nullptr) {
     dialer_.set_fault("");
-    base::queue_log("this process has taken over the node of " + directory());
+    base::queue_log("this process has taken over the node of " + directory(), base::Level::kInfo);
   } else if (!node) {
     next_attempt_ = Clock::now() + kFirstRetry * (1 << failures_);
     failures_ = std::min(failures_ + 1, kMostDoublings);

@@ -26,7 +26,7 @@ void NodeLenderService::hand_over(uint64_t member, Deadline deadline) {
     const Status moved =
         node_.node().change_members({raft::MemberAction::kTransfer, member, ""}, deadline).status();
     const std::string what = "leadership goes to " + each.member.address + ", which does most of the writing";
-    base::queue_log(moved ? what : what + "; that has failed: " + moved.sentence());
+    base::queue_log(moved ? what : what + "; that has failed: " + moved.sentence(), base::Level::kInfo);
   }
 }
 
