@@ -22,6 +22,8 @@ namespace {
 // How often a guest renews its rank, and looks at the lock: a child of a dead host may keep a socket open.
 constexpr std::chrono::seconds kWatchStep{1};
 constexpr std::chrono::milliseconds kCatchUpStep{10};
+// How often a new host looks whether the reads that it began as a guest have ended.
+constexpr std::chrono::milliseconds kOpenReadStep{100};
 constexpr std::chrono::seconds kYouth{2};
 // The host answers an open by itself when the time is over. This is for a busy machine.
 constexpr std::chrono::seconds kOpenMargin{1};
@@ -126,9 +128,14 @@ Rank Attachment::announce() {
 
 void Attachment::run() {
   base::have_thread_data();
-  while (!is_stopped_ && guest_.successor() == nullptr) {
+  while (!is_stopped_) {
     try {
-      own_node_ == nullptr ? watch() : move_in(*own_node_);
+      if (guest_.successor() == nullptr) {
+        own_node_ == nullptr ? watch() : move_in(*own_node_);
+        continue;
+      }
+      if (own_node_.load()->is_stopped() || guest_.free_old_lives()) return;
+      std::this_thread::sleep_for(kOpenReadStep);
     } catch (const std::exception&) {
       // Memory has run out, and may be there again later.
       is_starting_ = false;

@@ -2,7 +2,7 @@
 //
 // A thread, `dqlite-watch`, keeps in touch with the host. When the directory's lock is free it starts the node
 // in this process, unless a guest of a better Rank does. The process is then its own guest until the node has
-// caught up, so that its reads neither pause nor go back; after that the thread ends.
+// caught up, so that its reads neither pause nor go back; the thread ends with the last older read.
 //
 // The registry never destroys an attachment once `attach` has succeeded. Any thread.
 #pragma once

@@ -94,6 +94,23 @@ class TakingOver(SharingTest):
         reader.sql("COMMIT")
         self.assertEqual(["b"], reader.sql(LETTERS))
 
+    def test_a_read_that_was_open_at_the_takeover_keeps_nothing_after_its_end(self):
+        def keeps_nothing():
+            writer.insert(1)
+            writer.sql("SELECT dqlite_checkpoint()")
+            return writer.status("wal_bytes") == 0
+        host, reader = self.found(), self.enter()
+        reader.sql("BEGIN")
+        reader.rows()
+        host.end()
+        self.host_among(reader)
+        writer = self.enter()
+        for _ in range(20):  # the reader's process moves to its own node meanwhile
+            writer.insert(1)
+            writer.sql("SELECT dqlite_checkpoint()")
+        reader.sql("COMMIT")  # its connection stays idle from now on
+        wait_until(keeps_nothing, "the old pages to be freed")
+
     def test_G26_G27_stock_sqlite_gets_no_exclusive_lock_between_two_hosts(self):
         host, guest = self.found(), self.enter()
         host.sql("SELECT dqlite_checkpoint()")

@@ -116,12 +116,22 @@ Result<std::shared_ptr<Mapping>> GuestNode::map(const std::string& name, Deadlin
   }
 }
 
+bool GuestNode::follow(const std::shared_ptr<ReadLink>& link) {
+  bool is_settled = true;
+  for (GuestDatabase* database : databases()) is_settled &= database->follow(link);
+  return is_settled;
+}
+
+bool GuestNode::free_old_lives() {
+  const Result<std::shared_ptr<ReadLink>> link = read_link(Clock::now());
+  return link ? follow(*link) : link.status().code() == Code::kPoisoned;  // no connection is left
+}
+
 bool GuestNode::watch_host(Deadline deadline) {
   do {
     const Result<std::shared_ptr<ReadLink>> link = read_link(Clock::now());
     if (!link) return false;
-    bool is_settled = true;
-    for (GuestDatabase* database : databases()) is_settled &= database->follow(*link);
+    const bool is_settled = follow(*link);
     const Deadline next = Clock::now() + (is_settled ? kHostMargin : 5 * kGuestStep);
     if ((*link)->wait_ended(std::min(deadline, next))) return false;
   } while (Clock::now() < deadline);

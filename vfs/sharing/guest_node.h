@@ -34,9 +34,11 @@ class GuestNode final : public NodeAccess {
   // Keeps in touch with the host until `deadline`: moves the databases to a new life, and frees old ones. One
   // thread calls this again and again. False, at once: no host is there, or it has just ended.
   bool watch_host(Deadline deadline);
-  // Called when this process is the host, and its node has caught up: connections move there. `watch_host` is
-  // not needed from then on.
+  // Called when this process is the host, and its node has caught up: connections move there.
   void supersede(NodeAccess& own);
+  // Takes the place of `watch_host` after `supersede`. False: a read of an old life is still open, and keeps
+  // the file pinned until a call after its end.
+  bool free_old_lives();
   // Takes this process out of the node, as dqlite_stop() does: writes are refused, reads go on as far as they
   // can, and the files are not guarded.
   void stop();
@@ -75,6 +77,7 @@ class GuestNode final : public NodeAccess {
   template <typename Request>
   Result<sharing::Done> ask(const Request& request, Deadline deadline, const std::function<bool()>& goes_on);
   std::vector<GuestDatabase*> databases();
+  bool follow(const std::shared_ptr<ReadLink>& link);
 
   Files& files_;
   const NodePaths paths_;
