@@ -4,6 +4,7 @@
 #include <array>
 #include <chrono>
 #include <cstdio>
+#include <list>
 
 #include "extension/running_node.h"
 #include "raft/core/configuration.h"
@@ -88,7 +89,8 @@ Result<SqlRows> transfer_leadership(RunningNode& node, const RoutineCall& call) 
   if (!call.arguments.empty()) {
     if (Status status = name_member(call.arguments, "dqlite_transfer", change); !status) return status;
   }
-  Result<raft::MemberAnswer> answer = node.node().change_members(change, call.deadline());
+  Result<raft::MemberAnswer> answer =
+      transfer_between_transactions(node, change, call.timeout_ms, call.deadline());
   if (!answer) return answer.status();
   return one_value(answer->leader_address);
 }
@@ -121,6 +123,14 @@ Result<SqlRows> set_role(RunningNode& node, const RoutineCall& call) {
 }
 
 }  // namespace
+
+Result<raft::MemberAnswer> transfer_between_transactions(RunningNode& node, const MemberChange& change,
+                                                         int timeout_ms, Deadline deadline) {
+  constexpr int kShare = 5;
+  std::list<vfs::LentTurn> turns;
+  (void)node.lender().hold_turns(turns, Clock::now() + std::chrono::milliseconds(timeout_ms / kShare));
+  return node.node().change_members(change, deadline);
+}
 
 const Routine kJoinRoutine = {"dqlite_join", join_cluster};
 const Routine kFoundRoutine = {"dqlite_found", found_without_missing, Routine::Effect::kOnce};

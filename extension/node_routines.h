@@ -3,6 +3,7 @@
 #pragma once
 
 #include "extension/routine.h"
+#include "raft/node.h"
 
 namespace dqlite::extension {
 
@@ -14,5 +15,10 @@ extern const Routine kRecoverRoutine;
 extern const Routine kTransferRoutine;
 extern const Routine kRemoveRoutine;
 extern const Routine kRoleRoutine;
+
+// Hands leadership over when no transaction is under way, or after a fifth of `timeout_ms` all the same: the
+// writer may be the caller itself.
+Result<raft::MemberAnswer> transfer_between_transactions(RunningNode& node, const raft::MemberChange& change,
+                                                         int timeout_ms, Deadline deadline);
 
 }  // namespace dqlite::extension

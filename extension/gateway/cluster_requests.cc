@@ -6,6 +6,7 @@
 #include "codec/base/clock.h"
 #include "codec/checksum.h"
 #include "extension/gateway/remote_node.h"
+#include "extension/node_routines.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {
@@ -122,8 +123,11 @@ Failure ClusterRequests::change_members(raft::MemberAction action, uint64_t id, 
   change.role = role;
   change.address = address_of(id);
   if (change.address.empty()) change.id = id;
+  const Deadline end = std::max(deadline(), Clock::now() + kLongestChange);
   const Result<raft::MemberAnswer> answer =
-      node_.node().change_members(change, std::max(deadline(), Clock::now() + kLongestChange));
+      action == raft::MemberAction::kTransfer
+          ? transfer_between_transactions(node_, change, node_.timeout_ms(), end)
+          : node_.node().change_members(change, end);
   if (!answer) return failure_of(answer.status());
   socket_.send(codec::encode_empty());
   return {};

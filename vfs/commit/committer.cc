@@ -12,8 +12,8 @@ namespace dqlite::vfs {
 
 Status base_is_lost() {
   return {Code::kNotCommitted,
-          "this node lost its leadership while the transaction was open, or the cluster refused what the "
-          "transaction stands on: nothing of it was committed; do it again"};
+          "this node lost its leadership or handed it over while the transaction was open, or the cluster "
+          "refused what the transaction stands on: nothing of it was committed; do it again"};
 }
 
 uint64_t Committer::next_proposal_id() {

@@ -16,6 +16,20 @@ constexpr size_t kMostStandIns = 1000;
 // How long writers are held up for a change of leader that nobody asked for.
 constexpr std::chrono::seconds kHandOverTime{1};
 
+// A follower borrows the turn, which the leader lends when its tip is committed.
+bool hold(LentTurn& held, Deadline deadline) {
+  WriteTurn& turn = held.writer.turn();
+  turn.stand_in(&held, held.who);
+  while (!turn.take(&held)) {
+    if (!turn.await(&held, deadline) && Clock::now() >= deadline) return false;
+  }
+  Result<Permit> permit = held.writer.ask(deadline, 0);
+  if (!permit) return false;
+  held.permit = std::move(*permit);
+  held.writer.claim(held.permit);
+  return held.writer.database().wait_drained(deadline);
+}
+
 }  // namespace
 
 std::atomic<int> Lender::silence_ms{2000};
@@ -123,14 +137,16 @@ void Lender::committed_for(uint64_t member) {
   if (chosen == 0) return;
   const Deadline deadline = Clock::now() + kHandOverTime;
   std::list<LentTurn> turns;
-  for (Database* database : databases.databases()) {
-    const LentTurn& held = turns.emplace_back(*this, node_.writer(*database), "the change of leader");
-    WriteTurn& turn = database->turn();
-    turn.stand_in(&held, held.who);
-    const bool has_turn = turn.take(&held) || (turn.await(&held, deadline) && turn.take(&held));
-    if (!has_turn || !database->wait_drained(deadline)) return;
+  if (hold_turns(turns, deadline)) service_.hand_over(chosen, deadline);
+}
+
+bool Lender::hold_turns(std::list<LentTurn>& turns, Deadline deadline) {
+  bool has_all = true;
+  for (Database* database : node_.databases().databases()) {
+    if (database->id() == 0 && !node_.leads_here()) continue;  // a loan would make its file on the leader
+    has_all &= hold(turns.emplace_back(*this, node_.writer(*database), "the change of leader"), deadline);
   }
-  service_.hand_over(chosen, deadline);
+  return has_all;
 }
 
 uint64_t Lender::deposit(std::unique_ptr<LentTurn> turn) {

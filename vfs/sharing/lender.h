@@ -75,6 +75,10 @@ class Lender {
   // still run at `deadline`.
   bool close(Deadline deadline);
 
+  // Takes the cluster's write turns of all databases, and waits until their proposals are decided: leadership
+  // can then be handed over without cutting a transaction off. False: somebody still writes at `deadline`.
+  bool hold_turns(std::list<LentTurn>& turns, Deadline deadline);
+
   // --- for stand-ins ---
   [[nodiscard]] OwnNode& node() { return node_; }
   [[nodiscard]] LenderService& service() { return service_; }

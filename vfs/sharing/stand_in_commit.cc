@@ -8,11 +8,13 @@ namespace dqlite::vfs {
 namespace {
 
 Status others_were_first(const std::string& name) {
-  return {Code::kNotCommitted,
-          "the transaction lost its turn to write, and " + name +
-              " has changed since: nothing of it was committed, do it again. That happens if the leader or "
-              "the process that runs the node ends, if this process does not answer for 2 s, or if a "
-              "transaction on a follower touches no new page for the time of idle= in the URI"};
+  return {
+      Code::kNotCommitted,
+      "the transaction lost its turn to write, and " + name +
+          " has changed since: nothing of it was committed, do it again. That happens if leadership is "
+          "lost or handed over (dqlite_transfer), if the process that runs the node ends, if this process "
+          "does not answer for 2 s, or if a transaction on a follower touches no new page for the time of "
+          "idle= in the URI"};
 }
 
 }  // namespace

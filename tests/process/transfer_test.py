@@ -1,0 +1,44 @@
+"""dqlite_transfer() while transactions are open."""
+
+import re
+
+from processes import wait_until
+from sharing import NOT_COMMITTED, PATIENCE
+from three_nodes import ThreeNodesTest
+
+
+class TransferTest(ThreeNodesTest):
+    def transfer_beside_a_writer(self, asks_on_leader):
+        """True if the transfer has stood in line behind an open transaction of the leader, which was then committed."""
+        def is_in_line():
+            return re.search(r"\b[1-9]\d* writers waiting", writer.status("database"))
+        leader, others = self.roles()
+        writer, asker = self.hosts[leader], self.enter(self.uri(leader if asks_on_leader else others[0]))
+        writer.sql("BEGIN IMMEDIATE")
+        writer.insert(1)
+        term = writer.status("term")
+        asker.tell("sql('SELECT dqlite_transfer()')")
+        wait_until(lambda: is_in_line() or writer.status("term") != term, "the transfer to wait or to happen", PATIENCE)
+        has_waited = writer.status("term") == term
+        code, _ = self.attempt(writer, "COMMIT")
+        was_transferred = asker.outcome()[0] == 0
+        asker.end()
+        return has_waited and code == 0 and was_transferred
+
+    def test_a_transfer_waits_for_an_open_transaction(self):
+        for asks_on_leader in (True, False):  # an attempt fails if a busy machine causes an election
+            self.assertTrue(any(self.transfer_beside_a_writer(asks_on_leader) for _ in range(10)), asks_on_leader)
+
+    def test_a_transfer_does_not_wait_for_ever_for_its_own_connection(self):
+        def attempt():
+            leader = self.roles()[0]
+            host = self.hosts[leader]
+            host.do(f"enter({self.uri(leader, 5000)!r})")
+            if self.attempt(host, "BEGIN IMMEDIATE")[0] != 0:
+                return False
+            host.insert(1)
+            has_led = host.status("state") == "leader"
+            was_transferred = self.attempt(host, "SELECT dqlite_transfer()")[0] == 0
+            code, sentence = self.attempt(host, "COMMIT")
+            return has_led and was_transferred and code == NOT_COMMITTED and "handed it over" in sentence
+        wait_until(attempt, "a transfer within a transaction", PATIENCE)
