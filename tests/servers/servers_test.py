@@ -19,6 +19,8 @@ from traffic import SCHEMA, UNUSED_TABLES, Traffic, send
 IS_LONG = bool(os.environ.get("DQLITE_LONG"))
 PATIENCE_S = 150
 LOAD_AFTER_FAULT_S = 0.6
+CALM_REQUESTS = 400  # before the first fault
+STALL_S = 1  # the shortest time for which a process must stand still to lose its write turn
 STOPS_S = (0.3, 1.0, 3.0) if IS_LONG else (0.8,)
 FAULTS = [("recycle", "leader"), ("kill", "worker"), ("kill", "host"), ("stop", "worker"), ("recycle", "host"),
           ("kill", "leader"), ("stop", "leader"), ("recycle", "master")]
@@ -33,7 +35,8 @@ GUNICORN = [PYTHON, "-m", "gunicorn", "-w", "4", "--timeout", "0", "--bind", "un
 PUMA = ["/usr/bin/puma", "-w", "3", "-t", "2:2", "-e", "production", "-b", "unix://socket"]
 NODE = REPOSITORY / "build" / "javascript" / "node"
 
-Status = collections.namedtuple("Status", "machine worker state host voters")
+Status = collections.namedtuple("Status", "machine worker state host voters term")
+Calm = collections.namedtuple("Calm", "end was_disturbed")
 Fault = collections.namedtuple("Fault", "action target machine begin end")
 
 
@@ -41,7 +44,7 @@ def status_of(machine):
     def attempt():
         answer = send(machine.port, "status")
         has_host = answer.code == 0 and answer.values[2]
-        return has_host and Status(machine, answer.pid, answer.values[1], int(answer.values[2]), answer.values[3])
+        return has_host and Status(machine, answer.pid, answer.values[1], int(answer.values[2]), *answer.values[3:])
     try:
         return wait_until(attempt, f"the status of {machine.directory.name}", PATIENCE_S)
     except TimeoutError as error:
@@ -55,6 +58,15 @@ def is_explained(request, faults):
     if request.name == "deferred" and request.code in (BUSY, BUSY_SNAPSHOT):  # as on a plain file
         return True
     return request.code in (NOT_COMMITTED, BUSY_SNAPSHOT) and any(fault.action != "recycle" for fault in faults)
+
+
+def is_excused(request, calm):
+    """True if a failure that no fault explains may be due to a busy machine.
+
+    The faults follow each other without a pause, and a server may act on a signal much later. So only a request that
+    ended before the first one certainly has no fault near it.
+    """
+    return request.end > calm.end or calm.was_disturbed or request.end - request.begin >= STALL_S
 
 
 class ServersTest(ScratchTest):
@@ -84,6 +96,18 @@ class ServersTest(ScratchTest):
                     "worker": status.worker != status.host, "master": True}[target]
         status = random.choice(wait_until(lambda: list(filter(fits, self.statuses())), f"a {target}", PATIENCE_S))
         return status.machine, {"worker": status.worker, "master": status.machine.master.pid}.get(target, status.host)
+
+    def leadership(self):
+        """Returns each machine's state, term and host. A leader that loses its majority changes its state before any
+        term, and a server may recycle a host by itself."""
+        return [(status.state, status.term, status.host) for status in self.statuses()]
+
+    def stay_calm(self, traffic, before):
+        """Lets the load run without a fault. `before` is the leadership before it began."""
+        wait_until(lambda: len(traffic.requests) >= CALM_REQUESTS, "requests without a fault", PATIENCE_S)
+        end = time.monotonic()
+        is_led = sorted(state for state, _, _ in before) == ["follower", "follower", "leader"] and len({term for _, term, _ in before}) == 1
+        return Calm(end, was_disturbed=not is_led or self.leadership() != before)
 
     def inject(self, action, target, traffic):
         """Causes a fault, and returns it when every machine has taken a write again."""
@@ -121,29 +145,32 @@ class ServersTest(ScratchTest):
             database.executescript(UNUSED_TABLES)
             self.assertEqual([], Judge(traffic.histories(database), database, {}).problems[:10])
 
-    def check_failures(self, requests, faults):
+    def check_failures(self, requests, calm, faults):
         causes = collections.defaultdict(list)
         wrong = []
         for request in (each for each in requests if each.code != 0):
             near = [fault for fault in faults if fault.begin <= request.end and request.begin <= fault.end]
             causes[str(ERRORS.get(request.code, request.code)), f"{near[-1].action} {near[-1].target}" if near else "no fault"].append(request)
-            if request.code not in ERRORS or (IS_LONG and not is_explained(request, near)):
+            if request.code not in ERRORS or not (is_explained(request, near) or (not IS_LONG and is_excused(request, calm))):
                 wrong.append(request)
-        print(f"\n  {len(requests)} requests, {len(faults)} faults; the slowest took {max(each.end - each.begin for each in requests):.1f} s")
+        print(f"\n  {len(requests)} requests, {len(faults)} faults, {'a' if calm.was_disturbed else 'no'} change of leader or host before them; "
+              f"the slowest took {max(each.end - each.begin for each in requests):.1f} s")
         for (error, fault), failed in sorted(causes.items()):
             print(f"  {len(failed):4} {error} ({fault}), as in {failed[0].name} {failed[0].sql[:6]}: {(failed[0].sentence or '')[:100]}")
         self.assertFalse(wrong[:10])
 
     def check(self, server):
         self.deploy(server)
+        leadership = self.leadership()
         with contextlib.ExitStack() as running:
             traffic = Traffic(self.nginx.port)
             running.callback(traffic.end)
+            calm = self.stay_calm(traffic, leadership)
             faults = [self.inject(action, target, traffic) for action, target in (LONG_FAULTS if IS_LONG else FAULTS)]
         self.replay(traffic)
         for machine in self.machines:
             self.assertNotRegex(machine.log(), CRASH)
-        self.check_failures(traffic.requests, faults)
+        self.check_failures(traffic.requests, calm, faults)
 
     def test_gunicorn_with_four_workers(self):
         self.check(Server(GUNICORN))
