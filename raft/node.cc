@@ -107,6 +107,7 @@ class RealNode final : public Node {
   void fail(const Status& reason) override { report_fault(reason); }
   void durable_point_moved() override;
   Result<uint64_t> drop_log_prefix(Deadline deadline) override;
+  Result<std::vector<Entry>> read_committed(Index from, size_t max_bytes, Deadline deadline) override;
   Status wait_applied(Index index, Deadline deadline) override;
   Status wait_caught_up(Deadline deadline) override;
   [[nodiscard]] bool is_caught_up() const override { return shared_.caught_up.load(); }
@@ -492,6 +493,14 @@ Result<uint64_t> RealNode::drop_log_prefix(Deadline deadline) {
 }
 
 // --- waiting and looking ---
+
+Result<std::vector<Entry>> RealNode::read_committed(Index from, size_t max_bytes, Deadline deadline) {
+  auto completion = std::make_shared<Completion<Result<std::vector<Entry>>>>();
+  if (!driver_.loop().post(
+          [this, from, max_bytes, completion] { driver_.read_committed(from, max_bytes, completion); }))
+    return ended();
+  return completion->wait(deadline).value_or(timed_out("the log was read"));
+}
 
 Status RealNode::wait_applied(Index index, Deadline deadline) {
   return shared_.wait([this, index] { return shared_.applied.load() >= index; }, deadline,

@@ -233,6 +233,9 @@ class Node {
   virtual Result<uint64_t> drop_log_prefix(Deadline deadline) = 0;
 
   // --- waiting and looking ---
+  // Returns committed entries of this node's log from `from` on, about `max_bytes` of them; none if it has no
+  // more. kNotFound: `from` was dropped with the log's prefix.
+  virtual Result<std::vector<Entry>> read_committed(Index from, size_t max_bytes, Deadline deadline) = 0;
   // Waits until entries up to `index` are applied here.
   virtual Status wait_applied(Index index, Deadline deadline) = 0;
   // Waits until what this node's log held when it was opened is committed and applied. Before that, the node

@@ -229,6 +229,11 @@ void Driver::drop_log_prefix(const BytesCompletion& completion) {
   completion->complete(refusal_without_cluster());
 }
 
+void Driver::read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion) {
+  if (phase_ == Phase::kMember) return member_->read_committed(from, max_bytes, completion);
+  completion->complete(refusal_without_cluster());
+}
+
 // --- the end ---
 
 void Driver::poison(const Status& reason) {

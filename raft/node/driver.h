@@ -98,6 +98,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   }
   void durable_point_moved();
   void drop_log_prefix(const BytesCompletion& completion);
+  void read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion);
   void shut_down();
   // Called when every thread of the node has ended.
   void close_log() {

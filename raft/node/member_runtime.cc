@@ -514,6 +514,14 @@ void MemberRuntime::read_log(const LogReadRequest& request) {
   });
 }
 
+void MemberRuntime::read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion) {
+  const Index to = std::min(core_.commit_index(), core_.durable_index());
+  if (from > to) return completion->complete(std::vector<Entry>());
+  services_.reader.post([log = log_, from, to, max_bytes, completion] {
+    completion->complete(log->read(from, to, max_bytes));
+  });
+}
+
 void MemberRuntime::installed(const LogStart& start) {
   apply_sent_ = std::max(apply_sent_, start.last.index);
   applied_told_ = std::max(applied_told_, start.last.index);

@@ -34,6 +34,8 @@
 
 namespace dqlite::raft {
 
+using EntriesCompletion = std::shared_ptr<Completion<Result<std::vector<Entry>>>>;
+
 struct MemberServices {
   const NodeOptions& options;
   StateMachine& machine;
@@ -84,6 +86,7 @@ class MemberRuntime {
   void when_leading(StatusCompletion completion) { leading_waiters_.push_back(std::move(completion)); }
   void durable_point_moved() { compactor_.ask(); }
   void drop_prefix(BytesCompletion completion) { compactor_.ask(std::move(completion)); }
+  void read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion);
   void set_doubt(const std::string& reason) { doubt_ = reason; }
 
   // --- leaving a cluster that has lost its majority (raft/node/force_new_cluster.h) ---
