@@ -145,7 +145,11 @@ struct Commit {
   // Not 0: the transaction was sent before, without an answer, under a Turn with this term and index.
   uint64_t sent_term = 0;
   uint64_t sent_after = 0;
-  static void fields(auto& m, auto& each) { each(m.parts, m.timeout_ms, m.name, m.sent_term, m.sent_after); }
+  // Not 0: the application asked for `name` when the log was committed up to this index.
+  uint64_t named_after = 0;
+  static void fields(auto& m, auto& each) {
+    each(m.parts, m.timeout_ms, m.name, m.sent_term, m.sent_after, m.named_after);
+  }
 };
 
 struct Outcome {

@@ -14,6 +14,7 @@
 #include "extension/key_functions.h"
 #include "extension/node_registry.h"
 #include "extension/node_routines.h"
+#include "extension/position_functions.h"
 #include "extension/process_life.h"
 #include "extension/row_table.h"
 #include "extension/sharing/attachment.h"
@@ -97,6 +98,17 @@ Status return_interrupt(sqlite3_context* context) {
   sqlite3_result_error(context, "interrupted", -1);
   sqlite3_result_error_code(context, SQLITE_INTERRUPT);
   return Status::ok();
+}
+
+// Runs a function of position_functions.h. A blob is passed as a number, since NULL is no mistake there.
+template <Result<SqlRows> (*function)(const ConnectionNode&, const RoutineCall&)>
+Status interruptible(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
+  InterruptProbe probe(sqlite3_context_db_handle(context));
+  const bool is_blob = arguments.count != 0 && arguments.type(0) == SQLITE_BLOB;
+  const Result<SqlRows> rows =
+      function(node, {.arguments = is_blob ? SqlRow{int64_t{0}} : row_of_arguments(arguments),
+                      .is_given_up = [&probe] { return probe.is_interrupted(); }});
+  return !rows && probe.is_interrupted() ? return_interrupt(context) : return_first_value(context, rows);
 }
 
 Status return_backup(sqlite3_context* context, const Result<BackupOutcome>& outcome) {
@@ -234,6 +246,10 @@ constexpr Function kFunctions[] = {
     {"dqlite_key", 1, SQLITE_DIRECTONLY, cluster_key},
     {"dqlite_client_key", 2, SQLITE_DIRECTONLY, with_node<client_key>},
     {"dqlite_client_key", 3, SQLITE_DIRECTONLY, with_node<client_key>},
+    {"dqlite_position", 0, SQLITE_DIRECTONLY, with_node<interruptible<position_of_connection>>},
+    {"dqlite_wait", 1, SQLITE_DIRECTONLY, with_node<interruptible<wait_for_position>>},
+    {"dqlite_transaction", 0, SQLITE_DIRECTONLY, with_node<interruptible<name_of_transaction>>},
+    {"dqlite_outcome", 1, SQLITE_DIRECTONLY, with_node<interruptible<outcome_of_transaction>>},
     {"dqlite_serve", 0, SQLITE_DIRECTONLY, with_node<serve_node>},
     {"dqlite_stop", 0, SQLITE_DIRECTONLY, with_node<stop>},
 };

@@ -9,6 +9,7 @@
 #include "extension/gateway/leader_routines.h"
 #include "extension/key_functions.h"
 #include "extension/node_routines.h"
+#include "extension/position_routines.h"
 #include "extension/running_node.h"
 #include "extension/status_table.h"
 #include "extension/verify_table.h"
@@ -27,7 +28,8 @@ const Routine* find_routine(const std::string& name) {
   for (const Routine* routine :
        {&kPingRoutine, &kJoinRoutine, &kFoundRoutine, &kLeaderRoutine, &kCheckpointRoutine, &kRecoverRoutine,
         &kTransferRoutine, &kRemoveRoutine, &kRoleRoutine, &kClusterRoutine, &kStatusRoutine, &kVerifyRoutine,
-        &kRouteRoutine, &kFirstWriteRoutine, &kCatchUpRoutine, &kSecurityRoutine}) {
+        &kRouteRoutine, &kFirstWriteRoutine, &kCatchUpRoutine, &kSecurityRoutine, &kPlaceRoutine,
+        &kWaitRoutine, &kOutcomeRoutine}) {
     if (name == routine->name) return routine;
   }
   return nullptr;

@@ -76,14 +76,14 @@ void SimLender::commit(const NamedCommit& request, Answer<Index> answer) {
 Result<Index> SimLender::find_earlier(const NamedCommit& request) {
   if (request.sent_term == 0 || process_.machine().newest(kLentStream).index <= request.sent_after)
     return Status(Code::kNotFound, "");
-  return outcomes_.find(request.name, request.sent_after);
+  return outcomes_.find(vfs::Outcomes::name_of(request.name), request.sent_after);
 }
 
 void SimLender::applied(const Entry& entry) {
   if (entry.kind != EntryKind::kCommand) return outcomes_.applied(entry.index);
   outcomes_.applying(entry.index, entry.term);
   const uint64_t name = decode_write(entry.payload).announces;
-  if (name != 0) outcomes_.announced(name, entry.index, entry.term);
+  if (name != 0) outcomes_.announced(vfs::Outcomes::name_of(name), entry.index, entry.term);
 }
 
 void SimLender::decided(uint64_t write, const Result<Index>& fate) {

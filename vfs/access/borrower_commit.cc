@@ -106,7 +106,7 @@ Status Borrower::borrow_again(std::span<CommitPart> parts, int timeout_ms, Deadl
 // Sends the transaction once. kBusy: this attempt had no effect. kUnknown: it may have, and `terms` says so
 // from then on. Both have no sentence if the lender gave none. The time of sending is added to `deadline`.
 Status Borrower::attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadline& deadline) {
-  sharing::Commit request{{}, 0, terms.name, terms.sent_term, terms.sent_after};
+  sharing::Commit request{{}, 0, terms.name, terms.sent_term, terms.sent_after, terms.named_after};
   sharing::Turn turn;
   size_t bytes = 0;
   for (const CommitPart& part : parts) {

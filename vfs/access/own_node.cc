@@ -181,8 +181,13 @@ Status OwnNode::commit_here(std::span<CommitPart> parts, const CommitTerms& term
     for (CommitPart& part : parts) part.access->turn().release(part.change.holder);
     return changes.empty() ? databases_.replicator().confirm_leadership(term, deadline) : base_is_lost();
   }
-  const Result<Committer::After> after =
-      databases_.committer().commit(std::move(changes), term, deadline, unchanged, terms.name);
+  std::function<Status()> admit;
+  if (terms.named_after != 0)
+    admit = [this, named = TransactionName{terms.name, terms.named_after}] {
+      return databases_.outcomes().admit(named);
+    };
+  const Result<Committer::After> after = databases_.committer().commit(
+      std::move(changes), term, deadline, unchanged, terms.name, std::move(admit));
   if (!after) return after.status();
   for (CommitPart& part : parts) {
     if (const auto found = after->find(&database_of(part)); found != after->end()) part.after = found->second;

@@ -66,6 +66,8 @@ struct CommitTerms {
   uint64_t sent_after = 0;
   // True if that process has lost its link. It may repeat the transaction then, so this one must not.
   std::function<bool()> is_gone{};
+  // Not 0: the application has asked for `name`. See TransactionName::after.
+  uint64_t named_after = 0;
 };
 
 }  // namespace dqlite::vfs

@@ -48,13 +48,14 @@ class HeldTurns {
 
 Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, uint64_t term,
                                            Deadline deadline, const std::vector<HeldTurn>& unchanged,
-                                           uint64_t name) {
+                                           uint64_t name, std::function<Status()> admit) {
   // Allocated before anything is proposed: after that, a lack of memory must not look like a refusal.
   const auto pending = std::make_shared<Pending>();
   After after;
   for (const DatabaseCommit& part : parts) after[part.database] = {};
   pending->parts = std::move(parts);
   pending->name = name;
+  pending->admit = std::move(admit);
   {
     const HeldTurns turns(pending->parts, unchanged);
     pending->counted.count(size_bytes_, pending->parts);
@@ -123,8 +124,8 @@ Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t te
     proposal.payload = std::make_shared<const Bytes>(
         codec::encode(codec::Command(codec::CreateDatabase{part.database->name(), page_size})));
     const auto pending = std::make_shared<Pending>();
-    propose(pending, std::move(proposal));
-    Status status = wait(*pending, deadline);
+    Status status = propose(pending, std::move(proposal));
+    if (status) status = wait(*pending, deadline);
     // One more empty database is no effect that anybody sees.
     if (status.code() == Code::kUnknown) return {Code::kNotCommitted, status.sentence()};
     if (!status) return status;
@@ -138,11 +139,14 @@ Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t te
   return Status::ok();
 }
 
-void Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
+Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
   const uint64_t id = proposal.id;
   try {
     {
       std::lock_guard lock(mutex_);
+      if (pending->admit) {
+        if (Status admitted = pending->admit(); !admitted) return admitted;
+      }
       pending_[id] = pending;
     }
     const bool may_wait = pending->parts.size() == 1 && pending->closed_set == 0;
@@ -154,6 +158,7 @@ void Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
     pending_.erase(id);
     throw;
   }
+  return Status::ok();
 }
 
 Status Committer::wait(Pending& pending, Deadline deadline) {

@@ -19,6 +19,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -73,9 +74,11 @@ class Committer {
   //
   // kNotCommitted and kFull: certainly without effect. kUnknown: may or may not be committed. Other codes say
   // why the pages could not be read. With fragments, the time until `deadline` counts from the last progress.
-  // `name`: see vfs/commit/outcomes.h; 0: none. With a name, kBusy is without effect, too.
+  // `name`: see vfs/commit/outcomes.h; 0: none. With a name, kBusy is without effect, too. `admit`, if
+  // set, may refuse the transaction at the last moment. It is called under the mutex that `close_name` takes.
   Result<After> commit(std::vector<DatabaseCommit> parts, uint64_t term, Deadline deadline,
-                       const std::vector<HeldTurn>& unchanged = {}, uint64_t name = 0);
+                       const std::vector<HeldTurn>& unchanged = {}, uint64_t name = 0,
+                       std::function<Status()> admit = {});
 
   // --- the applier thread ---
   // Called when the proposal `id` of this node is committed as the entry (index, term). True: it was a
@@ -94,6 +97,9 @@ class Committer {
   // Proposes another abort for each set of this node that was given up and is still open. `write_term`: this
   // node's, or 0.
   void retry_aborts(uint64_t write_term);
+  // Called when `admit` refuses this name from now on. Proposes its closing (vfs/commit/outcomes.h) if this
+  // node leads, unless the transaction is under way: who has asked asks again then.
+  void close_name(uint64_t name);
 
  private:
   // Counts the pages of a commit as long as somebody may publish them.
@@ -116,6 +122,7 @@ class Committer {
     std::vector<CommitMark> marks;      // one for each part; `settle` fills in entry and sequence
     Counted counted;
     uint64_t name = 0;
+    std::function<Status()> admit;
     bool begins_batch = false;
     bool is_of_set = false;  // a fragment or an abort: without effect, whatever becomes of it
     uint64_t aborted_set = 0;
@@ -141,7 +148,8 @@ class Committer {
   Status propose_changes(const Handle& pending, uint64_t term, Deadline& deadline);
   static Status wait_for_bases(const std::vector<DatabaseCommit>& parts, Deadline deadline);
   Status propose_on_tips(const Handle& pending, ReplicatedProposal proposal);
-  void propose(const Handle& pending, ReplicatedProposal proposal);  // its id is set
+  // The id of `proposal` is set. Fails only if `admit` does.
+  Status propose(const Handle& pending, ReplicatedProposal proposal);
   static Status wait(Pending& pending, Deadline deadline);
   void drop_unsent(uint64_t id);
   void give_up(uint64_t set);

@@ -7,6 +7,7 @@
 #include "codec/base/clock.h"
 #include "codec/command.h"
 #include "vfs/commit/committer.h"
+#include "vfs/commit/outcomes.h"
 
 namespace dqlite::vfs {
 
@@ -42,8 +43,7 @@ class Committer::FragmentSender {
     auto pending = std::make_shared<Pending>();
     pending->is_of_set = true;
     in_flight_.push_back(pending);
-    committer_.propose(pending, std::move(proposal));
-    return Status::ok();
+    return committer_.propose(pending, std::move(proposal));
   }
 
   // Waits until all fragments are applied here: only then may the closing entry be proposed.
@@ -162,12 +162,24 @@ Status Committer::propose_on_tips(const Handle& pending, ReplicatedProposal prop
       withdraw(*pending, id);
       return base_is_lost();
     }
-    propose(pending, std::move(proposal));
+    Status proposed = propose(pending, std::move(proposal));
+    if (!proposed) withdraw(*pending, id);
+    return proposed;
   } catch (...) {
     withdraw(*pending, id);
     throw;
   }
-  return Status::ok();
+}
+
+void Committer::close_name(uint64_t name) {
+  if (write_term_.load() == 0) return;
+  const auto is_it = [name](const auto& each) { return each.second->name == name; };
+  if (std::lock_guard lock(mutex_); std::any_of(pending_.begin(), pending_.end(), is_it)) return;
+  try {
+    propose_abort(Outcomes::closing_of(name));
+  } catch (const std::bad_alloc&) {
+    // The next bar causes another attempt.
+  }
 }
 
 // --- sets that are given up ---
@@ -223,7 +235,7 @@ void Committer::propose_abort(uint64_t set) {
   auto pending = std::make_shared<Pending>();
   pending->is_of_set = true;
   pending->aborted_set = set;
-  propose(pending, std::move(proposal));
+  (void)propose(pending, std::move(proposal));
 }
 
 }  // namespace dqlite::vfs

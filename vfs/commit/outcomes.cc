@@ -4,14 +4,26 @@
 
 namespace dqlite::vfs {
 
+void Outcomes::announced(uint64_t set, uint64_t index, uint64_t term) {
+  if ((set & kNameBit) != 0) {
+    announced_ = {set, index + 1};
+    announced_term_ = term;
+  } else if (set >= kClosingBit) {
+    remember({name_of(set), index, is_bar(set) ? Fate::kBarred : Fate::kClosed});
+  }
+}
+
 void Outcomes::applying(uint64_t index, uint64_t term) {
   applied(index);
-  if (announced_.index != index || announced_.term != term) return;
+  if (announced_.index == index && announced_term_ == term) remember(announced_);
+}
+
+void Outcomes::remember(const Named& named) {
   std::lock_guard lock(mutex_);
-  committed_.push_back(announced_);
-  if (committed_.size() <= kRemembered) return;
-  horizon_ = std::max(horizon_, committed_.front().index);
-  committed_.pop_front();
+  remembered_.push_back(named);
+  if (remembered_.size() <= kRemembered) return;
+  horizon_ = std::max(horizon_, remembered_.front().index);
+  remembered_.pop_front();
 }
 
 void Outcomes::skipped_to(uint64_t index) {
@@ -20,15 +32,33 @@ void Outcomes::skipped_to(uint64_t index) {
   horizon_ = index;
 }
 
-Result<uint64_t> Outcomes::find(uint64_t name, uint64_t after) {
+Outcomes::Finding Outcomes::look_up(uint64_t name, uint64_t after) {
   std::lock_guard lock(mutex_);
-  for (auto named = committed_.rbegin(); named != committed_.rend() && named->index > after; ++named) {
-    if (named->name == name) return named->index;
+  Finding found{.is_complete = after >= horizon_};
+  for (auto named = remembered_.rbegin(); named != remembered_.rend() && named->index > after; ++named) {
+    if (named->name == name && named->fate > found.fate)
+      found = {named->fate, named->index, found.is_complete};
   }
-  if (after >= horizon_) return Status(Code::kNotFound, "");
+  return found;
+}
+
+Result<uint64_t> Outcomes::find(uint64_t name, uint64_t after) {
+  const Finding found = look_up(name, after);
+  if (found.fate == Fate::kCommitted) return found.index;
+  if (found.is_complete) return Status(Code::kNotFound, "");
   return Status(Code::kUnknown,
                 "the transaction was sent, and the leader's memory does not reach back to its outcome. Look "
                 "within BEGIN IMMEDIATE before you repeat it");
+}
+
+Status Outcomes::admit(const TransactionName& named) {
+  const Finding found = look_up(named.name, named.after);
+  if (found.fate == Fate::kOpen && found.is_complete) return Status::ok();
+  return {Code::kNotCommitted, std::string("the transaction was not committed: ") +
+                                   (found.fate != Fate::kOpen
+                                        ? "dqlite_outcome() was asked about it before its COMMIT had arrived"
+                                        : "the leader's memory does not reach back to dqlite_transaction()") +
+                                   "; do it again"};
 }
 
 }  // namespace dqlite::vfs

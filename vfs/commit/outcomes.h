@@ -1,8 +1,15 @@
-// Remembers which named transactions were committed, for a borrower that got no answer to its COMMIT.
+// Remembers what became of named transactions: for a borrower that got no answer to its COMMIT, and for
+// dqlite_outcome().
 //
-// A name stands in the log right before its transaction, as the preface of the proposal: a TransactionAbort
-// whose set has `kNameBit`. No real set has that, so versions that know no names pass over it, and the log
-// keeps its format. The next entry is the transaction if it has the same term.
+// Names stand in the log as TransactionAborts whose set has one of the three highest bits. No real set has
+// them, so versions that know no names pass over these entries, and the log keeps its format.
+//
+//   preface   The next entry is the transaction of this name, if it has the same term.
+//   bar       Somebody has asked about the name. A leader that has applied this proposes no such transaction
+//             (`admit`), and every later leader applies it before it writes.
+//   closing   The leader had applied a bar, and had no such transaction under way. None comes later.
+//
+// A transaction is certainly not committed if the log has its closing, and no preface that counts before it.
 //
 // The applier thread tells what it applies; any thread asks.
 #pragma once
@@ -15,13 +22,36 @@
 
 namespace dqlite::vfs {
 
+// The name that an application has asked for (dqlite_transaction()). Only such a name can be barred.
+struct TransactionName {
+  uint64_t name = 0;   // Outcomes::name_of; 0: there is none
+  uint64_t after = 0;  // all entries with the name have a higher log index; not 0
+  bool operator==(const TransactionName&) const = default;
+};
+
 class Outcomes {
  public:
-  static constexpr uint64_t kNameBit = uint64_t{1} << 63;
+  static constexpr uint64_t kNameBit = uint64_t{1} << 63;  // which is the set of its preface
+  static constexpr uint64_t kBarBit = uint64_t{1} << 62;
+  static constexpr uint64_t kClosingBit = uint64_t{1} << 61;
   static constexpr size_t kRemembered = 1 << 16;
 
-  // Called for the preface at `index`.
-  void announced(uint64_t name, uint64_t index, uint64_t term) { announced_ = {name, index + 1, term}; }
+  // Returns the name that belongs to the set of a bar or a closing, or to a random number.
+  static uint64_t name_of(uint64_t bits) { return kNameBit | (bits & (kClosingBit - 1)); }
+  static uint64_t bar_of(uint64_t name) { return (name & ~kNameBit) | kBarBit; }
+  static uint64_t closing_of(uint64_t name) { return (name & ~kNameBit) | kClosingBit; }
+  static bool is_bar(uint64_t set) { return (set & (kNameBit | kBarBit)) == kBarBit; }
+
+  // Each one says more than those before it.
+  enum class Fate : uint8_t { kOpen, kBarred, kClosed, kCommitted };
+  struct Finding {
+    Fate fate = Fate::kOpen;
+    uint64_t index = 0;        // of the entry that says so
+    bool is_complete = false;  // false: entries that are not remembered may say more [G13]
+  };
+
+  // Called for the TransactionAbort at `index`, whatever its set.
+  void announced(uint64_t set, uint64_t index, uint64_t term);
   // Called for each command, before it takes effect.
   void applying(uint64_t index, uint64_t term);
   // Called for each entry, also for one without a command.
@@ -34,22 +64,29 @@ class Outcomes {
   // True if any transaction had a name. Applier thread.
   [[nodiscard]] bool has_seen_names() const { return announced_.name != 0; }
 
+  // Returns what the applied entries above `after` say of a name.
+  Finding look_up(uint64_t name, uint64_t after);
   // Returns the log index of the transaction, whose preface is above `after` if it has one. kNotFound: it is
   // not among the entries that were applied. kUnknown: not all of these are remembered [G13].
   Result<uint64_t> find(uint64_t name, uint64_t after);
+  // Returns kNotCommitted if the name is barred, or may be.
+  Status admit(const TransactionName& named);
 
  private:
   struct Named {
     uint64_t name = 0;
     uint64_t index = 0;
-    uint64_t term = 0;
+    Fate fate = Fate::kCommitted;
   };
 
-  Named announced_;  // these two belong to the applier thread
+  void remember(const Named& named);
+
+  Named announced_;  // these three belong to the applier thread
+  uint64_t announced_term_ = 0;
   bool has_begun_ = false;
   std::mutex mutex_;  // guards what follows
-  std::deque<Named> committed_;
-  uint64_t horizon_ = UINT64_MAX;  // all prefaces above this index are known
+  std::deque<Named> remembered_;
+  uint64_t horizon_ = UINT64_MAX;  // all names above this index are known
 };
 
 }  // namespace dqlite::vfs

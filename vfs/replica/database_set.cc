@@ -200,7 +200,8 @@ Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
   } else if (const auto* fragment = std::get_if<codec::TransactionFragment>(&*command)) {
     status = apply_fragment(index, term, *fragment, own_proposal.has_value());
   } else if (const auto* abort = std::get_if<codec::TransactionAbort>(&*command)) {
-    if ((abort->set & Outcomes::kNameBit) != 0) outcomes_.announced(abort->set, index, term);
+    outcomes_.announced(abort->set, index, term);
+    if (Outcomes::is_bar(abort->set)) committer_->close_name(Outcomes::name_of(abort->set));
     stage_.end(abort->set);
   }
   if (status && own_proposal) committer_->settled_elsewhere(*own_proposal);

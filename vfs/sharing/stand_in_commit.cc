@@ -71,8 +71,12 @@ Result<sharing::Outcome> StandIn::commit(const sharing::Commit& request, const T
     if (!change.frames.empty() && change.page_count == 0)
       return Status(Code::kInvalid, "a commit without a size");
   }
-  const CommitTerms terms{static_cast<int>(request.timeout_ms), request.name, request.sent_term,
-                          request.sent_after, [this] { return link_.wait_ended(Clock::now()); }};
+  const CommitTerms terms{static_cast<int>(request.timeout_ms),
+                          request.name,
+                          request.sent_term,
+                          request.sent_after,
+                          [this] { return link_.wait_ended(Clock::now()); },
+                          request.named_after};
   const Status status = borrowed != 0 ? lender_.node().commit(parts, terms) : commit_as_leader(parts, terms);
   if (!status) return status;
   sharing::Outcome outcome;

@@ -30,6 +30,7 @@
 
 #include "codec/base/clock.h"
 #include "vfs/access/node_access.h"
+#include "vfs/commit/outcomes.h"
 #include "vfs/database/read_first.h"
 #include "vfs/pages/frame_list.h"
 #include "vfs/pages/wal_index.h"
@@ -103,6 +104,15 @@ class Connection {
   void write_on_leader_only() { borrows_ = false; }
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
   [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
+
+  // --- for positions and outcomes (connection_commit.cc) ---
+  [[nodiscard]] bool has_snapshot() const { return read_held_; }
+  [[nodiscard]] bool is_writing() const { return write_.phase == WritePhase::kOpen; }
+  // Returns a committed log index at or above all that this connection has committed or read.
+  [[nodiscard]] uint64_t position();
+  // The name of the handle's write transaction on this node, if it has one. Naming it requires `is_writing`.
+  [[nodiscard]] TransactionName transaction_name();
+  void name_transaction(const TransactionName& named) { write_.named = named; }
 
   // --- in a forked child (connection_fork.cc) ---
   // Called by the child's fork handler. Until `reopen`, locks may be released and the connection closed, and
@@ -194,6 +204,7 @@ class Connection {
     FrameHeader open_header{};
     bool is_early = false;  // committed in phase one [V-A3]
     CommitMark early_mark{};
+    TransactionName named{};
   };
 
   // SQLite's CHECKPOINT lock, and the request for which SQLite took it.
@@ -333,6 +344,7 @@ class Connection {
   Status wait_for_what_was_read(const std::vector<Connection*>& group);
   Status propose_group(const std::vector<Connection*>& group, const std::vector<Connection*>& unchanged,
                        std::vector<CommitPart>& parts);
+  Status commit_parts(std::span<CommitPart> parts, const TransactionName& named);
   int commit_in_phase_one();
   int confirm_leadership();
   CommitPart commit_part(std::vector<PageImage> frames);
@@ -359,6 +371,7 @@ class Connection {
   WriteState write_;
   FrameList pending_;               // frames of the open write transaction
   uint32_t pending_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
+  uint64_t committed_index_ = 0;    // of the last COMMIT, which a follower may not have applied yet [G47]
   CheckpointState checkpoint_;
   const OpenRequest request_;  // with which a forked child opens the database again
 };

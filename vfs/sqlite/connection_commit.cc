@@ -48,6 +48,7 @@ CommitPart Connection::commit_part(std::vector<PageImage> frames) {
 void Connection::committed(const CommitMark& mark) {
   WalIndexHeader header = index_.header();
   uint64_t expected = shown_.view.mark.sequence + write_.proposed_frames + pending_.size();
+  committed_index_ = mark.index;
   pending_.clear();
   write_.proposed_frames = 0;
   shown_.change = std::max(shown_.change, header.change);
@@ -126,15 +127,40 @@ Status Connection::propose_group(const std::vector<Connection*>& group,
     return status;
   }
   parts.reserve(group.size() + unchanged.size());
+  // Any database may have the name. If this one is unchanged it is in neither list: it has released WRITE.
+  TransactionName named = write_.named;
   for (Connection* sibling : group) {
+    if (sibling->write_.named.name != 0) named = sibling->write_.named;
     sibling->write_.proposed_frames = sibling->pending_.size();
     parts.push_back(sibling->commit_part(sibling->pending_.take()));
   }
   // BEGIN IMMEDIATE takes WRITE on all attached databases. The next writer of an unchanged one need not wait
   // for this commit.
-  for (Connection* sibling : unchanged) parts.push_back(sibling->commit_part({}));
+  for (Connection* sibling : unchanged) {
+    if (sibling->write_.named.name != 0) named = sibling->write_.named;
+    parts.push_back(sibling->commit_part({}));
+  }
   const HostThreads::Waiting waiting(node_->host_threads());
-  return node_->commit(parts, {options_.timeout_ms});
+  return commit_parts(parts, named);
+}
+
+Status Connection::commit_parts(std::span<CommitPart> parts, const TransactionName& named) {
+  Status status = node_->commit(
+      parts, {.timeout_ms = options_.timeout_ms, .name = named.name, .named_after = named.after});
+  // A named transaction gets kBusy while leadership is handed over, and only a borrower repeats it.
+  if (named.name != 0 && status.code() == Code::kBusy) return {Code::kNotCommitted, status.sentence()};
+  return status;
+}
+
+TransactionName Connection::transaction_name() {
+  for (const Connection* sibling : writing_connections()) {
+    if (sibling->write_.named.name != 0) return sibling->write_.named;
+  }
+  return {};
+}
+
+uint64_t Connection::position() {
+  return std::max(committed_index_, state_->committed().mark.index);
 }
 
 // Answers COMMIT_PHASETWO, which SQLite sends for one database after the other. The first call commits all of
@@ -330,7 +356,7 @@ Connection::PlainDatabases Connection::plain_databases_written() const {
 int Connection::commit_in_phase_one() {
   // `pending_` keeps the frames, since SQLite may read some of them again (walRewriteChecksums).
   CommitPart part = commit_part(pending_.frames());
-  const Status status = node_->commit({&part, 1}, {options_.timeout_ms});
+  const Status status = commit_parts({&part, 1}, write_.named);
   write_.early_mark = part.after;
   write_.is_early = true;
   if (status) return SQLITE_OK;

@@ -8,6 +8,7 @@
 #include "codec/base/clock.h"
 #include "codec/command.h"
 #include "tests/vfs/fixture.h"
+#include "vfs/commit/outcomes.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -341,4 +342,30 @@ TEST(Committer, A3_a_set_of_an_older_term_that_is_given_up_late_takes_no_newer_o
   committer->retry_aborts(7);
   CHECK_EQUAL(before + 1, handler.count());
   CHECK_EQUAL(set_of(newer_part), set_of(handler.wait_for(before)));
+}
+
+TEST(Committer, a_name_is_closed_only_when_its_transaction_is_not_under_way) {
+  const uint64_t name = Outcomes::name_of(5);
+  std::vector<DatabaseCommit> parts;
+  parts.push_back(part(5));
+  CHECK_TRUE(committer->commit(std::move(parts), 7, Clock::now(), {}, name).status().code() ==
+             Code::kUnknown);
+  committer->close_name(name);
+  CHECK_EQUAL(1U, handler.count());
+  committer->drop(handler.wait_for(0).id, {Code::kNotLeader, "replaced"});
+  committer->close_name(name);
+  CHECK_EQUAL(Outcomes::closing_of(name), set_of(handler.wait_for(1)));
+}
+
+TEST(Committer, a_transaction_that_is_not_admitted_leaves_the_tip_as_it_was) {
+  const uint8_t before = on_tip();
+  std::vector<DatabaseCommit> parts;
+  parts.push_back(part(5));
+  const auto refuse = [] { return Status(Code::kNotCommitted, "barred"); };
+  const Status status =
+      committer->commit(std::move(parts), 7, in(std::chrono::seconds(60)), {}, Outcomes::name_of(5), refuse)
+          .status();
+  CHECK_TRUE(status.code() == Code::kNotCommitted);
+  CHECK_EQUAL(0U, handler.count());
+  CHECK_EQUAL(before, on_tip());
 }

@@ -1,0 +1,54 @@
+// Finds out whether a named transaction is committed, and sees to it that the answer stays true.
+//
+// What the node does not remember (vfs/commit/outcomes.h) is read from its log. If neither has the transaction
+// or its closing, the name is barred, and the leader's next entries decide. Runs on the thread of a routine.
+#pragma once
+
+#include <functional>
+#include <utility>
+
+#include "codec/base/clock.h"
+#include "vfs/commit/outcomes.h"
+
+namespace dqlite::extension {
+
+class RunningNode;
+
+class OutcomeSearch {
+ public:
+  // The node has applied the entry `named.after`.
+  OutcomeSearch(RunningNode& node, const vfs::TransactionName& named, std::function<bool()> is_given_up,
+                Deadline deadline)
+      : node_(node),
+        name_(named.name),
+        after_(named.after),
+        is_given_up_(std::move(is_given_up)),
+        deadline_(deadline) {}
+
+  // True: it is committed, and applied here. False: it never will be. A failure says why nobody knows.
+  Result<bool> decide();
+
+ private:
+  using Fate = vfs::Outcomes::Fate;
+
+  Status look();
+  Status read_log();
+  Status ask_cluster();
+  void take(const vfs::Outcomes::Finding& found);
+  [[nodiscard]] bool is_decided() const {
+    return fate_ == Fate::kCommitted || (fate_ == Fate::kClosed && !has_gap_);
+  }
+  [[nodiscard]] bool is_over() const { return Clock::now() >= deadline_ || is_given_up_(); }
+
+  RunningNode& node_;
+  const uint64_t name_;
+  uint64_t after_;  // what the entries up to here say is in `fate_`
+  const std::function<bool()> is_given_up_;
+  const Deadline deadline_;
+  Fate fate_ = Fate::kOpen;
+  uint64_t index_ = 0;         // of the entry that says so
+  bool has_gap_ = false;       // the log has dropped entries that may have been the transaction
+  bool is_caught_up_ = false;  // with what was committed when the search began
+};
+
+}  // namespace dqlite::extension
