@@ -10,7 +10,6 @@ from protocol_client import Client
 from sharing import NOT_COMMITTED
 
 
-
 class ChangeTest(EncryptedTest):
     LONGEST_S = 900
 
