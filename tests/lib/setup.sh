@@ -61,6 +61,19 @@ install_missing() {
   rm -f "$log"
 }
 
+# unpack DIRECTORY PACKAGE...: extracts packages below $ROOT. It is for those whose installation would start system services.
+unpack() (
+  local directory=$ROOT/$1 archive output
+  shift
+  [ "$(cat "$directory/complete" 2>/dev/null)" != "$*" ] || return 0
+  rm -rf "$directory"
+  mkdir -p "$directory"
+  cd "$directory" || exit
+  output=$({ apt-get download "$@" || { as_root apt-get update -q && apt-get download "$@"; }; } 2>&1 </dev/null) || fail "$output"
+  for archive in ./*.deb; do dpkg-deb --extract "$archive" . || exit; done
+  echo "$*" >complete
+)
+
 # configure DIRECTORY [cmake argument...]: configures a build below $ROOT; quiet unless it fails. Eight files are
 # compiled as one, which takes a third of the time. Another step of run.sh compiles each file by itself.
 configure() {
