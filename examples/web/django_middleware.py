@@ -1,14 +1,11 @@
-"""What haproxy.cfg asks of a Django application: put `django_middleware.Balanced` first in MIDDLEWARE."""
+"""Answers 503 where a balancer may repeat the request: put `django_middleware.Balanced` first in MIDDLEWARE."""
 
 from collections.abc import Callable
 
-from django.db import connection
 from django.http import HttpRequest, HttpResponse
 
 # With these codes nothing was written, so another node may be asked: NOT_LEADER, NO_QUORUM, NOT_COMMITTED, SQLITE_BUSY.
 WITHOUT_EFFECT = (10248, 10245, 10762, 5)
-# What the balancer asks. A node that is new takes writes, too, and leads from the first one on.
-GOOD_STATES = {"/leader": ("leader", "new"), "/up": ("leader", "follower", "new")}
 
 
 class Balanced:
@@ -16,12 +13,7 @@ class Balanced:
         self.get_response = get_response
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
-        if request.path not in GOOD_STATES:
-            return self.get_response(request)
-        with connection.cursor() as cursor:
-            cursor.execute("SELECT value FROM dqlite_status WHERE name = 'state'")
-            state = cursor.fetchone()[0]
-        return HttpResponse(state, status=200 if state in GOOD_STATES[request.path] else 503)
+        return self.get_response(request)
 
     def process_exception(self, _: HttpRequest, error: Exception) -> HttpResponse | None:
         has_no_effect = getattr(error.__cause__, "sqlite_errorcode", None) in WITHOUT_EFFECT

@@ -59,14 +59,14 @@ class LanguagesTest(LaunchingTest):
         self.checkpoint("n2/app.db")
         self.assertEqual(["ada", "ok"], self.stock("n2/app.db", "SELECT username FROM auth_user; PRAGMA integrity_check"))
 
-    def test_django_answers_a_balancer(self):
-        """A follower is up, does not lead, and takes a write."""
+    def test_django_answers_503_to_a_write_without_effect(self):
+        """A follower takes a write, and refuses one while another connection has the write turn."""
         (self.directory / "n2").mkdir()
         environment = dict(os.environ, PYTHONPATH=f"{PROGRAMS}:{REPOSITORY / 'examples' / 'web'}", DJANGO_SETTINGS_MODULE="django_settings",
                            DQLITE_URI=f"file:{self.directory}/n2/app.db?vfs=dqlite&timeout=60s&listen={self.cluster.address('n2')}"
                                       f"&join={self.cluster.address('n1')}")
         said = subprocess.run(["/usr/bin/python3", "-c", """
-import django, django_settings, time
+import django, django_settings, os, sqlite3
 django_settings.MIDDLEWARE, django_settings.ROOT_URLCONF = ["django_middleware.Balanced"], "__main__"
 django_settings.ALLOWED_HOSTS = ["testserver"]
 django.setup()
@@ -78,8 +78,12 @@ def write(request):
     with connection.cursor() as cursor: cursor.execute("INSERT INTO note(text) VALUES('from Django')")
     return HttpResponse()
 urlpatterns = [path("", write)]
-while Client().get("/up").status_code != 200: time.sleep(0.05)  # it is not up while its leader is silent
-print(*(Client().get(page).status_code for page in ("/leader", "/")))
+while (status := Client().get("/").status_code) == 503: pass  # as a balancer does, while the node catches up
+print(status)
+other = sqlite3.connect(os.environ["DQLITE_URI"], uri=True, timeout=60)
+other.execute("BEGIN IMMEDIATE")
+connection.cursor().execute("PRAGMA busy_timeout = 1")
+print(Client().get("/").status_code)
 """], env=environment, capture_output=True, text=True, timeout=120)
-        self.assertEqual("503 200\n", said.stdout, said.stderr)
+        self.assertEqual("200\n503\n", said.stdout, said.stderr)
         self.cluster.wait_answer("n1", "SELECT count(*) FROM note WHERE text = 'from Django';", ["1"])

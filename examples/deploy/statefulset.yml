@@ -1,0 +1,90 @@
+# examples/web in three pods, behind the service "notes". Change the image, which examples/web/Dockerfile makes, the names
+# and the size of the volumes. Then:
+#
+#   openssl genpkey -algorithm ed25519 -out cluster.key
+#   kubectl create secret generic notes-key --from-file=cluster.key
+#   kubectl apply -f statefulset.yml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: notes}
+spec:
+  replicas: 3
+  serviceName: nodes
+  podManagementPolicy: Parallel  # no pod is ready before it has found the others
+  selector:
+    matchLabels: {app: notes}
+  template:
+    metadata:
+      labels: {app: notes}
+    spec:
+      securityContext: {runAsUser: 33, runAsGroup: 33, fsGroup: 33}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: notes}
+      containers:
+        - name: notes
+          image: registry.example/notes
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: DQLITE_URI
+              value: "file:/var/lib/app/app.db?vfs=dqlite&listen=:9001&advertise=$(POD_NAME).nodes:9001\
+                &join=notes-0.nodes:9001,notes-1.nodes:9001,notes-2.nodes:9001&tls=/etc/app/cluster.key&http=:8008"
+            - {name: DQLITE_LOG, value: stderr}
+          ports:
+            - {name: web, containerPort: 8000}
+            - {name: node, containerPort: 9001}
+            - {name: status, containerPort: 8008}
+          startupProbe:
+            httpGet: {path: /health, port: status}
+            periodSeconds: 2
+            failureThreshold: 150
+          livenessProbe:
+            httpGet: {path: /health, port: status}
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: {path: /ready, port: status}
+            periodSeconds: 2
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/app}
+            - {name: key, mountPath: /etc/app, readOnly: true}
+      volumes:
+        - name: key
+          secret: {secretName: notes-key, defaultMode: 0440}  # with fsGroup: for the application, and no other user
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 10Gi}
+---
+# Gives each pod its name, such as notes-0.nodes.
+apiVersion: v1
+kind: Service
+metadata: {name: nodes}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true  # the pods need each other to become ready
+  selector: {app: notes}
+  ports:
+    - {name: node, port: 9001}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: notes}
+spec:
+  selector: {app: notes}
+  ports:
+    - {name: web, port: 80, targetPort: web}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: notes}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: notes}
