@@ -272,6 +272,7 @@ step languages full "nodes in PHP, Go, Ruby, Perl, Node.js and Bun"            t
 step packages full "the wheel, the npm package and the .deb, installed"        tests/packages/run
 step thread  full  "vfs and raft under the thread sanitizer"                   finish thread-beside
 step servers full  "gunicorn, PHP-FPM, Puma and Node.js under load and faults" tests/servers/run
+step deploy  full  "HAProxy, nginx and Prometheus while the leader is killed"  tests/deploy/run
 step address full  "build with clang; unit tests, address and undefined sanitizers" address_tests
 step sim     full  "whole nodes in virtual time, $sim_seeds seeds"              tests/sim/run --seeds $sim_seeds
 step tidy    full  "clang-tidy"                                                finish tidy-ahead

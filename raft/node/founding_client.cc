@@ -19,7 +19,8 @@ constexpr unsigned kSoonRounds = 50;
 // Removes the address from a failure's sentence, since the text in front of it names the address already.
 std::string without_address(const std::string& sentence, const std::string& address) {
   const size_t at = sentence.find(address);
-  if (at == std::string::npos) return sentence;
+  // In quotes it is a part of the sentence.
+  if (at == std::string::npos || (at > 0 && sentence[at - 1] == '\'')) return sentence;
   const size_t rest = sentence.find_first_not_of(": ", at + address.size());
   return rest == std::string::npos ? sentence : sentence.substr(rest);
 }

@@ -49,6 +49,15 @@ class AdvertiseTest(WebTest):
                                   ("listen=:9001&advertise=a:b", "advertise= in the URI")):
             self.assertIn(words, self.refusal(f"file:n1/app.db?vfs=dqlite&{parameters}"))
 
+    def test_a_name_that_is_not_known_yet_is_waited_for(self):
+        said = self.in_own_network("""
+node = connect("file:n1/app.db?vfs=dqlite&timeout=100ms&listen=127.0.0.1&join=127.0.0.1,db2.invalid")
+while "resolved" not in (warning := node.execute("SELECT coalesce(value, '') FROM dqlite_status WHERE name = 'warning'").fetchone()[0]):
+    time.sleep(0.05)
+print(warning)
+""")
+        self.assertIn("waiting for db2.invalid:9001 (the host name in 'db2.invalid:9001' cannot be resolved", said)
+
     def test_a_node_on_all_addresses_guesses_its_own_or_asks(self):
         said = self.in_own_network(
             ADDRESSES, "listen=:9001", "listen=0.0.0.0:9002&advertise=192.0.2.1", "listen=:9003&join=192.0.2.1:9002",
