@@ -44,7 +44,7 @@ class NodeMonitor {
 
   std::optional<Counters> counters_;  // at the last sample
   std::set<std::string> troubles_;    // those of the last look, without their numbers
-  std::mutex mutex_;  // guards history_
+  std::mutex mutex_;                  // guards history_
   std::deque<Sample> history_;
 };
 
