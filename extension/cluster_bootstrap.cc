@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/clock.h"
+#include "extension/node_condition.h"
 #include "raft/net/address_list.h"
 #include "raft/net/route.h"
 
@@ -89,10 +90,7 @@ Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
 // Waits until a new member knows the leader. A spare is never told of one, so it does not wait.
 Status ClusterBootstrap::await_leader(Deadline deadline) {
   const raft::NodeStatus status = node_.status();
-  const auto self = std::find_if(status.members.begin(), status.members.end(),
-                                 [](const raft::MemberStatus& member) { return member.is_self; });
-  const bool is_spare = self != status.members.end() && self->member.role == raft::MemberRole::kSpare;
-  if (status.leader != 0 || is_spare) return Status::ok();
+  if (status.leader != 0 || is_spare(status)) return Status::ok();
   Status led = node_.wait_leader(deadline);
   if (led || led.code() != Code::kNoQuorum) return led;
   const std::string& warning = node_.status().warning;

@@ -76,7 +76,7 @@ Result<NodeAddresses> settle_addresses(const vfs::OpenParameters& parameters, co
   if (parameters.http)
     remembered.set("http", *parameters.http == "on" ? "" : *complete_http(*parameters.http));
 
-  const std::string http = remembered.value("http");
+  const std::string http = remembered.value("http") == listen ? "" : remembered.value("http");
   NodeAddresses addresses{.advertise = remembered.value("advertise"),
                           .url = remembered.value("url"),
                           .http_port = http == "off" ? "" : http,

@@ -1,5 +1,7 @@
 #include "extension/node_condition.h"
 
+#include <algorithm>
+
 #include "codec/base/event_log.h"
 #include "extension/running_node.h"
 
@@ -25,6 +27,43 @@ const char* standing_name(raft::Standing standing) {
       break;
   }
   return "stopped";
+}
+
+const raft::MemberStatus* own_member(const raft::NodeStatus& status) {
+  const auto self = std::find_if(status.members.begin(), status.members.end(),
+                                 [](const raft::MemberStatus& member) { return member.is_self; });
+  return self == status.members.end() ? nullptr : &*self;
+}
+
+bool is_spare(const raft::NodeStatus& status) {
+  const raft::MemberStatus* self = own_member(status);
+  return self != nullptr && !self->is_removed && self->member.role == raft::MemberRole::kSpare;
+}
+
+std::string condition_of(const raft::NodeStatus& status) {
+  using raft::Standing;
+  const std::string why = status.warning.empty() ? "" : ": " + status.warning;
+  if (is_spare(status) && status.standing != Standing::kPoisoned)
+    return "this node is a spare, and gets no data";
+  switch (status.standing) {
+    case Standing::kNew:
+      return "this node belongs to no cluster yet: its first write founds one";
+    case Standing::kJoining:
+      return "this node is joining a cluster" + why;
+    case Standing::kLeader:
+      return "this node leads";
+    case Standing::kFollower:
+      return "this node follows " + status.leader_address;
+    case Standing::kLeaderless:
+      return "no leader is known" + why;
+    case Standing::kRemoved:
+      return "this node was removed from its cluster";
+    case Standing::kPoisoned:
+      return "this node has failed: " + status.fault;
+    case Standing::kStopped:
+      break;
+  }
+  return "this node has stopped";
 }
 
 std::vector<std::string> warnings_of(RunningNode& node, const raft::NodeStatus& status) {

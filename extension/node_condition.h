@@ -12,6 +12,11 @@ class RunningNode;
 
 // Returns the value of `state` in dqlite_status.
 const char* standing_name(raft::Standing standing);
+// Returns null on a node that is no member.
+const raft::MemberStatus* own_member(const raft::NodeStatus& status);
+bool is_spare(const raft::NodeStatus& status);
+// Says in a sentence what the node is to its cluster.
+std::string condition_of(const raft::NodeStatus& status);
 // Returns everything that needs attention at present.
 std::vector<std::string> warnings_of(RunningNode& node, const raft::NodeStatus& status);
 // Says who has had a write turn for more than a second; else empty.

@@ -1,7 +1,7 @@
 #include "extension/node_monitor.h"
 
 #include <algorithm>
-#include <new>
+#include <exception>
 #include <numeric>
 #include <utility>
 
@@ -12,10 +12,18 @@
 namespace dqlite::extension {
 namespace {
 
-// A trouble that goes on stays the same, although its sentence counts seconds or bytes.
-std::string without_numbers(std::string sentence) {
-  std::erase_if(sentence, [](char c) { return c >= '0' && c <= '9'; });
-  return sentence;
+// A trouble that goes on stays the same, although its sentence counts seconds or megabytes.
+std::string without_amounts(const std::string& sentence) {
+  std::string kept;
+  for (size_t at = 0; at < sentence.size();) {
+    const size_t end = std::min(sentence.find_first_not_of("0123456789", at), sentence.size());
+    const std::string_view rest = std::string_view(sentence).substr(end);
+    const bool is_amount = rest.starts_with(" s") || rest.starts_with(" ms") || rest.starts_with(" MB");
+    const size_t from = is_amount ? end : at;
+    kept += sentence.substr(from, end + 1 - from);
+    at = end + 1;
+  }
+  return kept;
 }
 
 }  // namespace
@@ -24,7 +32,7 @@ void NodeMonitor::look(RunningNode& node) {
   try {
     take_sample(node);
     if (base::is_logging()) report_troubles(node);
-  } catch (const std::bad_alloc&) {
+  } catch (const std::exception&) {
     // The next look makes up for it.
   }
 }
@@ -38,14 +46,14 @@ void NodeMonitor::take_sample(RunningNode& node) {
   if (counters_ && Clock::now() < counters_->at + kInterval) return;
   const vfs::CommitStatistics& statistics = node.access().statistics();
   const vfs::CommitStatistics::Buckets buckets = statistics.buckets();
-  const Counters now{Clock::now(), node.node().durable_index(),
+  const Counters now{Clock::now(), node.node().is_caught_up(), node.databases().applied_transactions(),
                      std::accumulate(buckets.begin(), buckets.end(), uint64_t{0}), statistics.total_us()};
   const std::optional<Counters> before = std::exchange(counters_, now);
   if (!before) return;
-  // What a node replays or is sent at its start was committed earlier.
-  const uint64_t entries =
-      before->index == 0 || !node.node().is_caught_up() ? 0 : now.index - std::min(before->index, now.index);
-  Sample sample{static_cast<double>(entries) / std::chrono::duration<double>(now.at - before->at).count()};
+  // What a node replays after its start was committed earlier.
+  const uint64_t transactions = before->is_caught_up ? now.transactions - before->transactions : 0;
+  Sample sample{static_cast<double>(transactions) /
+                std::chrono::duration<double>(now.at - before->at).count()};
   if (now.commits > before->commits) {
     sample.commit_ms = static_cast<double>(now.commit_us - before->commit_us) / 1000 /
                        static_cast<double>(now.commits - before->commits);
@@ -59,7 +67,7 @@ void NodeMonitor::report_troubles(RunningNode& node) {
   std::set<std::string> troubles;
   const auto report = [&](const char* words, const char* key, const std::string& sentence) {
     if (sentence.empty()) return;
-    const std::string kind = words + without_numbers(sentence);
+    const std::string kind = words + without_amounts(sentence);
     troubles.insert(kind);
     if (!troubles_.contains(kind))
       base::log_event(base::Level::kWarning, words, {{key, sentence}, {"node", node.directory()}});

@@ -23,7 +23,7 @@ class NodeMonitor {
   static constexpr size_t kSamples = 60;
 
   struct Sample {
-    double commits_per_second = 0;      // entries that the cluster has committed, as this node has seen them
+    double commits_per_second = 0;      // of the whole cluster, as this node has applied them
     std::optional<double> commit_ms{};  // the mean of the COMMITs through this node, if there were any
   };
 
@@ -34,7 +34,8 @@ class NodeMonitor {
  private:
   struct Counters {
     Deadline at;
-    uint64_t index = 0;
+    bool is_caught_up = false;
+    uint64_t transactions = 0;
     uint64_t commits = 0;
     uint64_t commit_us = 0;
   };
@@ -43,7 +44,7 @@ class NodeMonitor {
   void report_troubles(RunningNode& node);
 
   std::optional<Counters> counters_;  // at the last sample
-  std::set<std::string> troubles_;    // those of the last look, without their numbers
+  std::set<std::string> troubles_;    // those of the last look, without their amounts
   std::mutex mutex_;                  // guards history_
   std::deque<Sample> history_;
 };

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "codec/base/random.h"
+#include "extension/gateway/leader_routines.h"
 #include "extension/position_routines.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
@@ -45,6 +46,11 @@ Result<SqlRows> position_of_connection(const ConnectionNode& node, const Routine
     return Status(
         Code::kRefused,
         "a write transaction has no position while it is open: call dqlite_position() after COMMIT");
+  }
+  if (node.connection->lacks_own_write()) {
+    const Result<SqlRows> seen = node.run(kCatchUpRoutine, call);
+    if (!seen) return seen.status().in("this node lacks what the connection has written on the leader");
+    node.connection->set_lacks_own_write(false);
   }
   Result<LogPlace> place = place_of_node(node, call);
   if (place.status().code() == Code::kNotFound) return SqlRows{};

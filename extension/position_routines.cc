@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "extension/node_condition.h"
 #include "extension/outcome_search.h"
 #include "extension/running_node.h"
 
@@ -48,6 +49,11 @@ Status reach(RunningNode& node, const LogPlace& place, const RoutineCall& call, 
 
 Result<SqlRows> applied_place(RunningNode& node, const RoutineCall&) {
   const raft::NodeStatus status = node.node().status();
+  if (is_spare(status)) {
+    return Status(
+        Code::kRefused,
+        "a spare gets no data, and so has no position: ask the leader, with dqlite_query(NULL, 'SELECT dqlite_position()')");
+  }
   const std::optional<uint32_t> cluster = cluster_of(status);
   return cluster ? one_value(LogPlace{*cluster, status.applied_index}.text()) : SqlRows{};
 }

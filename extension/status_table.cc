@@ -86,13 +86,12 @@ class Rows {
 
 void add_identity(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
   const raft::Identity& identity = status.identity;
-  auto self = std::find_if(status.members.begin(), status.members.end(),
-                           [](const raft::MemberStatus& member) { return member.is_self; });
+  const raft::MemberStatus* self = own_member(status);
   rows.text("directory", node.directory());
   rows.number("node_id", identity.node_id);
   rows.text("cluster_id", identity.cluster_id.is_set() ? identity.cluster_id.text() : "");
   rows.text("state", standing_name(status.standing));
-  rows.text("role", self == status.members.end() ? "" : role_of(*self));
+  rows.text("role", self == nullptr ? "" : role_of(*self));
   rows.number("term", status.term);
   rows.number_or_null("leader", status.leader);
   rows.text("leader_address", status.leader_address);

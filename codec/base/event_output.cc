@@ -86,11 +86,31 @@ void maybe_rotate(int descriptor, const std::string& path) {
   ::flock(descriptor, LOCK_UN);  // a forked child may have the descriptor, too
 }
 
+// A program may have closed its standard error, and the number may be that of a socket by now. Only an inherited
+// descriptor stays open in exec().
+int write_to_standard_error(std::span<const EventLine> lines) {
+  return ::fcntl(STDERR_FILENO, F_GETFD) == 0 ? write_lines(STDERR_FILENO, lines) : EBADF;
+}
+
+bool is_data(const std::string& path) {
+  constexpr std::string_view kHeader = "SQLite format 3";
+  if (path.find("/dqlite-node/") != std::string::npos) return true;
+  struct stat found {};
+  if (::lstat(path.c_str(), &found) != 0 || !S_ISREG(found.st_mode)) return false;
+  const int descriptor = open_file(path, O_RDONLY);
+  if (descriptor < 0) return false;
+  std::array<char, kHeader.size()> begin{};
+  (void)!::read(descriptor, begin.data(), begin.size());
+  close_file(descriptor);
+  return std::string_view(begin.data(), begin.size()) == kHeader;
+}
+
 int append_to_file(const std::string& path, std::span<const EventLine> lines) {
-  constexpr int kFlags = O_WRONLY | O_APPEND | O_NOCTTY;
+  constexpr int kFlags = O_WRONLY | O_APPEND | O_NOCTTY | O_NONBLOCK;  // a pipe without a reader fails
   int descriptor = create_file(path, kFlags, S_IRUSR | S_IWUSR | S_IRGRP);
   if (descriptor < 0 && errno == EEXIST) descriptor = open_file(path, kFlags);
   if (descriptor < 0) return errno;
+  ::fcntl(descriptor, F_SETFL, O_APPEND);
   const int error = close_unless_owned(descriptor, [&] {
     const int written = write_lines(descriptor, lines);
     maybe_rotate(descriptor, path);
@@ -104,8 +124,11 @@ int append_to_file(const std::string& path, std::span<const EventLine> lines) {
 
 Status write_events(const std::string& destination, std::span<const EventLine> lines) {
   const bool is_syslog = destination == "syslog";
+  if (destination.starts_with('/') && is_data(destination))
+    return {Code::kRefused,
+            "the log is not written to " + destination + ", which holds data: give log= a file of its own"};
   const int error = is_syslog                 ? send_to_syslog(lines)
-                    : destination == "stderr" ? write_lines(STDERR_FILENO, lines)
+                    : destination == "stderr" ? write_to_standard_error(lines)
                                               : append_to_file(destination, lines);
   if (error == 0) return Status::ok();
   return {Code::kIo, "the log cannot be written to " + (is_syslog ? kSyslogSocket : destination) + ": " +

@@ -37,13 +37,13 @@ struct KeptDirectories {
 KeptDirectories& kept_directories = *new KeptDirectories;
 
 int open_retrying(int directory, const char* path, int flags, mode_t mode) {
-  return open_with_reserve([&] {
+  return above_standard_streams(open_with_reserve([&] {
     int descriptor = -1;
     do {
       descriptor = ::openat(directory, path, flags | O_CLOEXEC, mode);
     } while (descriptor < 0 && errno == EINTR);
     return descriptor;
-  });
+  }));
 }
 
 std::string parent_of(const std::string& path, std::string& name) {

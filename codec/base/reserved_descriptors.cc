@@ -44,6 +44,14 @@ bool give_from_reserve() {
   return false;
 }
 
+int above_standard_streams(int descriptor) {
+  if (descriptor < 0 || descriptor > STDERR_FILENO) return descriptor;
+  const int high = open_with_reserve([&] { return ::fcntl(descriptor, F_DUPFD_CLOEXEC, STDERR_FILENO + 1); });
+  if (high < 0) return descriptor;
+  ::close(descriptor);
+  return high;
+}
+
 void close_into_reserve(int descriptor) {
   const int null = places[0].load() - 1;
   for (int i = 1; i <= kReserve && null >= 0; i++) {

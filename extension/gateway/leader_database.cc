@@ -228,6 +228,7 @@ void LeaderDatabase::wait_until_seen() {
   if (!own_ || !may_write_ || is_here_) return;
   const Status seen = run_on_node(kCatchUpRoutine, {target_.address.empty() ? "" : node_->name()}).status();
   if (seen) return;
+  own_->connection->set_lacks_own_write(true);
   vfs::report_error(
       handle_, SQLITE_WARNING,
       "the statement took effect, and must not be repeated, but a SELECT on this node may not show it yet: " +

@@ -3,17 +3,12 @@
 #include <algorithm>
 
 #include "extension/gateway/host_connector.h"
+#include "extension/node_condition.h"
 #include "extension/running_node.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {
 namespace {
-
-bool is_spare(const raft::NodeStatus& status) {
-  return std::any_of(status.members.begin(), status.members.end(), [](const raft::MemberStatus& member) {
-    return member.is_self && member.member.role == raft::MemberRole::kSpare;
-  });
-}
 
 SqlRow route_through_members(const raft::NodeStatus& status) {
   SqlRow route{kRouteMembers};

@@ -16,17 +16,6 @@ using raft::Standing;
 // An election is shorter, and a query waits for it. So a balancer keeps all servers meanwhile.
 constexpr uint64_t kLongestElectionMs = 2000;
 
-const raft::MemberStatus* own_member(const raft::NodeStatus& status) {
-  const auto self = std::find_if(status.members.begin(), status.members.end(),
-                                 [](const raft::MemberStatus& member) { return member.is_self; });
-  return self == status.members.end() ? nullptr : &*self;
-}
-
-bool is_spare(const raft::NodeStatus& status) {
-  const raft::MemberStatus* self = own_member(status);
-  return self != nullptr && !self->is_removed && self->member.role == raft::MemberRole::kSpare;
-}
-
 Response available(const raft::NodeStatus& status) {
   return {200, std::string(standing_name(status.standing)) + "\n"};
 }
@@ -49,43 +38,27 @@ Response unavailable(const std::string& reason) {
   return {503, base::printable_utf8(reason) + "\n"};
 }
 
-std::string condition_of(const raft::NodeStatus& status) {
-  const std::string why = status.warning.empty() ? "" : ": " + status.warning;
-  if (is_spare(status) && status.standing != Standing::kPoisoned)
-    return "this node is a spare, and gets no data";
-  switch (status.standing) {
-    case Standing::kNew:
-      return "this node belongs to no cluster yet: its first write founds one";
-    case Standing::kJoining:
-      return "this node is joining a cluster" + why;
-    case Standing::kLeader:
-      return "this node leads";
-    case Standing::kFollower:
-      return "this node follows " + status.leader_address;
-    case Standing::kLeaderless:
-      return "no leader is known" + why;
-    case Standing::kRemoved:
-      return "this node was removed from its cluster";
-    case Standing::kPoisoned:
-      return "this node has failed: " + status.fault;
-    case Standing::kStopped:
-      break;
-  }
-  return "this node has stopped";
-}
-
 Response check_health(const raft::NodeStatus& status) {
   const bool has_ended = status.standing == Standing::kPoisoned || status.standing == Standing::kStopped;
   return has_ended ? unavailable(condition_of(status)) : available(status);
 }
 
 Response check_readiness(const raft::NodeStatus& status, bool is_caught_up) {
-  if (status.standing == Standing::kNew) return available(status);
-  const bool elects = status.standing == Standing::kLeaderless && status.leaderless_ms < kLongestElectionMs;
-  const bool has_leader = status.standing == Standing::kLeader || status.standing == Standing::kFollower;
-  if (is_spare(status) || !(has_leader || (elects && is_caught_up))) return unavailable(condition_of(status));
-  if (!is_caught_up || status.snapshot_size != 0) return unavailable("this node is catching up");
-  return available(status);
+  switch (status.standing) {
+    case Standing::kNew:
+      return available(status);
+    case Standing::kLeader:
+    case Standing::kFollower:
+      if (is_spare(status)) break;
+      return is_caught_up && status.snapshot_size == 0 ? available(status)
+                                                       : unavailable("this node is catching up");
+    case Standing::kLeaderless:
+      if (is_spare(status) || !is_caught_up || status.leaderless_ms >= kLongestElectionMs) break;
+      return available(status);
+    default:
+      break;
+  }
+  return unavailable(condition_of(status));
 }
 
 Response check_replica(const raft::NodeStatus& status, const std::optional<std::string>& lag) {

@@ -10,8 +10,6 @@
 namespace dqlite::extension::http {
 
 Response unavailable(const std::string& reason);
-// Says in a sentence what the node is to its cluster.
-std::string condition_of(const raft::NodeStatus& status);
 
 Response check_health(const raft::NodeStatus& status);
 Response check_readiness(const raft::NodeStatus& status, bool is_caught_up);

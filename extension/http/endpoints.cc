@@ -4,6 +4,7 @@
 #include "extension/http/metrics.h"
 #include "extension/http/page.h"
 #include "extension/http/status_json.h"
+#include "extension/node_condition.h"
 #include "extension/running_node.h"
 
 namespace dqlite::extension::http {
@@ -17,10 +18,11 @@ constexpr std::chrono::milliseconds kConfirmationTime{500};  // the shortest ele
 Response Endpoints::answer(const Request& request) {
   const std::string& path = request.path;
   if (node_.is_stopped()) return unavailable("the node ends in this process");
-  if (path == "/leader" || path == "/primary") return leader();
+  if (path == "/leader" || path == "/primary" || path == "/read-write") return leader();
   if (path == "/replica") return check_replica(recent_status(), request.parameter("lag"));
-  if (path == "/health") return check_health(recent_status());
-  if (path == "/ready") return check_readiness(recent_status(), node_.node().is_caught_up());
+  if (path == "/health" || path == "/liveness") return check_health(recent_status());
+  if (path == "/ready" || path == "/readiness" || path == "/read-only")
+    return check_readiness(recent_status(), node_.node().is_caught_up());
   if (path == "/status") return status_json(node_, recent_status());
   if (path == "/metrics")
     return metrics(node_, recent_status(),

@@ -4,7 +4,6 @@
 
 #include "codec/base/utf8.h"
 #include "extension/cluster_table.h"
-#include "extension/http/checks.h"
 #include "extension/http/number_text.h"
 #include "extension/http/plot.h"
 #include "extension/node_condition.h"

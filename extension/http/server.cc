@@ -130,7 +130,7 @@ void Server::run() {
     try {
       goes_on = take_arrivals();
       if (goes_on) serve_ready();
-    } catch (const std::bad_alloc&) {
+    } catch (const std::exception&) {
       exchanges_.clear();
       std::this_thread::sleep_for(kShortagePause);
     }

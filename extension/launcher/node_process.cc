@@ -125,6 +125,7 @@ Status run_node_beside(const std::string& database, const std::string& extension
   const pid_t between = ::fork();
   if (between == 0) {
     if (const pid_t node = ::fork(); node != 0) ::_exit(node < 0 ? 1 : 0);
+    ::setsid();  // Ctrl-C is for the program, which may go on
     give_up_descriptors();
     if (const Status ended = serve(database, extension, program); !ended)
       std::cerr << "dqlite-run: " + ended.sentence() + "\n";

@@ -11,6 +11,8 @@
 #include <string>
 #include <utility>
 
+#include "codec/base/reserved_descriptors.h"
+
 namespace dqlite::raft {
 
 void DirectWriter::close() {
@@ -27,7 +29,8 @@ bool DirectWriter::open() {
   if (!is_possible_) return false;
   blocks_.reset(static_cast<uint8_t*>(std::aligned_alloc(kBlockBytes, kMaxBytes)));
   const std::string file = "/proc/self/fd/" + std::to_string(descriptor_);
-  if (blocks_) direct_ = ::open(file.c_str(), O_WRONLY | O_DIRECT | O_DSYNC | O_CLOEXEC);
+  if (blocks_)
+    direct_ = base::above_standard_streams(::open(file.c_str(), O_WRONLY | O_DIRECT | O_DSYNC | O_CLOEXEC));
   is_possible_ = direct_ >= 0;
   if (is_possible_) open_files_.add(direct_);
   return is_possible_;

@@ -79,6 +79,8 @@ def changing_keys(paths, seed):
 class EncryptedTest(SharingTest):
     """Each node has its own copy of one key, in NAME.key."""
 
+    PARAMETERS = "tls={}.key"  # of a URI for which a test names none
+
     def setUp(self):
         super().setUp()
         self.key = new_key()
@@ -89,7 +91,7 @@ class EncryptedTest(SharingTest):
             put(self.directory / f"{name}.key", self.key)
 
     def uri(self, name, parameters=None):
-        parameters = f"tls={name}.key" if parameters is None else parameters
+        parameters = self.PARAMETERS.format(name) if parameters is None else parameters
         return f"file:{name}/app.db?vfs=dqlite&timeout=60s&listen={self.addresses[name]}&{parameters}"
 
     def open(self, name, parameters=None, joins=False):
@@ -108,12 +110,12 @@ class EncryptedTest(SharingTest):
         program.end()
         return sentence.removeprefix("unable to open database file: ")
 
-    def form(self, parameters=None):
-        """Starts three voters with the table t. {} in `parameters` is the name of the node."""
+    def form(self, parameters=None, voters=3):
+        """Starts three nodes with the table t. {} in `parameters` is the name of the node."""
         for name in NAMES:
-            node = self.open(name, parameters and parameters.format(name), joins=name != "n1")
+            node = self.open(name, (self.PARAMETERS if parameters is None else parameters).format(name) + f"&voters={voters}", joins=name != "n1")
             node.sql("CREATE TABLE IF NOT EXISTS t(x)")
-        wait_until(lambda: node.sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == [3], "all to vote")
+        wait_until(lambda: node.sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == [voters], "the voters")
         return self.nodes.values()
 
     def client_key(self, name, *rights):

@@ -1,5 +1,6 @@
 """The log for operators: where it goes, what it says, and that it stays small."""
 
+import os
 import re
 import subprocess
 
@@ -55,6 +56,28 @@ class EventLogTest(WebTest):
         node.sql("CREATE TABLE t(x)")
         wait_until(lambda: "the log cannot be written to" in (node.status("warning") or ""), "the warning", PATIENCE_S)
 
+    def test_nothing_that_is_printed_reaches_a_file_of_a_daemons_node(self):
+        self.program("""
+node = connect("file:n1/app.db?vfs=dqlite&timeout=60s&log=stderr")
+os.closerange(0, 3)
+node.execute("CREATE TABLE t(x)")
+for row in range(20):
+    node.execute("INSERT INTO t VALUES(?)", (row,))
+    for stream in (1, 2): ctypes.CDLL(None).write(stream, b"a stray line", 12)
+os._exit(0)
+""")
+        self.assertEqual([], [path for path in self.node_directory.rglob("*") if path.is_file() and re.search(b"stray|info", path.read_bytes())])
+        self.assertEqual(list(range(20)), self.enter().rows())
+
+    def test_a_database_and_a_pipe_without_a_reader_are_no_log(self):
+        self.stock("plain.db", "CREATE TABLE t(x)")
+        os.mkfifo(self.directory / "pipe")
+        for log, words in (("plain.db", "holds data"), ("n1/dqlite-node/lock", "holds data"), ("pipe", "cannot be written")):
+            node = self.open("n1", f"log={log}")
+            wait_until(lambda: words in (node.status("warning") or ""), "the warning", PATIENCE_S)
+            node.end()
+        self.assertEqual(8192, (self.directory / "plain.db").stat().st_size)
+
     def test_syslog_gets_the_level_and_the_line(self):
         own_devices = ["unshare", "-U", "-r", "-m", "sh", "-c", 'mount -t tmpfs none /dev && exec "$@"', "sh"]
         if subprocess.run([*own_devices, "true"], capture_output=True).returncode != 0:
@@ -72,7 +95,7 @@ system.bind("/dev/log")
         self.wait_for_line("n1.log", rf'info "a member has joined" member={self.addresses["n2"]}')
         old, *others = self.roles()
         self.nodes[old].kill()
-        self.wait_for_line(f"{others[0]}.log", r'"a leader was elected" .*why=".* was not heard by a majority"')
+        self.wait_for_line(f"{others[0]}.log", r'"a leader was elected" .*why=".*(not heard|lost its majority)')
         wait_until(lambda: any(f'"a member does not answer" member={self.addresses[old]}' in line for name in others
                                for line in self.lines(f"{name}.log")), "the loss", PATIENCE_S)
 

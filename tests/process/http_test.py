@@ -19,7 +19,7 @@ class ChecksTest(WebTest):
         self.assertEqual([(200, "new\n")] * 2, [self.get("n1", path) for path in ("/health", "/ready")])
         self.assertEqual((503, "this node belongs to no cluster yet: its first write founds one\n"), self.get("n1", "/leader"))
         node.sql("CREATE TABLE t(x)")
-        for path in ("/leader", "/primary", "/health", "/ready/", "/ready?from=balancer"):
+        for path in ("/leader", "/primary", "/read-write", "/health", "/liveness", "/readiness", "/read-only", "/ready/", "/ready?from=balancer"):
             self.assertEqual((200, "leader\n"), self.get("n1", path), path)
         self.assertEqual((503, "this node leads\n"), self.get("n1", "/replica"))
         node.sql("SELECT dqlite_stop()")
@@ -29,14 +29,14 @@ class ChecksTest(WebTest):
     def test_a_node_that_waits_for_others_lives_and_is_not_ready(self):
         self.enter(self.uri("n1", "join=" + ",".join(self.addresses.values())).replace("timeout=60s", "timeout=100ms"))
         self.assertEqual((200, "joining\n"), self.get("n1", "/health"))
-        self.wait_for("n1", "/ready", 503, f"waiting for {self.addresses['n2']}")
+        self.wait_for("n1", "/ready", 503, f"{self.addresses['n2']} (connection refused)")
 
     def test_the_answers_follow_the_leader_and_its_majority(self):
         self.form()
-        leader, second, third = self.roles()
-        self.wait_for(second, "/leader", 503, "this node follows")
-        self.wait_for(second, "/replica", 200)
-        self.nodes[leader].kill()
+        wait_until(lambda: sorted((self.get(name, "/leader")[0], self.get(name, "/replica")[0]) for name in NAMES)
+                   == [(200, 503), (503, 200), (503, 200)], "one leader and two replicas", PATIENCE_S)
+        old, second, third = self.roles()
+        self.nodes[old].kill()
         leader = self.roles()[0]
         self.nodes[third if leader == second else second].stop()
         self.wait_for(leader, "/leader", 503)
@@ -55,11 +55,13 @@ class ChecksTest(WebTest):
         self.wait_for(follower, "/replica?lag=10MB", 200)
         self.wait_for(follower, "/replica?lag=1kB", 200)
 
-    def test_a_spare_is_no_replica_and_not_ready(self):
+    def test_a_spare_is_no_replica_is_not_ready_and_has_no_position(self):
         _, _, spare = self.form_around_one_voter()
         self.nodes["n1"].sql(f"SELECT dqlite_role('{self.addresses[spare]}', 'spare')")
         for path in ("/ready", "/replica"):
             self.wait_for(spare, path, 503)
+        wait_until(lambda: self.nodes[spare].status("role") == "spare", "the role", PATIENCE_S)
+        self.assertIn("a spare gets no data", self.nodes[spare].fails("sql('SELECT dqlite_position()')")[1])
 
 
 class ReportsTest(WebTest):
@@ -154,7 +156,8 @@ class PortsTest(WebTest):
         own = f"127.0.0.1:{free_port()}"
         node = self.enter(f"file:n1/app.db?vfs=dqlite&http={own}")
         self.assertEqual(200, fetch(own, "/")[0])
-        node.do("os.fork() or (time.sleep(5), os._exit(0))")
+        node.do("os.fork() or (open('forked', 'w'), time.sleep(5), os._exit(0))")
+        wait_until((self.directory / "forked").exists, "the child", PATIENCE_S)
         node.kill()
         self.enter(f"file:n1/app.db?vfs=dqlite&http={own}")
 

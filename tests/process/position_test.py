@@ -7,11 +7,11 @@ import signal
 
 from processes import free_port, wait_until
 from protocol_client import Client
-from sharing import NOT_COMMITTED, PATIENCE, URI, SharingTest
+from sharing import LEADERSHIP_LOST, NOT_COMMITTED, PATIENCE, URI, SharingTest
 from three_nodes import NODES, ThreeNodesTest
 
 IS_LONG = bool(os.environ.get("DQLITE_LONG"))
-INTERRUPT, LEADERSHIP_LOST = 9, 10 | 41 << 8
+INTERRUPT = 9
 INSERT_NAME = "INSERT INTO t VALUES(dqlite_transaction()) RETURNING x"
 
 INTERRUPTED = """
@@ -135,18 +135,26 @@ class PositionsOnOneNode(SharingTest):
 class PositionsInACluster(ThreeNodesTest):
     LONGEST_S = 1200 if IS_LONG else 300
 
+    def try_named(self, program):
+        """Opens a transaction with a row, and returns its name; None if an election is in the way."""
+        code, names = self.attempt(program, "BEGIN IMMEDIATE")
+        if code == 0:
+            code, names = self.attempt(program, INSERT_NAME)
+        if code == 0:
+            return names[0]
+        self.attempt(program, "ROLLBACK")
+
     def commit_named(self, program, end="COMMIT"):
         def attempt():
-            name = open_named(program)
-            return self.attempt(program, end)[0] == 0 and name
+            name = self.try_named(program)
+            return name and self.attempt(program, end)[0] == 0 and name
         return wait_until(attempt, end, PATIENCE)
 
     def cut_off(self, leader, followers):
         """Lets a COMMIT of the leader run out of time. Returns its name and code; the followers are left stopped."""
         host = self.hosts[leader]
         host.do(f"enter({self.uri(leader, 300)!r})")
-        wait_until(lambda: self.attempt(host, "BEGIN IMMEDIATE")[0] == 0, "the write turn", PATIENCE)
-        name, = host.sql(INSERT_NAME)
+        name = wait_until(lambda: self.try_named(host), "the write turn", PATIENCE)
         for each in followers:
             self.hosts[each].stop()
         code, _ = self.attempt(host, "COMMIT")

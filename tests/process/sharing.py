@@ -7,7 +7,7 @@ import signal
 from processes import ScratchTest, wait_until
 
 URI = "file:n1/app.db?vfs=dqlite&timeout=60000"
-NOT_COMMITTED, SNAPSHOT_LOST = 10 | 42 << 8, 10 | 44 << 8
+LEADERSHIP_LOST, NOT_COMMITTED, SNAPSHOT_LOST = 10 | 41 << 8, 10 | 42 << 8, 10 | 44 << 8
 PATIENCE = 100
 
 # Evaluates each line of its input, and prints the value, or the code and the sentence of an error.

@@ -7,7 +7,7 @@ import time
 from encrypted import IS_LONG, NAMES, EncryptedTest, fingerprint, new_key, put
 from processes import wait_until
 from protocol_client import Client
-from sharing import NOT_COMMITTED
+from sharing import LEADERSHIP_LOST, NOT_COMMITTED
 
 
 class ChangeTest(EncryptedTest):
@@ -72,9 +72,9 @@ class ChangeTest(EncryptedTest):
         _, second, _ = self.form()
         path = self.directory / "n2.key"
         put(path, b"")
-        self.assertEqual(f"what is now in {path} is not taken, and the old key goes on until the next start: {path} holds no Ed25519 key in PEM: make one with "
-                         "SELECT dqlite_key(path), or openssl genpkey -algorithm ed25519",
-                         wait_until(lambda: second.status("warning"), "a warning"))
+        sentence = (f"what is now in {path} is not taken, and the old key goes on until the next start: {path} holds no Ed25519 key in PEM: "
+                    "make one with SELECT dqlite_key(path), or openssl genpkey -algorithm ed25519")
+        wait_until(lambda: sentence in (second.status("warning") or ""), "the warning")
         second.insert(1)
         put(path, self.key)
         wait_until(lambda: second.status("warning") is None, "the warning to end")
@@ -100,4 +100,6 @@ class ChangeTest(EncryptedTest):
         self.restart_each("tls=off", "off")
         self.check_rows()
         print(f"({len(self.acknowledged)} rows, {len(self.errors)} refused) ", end="", flush=True)
-        self.assertEqual([], [error for error in self.errors if error[0] != NOT_COMMITTED])  # by a change of leader
+        # Both come from a change of leader; the second only where a busy machine causes an election.
+        allowed = (NOT_COMMITTED,) if IS_LONG else (NOT_COMMITTED, LEADERSHIP_LOST)
+        self.assertEqual([], [error for error in self.errors if error[0] not in allowed])

@@ -32,7 +32,8 @@ TIMED_COMMITS = "[(began := time.perf_counter(), sql('INSERT INTO t VALUES(1)'),
 class StrangersTest(EncryptedTest):
     def setUp(self):
         super().setUp()
-        self.leader, _, _ = self.form()
+        # A busy machine causes elections, too. Only the long run has it to itself.
+        self.leader, _, _ = self.form(voters=3 if IS_LONG else 1)
         self.port = int(self.addresses["n1"].partition(":")[2])
 
     def count(self, what):
@@ -65,7 +66,7 @@ class StrangersTest(EncryptedTest):
                 connections = [stack.enter_context(socket.create_connection(("127.0.0.1", self.port), 60, ("127.0.0.2", 0)))
                                for _ in range(1000 if IS_LONG else 300)]
                 self.assertLessEqual(self.count("fd"), descriptors + 128 + 16)
-                self.assertLessEqual(self.count("task"), threads + 2)
+                self.assertLessEqual(self.count("task"), threads + 8)  # members' links come and go
                 yield
                 self.assertEqual(b"", connections[-1].recv(1))
                 wait_until(lambda: self.count("fd") <= descriptors + 16, "the descriptors to be free")

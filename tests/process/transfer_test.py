@@ -1,6 +1,7 @@
 """dqlite_transfer() while transactions are open."""
 
 import re
+import select
 
 from processes import wait_until
 from sharing import NOT_COMMITTED, PATIENCE
@@ -14,12 +15,14 @@ class TransferTest(ThreeNodesTest):
             return re.search(r"\b[1-9]\d* writers waiting", writer.status("database"))
         leader, others = self.roles()
         writer, asker = self.hosts[leader], self.enter(self.uri(leader if asks_on_leader else others[0]))
-        writer.sql("BEGIN IMMEDIATE")
-        writer.insert(1)
+        if self.attempt(writer, "BEGIN IMMEDIATE")[0] != 0:
+            return False
+        self.attempt(writer, "INSERT INTO t VALUES(1)")
         term = writer.status("term")
         asker.tell("sql('SELECT dqlite_transfer()')")
-        wait_until(lambda: is_in_line() or writer.status("term") != term, "the transfer to wait or to happen", PATIENCE)
-        has_waited = writer.status("term") == term
+        wait_until(lambda: is_in_line() or writer.status("term") != term or select.select([asker.process.stdout], [], [], 0)[0],
+                   "the transfer to wait or to happen", PATIENCE)
+        has_waited = is_in_line() and writer.status("term") == term
         code, _ = self.attempt(writer, "COMMIT")
         was_transferred = asker.outcome()[0] == 0
         asker.end()
@@ -36,7 +39,7 @@ class TransferTest(ThreeNodesTest):
             host.do(f"enter({self.uri(leader, 5000)!r})")
             if self.attempt(host, "BEGIN IMMEDIATE")[0] != 0:
                 return False
-            host.insert(1)
+            self.attempt(host, "INSERT INTO t VALUES(1)")
             has_led = host.status("state") == "leader"
             was_transferred = self.attempt(host, "SELECT dqlite_transfer()")[0] == 0
             code, sentence = self.attempt(host, "COMMIT")

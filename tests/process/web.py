@@ -30,13 +30,11 @@ def samples(text):
 class WebTest(EncryptedTest):
     """Nodes without keys, unless their parameters name one."""
 
-    def uri(self, name, parameters=None):
-        return super().uri(name, parameters or "")
+    PARAMETERS = ""
 
     def form_around_one_voter(self, parameters=""):
         """Returns the names of a leader and two standbys: no pause of a busy machine can change who leads."""
-        for name in NAMES:
-            self.open(name, "voters=1&" + parameters.format(name), joins=name != "n1").sql("CREATE TABLE IF NOT EXISTS t(x)")
+        self.form(parameters, voters=1)
         return NAMES
 
     def get(self, name, path):

@@ -266,6 +266,7 @@ Status DatabaseSet::apply_transaction(uint64_t index, uint64_t term, const codec
     decoded.push_back({database, std::move(*result)});
   }
   for (Decoded& part : decoded) part.database->publish(part.change.frames, part.change.mark);
+  others_transactions_.fetch_add(1, std::memory_order_relaxed);
   end_sets(command);
   note_published();
   return Status::ok();

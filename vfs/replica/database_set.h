@@ -149,6 +149,10 @@ class DatabaseSet {
   [[nodiscard]] std::vector<DatabaseStatus> status();
   // Says why the applier waits; empty if it does not.
   [[nodiscard]] std::string apply_waits_for() const { return stage_.waiting_for(); }
+  // Transactions of any node that have taken effect here since the start.
+  [[nodiscard]] uint64_t applied_transactions() const {
+    return committer_->committed_count() + others_transactions_;
+  }
   [[nodiscard]] std::vector<Database*> databases();
 
   // Moves one database to the state of a copy that arrived (vfs/replica/snapshot.h). Called on the applier
@@ -186,6 +190,7 @@ class DatabaseSet {
   const NodePaths paths_;
   TransactionLimits limits_;
   TransactionStage stage_;
+  std::atomic<uint64_t> others_transactions_{0};
   Outcomes outcomes_;
   Precedence precedence_;
   Replicator* replicator_ = nullptr;

@@ -12,6 +12,8 @@
 #include <cstring>
 #include <utility>
 
+#include "codec/base/reserved_descriptors.h"
+
 namespace dqlite::vfs {
 namespace {
 
@@ -26,6 +28,7 @@ Result<HeldDescriptor> SharedMemory::create(size_t size, const std::string& dire
   const bool is_file = descriptor < 0;
   if (is_file) descriptor = ::open(directory.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
   if (descriptor < 0) return no_shared_memory(errno);
+  descriptor = base::above_standard_streams(descriptor);
   HeldDescriptor held(descriptor);
   const auto length = static_cast<off_t>(size);
   // A hole in a file would be SIGBUS on a full disk.

@@ -110,6 +110,9 @@ class Connection {
   [[nodiscard]] bool is_writing() const { return write_.phase == WritePhase::kOpen; }
   // Returns a committed log index at or above all that this connection has committed or read.
   [[nodiscard]] uint64_t position();
+  // True after a write on the leader that this node did not show in time. `position` does not cover that.
+  [[nodiscard]] bool lacks_own_write() const { return lacks_own_write_; }
+  void set_lacks_own_write(bool lacks) { lacks_own_write_ = lacks; }
   // The name of the handle's write transaction on this node, if it has one. Naming it requires `is_writing`.
   [[nodiscard]] TransactionName transaction_name();
   void name_transaction(const TransactionName& named) { write_.named = named; }
@@ -372,6 +375,7 @@ class Connection {
   FrameList pending_;               // frames of the open write transaction
   uint32_t pending_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
   uint64_t committed_index_ = 0;    // of the last COMMIT, which a follower may not have applied yet [G47]
+  bool lacks_own_write_ = false;
   CheckpointState checkpoint_;
   const OpenRequest request_;  // with which a forked child opens the database again
 };
