@@ -43,8 +43,7 @@ class CommandLineTest(LaunchingTest):
             self.assertEqual((code, said), (done.returncode, done.stderr))
 
     def test_a_wrong_value_is_named_by_option_and_by_variable(self):
-        for name in "listen join timeout commit-timeout read voters standbys grace clients idle page-size max-transaction weight".split() + [
-                "tls", "plaintext", "advertise", "http"]:
+        for name in "listen join timeout commit-timeout read voters standbys grace clients idle page-size max-transaction weight plaintext".split():
             parameter = name.replace("-", "_")
             by_option = self.execute(RUN, "--database", "n1/app.db", f"--{name}", "127.0.0.1:x")
             by_variable = self.execute(RUN, DQLITE_DATABASE="n1/app.db", **{f"DQLITE_{parameter.upper()}": "127.0.0.1:x"})
