@@ -18,7 +18,7 @@ bool has_typed_port(const std::string& typed, const std::string& complete) {
 
 // An address without a port gets 0, which stands for the one that the node binds.
 Result<std::string> complete_advertised(const std::string& typed) {
-  const Result<std::string> complete = raft::net::complete_address(typed);
+  Result<std::string> complete = raft::net::complete_address(typed);
   if (!complete) return complete;
   if (raft::net::is_wildcard(*complete))
     return Status(Code::kInvalid, typed + " is no address that other nodes could connect to");
@@ -27,10 +27,10 @@ Result<std::string> complete_advertised(const std::string& typed) {
 
 Result<std::string> complete_http(const std::string& typed) {
   if (typed == "on" || typed == "off") return typed;
-  const Result<std::string> complete = raft::net::complete_listen_address(typed);
+  Result<std::string> complete = raft::net::complete_listen_address(typed);
   if (complete && has_typed_port(typed, *complete) && !complete->ends_with(":0")) return complete;
   return Status(Code::kInvalid,
-                "expected on, off, or an address with a port, such as 127.0.0.1:8008 or :8008");
+                "'" + typed + "' is not on, off, or an address with a port, such as 127.0.0.1:8008 or :8008");
 }
 
 Result<std::string> guess(const std::string& listen, const vfs::OpenParameters& parameters,

@@ -121,7 +121,7 @@ std::string members_html(const raft::NodeStatus& status) {
   std::string html = "<h2>Members</h2><table><tr><th>address<th>id<th>role<th>state\n";
   for (const raft::MemberStatus& member : status.members) {
     html += "<tr><td>" + escaped(member.member.address) + (member.is_self ? "<small>this node</small>" : "");
-    if (member.failure_domain.value_or("") != "")
+    if (!member.failure_domain.value_or("").empty())
       html += "<small>" + escaped(member.failure_domain.value_or("")) + "</small>";
     if (!member.url.empty()) html += "<small>" + link_or_text(member.url) + "</small>";
     html += "<td>" + std::to_string(member.member.id) + "<td>" + role_of(member) + "<td>" +

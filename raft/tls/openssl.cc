@@ -16,7 +16,7 @@ constexpr uint64_t kStartOptions = OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_NO_LOAD
 
 // After a failed start every constructor of OpenSSL returns null, which its caller reports.
 OpenSslScope::OpenSslScope() {
-  [[maybe_unused]] static const int kIsStarted = OPENSSL_init_ssl(kStartOptions, nullptr);
+  [[maybe_unused]] static const int is_started = OPENSSL_init_ssl(kStartOptions, nullptr);
   if (ERR_peek_error() != 0) ERR_clear_error();
 }
 

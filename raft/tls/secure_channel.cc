@@ -64,7 +64,7 @@ struct SecureChannel::Callbacks {
 
   // Made once, and never freed.
   static const BIO_METHOD* memory() {
-    static const BIO_METHOD* const kMethod = [] {
+    static const BIO_METHOD* const method = [] {
       BIO_METHOD* made = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "dqlite");
       if (made == nullptr) return made;
       BIO_meth_set_read_ex(made, read);
@@ -72,7 +72,7 @@ struct SecureChannel::Callbacks {
       BIO_meth_set_ctrl(made, control);
       return made;
     }();
-    return kMethod;
+    return method;
   }
 
   static void note_message(int is_sent, int, int type, const void*, size_t, SSL*, void* self) {

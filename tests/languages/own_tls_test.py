@@ -23,7 +23,7 @@ require('node:crypto').generateKeyPairSync('ed25519');
 
 
 class OwnTlsTest(EncryptedTest):
-    LONGEST_S = 900
+    LONGEST_S = 900 if IS_LONG else 300
 
     def node_js(self):
         if not (NODE / "complete").exists():
@@ -32,10 +32,12 @@ class OwnTlsTest(EncryptedTest):
 
     def run_to_its_end(self, command, **variables):
         """Returns the only line that the program prints before it ends."""
-        with subprocess.Popen(command, cwd=self.directory, env={**os.environ, **variables}, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as program:
-            line, began = program.stdout.readline(), time.monotonic()
-            self.assertEqual(("", 0), (program.stdout.read(), program.wait()), line)
+        program = subprocess.Popen(command, cwd=self.directory, env={**os.environ, **variables}, text=True,
+                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        for step in (program.stdout.close, program.wait, program.kill):
+            self.addCleanup(step)
+        line, began = program.stdout.readline(), time.monotonic()
+        self.assertEqual(("", 0), (program.stdout.read(), program.wait()), line)
         if IS_LONG:
             self.assertLess(time.monotonic() - began, LONGEST_END_S)
         return line.strip()
@@ -69,15 +71,23 @@ class OwnTlsTest(EncryptedTest):
         self.check(RUN, REPOSITORY / "build" / "query_in_go")
 
     def test_node_js(self):
-        self.check(*self.node_js(), JAVASCRIPT + "console.log(Object.values(new DatabaseSync(process.argv[1]).prepare(process.argv[2]).all()[0])[0])")
+        self.check(*self.node_js(), JAVASCRIPT + "const database = new DatabaseSync(process.argv[1], { timeout: 60000 });"
+                   "console.log(Object.values(database.prepare(process.argv[2]).all()[0])[0])")
 
     def test_k36_node_js_goes_on_and_ends_while_no_name_of_a_member_is_resolved(self):
         subprocess.run(["cc", "-shared", "-fPIC", "-o", self.directory / "names.so", HERE / "names.c", "-ldl"], check=True)
-        os.mkfifo(self.directory / "hosts")  # a lookup waits for a writer, and none comes
-        members = ",".join(f"db{number}.test" for number in range(5))
+        os.mkfifo(self.directory / "silent")  # as `hosts`, a lookup waits for a writer, and none comes
+        (self.directory / "hosts").write_text("".join(f"db{number}.test 127.0.0.1\n" for number in range(5)))
+        members = ",".join(f"db{number}.test:{free_port()}" for number in range(5))
         program = JAVASCRIPT + f"""
 new DatabaseSync('file:n1/app.db?vfs=dqlite&tls=n1.key&timeout=500&listen=127.0.0.1:{free_port()}&join={members}');
-const own = Array.from({{ length: 8 }}, () => [require('node:dns').promises.lookup('localhost'), require('node:fs').promises.readFile('n1.key')]);
+const fs = require('node:fs');
+const nameOf = task => {{ try {{ return fs.readFileSync(`/proc/self/task/${{task}}/comm`, 'utf8'); }} catch {{ return ''; }} }};
+fs.renameSync('silent', 'hosts');
+// More lookups hang than libuv's pool has threads.
+while (fs.readdirSync('/proc/self/task').filter(task => nameOf(task) === 'dqlite-resolve\\n').length < 5)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+const own = Array.from({{ length: 8 }}, () => [require('node:dns').promises.lookup('localhost'), fs.promises.readFile('n1.key')]);
 Promise.all(own.flat()).then(answers => console.log(answers.length));
 """
         self.assertEqual("16", self.run_to_its_end([*self.node_js(), program], LD_PRELOAD=str(self.directory / "names.so"), HOSTS="hosts"))

@@ -51,7 +51,7 @@ except ValueError as error: print(error)
         table = (REPOSITORY / "vfs/sqlite/parameter_names.h").read_text().partition("kParameterNames")[2].partition(";")[0]
         names = re.findall(r'"(\w+)"', table)
         names.remove("timeout")  # is that of sqlite3.connect()
-        names.remove("failure_domain")  # has no wrong value
+        names = [name for name in names if name not in ("failure_domain", "url", "log")]  # have no wrong value
         said = self.python("""
 for name in sys.argv[1:]:
     try: sqlite_quorum.connect("app.db", **{name: "[no good"})

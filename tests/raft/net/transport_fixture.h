@@ -11,7 +11,7 @@
 
 #include "raft/net/transport.h"
 
-namespace dqlite::raft::net::test {
+namespace dqlite::raft::net::fixtures {
 
 constexpr std::chrono::seconds kLoopPatience{30};
 
@@ -173,4 +173,4 @@ class TransportFixture : public Utest {
   }
 };
 
-}  // namespace dqlite::raft::net::test
+}  // namespace dqlite::raft::net::fixtures

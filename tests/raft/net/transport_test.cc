@@ -13,7 +13,7 @@
 using namespace dqlite;
 using namespace dqlite::raft;
 using namespace dqlite::raft::net;
-using namespace dqlite::raft::net::test;
+using namespace dqlite::raft::net::fixtures;
 
 TEST_GROUP_BASE(Transport, TransportFixture){};
 

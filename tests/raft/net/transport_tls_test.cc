@@ -13,10 +13,10 @@
 using namespace dqlite;
 using namespace dqlite::raft;
 using namespace dqlite::raft::net;
-using namespace dqlite::raft::net::test;
+using namespace dqlite::raft::net::fixtures;
 
 TEST_GROUP_BASE(TransportTls, TransportFixture) {
-  tls::test::KeyFolder keys;
+  tls::fixtures::KeyFolder keys;
   std::string key;
   std::list<Context> contexts;  // one for each end
   std::list<End> ends;
@@ -61,7 +61,7 @@ TEST_GROUP_BASE(TransportTls, TransportFixture) {
     return from.transport.link_refusal(id).sentence();
   }
   Bytes client_hello() const {
-    return tls::test::ChannelEnd(keys.open("key"), tls::SecureChannel::Side::kConnector, {}).output();
+    return tls::fixtures::ChannelEnd(keys.open("key"), tls::SecureChannel::Side::kConnector, {}).output();
   }
   static size_t count_closed(std::list<Stranger> & strangers) {
     return static_cast<size_t>(
@@ -152,7 +152,7 @@ TEST(TransportTls, K13_plaintext_lets_a_node_meet_both_kinds) {
     check_reaches(between, *other);
     check_reaches(*other, between);
   }
-  CHECK_EQUAL("", between.transport.key_of(2));
+  CHECK_EQUAL(std::string(""), between.transport.key_of(2));
   CHECK_EQUAL(key, between.transport.key_of(3));
   keys.make_key("other");
   STRCMP_CONTAINS("has the key", refusal(between, add("other", true)).c_str());
@@ -183,8 +183,10 @@ TEST(TransportTls, K30_K14_a_client_without_tls_is_told_and_is_not_handed_over) 
   CHECK(comes([&] { return client.is_closed(); }));
   const auto failure = codec::decode_failure(ByteView(client.received).subspan(codec::kMessageHeaderSize));
   CHECK_EQUAL(23, failure->code);
-  CHECK_EQUAL("this cluster is encrypted: give the client a key (dqlite_client_key) and connect with TLS",
-              failure->message);
+  CHECK_EQUAL(
+      std::string(
+          "this cluster is encrypted: give the client a key (dqlite_client_key) and connect with TLS"),
+      failure->message);
   CHECK_EQUAL(-1, node.client);
 }
 

@@ -10,7 +10,7 @@ using namespace dqlite::raft;
 
 namespace {
 
-constexpr int kElectionTicks = 10;
+constexpr int kProbeElectionTicks = 10;
 
 class NoPeers final : public BootMemory {
  public:
@@ -33,7 +33,7 @@ TEST_GROUP(QuorumProbe) {
   }
   Status called_in(
       Cluster & members, const std::function<void()>& each_tick = [] {}) {
-    QuorumProbe roll(members.core(1), network, handshake, kElectionTicks);
+    QuorumProbe roll(members.core(1), network, handshake, kProbeElectionTicks);
     std::optional<Status> answer;
     roll.begin([&](const Status& refusal) { answer = refusal; });
     for (int tick = 0; tick < 100 && !answer; tick++) {
@@ -73,7 +73,7 @@ TEST(QuorumProbe, C2_who_refuses_this_member_answers_and_who_is_new_at_its_addre
 TEST(QuorumProbe, C2_one_that_comes_up_meanwhile_is_found) {
   int ticks = 0;
   FAILS_WITH(Code::kRefused, "a majority of the voters answers", called([&] {
-               if (++ticks == 2 * kElectionTicks) network.answering = {3};
+               if (++ticks == 2 * kProbeElectionTicks) network.answering = {3};
              }));
 }
 

@@ -11,7 +11,7 @@
 
 using namespace dqlite;
 using namespace dqlite::raft::tls;
-using namespace dqlite::raft::tls::test;
+using namespace dqlite::raft::tls::fixtures;
 
 TEST_GROUP(Credentials) {
   KeyFolder keys;
@@ -89,7 +89,7 @@ TEST(Credentials, K4_a_cluster_key_needs_no_right_clock) {
   for (const time_t year : {1971, 2090}) {
     const time_t now = (year - 1970) * 366 * kDay;
     CHECK(pair("key", "key", {.now = now}).meet());
-    CHECK_EQUAL("", keys.open("key")->warning(now));
+    CHECK_EQUAL(std::string(""), keys.open("key")->warning(now));
   }
 }
 
@@ -103,7 +103,7 @@ TEST(Credentials, K6_K14_a_certificate_may_begin_within_an_hour) {
                            date_text(now) + ": one of the two is wrong";
   CHECK_EQUAL("the certificate of db1:9001" + rest, refusals("node", "later", {.now = now}).first);
   CHECK_EQUAL("the certificate " + keys.path("later/tls.crt") + rest, keys.open("later")->warning(now));
-  CHECK_EQUAL("2026-12-17 06:13 UTC", date_text(1797487980));
+  CHECK_EQUAL(std::string("2026-12-17 06:13 UTC"), date_text(1797487980));
 }
 
 TEST(Credentials, K14_a_certificate_that_has_ended_or_soon_will) {
@@ -113,11 +113,11 @@ TEST(Credentials, K14_a_certificate_that_has_ended_or_soon_will) {
   CHECK_EQUAL("the certificate of db1:9001 ended on " + date_of("ended", end_of) + advice,
               refusals("node", "ended").first);
   const time_t now = std::time(nullptr);
-  CHECK_EQUAL("", keys.open("node")->warning(now + 350 * kDay));
+  CHECK_EQUAL(std::string(""), keys.open("node")->warning(now + 350 * kDay));
   CHECK_EQUAL("the certificate " + keys.path("node/tls.crt") + " ends on " + date_of("node", end_of) + advice,
               keys.open("node")->warning(now + 352 * kDay));
   make_signed("brief", {.begin = 0, .end = 3 * kDay});
-  CHECK_EQUAL("", keys.open("brief")->warning(now + 2 * kDay - kHour));
+  CHECK_EQUAL(std::string(""), keys.open("brief")->warning(now + 2 * kDay - kHour));
   STRCMP_CONTAINS(" ends on ", keys.open("brief")->warning(now + 2 * kDay + kHour).c_str());
 }
 
@@ -132,8 +132,9 @@ TEST(Credentials, K9_K14_the_same_authority_is_not_enough) {
   make_signed("node", {.names = "DNS:db1.example,DNS:orders.example"});
   make_signed("other", {.names = "DNS:db7.example"});
   CHECK_EQUAL(
-      "the certificate of db1:9001 is for db7.example, and this node's for db1.example, orders.example: they "
-      "need a name in common",
+      std::string(
+          "the certificate of db1:9001 is for db7.example, and this node's for db1.example, orders.example: they "
+          "need a name in common"),
       refusals("node", "other").first);
   make_signed("capitals", {.names = "DNS:db2.example,DNS:Orders.Example"});
   CHECK(meet_both_ways("node", "capitals"));
@@ -145,7 +146,8 @@ TEST(Credentials, K9_a_client_cannot_pose_as_a_node) {
   make_signed("node");
   make_signed("client", {.usage = "clientAuth"});
   CHECK(rights_of("client", "node") == Rights::kClient);
-  CHECK_EQUAL("db1:9001 showed a client's key: a node needs the cluster's", refusals("node", "client").first);
+  CHECK_EQUAL(std::string("db1:9001 showed a client's key: a node needs the cluster's"),
+              refusals("node", "client").first);
   keys.make_folder("signed by it", {}, "client");
   CHECK_FALSE(meet_both_ways("signed by it", "node"));
   make_signed("for clients", {.usage = "clientAuth", .is_authority = true});
@@ -227,13 +229,13 @@ TEST(Credentials, K16_the_group_may_read_a_key_and_others_may_not) {
   const std::string path = keys.path("key");
   CHECK(std::filesystem::status(path).permissions() == std::filesystem::perms(0600));
   CHECK(::chmod(path.c_str(), 0640) == 0);
-  CHECK_EQUAL("", keys.refusal_of("key"));
+  CHECK_EQUAL(std::string(""), keys.refusal_of("key"));
   CHECK(::chmod(path.c_str(), 0644) == 0);
   CHECK_EQUAL("every user of this machine may read " + path + ": chmod 640 " + path, keys.refusal_of("key"));
   make_signed("folder");
   for (const char* name : {"folder/tls.crt", "folder/ca.crt"})
     CHECK(::chmod(keys.path(name).c_str(), 0644) == 0);
-  CHECK_EQUAL("", keys.refusal_of("folder"));
+  CHECK_EQUAL(std::string(""), keys.refusal_of("folder"));
   CHECK(::chmod(keys.path("folder/tls.key").c_str(), 0644) == 0);
   STRCMP_CONTAINS("chmod 640", keys.refusal_of("folder").c_str());
 }
@@ -255,7 +257,8 @@ TEST(Credentials, K14_keys_that_are_not_made) {
                       .c_str());
   make_signed("folder");
   CHECK_EQUAL(
-      "this node has a certificate of its own: let its authority sign one for the client, for clientAuth alone",
+      std::string(
+          "this node has a certificate of its own: let its authority sign one for the client, for clientAuth alone"),
       keys.open("folder")->current()->write_client_key(keys.path("a"), "a", Rights::kClient).sentence());
   CHECK_FALSE(std::filesystem::exists(keys.path("a")));
 }

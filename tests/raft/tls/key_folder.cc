@@ -8,7 +8,7 @@
 #include <fstream>
 #include <sstream>
 
-namespace dqlite::raft::tls::test {
+namespace dqlite::raft::tls::fixtures {
 namespace {
 
 void check_done(const Status& status) {
@@ -129,4 +129,4 @@ bool ChannelPair::talk() {
   return acceptor.plain == question && connector.plain == answer;
 }
 
-}  // namespace dqlite::raft::tls::test
+}  // namespace dqlite::raft::tls::fixtures

@@ -9,7 +9,7 @@
 #include "raft/tls/secure_channel.h"
 #include "tests/lib/temporary_directory.h"
 
-namespace dqlite::raft::tls::test {
+namespace dqlite::raft::tls::fixtures {
 
 constexpr time_t kHour = 3600;
 constexpr time_t kDay = 24 * kHour;
@@ -80,4 +80,4 @@ struct ChannelPair {
   ChannelEnd acceptor;
 };
 
-}  // namespace dqlite::raft::tls::test
+}  // namespace dqlite::raft::tls::fixtures

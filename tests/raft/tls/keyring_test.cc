@@ -11,7 +11,7 @@
 
 using namespace dqlite;
 using namespace dqlite::raft::tls;
-using namespace dqlite::raft::tls::test;
+using namespace dqlite::raft::tls::fixtures;
 
 TEST_GROUP(Keyring) {
   KeyFolder keys;
@@ -67,7 +67,7 @@ TEST(Keyring, K15_no_part_of_a_key_is_taken) {
   }
   keys.write("key", whole);
   CHECK_EQUAL(new_key, settled());
-  CHECK_EQUAL("", keyring->warning(0));
+  CHECK_EQUAL(std::string(""), keyring->warning(0));
 }
 
 TEST(Keyring, K15_K14_a_file_that_is_removed_or_opened_to_all) {

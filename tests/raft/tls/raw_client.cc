@@ -3,7 +3,7 @@
 #include <CppUTest/TestHarness.h>
 #include <openssl/hmac.h>
 
-namespace dqlite::raft::tls::test {
+namespace dqlite::raft::tls::fixtures {
 namespace {
 
 // HKDF-Expand-Label of RFC 8446, section 7.1, for at most one block.
@@ -76,4 +76,4 @@ Bytes RawClient::empty_record(uint8_t number) const {
   return record;
 }
 
-}  // namespace dqlite::raft::tls::test
+}  // namespace dqlite::raft::tls::fixtures

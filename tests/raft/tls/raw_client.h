@@ -8,7 +8,7 @@
 
 #include "tests/raft/tls/key_folder.h"
 
-namespace dqlite::raft::tls::test {
+namespace dqlite::raft::tls::fixtures {
 
 class RawClient {
  public:
@@ -29,4 +29,4 @@ class RawClient {
   Bytes secret_;  // from which the keys of its records come
 };
 
-}  // namespace dqlite::raft::tls::test
+}  // namespace dqlite::raft::tls::fixtures

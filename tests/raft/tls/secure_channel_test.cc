@@ -12,7 +12,7 @@
 
 using namespace dqlite;
 using namespace dqlite::raft::tls;
-using namespace dqlite::raft::tls::test;
+using namespace dqlite::raft::tls::fixtures;
 
 TEST_GROUP(SecureChannel) {
   KeyFolder keys;
