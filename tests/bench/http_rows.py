@@ -1,7 +1,7 @@
 """The row of the table that shows what health checks and Prometheus cost the writers. See rows.py."""
 
+import socket
 import threading
-import urllib.request
 
 from report import ratios
 from subjects import INSERT, Extension
@@ -10,10 +10,14 @@ PAUSE_S = 0.1  # five balancers at the rate of the example, and 150 times Promet
 
 
 def ask_until(address, done):
+    """Uses bare sockets, since a real client has processors of its own."""
+    host, port = address.split(":")
     while not done.wait(PAUSE_S):
-        for path in ("/metrics", "/leader"):
-            with urllib.request.urlopen(f"http://{address}{path}") as answer:
-                answer.read()
+        for request in (b"GET /metrics HTTP/1.1\r\n\r\n", b"GET /leader HTTP/1.1\r\n\r\n"):
+            with socket.socket() as connection:
+                connection.connect((host, int(port)))
+                connection.sendall(request)
+                assert connection.recv(1 << 16, socket.MSG_WAITALL).startswith(b"HTTP/1.1 200")
 
 
 def watched(bench, table):
