@@ -9,7 +9,7 @@ import threading
 import time
 
 from cluster import free_port
-from encrypted import IS_LONG
+from processes import IS_LONG
 from machines import EXAMPLES, MACHINES, STATUS, UNPACKED, WEB, MachinesTest, post
 from web import fetch
 

@@ -9,7 +9,7 @@ import subprocess
 import unittest
 
 from cluster import REPOSITORY, wait_until
-from encrypted import IS_LONG
+from processes import IS_LONG
 from hostile import LONG_URL, SCRIPT, HostileTest
 from web import PATIENCE_S
 

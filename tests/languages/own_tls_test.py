@@ -5,9 +5,9 @@ import subprocess
 import time
 
 from cluster import EXTENSION, REPOSITORY, free_port
-from encrypted import IS_LONG, EncryptedTest, fingerprint
+from encrypted import EncryptedTest, fingerprint
 from launching import RUN
-from processes import HERE, PYTHON
+from processes import HERE, IS_LONG, PYTHON
 
 PROGRAMS = REPOSITORY / "tests" / "languages" / "unchanged"
 NODE = REPOSITORY / "build" / "javascript" / "node"

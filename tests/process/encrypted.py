@@ -2,7 +2,6 @@
 
 import contextlib
 import hashlib
-import os
 import random
 import subprocess
 import threading
@@ -10,7 +9,6 @@ import threading
 from processes import free_port, wait_until
 from sharing import SharingTest
 
-IS_LONG = bool(os.environ.get("DQLITE_LONG"))
 NAMES = ("n1", "n2", "n3")
 OWN_NETWORK = ["unshare", "-U", "-r", "-n", "sh", "-c", 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"', "sh"]
 

@@ -6,8 +6,8 @@ import resource
 import socket
 import subprocess
 
-from encrypted import IS_LONG, NAMES
-from processes import HERE, free_port, wait_until
+from encrypted import NAMES
+from processes import HERE, IS_LONG, free_port, wait_until
 from web import PATIENCE_S, WebTest, fetch, samples
 
 HOSTILE = '<script>alert("a\\b")</script>'

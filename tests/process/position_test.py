@@ -1,16 +1,14 @@
 """Positions, and the outcomes of COMMITs that were cut off. What a user types is in sql-tests: positions.test."""
 
 import collections
-import os
 import random
 import signal
 
-from processes import free_port, wait_until
+from processes import IS_LONG, free_port, wait_until
 from protocol_client import Client
 from sharing import LEADERSHIP_LOST, NOT_COMMITTED, PATIENCE, URI, SharingTest
 from three_nodes import NODES, ThreeNodesTest
 
-IS_LONG = bool(os.environ.get("DQLITE_LONG"))
 INTERRUPT = 9
 INSERT_NAME = "INSERT INTO t VALUES(dqlite_transaction()) RETURNING x"
 

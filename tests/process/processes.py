@@ -19,6 +19,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 from cluster import EXTENSION, free_port, wait_until  # noqa: E402, F401
 
+IS_LONG = bool(os.environ.get("DQLITE_LONG"))
 PYTHON = "/usr/bin/python3"  # of Debian: its sqlite3 module can load extensions
 NOBODY = 65534
 AS_NOBODY = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups"]  # command prefix

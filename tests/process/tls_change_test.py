@@ -4,8 +4,8 @@ import itertools
 import random
 import time
 
-from encrypted import IS_LONG, NAMES, EncryptedTest, fingerprint, new_key, put
-from processes import wait_until
+from encrypted import NAMES, EncryptedTest, fingerprint, new_key, put
+from processes import IS_LONG, wait_until
 from protocol_client import Client
 from sharing import LEADERSHIP_LOST, NOT_COMMITTED
 

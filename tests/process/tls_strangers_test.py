@@ -6,8 +6,8 @@ import resource
 import socket
 import statistics
 
-from encrypted import IS_LONG, EncryptedTest, make_folder
-from processes import wait_until
+from encrypted import EncryptedTest, make_folder
+from processes import IS_LONG, wait_until
 
 # Shows a wrong certificate as fast as it can, until its input ends or a minute is over. It does so at the lowest
 # priority, since a real stranger has processors of his own.

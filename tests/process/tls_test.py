@@ -6,9 +6,9 @@ import ssl
 import subprocess
 import time
 
-from encrypted import IS_LONG, EncryptedTest, fingerprint, make_folder, make_key, new_key, put
+from encrypted import EncryptedTest, fingerprint, make_folder, make_key, new_key, put
 from launching import RUN
-from processes import wait_until
+from processes import IS_LONG, wait_until
 from protocol_client import (ADD, ASSIGN, CLUSTER, DESCRIBE, DUMP, LEADER, REMOVE, TRANSFER, WEIGHT, Client, Failure, number,
                              text)
 

@@ -3,7 +3,6 @@
 import collections
 import concurrent.futures
 import contextlib
-import os
 import random
 import re
 import signal
@@ -13,10 +12,9 @@ import time
 from cluster import REPOSITORY, free_port, wait_until
 from deployment import UNPACKED, Machine, Nginx, Server
 from history import BUSY, BUSY_SNAPSHOT, LEADERSHIP_LOST, NO_QUORUM, NOT_COMMITTED, Judge
-from processes import PYTHON, ScratchTest
+from processes import IS_LONG, PYTHON, ScratchTest
 from traffic import SCHEMA, UNUSED_TABLES, Traffic, send
 
-IS_LONG = bool(os.environ.get("DQLITE_LONG"))
 PATIENCE_S = 150
 LOAD_AFTER_FAULT_S = 0.6
 CALM_REQUESTS = 400  # before the first fault
