@@ -80,6 +80,9 @@ class Committer {
                        const std::vector<HeldTurn>& unchanged = {}, uint64_t name = 0,
                        std::function<Status()> admit = {});
 
+  // Holds no proposal back any longer, since the caller is about to wait for one.
+  void hurry() { batch_.send(); }
+
   // --- the applier thread ---
   // Called when the proposal `id` of this node is committed as the entry (index, term). True: it was a
   // transaction of this committer, and is published. False: it is to be applied like any other entry.

@@ -35,6 +35,12 @@ void ProposalBatch::time_out(uint64_t first_id, Deadline now) {
   flush();
 }
 
+void ProposalBatch::send() {
+  if (!is_holding_) return;
+  std::lock_guard lock(mutex_);
+  flush();
+}
+
 void ProposalBatch::flush() {
   for (ReplicatedProposal& proposal : held_) {
     const uint64_t id = proposal.id;

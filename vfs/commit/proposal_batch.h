@@ -28,6 +28,8 @@ class ProposalBatch {
   // this one was not proposed.
   bool propose(ReplicatedProposal proposal, size_t in_line, Deadline now);
   void time_out(uint64_t first_id, Deadline now);
+  // Proposes all that are held, since somebody waits for their outcome.
+  void send();
 
  private:
   void flush();  // call with mutex_ held

@@ -205,6 +205,9 @@ class Database {
   bool wait_committed(const ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline);
   // Waits until the newest commit is the tip. False: it is not by `deadline`.
   bool wait_drained(std::chrono::steady_clock::time_point deadline);
+  // Sets who is told, without the mutex, that somebody is about to wait for a proposal. Called before the first
+  // connection.
+  void watch_waits(std::function<void()> watcher) { wait_watcher_ = std::move(watcher); }
 
   // Ok if the database file has its name, else why not (DatabaseFile::keep_place): nothing may be committed
   // then. Looks once a second at most. A deleted file is written anew by another thread, since it may be
@@ -358,6 +361,7 @@ class Database {
   bool is_returning_ = false;         // the file may have its name back soon
   std::condition_variable returned_;  // it has, or cannot get it
   std::function<void()> place_watcher_ = [] {};
+  std::function<void()> wait_watcher_ = [] {};
   std::vector<ReadSnapshot*> readers_;
   std::shared_ptr<DatabaseObserver> observer_;
   std::condition_variable checkpoint_ended_;

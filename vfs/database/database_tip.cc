@@ -9,6 +9,10 @@ namespace dqlite::vfs {
 template <typename Condition>
 bool Database::wait_decided(std::unique_lock<std::mutex>& lock,
                             std::chrono::steady_clock::time_point deadline, Condition condition) {
+  if (condition()) return true;
+  lock.unlock();
+  wait_watcher_();
+  lock.lock();
   waiting_for_decisions_++;
   const bool holds = decided_.wait_until(lock, deadline, condition);
   waiting_for_decisions_--;

@@ -226,11 +226,10 @@ void MemoryWal::release(uint64_t sequence) {
 bool MemoryWal::page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) const {
   if (from >= to) return true;
   if (from + 1 < first_ || to > tip().sequence) return false;
-  for (size_t i = position(from + 1); i < frames_.size() && frames_[i].sequence <= to; i++) {
-    out.resize(frames_[i].sequence - from, 0);
-    out.back() = frames_[i].image.number;
-  }
-  out.resize(to - from, 0);
+  out.assign(to - from, 0);
+  auto frame = frames_.begin() + static_cast<ptrdiff_t>(position(from + 1));
+  for (; frame != frames_.end() && frame->sequence <= to; ++frame)
+    out[frame->sequence - from - 1] = frame->image.number;
   return true;
 }
 

@@ -115,6 +115,7 @@ void DatabaseSet::watch(Database& database) {
   database.versions().file().watch_rot([this, &database](uint32_t page_number, const Status& fault) {
     repairer_.begin(database, page_number, fault);
   });
+  database.watch_waits([this] { committer_->hurry(); });
   database.watch_place([this] { checkpointer_->file_lost(); });
 }
 
