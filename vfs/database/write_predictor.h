@@ -6,7 +6,8 @@
 // it reads [B1].
 //
 // Others cannot write meanwhile. So a transaction that usually takes long to its first write goes without,
-// unless those of its kind often conflict.
+// unless those of its kind often conflict. Then they get the turn for a spell, after which they try without
+// again. Each trial that fails doubles the next spell, since it costs an application an error.
 //
 // Any thread; no locks. The guests of a node have one in shared memory, so its layout is a format.
 #pragma once
@@ -59,9 +60,11 @@ class WritePredictor {
 
   struct Habit {
     std::atomic<uint8_t> patience{0};
+    std::atomic<uint8_t> spells{0};       // in a row
     std::atomic<uint32_t> thought_us{0};  // the longest of late, from first read to first write
     std::atomic<uint32_t> usual_us{0};    // the average
     std::atomic<uint16_t> refused{0};     // share of those without the turn, in 65536ths
+    std::atomic<uint16_t> turns_left{0};  // of the present spell
   };
 
   std::array<Habit, 1024> habits_{};

@@ -47,13 +47,29 @@ TEST(WritePredictor, the_turn_is_for_those_that_write_soon_or_are_in_each_others
   int had = 0;
   for (; write_predictor.wants_turn(opening); had++) write_predictor.had_turn(opening);
   CHECK(had > 20);  // after these, one transaction tries without the turn
-  for (int i = 0; i < 200; i++) write_predictor.went_without(opening, i % 10 == 0);
+  for (int i = 1; i < 200; i++) write_predictor.went_without(opening, i % 20 == 0);
   CHECK_FALSE(write_predictor.wants_turn(opening));
   for (int i = 0; i < 50; i++) {
     write_predictor.wrote(opening, milliseconds(150));
     write_predictor.went_without(opening, true);
   }
   CHECK_FALSE(write_predictor.wants_turn(opening));
+}
+
+TEST(WritePredictor, a_kind_that_always_conflicts_is_refused_ever_more_rarely_and_forgiven_in_time) {
+  const size_t opening = WritePredictor::opening("SELECT 1");
+  const auto run = [&](int count, bool conflicts) {
+    int without = 0;
+    for (int i = 0; i < count; i++) {
+      write_predictor.wrote(opening, std::chrono::milliseconds(2));
+      const bool has_turn = write_predictor.wants_turn(opening);
+      has_turn ? write_predictor.had_turn(opening) : write_predictor.went_without(opening, conflicts);
+      without += has_turn ? 0 : 1;
+    }
+    return without;
+  };
+  CHECK_COMPARE(run(10000, true), <=, 10);
+  CHECK_COMPARE(run(10000, false), >=, 5000);  // a spell lasts ten seconds at most
 }
 
 TEST(WritePredictor, time_to_write_is_twice_the_longest_of_late_and_bounded) {
