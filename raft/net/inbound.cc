@@ -94,7 +94,7 @@ size_t Transport::Inbound::bytes_wanted(Connection& connection) {
 }
 
 void Transport::Inbound::on_handshake(Connection& connection, Clock::duration time, const Status& outcome) {
-  transport_.limits_.spend(pool_, time);
+  transport_.limits_.spend(pool_, connection.peer_text(), time);
   if (outcome.code() == Code::kRefused) transport_.log_refusal(outcome);
   if (outcome && connection.peer() != nullptr) transport_.limits_.note_proof(connection.peer_text());
 }

@@ -1,10 +1,15 @@
 #include "raft/net/stranger_limits.h"
 
+#include <algorithm>
+
 namespace dqlite::raft::net {
 
 namespace {
 
-constexpr size_t kMostProvedHosts = 4096;
+constexpr size_t kMostHosts = 4096;
+// The time of handshakes without a proof that makes a host a suspect, and how often all are forgiven.
+constexpr std::chrono::milliseconds kSuspicious{20};
+constexpr uint64_t kForgivenEveryTicks = 1200;
 
 }  // namespace
 
@@ -24,13 +29,32 @@ bool StrangerLimits::has_time(Pool pool) const {
   return share.spent < share.time_per_tick;
 }
 
+void StrangerLimits::spend(Pool pool, const std::string& host, Clock::duration time) {
+  of(pool).spent += time;
+  if (pool == Pool::kStrangers && spent_in_vain_.size() < kMostHosts) spent_in_vain_[host] += time;
+}
+
+// Only suspects pay off in later ticks what they have spent too much, and for a second at most: the process
+// may have stood still in a handshake.
 void StrangerLimits::begin_tick() {
+  constexpr int kMostTicksOfDebt = 20;
+  Share& suspects = of(Pool::kSuspects);
+  const Clock::duration debt = std::clamp(suspects.spent - suspects.time_per_tick, Clock::duration::zero(),
+                                          kMostTicksOfDebt * suspects.time_per_tick);
   for (Share& share : shares_) share.spent = {};
+  suspects.spent = debt;
+  if (++ticks_ % kForgivenEveryTicks == 0) spent_in_vain_.clear();
+}
+
+StrangerLimits::Pool StrangerLimits::pool_of(const std::string& host) const {
+  if (proved_hosts_.contains(host)) return Pool::kAcquainted;
+  const auto found = spent_in_vain_.find(host);
+  return found != spent_in_vain_.end() && found->second >= kSuspicious ? Pool::kSuspects : Pool::kStrangers;
 }
 
 // Members lose nothing when the list begins anew: the transport knows their addresses.
 void StrangerLimits::note_proof(const std::string& host) {
-  if (proved_hosts_.size() >= kMostProvedHosts) proved_hosts_.clear();
+  if (proved_hosts_.size() >= kMostHosts) proved_hosts_.clear();
   proved_hosts_.insert(host);
 }
 

@@ -1,13 +1,15 @@
 // What connections to a node may cost before they have said, and with TLS proved, who made them.
 //
-// They are counted in two pools: those from the addresses of members or of earlier good certificates, and all
-// others. So strangers can neither push a member's connection out nor use up the time for its handshake.
+// They are counted in three pools: those from the addresses of members or of earlier good certificates; those
+// from hosts that have made many handshakes in vain; and all others. So strangers can neither push a member's
+// connection out nor use up the time for its handshake, and a flood of wrong certificates delays few COMMITs.
 // Loop thread only.
 #pragma once
 
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -22,20 +24,21 @@ class StrangerLimits {
   static constexpr uint64_t kPatienceMs = 3000;  // for the handshake and the first word
   static constexpr uint64_t kMostBytes = 64 << 10;
 
-  enum class Pool : uint8_t { kStrangers, kAcquainted };
+  enum class Pool : uint8_t { kStrangers, kAcquainted, kSuspects };
 
   // Counts a new connection. Returns the oldest one of its pool if that has to go.
   std::optional<ConnectionId> add(ConnectionId id, Pool pool);
   void remove(ConnectionId id);
 
-  // False: the pool's handshakes have had their share of this tick, and wait unread for the next.
+  // False: the pool's handshakes have had their share of this tick, and wait unread for a later one.
   [[nodiscard]] bool has_time(Pool pool) const;
-  void spend(Pool pool, Clock::duration time) { of(pool).spent += time; }
+  void spend(Pool pool, const std::string& host, Clock::duration time);
   void begin_tick();
 
   // Remembers a host from which a good certificate came.
   void note_proof(const std::string& host);
-  [[nodiscard]] bool has_proved(const std::string& host) const { return proved_hosts_.contains(host); }
+  // Returns the pool of a host that is no member's.
+  [[nodiscard]] Pool pool_of(const std::string& host) const;
 
  private:
   struct Share {
@@ -48,8 +51,12 @@ class StrangerLimits {
   Share& of(Pool pool) { return shares_[static_cast<size_t>(pool)]; }
 
   // The second pool has room for all clients of a node, which come back at once after its restart.
-  std::array<Share, 2> shares_ = {Share{128, std::chrono::milliseconds(5)},
-                                  Share{512, std::chrono::milliseconds(25)}};
+  // The third has time for some handshakes a second, so that who has mended his key gets in.
+  std::array<Share, 3> shares_ = {Share{128, std::chrono::milliseconds(5)},
+                                  Share{512, std::chrono::milliseconds(25)},
+                                  Share{16, std::chrono::microseconds(200)}};
+  std::map<std::string, Clock::duration> spent_in_vain_;  // by host
+  uint64_t ticks_ = 0;
   std::set<std::string> proved_hosts_;
 };
 

@@ -53,9 +53,8 @@ void Transport::accept_one(int descriptor) {
 StrangerLimits::Pool Transport::pool_of(const std::string& host) const {
   const auto is_there = [&host](const auto& link) { return link.second->is_at(host); };
   // Without TLS nobody can prove anything, and everybody has the wider limits.
-  const bool is_known =
-      !is_encrypted() || limits_.has_proved(host) || std::any_of(links_.begin(), links_.end(), is_there);
-  return is_known ? StrangerLimits::Pool::kAcquainted : StrangerLimits::Pool::kStrangers;
+  const bool is_known = !is_encrypted() || std::any_of(links_.begin(), links_.end(), is_there);
+  return is_known ? StrangerLimits::Pool::kAcquainted : limits_.pool_of(host);
 }
 
 void Transport::log_refusal(const Status& refusal) {
