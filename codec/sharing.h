@@ -1,12 +1,12 @@
 // Messages with which one process uses the node of another: a guest that of its host, and a follower the
 // write turn of the leader.
 //
-// The connecting side sends `kPreamble` and a Hello. Then it sends requests, one at a time, and gets the
+// The connecting side sends `kPreamble` and a Hello. Then it sends requests, and gets in their order the
 // answer that is named at each, or a Failure. Every message is a frame:
 //
 //   u32 length of the body | u32 checksum32 of the body, seeded with the kind | u8 kind | body
 //
-// Take{"a", 2, 1} is  0d 00 00 00 | checksum | 04 | 01 00 00 00 61  02 00 00 00  01 00 00 00.
+// Take{"a", 2, 1, 0} is  11 00 00 00 | checksum | 04 | 01 00 00 00 61  02 00 00 00  01 00 00 00  00 00 00 00.
 //
 // A body has the fields in the order of `fields`: integers little-endian, texts, bytes and lists after a u32
 // count. A later version may append fields to a message: a decoder ignores those that it does not know, and
@@ -85,7 +85,8 @@ struct Take {
   std::string database{};
   uint32_t timeout_ms = 0;  // of the wait for a leader
   uint32_t is_again = 0;    // 1: for a finished transaction whose loan has ended
-  static void fields(auto& m, auto& each) { each(m.database, m.timeout_ms, m.is_again); }
+  uint32_t is_early = 0;    // 1: sent behind a Commit, for a transaction that has not begun yet
+  static void fields(auto& m, auto& each) { each(m.database, m.timeout_ms, m.is_again, m.is_early); }
 };
 
 struct Waiting {
@@ -107,8 +108,9 @@ struct Turn {
 // The borrower's heartbeat, from Take until the loan ends. No answer.
 struct InUse {
   static constexpr Kind kKind = Kind::kInUse;
-  uint32_t was_called = 0;  // 1: SQLite has read or written a page since the last one
-  static void fields(auto& m, auto& each) { each(m.was_called); }
+  uint32_t was_called = 0;    // 1: SQLite has read or written a page since the last one
+  uint32_t is_for_guest = 0;  // 1: the transaction is a guest's, which comes back if the sender is killed
+  static void fields(auto& m, auto& each) { each(m.was_called, m.is_for_guest); }
 };
 
 // Ends the loan. No answer.

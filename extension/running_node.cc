@@ -189,6 +189,7 @@ void RunningNode::start_lending(int idle_ms) {
   leader_dialer_ = std::make_unique<LeaderDialer>(*node_, security_.settings());
   access_ = std::make_unique<vfs::OwnNode>(*databases_);
   access_->borrow_from(*leader_dialer_, milliseconds(idle_ms));
+  if (inherits_guests_) access_->expect_guests();
   lender_ = std::make_unique<vfs::Lender>(*access_, lender_service_);
 }
 

@@ -14,10 +14,10 @@ void each_sharing_message(const auto& visit) {
   visit(sharing::Hello{1, 2, "a", "b", 3}, "01 01000000 02000000 0100000061 0100000062 0300000000000000");
   visit(sharing::Failure{6, "a"}, "02 06000000 0100000061");
   visit(sharing::Done{1, {2}}, "03 0100000000000000 0100000002");
-  visit(sharing::Take{"a", 2, 1}, "04 0100000061 02000000 01000000");
+  visit(sharing::Take{"a", 2, 1, 0}, "04 0100000061 02000000 01000000 00000000");
   visit(sharing::Waiting{"a"}, "05 0100000061");
   visit(sharing::Turn{1, 2, 3, 4}, "06 0100000000000000 0200000000000000 0300000000000000 0400000000000000");
-  visit(sharing::InUse{1}, "07 01000000");
+  visit(sharing::InUse{1, 0}, "07 01000000 00000000");
   visit(sharing::Pass{}, "08");
   visit(sharing::Pages{1, {2, 3}, {4, 5}}, "09 0100000000000000 02000000 02000000 03000000 020000000405");
   visit(sharing::Commit{{{1, 2, 3, 4}}, 5, 6, 7, 8, 9},

@@ -72,24 +72,31 @@ void Borrower::tend(const WriteAccess& access) {
 // Rests only after an interval without any loan, so that a steady writer need not wake it.
 void Borrower::run() {
   std::unique_lock lock(mutex_);
-  while (!needed_.wait_for(lock, kTendInterval, [this] { return is_ending_; })) {
+  for (Deadline tended = Clock::now(); !is_ending_;) {
+    tends_at_ = tended + kTendInterval;
+    if (early_until_ > tended) tends_at_ = std::min(tends_at_, early_until_);
+    if (needed_.wait_until(lock, tends_at_) == std::cv_status::no_timeout) continue;
     is_resting_ = loans_.empty();
     needed_.wait(lock, [this] { return is_ending_ || !is_resting_; });
-    std::erase_if(offers_, [](const Offer& offer) {
-      return offer.loan.use_count() == 1 && offer.loan->asked_at() == Deadline::min();
-    });
-    std::erase_if(loans_, [](const std::weak_ptr<Loan>& loan) { return loan.expired(); });
-    for (size_t i = 0, count = loans_.size(); i < count; i++) {
-      std::shared_ptr<Loan> loan = loans_[i].lock();
-      lock.unlock();
-      try {
-        if (loan != nullptr) loan->tend(idle_);
-      } catch (const std::bad_alloc&) {
-        // The next interval tries again.
-      }
-      loan.reset();
-      lock.lock();
+    tended = Clock::now();
+    tend_all(lock);
+  }
+}
+
+void Borrower::tend_all(std::unique_lock<std::mutex>& lock) {
+  std::erase_if(offers_,
+                [](const Offer& offer) { return offer.loan.use_count() == 1 && offer.loan->is_idle(); });
+  std::erase_if(loans_, [](const std::weak_ptr<Loan>& loan) { return loan.expired(); });
+  for (size_t i = 0, count = loans_.size(); i < count; i++) {
+    std::shared_ptr<Loan> loan = loans_[i].lock();
+    lock.unlock();
+    try {
+      if (loan != nullptr) loan->tend(idle_);
+    } catch (const std::bad_alloc&) {
+      // The next interval tries again.
     }
+    loan.reset();
+    lock.lock();
   }
 }
 

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "vfs/access/loan.h"
+#include "vfs/access/series.h"
 #include "vfs/access/write_access.h"
 
 namespace dqlite::vfs {
@@ -52,13 +53,16 @@ class Borrower {
   std::shared_ptr<Loan> make_loan(const WriteAccess& access, int timeout_ms, WriteTurn* local);
   std::shared_ptr<Loan> offered(const WriteAccess& access);
   void run();
+  void tend_all(std::unique_lock<std::mutex>& lock);
 
   // borrower_commit.cc
   Result<uint64_t> next_name();
   Status attempt_until_decided(std::span<CommitPart> parts, CommitTerms& terms);
   Status borrow_again(std::span<CommitPart> parts, int timeout_ms, Deadline deadline);
   Status attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadline& deadline);
-  Status receive_outcome(std::unique_ptr<Link> link, std::span<CommitPart> parts, Deadline deadline);
+  Status receive_outcome(std::unique_ptr<Link>& link, std::span<CommitPart> parts, Deadline deadline);
+  bool is_in_series(std::span<const CommitPart> parts, const sharing::Turn& turn);
+  void note_commit(const CommitPart& part, std::unique_ptr<Link> early) noexcept;
 
   LinkPool links_;
   const Clock::duration idle_;
@@ -67,6 +71,9 @@ class Borrower {
   std::vector<Offer> offers_;
   std::vector<std::weak_ptr<Loan>> loans_;
   uint64_t name_ = 0;  // the last one
+  Series series_;
+  Deadline early_until_;  // when the newest early loan runs out
+  Deadline tends_at_;
   bool is_resting_ = false;
   bool is_ending_ = false;
   std::thread thread_;

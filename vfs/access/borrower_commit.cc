@@ -33,6 +33,11 @@ Status send_frames(Link& link, uint64_t loan, std::span<const PageImage> frames,
   return Status::ok();
 }
 
+sharing::Take early_take(const CommitPart& part) {
+  return {
+      .database = part.access->name(), .timeout_ms = part.permit.loan->request().timeout_ms, .is_early = 1};
+}
+
 Status given_up(const CommitTerms& terms, const std::string& reason) {
   if (terms.sent_term == 0)
     return {Code::kNotCommitted, "nothing of the transaction was committed: " + reason};
@@ -126,6 +131,7 @@ Status Borrower::attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadli
     Status sent = send_frames(*link, request.parts[i].loan, parts[i].change.frames, left + kAnswerMargin);
     if (!sent) return terms.sent_term == 0 ? sent : Status(Code::kBusy, sent.sentence());
   }
+  const bool asks_early = bytes != 0 && is_in_series(parts, turn);
   if (!link->send(request, Clock::now() + left + kAnswerMargin)) return {Code::kBusy, ""};
   if (terms.sent_term == 0 && bytes > kPagesBytes) deadline = Clock::now() + left;
   const CommitTerms before = terms;
@@ -133,21 +139,51 @@ Status Borrower::attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadli
     if (terms.sent_term == 0) terms.sent_after = turn.applied;
     terms.sent_term = std::max(terms.sent_term, turn.term);
   }
-  Status status = receive_outcome(std::move(link), parts,
-                                  deadline + kAnswerMargin + static_cast<int64_t>(bytes) * kTimePerByte);
+  // Sent by itself: after a failure of `send`, only the last message is known not to have arrived.
+  if (asks_early) (void)link->send(early_take(parts.front()), Clock::now());
+  Status status =
+      receive_outcome(link, parts, deadline + kAnswerMargin + static_cast<int64_t>(bytes) * kTimePerByte);
   if (status.code() == Code::kBusy) terms = before;
+  if (link != nullptr && !asks_early) links_.put_back(std::move(link));
+  if (status) note_commit(parts.front(), std::move(link));
   return status;
 }
 
-Status Borrower::receive_outcome(std::unique_ptr<Link> link, std::span<CommitPart> parts, Deadline deadline) {
+bool Borrower::is_in_series(std::span<const CommitPart> parts, const sharing::Turn& turn) {
+  const CommitPart& part = parts.front();
+  std::lock_guard lock(mutex_);
+  return series_.goes_on(part.access, part.permit.loan->asked_at(), turn.newest) && parts.size() == 1;
+}
+
+// `early`: the link on which the next turn was asked for, or null. If it is dropped, that request ends.
+void Borrower::note_commit(const CommitPart& part, std::unique_ptr<Link> early) noexcept {
+  std::lock_guard lock(mutex_);
+  const Deadline now = Clock::now();
+  series_.committed(part.after.index, now);
+  if (early == nullptr || offered(*part.access) != nullptr) return;
+  try {
+    const auto timeout_ms = static_cast<int>(part.permit.loan->request().timeout_ms);
+    offers_.push_back({part.access, make_loan(*part.access, timeout_ms, &part.access->turn())});
+  } catch (const std::exception&) {
+    return;
+  }
+  early_until_ = now + Loan::kKeptEarly;
+  offers_.back().loan->begin_early(std::move(early), early_until_);
+  if (tends_at_ > early_until_) needed_.notify_all();
+}
+
+// `link` is null afterwards unless the answer has come.
+Status Borrower::receive_outcome(std::unique_ptr<Link>& link, std::span<CommitPart> parts,
+                                 Deadline deadline) {
   Result<sharing::Frame> frame = link->receive(Clock::now() + kLookForLender);
   while (!frame && !link->is_broken() && links_.is_current(*link) && Clock::now() < deadline)
     frame = link->receive(Clock::now() + kLookForLender);
+  std::unique_ptr<Link> unanswered = std::move(link);
   if (!frame) return {Code::kUnknown, ""};
   const Result<sharing::Outcome> outcome = sharing::decode<sharing::Outcome>(*frame);
   if (outcome ? outcome->marks.size() != parts.size() : frame->kind != sharing::Kind::kFailure)
     return {Code::kUnknown, ""};
-  links_.put_back(std::move(link));
+  link = std::move(unanswered);
   for (size_t i = 0; outcome && i < parts.size(); i++) {
     const sharing::Outcome::Mark& mark = outcome->marks[i];
     parts[i].after = {mark.sequence, mark.index, mark.term, mark.page_count, mark.checksum, mark.proposal};

@@ -16,10 +16,19 @@ constexpr std::chrono::milliseconds kPlaceKept{500};
 
 }  // namespace
 
+void Loan::begin_early(std::unique_ptr<Link> link, Deadline wanted_until) {
+  std::lock_guard lock(mutex_);
+  link_ = std::move(link);
+  heard_at_ = beaten_at_ = used_at_ = Clock::now();
+  wanted_until_ = wanted_until;
+  is_early_ = true;
+}
+
 Result<sharing::Turn> Loan::await(Deadline deadline) {
   std::lock_guard lock(mutex_);
   Deadline now = Clock::now();
   if (asked_at() == Deadline::min()) asked_at_ = now;
+  is_early_ = false;
   deadline = std::max(deadline, asked_at() + kFirstAnswer);
   do {
     if (link_ != nullptr && (link_->is_broken() || !links_.is_current(*link_))) link_.reset();
@@ -75,6 +84,16 @@ Status Loan::receive_answer(Deadline deadline) {
   return turn.status();
 }
 
+void Loan::claim() {
+  wanted_until_ = Deadline::max();
+  local_ = nullptr;
+}
+
+void Loan::pass_to_guest() {
+  std::lock_guard lock(mutex_);
+  if (link_ != nullptr) (void)link_->send(sharing::InUse{.is_for_guest = 1}, Clock::now());
+}
+
 void Loan::beat(Deadline now) {
   if (now < beaten_at_ + kHeartbeat) return;
   beaten_at_ = now;
@@ -88,16 +107,17 @@ void Loan::tend(Clock::duration idle) {
   if (!lock.owns_lock()) return;
   const Deadline now = Clock::now();
   WriteTurn* local = local_;
-  const bool is_wanted = local != nullptr ? local->is_in_use() : now < wanted_until_.load();
+  const bool is_wanted = (local != nullptr && local->is_in_use()) || now < wanted_until_.load();
   if (!is_wanted && link_ != nullptr && turn_.loan == 0 && !receive_answer(now)) return give_back();
   const bool is_lent = link_ != nullptr && turn_.loan != 0;
   if (link_ != nullptr) beat(now);
-  if (is_lent ? !is_wanted || now - used_at_ >= idle : !is_wanted && now >= used_at_ + kPlaceKept)
-    give_back();
+  const bool keeps_place = !is_early_ && now < used_at_ + kPlaceKept;
+  if (is_lent ? !is_wanted || now - used_at_ >= idle : !is_wanted && !keeps_place) give_back();
 }
 
 void Loan::give_back() noexcept {
   asked_at_ = Deadline::min();
+  is_early_ = false;
   try {
     if (link_ != nullptr && turn_.loan != 0 && link_->send(sharing::Pass{}, Clock::now()))
       links_.put_back(std::move(link_));

@@ -26,26 +26,39 @@ class Loan {
   // How long a loan outlasts SQLite's WRITE lock at most. The confirmation of a COMMIT without changes, or the
   // end of the snapshot, follows at once; only a ROLLBACK beside a statement that reads on lets it run out.
   static constexpr std::chrono::milliseconds kAfterFinish{500};
+  // How long a turn that was asked for early is kept for a transaction that does not begin [G65].
+  static constexpr std::chrono::milliseconds kKeptEarly{5};
 
   // `local`: the turn whose holder will use the loan; null: it is claimed from the beginning.
   Loan(LinkPool& links, sharing::Take request, WriteTurn* local)
-      : links_(links), request_(std::move(request)), local_(local) {}
+      : links_(links),
+        request_(std::move(request)),
+        local_(local),
+        wanted_until_(local != nullptr ? Deadline::min() : Deadline::max()) {}
   ~Loan() { give_back(); }
   Loan(const Loan&) = delete;
   Loan& operator=(const Loan&) = delete;
 
+  // Makes this new loan an early one: its Take was sent on `link` behind a Commit, which is answered.
+  void begin_early(std::unique_ptr<Link> link, Deadline wanted_until);
   // Waits until the turn is lent, by whichever process lends it by then. kTimeout: not yet.
   Result<sharing::Turn> await(Deadline deadline);
   // What was lent, if the loan has not ended as far as is known here; else its `loan` is 0.
   [[nodiscard]] sharing::Turn turn();
+  [[nodiscard]] const sharing::Take& request() const { return request_; }
+  // True if it is neither in line nor lent.
+  [[nodiscard]] bool is_idle() const { return asked_at() == Deadline::min() && !is_early_; }
   [[nodiscard]] Deadline asked_at() const { return asked_at_; }
   [[nodiscard]] Deadline lent_at() const { return lent_at_; }
 
   // Called when a transaction begins to write, when SQLite reads or writes a page for it, and when it has
   // released WRITE without changes.
-  void claim() { local_ = nullptr; }
+  void claim();
   void touch() { was_called_.store(true, std::memory_order_relaxed); }
   void finish() { wanted_until_ = Clock::now() + kAfterFinish; }
+
+  // Tells the lender that the transaction is a guest's, and outlives this process.
+  void pass_to_guest();
 
   // Sends a heartbeat if one is due, and gives back a turn that nobody uses [G23], or for which SQLite was not
   // called during `idle`. Never waits.
@@ -63,8 +76,9 @@ class Loan {
   const sharing::Take request_;
   std::atomic<WriteTurn*> local_;
   std::atomic<bool> was_called_{false};
-  std::atomic<Deadline> wanted_until_{Deadline::max()};  // once it is claimed
-  std::atomic<Deadline> asked_at_{Deadline::min()};      // min: nobody waits for it
+  std::atomic<bool> is_early_{false};                // in line or lent, and not awaited yet
+  std::atomic<Deadline> wanted_until_;               // even if nobody has the local turn
+  std::atomic<Deadline> asked_at_{Deadline::min()};  // min: nobody waits for it
   std::atomic<Deadline> lent_at_{Deadline::min()};
 
   std::mutex mutex_;            // guards what follows; held while `await` waits

@@ -12,6 +12,8 @@ namespace {
 // with each miss, or a follower with a slow disk could never write beside a busy leader.
 constexpr std::chrono::milliseconds kCatchUpTime{50};
 constexpr int kMostDoublings = 4;
+// No leader keeps a turn for a new host as long as this.
+constexpr std::chrono::seconds kGuestsReturn{2};
 
 Database& database_of(const CommitPart& part) {
   return static_cast<OwnWriter*>(part.access)->database();
@@ -19,9 +21,9 @@ Database& database_of(const CommitPart& part) {
 
 }  // namespace
 
-Result<Permit> OwnWriter::ask(Deadline deadline, int timeout_ms) {
+Result<Permit> OwnWriter::ask(Deadline deadline, int timeout_ms, Need need) {
   const uint64_t term = databases_.write_term();
-  if (term == 0) return borrow(deadline, timeout_ms);
+  if (term == 0) return borrow(deadline, timeout_ms, need);
   stop_borrowing();
   return Permit{term};
 }
@@ -30,7 +32,7 @@ void OwnWriter::stop_borrowing() {
   if (has_borrowed_ && has_borrowed_.exchange(false)) borrower_->withdraw(*this);
 }
 
-Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms) {
+Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms, Need need) {
   if (borrower_ == nullptr || databases_.replicator().standing() != Standing::kFollower)
     return Status(Code::kTimeout, "");
   if (Status obstacle = borrower_->links().dialer().obstacle(); !obstacle) return obstacle;
@@ -38,14 +40,14 @@ Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms) {
     return Status(Code::kTimeout, "this node can write when it has caught up with the leader in " + name() +
                                       "; if that lasts, see warning in dqlite_status");
   };
-  if (!database_.wait_published(lacked_, deadline)) return behind();
+  if (need == Need::kTurnAndTip && !database_.wait_published(lacked_, deadline)) return behind();
   has_borrowed_ = true;
   std::shared_ptr<Loan> loan = borrower_->offer(*this, timeout_ms);
   const Result<sharing::Turn> turn = loan->await(deadline);
   if (!turn) return turn.status();
   const Deadline given_up = loan->lent_at() + kCatchUpTime * (1 << std::min<int>(misses_, kMostDoublings));
   deadline = std::max(deadline, loan->asked_at() + Loan::kFirstAnswer);
-  if (wait_applied(turn->newest, std::min(deadline, given_up))) {
+  if (need == Need::kTurn || wait_applied(turn->newest, std::min(deadline, given_up))) {
     misses_ = 0;
     return Permit{turn->term, std::move(loan)};
   }
@@ -96,9 +98,23 @@ FrameList OwnNode::frame_list() {
   return {databases_.files(), databases_.paths().node_directory, databases_.limits().memory_bytes};
 }
 
+void OwnNode::expect_guests() {
+  expects_guests_until_ = Clock::now() + kGuestsReturn;
+}
+
+bool OwnNode::can_write(bool borrows) {
+  return leads_here() ||
+         (borrows && borrower_ != nullptr && databases_.replicator().standing() == Standing::kFollower);
+}
+
+// A leader's precedence begins with its term, and a follower's with its first writer.
 bool OwnNode::is_writable(bool borrows) {
-  if (leads_here()) return !databases_.precedence().lasts();
-  return borrows && borrower_ != nullptr && databases_.replicator().standing() == Standing::kFollower;
+  if (!can_write(borrows)) return false;
+  if (const Deadline until = expects_guests_until_; until != Deadline::min()) {
+    if (!leads_here() && Clock::now() < until) databases_.precedence().begin();
+    expects_guests_until_ = Deadline::min();
+  }
+  return !databases_.precedence().lasts();
 }
 
 Status OwnNode::become_writable(bool borrows, int timeout_ms, const Patience& patience) {
@@ -111,11 +127,11 @@ Status OwnNode::become_writable(bool borrows, int timeout_ms, const Patience& pa
   } else if (patience) {
     databases_.wait_for_leader(timeout, patience);
   }
-  while (leads_here() && databases_.precedence().lasts()) LinkPool::pause(Deadline::max());
-  if (is_writable(borrows)) return Status::ok();
+  while (!is_writable(borrows) && can_write(borrows)) LinkPool::pause(Deadline::max());
+  if (can_write(borrows)) return Status::ok();
   Status refusal = refuse_write();
   // A leader may have appeared in between.
-  return leads_here() || is_writable(borrows) ? Status::ok() : refusal;
+  return can_write(borrows) ? Status::ok() : refusal;
 }
 
 // Says why this node may not write.

@@ -22,7 +22,12 @@ class OwnWriter final : public WriteAccess {
   [[nodiscard]] Database& database() { return database_; }
   [[nodiscard]] const std::string& name() const override { return database_.name(); }
   [[nodiscard]] WriteTurn& turn() override { return database_.turn(); }
-  Result<Permit> ask(Deadline deadline, int timeout_ms) override;
+  Result<Permit> ask(Deadline deadline, int timeout_ms) override {
+    return ask(deadline, timeout_ms, Need::kTurnAndTip);
+  }
+  // A finished transaction reads nothing more, so a follower need not catch up for it.
+  enum class Need : uint8_t { kTurn, kTurnAndTip };
+  Result<Permit> ask(Deadline deadline, int timeout_ms, Need need);
   void claim(const Permit& permit) override;
   void release(WriteTurn::Owner owner) override;
   // Ends what this node has asked for as a follower. Called with the turn, once it leads.
@@ -31,7 +36,7 @@ class OwnWriter final : public WriteAccess {
   bool wait_applied(uint64_t index, Deadline deadline);
 
  private:
-  Result<Permit> borrow(Deadline deadline, int timeout_ms);
+  Result<Permit> borrow(Deadline deadline, int timeout_ms, Need need);
 
   DatabaseSet& databases_;
   Database& database_;
@@ -49,6 +54,10 @@ class OwnNode final : public NodeAccess {
   // Lets this node write as a follower. `leader` reaches whoever leads, which may be this node by the time
   // of a COMMIT. `idle`: see Loan::tend. Called before the first connection.
   void borrow_from(Dialer& leader, Clock::duration idle);
+  // Called by a host that takes over guests. If it follows, their transactions that were cut off go first.
+  void expect_guests();
+  // True if this node leads or may borrow, even while those have precedence.
+  [[nodiscard]] bool can_write(bool borrows);
   [[nodiscard]] DatabaseSet& databases() { return databases_; }
   [[nodiscard]] OwnWriter& writer(Database& database);
   [[nodiscard]] const CommitStatistics& statistics() const { return statistics_; }
@@ -74,6 +83,7 @@ class OwnNode final : public NodeAccess {
 
   DatabaseSet& databases_;
   CommitStatistics statistics_;
+  std::atomic<Deadline> expects_guests_until_{Deadline::min()};
   std::mutex mutex_;  // guards writers_
   std::map<Database*, OwnWriter> writers_;
   std::unique_ptr<Borrower> borrower_;  // null: a follower refuses writes

@@ -149,7 +149,9 @@ Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
       }
       pending_[id] = pending;
     }
-    const bool may_wait = pending->parts.size() == 1 && pending->closed_set == 0;
+    // A guest in line would wait for a proposal of this process (GuestDatabase::ask).
+    const bool may_wait = pending->parts.size() == 1 && pending->closed_set == 0 &&
+                          (pending->parts[0].is_lent || !pending->parts[0].database->turn().has_stand_ins());
     pending->begins_batch = batch_.propose(
         std::move(proposal), may_wait ? pending->parts[0].database->turn().sleeping() : 0, Clock::now());
   } catch (...) {

@@ -42,6 +42,7 @@ struct DatabaseCommit {
   DatabaseView base;                  // the state that the frames stand on: the tip
   std::vector<PageImage> frames;
   uint32_t page_count = 0;
+  bool is_lent = false;  // see CommitMark
 };
 
 // A write turn that the transaction holds on a database which it did not change. It is passed on with the

@@ -116,7 +116,8 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
                               .term = term,
                               .page_count = part.page_count,
                               .checksum = whole->checksum_after,
-                              .changes_schema = encoder.changes_schema()});
+                              .changes_schema = encoder.changes_schema(),
+                              .is_lent = part.is_lent});
     proposal.bases.push_back(
         {part.base.database, base.index, base.term, base.is_proposed() ? base.proposal : 0});
     transaction.changes.push_back(std::move(*whole));

@@ -186,9 +186,24 @@ void WriteTurn::hold_on(Owner owner) {
   reserved_until_ = Time::max();
 }
 
-void WriteTurn::stand_in(Owner owner, const std::string& who) {
+void WriteTurn::stand_in(Owner owner, const std::string& who, bool is_early) {
   std::lock_guard lock(mutex_);
-  stand_ins_[owner] = &who;
+  stand_ins_[owner] = {&who, is_early};
+}
+
+bool WriteTurn::has_stand_ins() {
+  std::lock_guard lock(mutex_);
+  return !stand_ins_.empty();
+}
+
+bool WriteTurn::take_after_early_loan(Owner owner) {
+  std::unique_lock lock(mutex_);
+  const auto lent = stand_ins_.find(holder_);
+  if (lent == stand_ins_.end() || !lent->second.is_early ||
+      !await_locked(lock, owner, taken_at_ + kEarlyLoan))
+    return false;
+  lock.unlock();
+  return take(owner);
 }
 
 bool WriteTurn::is_lent() {
@@ -207,7 +222,8 @@ std::string WriteTurn::long_holder() {
   const auto seconds = std::chrono::floor<std::chrono::seconds>(steady_clock::now() - taken_at_).count();
   if (holder_ == nullptr || reserved_ || seconds == 0) return "";
   const auto lent = stand_ins_.find(holder_);
-  const std::string who = lent != stand_ins_.end() ? *lent->second : "process " + std::to_string(::getpid());
+  const std::string who =
+      lent != stand_ins_.end() ? *lent->second.who : "process " + std::to_string(::getpid());
   return who + ", for " + std::to_string(seconds) + " s";
 }
 

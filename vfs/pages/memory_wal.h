@@ -43,7 +43,9 @@ struct CommitMark {
   // Id of the proposal of this process that became the entry, or may become it; 0: the entry is another
   // node's.
   uint64_t proposal = 0;
-  bool changes_schema = false;  // known only for proposals
+  // These two are known only for proposals.
+  bool changes_schema = false;
+  bool is_lent = false;  // another process has made it, and sends it again if it is lost
 
   [[nodiscard]] bool is_proposed() const { return index == kProposed; }
 };

@@ -10,11 +10,20 @@ constexpr std::chrono::milliseconds kFollowTime{100};
 
 }  // namespace
 
+std::atomic<int> GuestDatabase::host_commit_ms{10};
+
+// A proposal of the host's own threads may be lost with the host, and nobody would send it again. So a
+// transaction does not stand on one before it is committed, or has had the time to leave that process.
 Result<Permit> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
   std::shared_ptr<Loan> loan = node_.borrower().offer(*this, timeout_ms);
   const Result<sharing::Turn> turn = loan->await(deadline);
   if (!turn) return turn.status();
   node_.note_answer();
+  const std::shared_ptr<Mapping> known = newest();
+  known->wait_until(
+      loan->lent_at() + std::chrono::milliseconds(host_commit_ms.load()), [&](const PublishedState& state) {
+        return state.newest.sequence >= std::min(state.tip.sequence, known->published().own_until.load());
+      });
   return Permit{turn->term, std::move(loan)};  // the term comes with the turn [G66]
 }
 

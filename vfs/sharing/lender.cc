@@ -33,6 +33,7 @@ bool hold(LentTurn& held, Deadline deadline) {
 }  // namespace
 
 std::atomic<int> Lender::silence_ms{2000};
+std::atomic<int> Lender::comeback_ms{1000};
 
 LentTurn::LentTurn(Lender& owner, OwnWriter& access, std::string borrower)
     : lender(owner), writer(access), who(std::move(borrower)) {
@@ -103,12 +104,14 @@ size_t Lender::guest_count() {
 void Lender::leave(Deadline deadline) {
   std::unique_lock lock(mutex_);
   is_leaving_ = true;
+  changed_.notify_all();
   changed_.wait_until(lock, deadline, [this] { return turns_ == 0; });
 }
 
 bool Lender::close(Deadline deadline) {
   std::unique_lock lock(mutex_);
   is_leaving_ = is_closed_ = true;
+  changed_.notify_all();
   join_ended();
   for (Served& served : served_) served.link->shut_down();
   return changed_.wait_until(lock, deadline, [this] {
@@ -153,6 +156,25 @@ uint64_t Lender::deposit(std::unique_ptr<LentTurn> turn) {
   std::lock_guard lock(mutex_);
   loans_[++last_loan_] = std::move(turn);
   return last_loan_;
+}
+
+// The turn is passed on after the mutex is released.
+void Lender::keep_for(uint64_t member, std::unique_ptr<LentTurn> turn) {
+  if (turn == nullptr) return;
+  std::unique_lock lock(mutex_);
+  const auto [place, is_new] = kept_.try_emplace({member, &turn->writer}, &turn);
+  if (!is_new) return;
+  changed_.wait_for(lock, std::chrono::milliseconds(comeback_ms.load()),
+                    [&] { return turn == nullptr || is_leaving(); });
+  if (turn != nullptr) kept_.erase(place);
+}
+
+std::unique_ptr<LentTurn> Lender::take_kept(uint64_t member, const OwnWriter& writer) {
+  std::lock_guard lock(mutex_);
+  const auto found = kept_.extract({member, &writer});
+  if (!found) return nullptr;
+  changed_.notify_all();
+  return std::move(*found.mapped());
 }
 
 std::unique_ptr<LentTurn> Lender::take_out(uint64_t loan) {

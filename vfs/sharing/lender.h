@@ -57,6 +57,8 @@ class Lender {
   // How long a borrower may be silent before it loses its turn, or its place in line. A writer in line waits
   // 5 s by default. Tests change it.
   static std::atomic<int> silence_ms;
+  // How long the turn of a follower's guest is kept when that follower's host is gone. Tests change it.
+  static std::atomic<int> comeback_ms;
 
   Lender(OwnNode& node, LenderService& service) : node_(node), service_(service) {}
   ~Lender() { close(Deadline::max()); }
@@ -89,6 +91,10 @@ class Lender {
   // transaction over several databases. Null: another one was first.
   uint64_t deposit(std::unique_ptr<LentTurn> turn);
   std::unique_ptr<LentTurn> take_out(uint64_t loan);
+  // Keeps a turn for the next host of `member`, whose guest has an open transaction. Returns when
+  // `take_kept` has got it, or the time is over.
+  void keep_for(uint64_t member, std::unique_ptr<LentTurn> turn);
+  std::unique_ptr<LentTurn> take_kept(uint64_t member, const OwnWriter& writer);  // null: there is none
   // Called after a transaction of a follower. May hand leadership over, and wait for that.
   void committed_for(uint64_t member);
 
@@ -111,6 +117,7 @@ class Lender {
   std::condition_variable changed_;
   std::list<Served> served_;
   std::map<uint64_t, std::unique_ptr<LentTurn>> loans_;
+  std::map<std::pair<uint64_t, const OwnWriter*>, std::unique_ptr<LentTurn>*> kept_;  // in `keep_for`
   WriteLocality locality_;
   uint64_t last_loan_ = 0;
   int turns_ = 0;  // LentTurn objects

@@ -12,6 +12,8 @@
 namespace dqlite::vfs {
 namespace {
 
+// How often a wait for a commit looks whether there is another host.
+constexpr std::chrono::milliseconds kLookForHost{20};
 constexpr uint64_t kPageNumbersAtOnce = 1 << 20;
 // The number of all guests' files in the PageCache. The hash tells their pages apart.
 constexpr uint64_t kGuestFiles = UINT64_MAX;
@@ -82,6 +84,17 @@ PublishedState Mapping::state() const {
     std::atomic_thread_fence(std::memory_order_acquire);
     if (published_.number - number < Published::kStates - 1) return state;
   }
+}
+
+bool Mapping::wait_until(Deadline deadline, const std::function<bool(const PublishedState&)>& condition) {
+  std::atomic<uint32_t>& is_awaited = published_.writable.is_awaited;
+  while (!condition(state())) {
+    if (!is_current() || Clock::now() >= deadline) return false;
+    const uint32_t ticket = SharedMemory::prepare_wait(is_awaited);
+    if (!condition(state()))
+      SharedMemory::wait(is_awaited, ticket, std::min(deadline, Clock::now() + kLookForHost));
+  }
+  return true;
 }
 
 bool Mapping::hold(ReaderSlot& slot, const PublishedState& state, uint64_t sequence) const {

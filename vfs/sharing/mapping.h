@@ -3,6 +3,7 @@
 // Any thread.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -43,6 +44,8 @@ class Mapping {
   [[nodiscard]] uint64_t first_epoch() const { return first_epoch_; }
 
   [[nodiscard]] PublishedState state() const;
+  // Waits for commits and withdrawals. False at `deadline`, and when nothing will change here any more.
+  bool wait_until(Deadline deadline, const std::function<bool(const PublishedState&)>& condition);
   // Lets `slot` hold the frames of `state` up to `sequence`. False: there is a newer state.
   bool hold(ReaderSlot& slot, const PublishedState& state, uint64_t sequence) const;
 

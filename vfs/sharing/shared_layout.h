@@ -63,6 +63,7 @@ struct Published {
   std::atomic<uint64_t> withdrawals;
   std::atomic<uint64_t> high_water;  // the highest sequence ever
   std::atomic<uint64_t> is_retired;  // nothing more is published here
+  std::atomic<uint64_t> own_until;   // the last frame that a thread of the host has proposed
   // Rings, by the number of a state, of a withdrawal, and by sequence.
   alignas(64) std::array<PublishedState, kStates> states;
   std::array<std::atomic<uint64_t>, kStates> last_kept;  // the last frame that a withdrawal left

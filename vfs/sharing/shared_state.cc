@@ -4,12 +4,6 @@
 #include <utility>
 
 namespace dqlite::vfs {
-namespace {
-
-// How often a wait for a commit looks whether there is another host.
-constexpr std::chrono::milliseconds kLookForHost{20};
-
-}  // namespace
 
 SharedState::SharedState(Presence node, GuestDatabase& database, int timeout_ms)
     : node_(std::move(node)),
@@ -152,14 +146,14 @@ std::optional<DatabaseView> SharedState::begin_read_again(const DatabaseView& sh
 DatabaseView SharedState::begin_write(Deadline deadline) {
   const auto is_known = [](const PublishedState& state) { return !state.is_schema_proposed; };
   follow_host();
-  wait_until(deadline, is_known);
+  mapping().wait_until(deadline, is_known);
   return begin(is_known);
 }
 
 std::optional<DatabaseView> SharedState::begin_read_ahead(Deadline deadline) {
   const auto is_known = [](const PublishedState& state) { return !state.is_page1_proposed; };
   follow_host();
-  if (!wait_until(deadline, is_known) && mapping().is_current()) return std::nullopt;
+  if (!mapping().wait_until(deadline, is_known) && mapping().is_current()) return std::nullopt;
   return begin(is_known);
 }
 
@@ -229,21 +223,8 @@ std::optional<DatabaseView> SharedState::move_to_tip(const Database::Changes& ch
   }
 }
 
-// False at `deadline`, and when nothing will change here any more.
-template <typename Condition>
-bool SharedState::wait_until(Deadline deadline, Condition condition) {
-  std::atomic<uint32_t>& is_awaited = mapping().published().writable.is_awaited;
-  while (!condition(mapping().state())) {
-    if (!mapping().is_current() || Clock::now() >= deadline) return false;
-    const uint32_t ticket = SharedMemory::prepare_wait(is_awaited);
-    if (!condition(mapping().state()))
-      SharedMemory::wait(is_awaited, ticket, std::min(deadline, Clock::now() + kLookForHost));
-  }
-  return true;
-}
-
 uint64_t SharedState::wait_frame(uint64_t sequence, Deadline deadline, bool& is_lost) {
-  wait_until(deadline, [&](const PublishedState& state) {
+  mapping().wait_until(deadline, [&](const PublishedState& state) {
     return state.newest.sequence >= sequence || valid() < sequence;
   });
   const uint64_t newest = mapping().state().newest.sequence;  // before `valid`: sequences come again
@@ -263,7 +244,7 @@ bool SharedState::wait_committed(Deadline deadline) {
 }
 
 bool SharedState::wait_drained(Deadline deadline) {
-  return wait_until(deadline, [](const PublishedState& state) { return !state.tip.is_proposed(); });
+  return mapping().wait_until(deadline, [](const PublishedState& state) { return !state.tip.is_proposed(); });
 }
 
 std::optional<DatabaseView> SharedState::committed_by(const CommitMark& mark) {

@@ -60,8 +60,6 @@ class SharedState final : public StateAccess {
   [[nodiscard]] DatabaseView view(const PublishedState& state, const CommitMark& mark) const;
   template <typename WantsTip>
   DatabaseView begin(WantsTip wants_tip);
-  template <typename Condition>
-  bool wait_until(Deadline deadline, Condition condition);
   Result<SharedPage> page_at(CommitMark PublishedState::*mark, uint32_t page_number);
 
   const Presence node_;

@@ -42,6 +42,7 @@ void StandIn::run() {
     const Deadline tidy_at = mappings_.empty() ? Deadline::max() : Clock::now() + kTidyInterval;
     const Deadline heard = link_.last_heard();
     const Result<sharing::Frame> frame = link_.receive(loan_ != 0 ? silence_ends(heard) : tidy_at);
+    if (!frame && link_.is_broken() && is_for_guest_) lender_.keep_for(member_, lender_.take_out(loan_));
     if (frame ? !handle(*frame) : link_.is_broken()) return;
     if (frame) continue;
     if (loan_ != 0 && link_.last_heard() == heard) break;

@@ -3,7 +3,7 @@
 //
 // Safety rests on no lease. Pages are committed only under a turn that is held at that moment, and only if
 // they stand on the tip [G14, G15]. Nothing begins before the last byte of a COMMIT [G16]. Whatever a
-// stand-in holds ends with its link, and it ends the link of a borrower that is silent [G24, G63].
+// stand-in holds ends with its link, but for a turn whose transaction may come back (Lender::keep_for). It ends the link of a borrower that is silent [G24, G63].
 #pragma once
 
 #include <map>
@@ -51,10 +51,10 @@ class StandIn {
   bool serve(const sharing::InUse& request);
   bool serve(const sharing::Pass& request);
   sharing::Turn deposit(std::unique_ptr<LentTurn> lent);
-  std::unique_ptr<LentTurn> wait_for_notice(std::unique_ptr<LentTurn> lent);
+  std::unique_ptr<LentTurn> wait_for_notice(std::unique_ptr<LentTurn> lent, bool is_early);
   Status stand_in_line(LentTurn& lent, const sharing::Take& request);
   Status become_writable(LentTurn& lent, const sharing::Take& request);
-  Result<Permit> permit_for(LentTurn& lent, Deadline deadline, int timeout_ms);
+  Result<Permit> permit_for(LentTurn& lent, const sharing::Take& request, Deadline deadline);
   bool keep_in_touch(const std::string& reason);
   void end_loan();
   static Status turn_is_void() { return {Code::kBusy, "the leader has changed"}; }
@@ -75,6 +75,7 @@ class StandIn {
   std::map<uint64_t, std::shared_ptr<Publisher>> mappings_;
   uint64_t last_mapping_ = 0;
   uint64_t loan_ = 0;                     // 0: no turn is lent on this link
+  bool is_for_guest_ = false;             // of the follower that has that turn
   std::weak_ptr<Loan> borrowed_;          // from the leader, for that one
   std::map<uint64_t, FrameList> frames_;  // for the next COMMIT, by loan
   Status frames_kept_;

@@ -66,6 +66,7 @@ Result<sharing::Outcome> StandIn::commit(const sharing::Commit& request, const T
     change.base.mark.checksum = sent.base_checksum;
     change.base.mark.page_count = sent.base_page_count;
     change.page_count = sent.page_count;
+    change.is_lent = origin_ != Origin::kOwnProcess;
     if (const auto frames = frames_.find(sent.loan); frames != frames_.end())
       change.frames = frames->second.take();
     if (!change.frames.empty() && change.page_count == 0)

@@ -50,8 +50,10 @@ class TurnNotice final : public WriteTurn::Notice {
 bool StandIn::serve(const sharing::Take& request) {
   const Result<Database*> database = open(request.database);
   if (!database) return refuse(database.status());
-  auto lent = std::make_unique<LentTurn>(lender_, lender_.node().writer(**database), who_);
-  lent = wait_for_notice(std::move(lent));
+  OwnWriter& writer = lender_.node().writer(**database);
+  std::unique_ptr<LentTurn> lent = origin_ == Origin::kMember ? lender_.take_kept(member_, writer) : nullptr;
+  if (lent == nullptr) lent = std::make_unique<LentTurn>(lender_, writer, who_);
+  lent = wait_for_notice(std::move(lent), request.is_early != 0);
   if (lent == nullptr) return true;
   const Status taken = stand_in_line(*lent, request);
   if (!taken || lender_.is_leaving()) {
@@ -71,14 +73,14 @@ sharing::Turn StandIn::deposit(std::unique_ptr<LentTurn> lent) {
 
 // The first step in line of a guest of the leader, whose answer is known beforehand. Returns `lent` unless
 // the guest has got the turn.
-std::unique_ptr<LentTurn> StandIn::wait_for_notice(std::unique_ptr<LentTurn> lent) {
+std::unique_ptr<LentTurn> StandIn::wait_for_notice(std::unique_ptr<LentTurn> lent, bool is_early) {
   lent->permit.term = databases_.write_term();
   if (origin_ == Origin::kMember || lent->permit.term == 0 || databases_.precedence().lasts() ||
       lender_.is_leaving())
     return lent;
   WriteTurn& turn = lent->writer.turn();
   const WriteTurn::Owner owner = lent.get();
-  turn.stand_in(owner, lent->who);
+  turn.stand_in(owner, lent->who, is_early);
   if (turn.take(owner)) return lent;
   const auto notice = std::make_shared<TurnNotice>(lender_, link_, deposit(std::move(lent)));
   turn.await_by_notice(owner, notice);
@@ -89,18 +91,18 @@ std::unique_ptr<LentTurn> StandIn::wait_for_notice(std::unique_ptr<LentTurn> len
 }
 
 Status StandIn::stand_in_line(LentTurn& lent, const sharing::Take& request) {
-  const auto timeout_ms = static_cast<int>(request.timeout_ms);
   WriteTurn& turn = lent.writer.turn();
   while (!lender_.is_leaving()) {
     if (Status writable = become_writable(lent, request); !writable) return writable;
     const Deadline step = Clock::now() + kStepInLine;
-    turn.stand_in(&lent, lent.who);
+    turn.stand_in(&lent, lent.who, request.is_early != 0);
     const bool has_turn = turn.take(&lent) || turn.await(&lent, step);
     Result<Permit> permit =
-        has_turn ? permit_for(lent, step, timeout_ms) : Status(Code::kTimeout, lent.writer.why_busy());
+        has_turn ? permit_for(lent, request, step) : Status(Code::kTimeout, lent.writer.why_busy());
     if (permit && turn.take(&lent)) {
       lent.permit = std::move(*permit);
       lent.writer.claim(lent.permit);
+      if (lent.permit.loan != nullptr && origin_ == Origin::kGuest) lent.permit.loan->pass_to_guest();
       return Status::ok();
     }
     if (!permit && permit.status().code() != Code::kTimeout) return permit.status();
@@ -112,7 +114,8 @@ Status StandIn::stand_in_line(LentTurn& lent, const sharing::Take& request) {
 Status StandIn::become_writable(LentTurn& lent, const sharing::Take& request) {
   OwnNode& node = lender_.node();
   const auto may_write = [&] {
-    return node.is_writable(origin_ != Origin::kMember) || (request.is_again != 0 && node.leads_here());
+    const bool borrows = origin_ != Origin::kMember;
+    return node.is_writable(borrows) || (request.is_again != 0 && node.can_write(borrows));
   };
   if (may_write()) return Status::ok();
   if (origin_ == Origin::kMember) return turn_is_void();
@@ -126,9 +129,11 @@ Status StandIn::become_writable(LentTurn& lent, const sharing::Take& request) {
 }
 
 // A follower sees only what is committed, so it gets a tip without proposals.
-Result<Permit> StandIn::permit_for(LentTurn& lent, Deadline deadline, int timeout_ms) {
+Result<Permit> StandIn::permit_for(LentTurn& lent, const sharing::Take& request, Deadline deadline) {
   lent.writer.turn().hold_on(&lent);
-  if (origin_ != Origin::kMember) return lent.writer.ask(deadline, timeout_ms);
+  const auto need = request.is_again != 0 ? OwnWriter::Need::kTurn : OwnWriter::Need::kTurnAndTip;
+  if (origin_ != Origin::kMember)
+    return lent.writer.ask(deadline, static_cast<int>(request.timeout_ms), need);
   // The borrower may be this node itself, whose offer counts as wanted while this stand-in has the turn.
   lent.writer.stop_borrowing();
   const uint64_t term = databases_.write_term();
@@ -153,6 +158,7 @@ bool StandIn::keep_in_touch(const std::string& reason) {
 bool StandIn::serve(const sharing::InUse& request) {
   const std::shared_ptr<Loan> loan = borrowed_.lock();
   if (loan != nullptr && request.was_called != 0) loan->touch();
+  is_for_guest_ |= loan_ != 0 && request.is_for_guest != 0;
   return true;
 }
 
@@ -163,6 +169,7 @@ bool StandIn::serve(const sharing::Pass&) {
 
 void StandIn::end_loan() {
   lender_.take_out(std::exchange(loan_, 0));
+  is_for_guest_ = false;
   frames_.clear();
   frames_kept_ = {};
 }

@@ -69,7 +69,7 @@ int Connection::write_after_reading() {
   WriteTurn& turn = writer_->turn();
   const steady_clock::duration thought = steady_clock::now() - turn_.reads_since;
   turn_.writes_later = true;  // no prediction any more: it writes
-  const bool is_first_here = turn.take(this) || wait_for_turn();
+  const bool is_first_here = turn.take(this) || turn.take_after_early_loan(this) || wait_for_turn();
   Result<Permit> permit = is_first_here ? wait_for_permit(Deadline::max()) : Status(Code::kTimeout, "");
   turn_.writes_later = false;
   if (!permit && permit.status().code() != Code::kTimeout) return refuse_write(permit.status());

@@ -135,7 +135,7 @@ int Connection::take_turn() {
   turn_.was_wanted = true;
   if (Status writable = become_writable(); !writable) return refuse_write(writable);
   if (transaction_is_open()) return write_after_reading();
-  const bool taken = turn.take(this, turn_.is_prompt);
+  const bool taken = turn.take(this, turn_.is_prompt) || turn.take_after_early_loan(this);
   Result<Permit> permit = taken ? writer_->ask({}, options_.timeout_ms) : Status(Code::kTimeout, "");
   if (!permit && permit.status().code() != Code::kTimeout) return refuse_write(permit.status());
   // The cookie is 0 unless SQLite is shown a stand-in for the schema (connection_joining.cc).

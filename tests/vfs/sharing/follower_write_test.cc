@@ -233,6 +233,61 @@ TEST(FollowerWrite, G65_the_loan_ends_with_the_commit) {
   LONGS_EQUAL(3, own.number(kCounter));
 }
 
+TEST(FollowerWrite, G65_a_series_asks_for_each_turn_with_the_commit_before_and_gives_the_last_one_back) {
+  Series::pause_ms = kLongMs;
+  Session sql(follower);
+  for (int i = 1; i < Series::kShortest; i++) sql.run(kRaise);
+  LONGS_EQUAL(Series::kShortest - 1, follower.route.count(Kind::kTake));
+  sql.run(kRaise);
+  eventually([&] { return follower.route.count(Kind::kTurn) == Series::kShortest + 1; });
+  own.run(kRaise);
+  const int asked = follower.route.count(Kind::kTake);
+  sql.run(kRaise);  // another process has written, which ends the series
+  eventually([&] { return !host.turn().is_in_use(); });
+  LONGS_EQUAL(asked + 1, follower.route.count(Kind::kTake));
+}
+
+TEST(FollowerWrite, G65_series_of_all_processes_lose_no_transaction) {
+  Series::pause_ms = kLongMs;
+  int expected = 1;
+  for (Process* process : std::array<Process*, 4>{&follower, &guest, &far_guest, &follower}) {
+    Session sql(*process);
+    for (int i = 0; i < 3 * Series::kShortest; i++, expected++) sql.run(kRaise);
+    LONGS_EQUAL(expected, sql.number(kCounter));
+  }
+}
+
+TEST(FollowerWrite, the_transaction_of_a_guest_outlives_its_host_while_others_wait_everywhere) {
+  Lender::comeback_ms = kLongMs;
+  Guest neighbour(follower);
+  Session sql(far_guest);
+  Session next(neighbour);
+  sql.run("BEGIN; UPDATE counter SET v = 100");
+  eventually([&] { return follower.route.count(Kind::kInUse) != 0; });
+  std::future<int> on_leader = own.start(kRaise);
+  std::future<int> on_follower = next.start(kRaise);
+  eventually([&] { return host.turn().sleeping() == 1 && follower.turn().waiting() == 1; });
+  Precedence::length_ms = kLongMs;
+  const int asked = neighbour.route.count(Kind::kTake);
+  follower.route.close(Code::kPoisoned);  // a killed process gives nothing back
+  follower.restart();
+  eventually([&] { return neighbour.route.count(Kind::kTake) > asked; });
+  const int code = sql.attempt("COMMIT");
+  Precedence::length_ms = 0;
+  LONGS_EQUAL(SQLITE_OK, code | on_leader.get() | on_follower.get());
+  LONGS_EQUAL(102, own.number(kCounter));
+}
+
+TEST(FollowerWrite, the_turn_of_a_guest_whose_machine_does_not_come_back_is_passed_on) {
+  Lender::comeback_ms = 20;
+  Session sql(far_guest);
+  sql.run("BEGIN; UPDATE counter SET v = 100");
+  follower.route.close(Code::kPoisoned);
+  own.run(kRaise);
+  follower.route.reopen();
+  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+}
+
 TEST(FollowerWrite, the_turn_is_lent_when_the_proposals_of_the_leader_are_committed) {
   Session sql(follower);
   std::future<int> first = own.propose(host, kRaise);

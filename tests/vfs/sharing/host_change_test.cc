@@ -159,6 +159,26 @@ TEST(HostChange, lost_proposals_come_before_new_writers_in_whatever_order_they_r
   LONGS_EQUAL(5, sql.number(kCounter));
 }
 
+TEST(HostChange, a_guest_does_not_stand_on_a_transaction_that_is_lost_with_the_host) {
+  GuestDatabase::host_commit_ms = kLongMs;
+  sql.run(kCounter);
+  auto own = std::make_unique<Session>(host);
+  std::future<int> lost = own->propose(host, "UPDATE counter SET v = 100");
+  std::future<int> code = sql.start(kRaise);
+  eventually([&] { return guest.route.count(Kind::kTurn) != 0; });
+  code.wait_for(std::chrono::milliseconds(20));  // time in which it would have sent its pages
+  guest.route.close();
+  host.node().database().observe(nullptr);
+  host.replicator().lose_leadership(false);
+  host.node().databases().failed({Code::kPoisoned, "killed"});
+  lost.wait();
+  own.reset();
+  host.restart();
+  guest.route.reopen();
+  LONGS_EQUAL(SQLITE_OK, code.get());
+  LONGS_EQUAL(2, sql.number(kCounter));
+}
+
 TEST(HostChange, G12_a_commit_is_not_repeated_although_another_has_undone_it) {
   sql.run(kRaise);
   const uint64_t checksum = host.node().database().committed().mark.checksum;

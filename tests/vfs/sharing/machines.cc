@@ -57,13 +57,6 @@ void Route::reopen() {
   refusal_ = Code::kOk;
 }
 
-Cluster::Cluster() : usual_silence_ms_(Lender::silence_ms.exchange(10 * kLongMs)) {}
-
-Cluster::~Cluster() {
-  Precedence::length_ms = usual_precedence_ms_;
-  Lender::silence_ms = usual_silence_ms_;
-}
-
 // Requests for checkpoints are left out, so that followers and new hosts make one only when a test says so.
 void Cluster::commit(uint64_t index, const LogEntry& entry) {
   std::lock_guard lock(mutex_);
@@ -114,7 +107,7 @@ void Machine::make_node(std::vector<LogEntry> log, uint64_t dropped) {
 
 void Machine::open_door() {
   std::lock_guard lock(door_);
-  life_++;
+  if (life_++ != 0) node_->access().expect_guests();
   lender_ = std::make_unique<Lender>(node_->access(), static_cast<LenderService&>(*this));
 }
 

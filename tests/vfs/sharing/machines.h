@@ -4,11 +4,12 @@
 // The test's thread makes things happen. Connections to a Machine itself must be closed before it is killed.
 #pragma once
 
+#include <array>
 #include <future>
 
 #include "tests/vfs/fixture.h"
 #include "tests/vfs/sharing/relay.h"
-#include "vfs/sharing/guest_node.h"
+#include "vfs/sharing/guest_database.h"
 #include "vfs/sharing/lender.h"
 
 namespace dqlite::vfs::test {
@@ -69,12 +70,9 @@ class Process {
 // What becomes of entries that a leader has not committed when it goes.
 enum class Uncommitted : uint8_t { kLost, kKept };
 
-// The committed log, and who leads. Nobody loses a turn for silence while it exists.
+// The committed log, and who leads. While it exists, nothing about write turns depends on time.
 class Cluster {
  public:
-  Cluster();
-  ~Cluster();
-
   // For nodes that start from now on.
   TransactionLimits limits;
   Clock::duration idle = Clock::duration::max();
@@ -87,8 +85,18 @@ class Cluster {
   void commit(const std::vector<LogEntry>& log);
   std::vector<LogEntry> log();
 
-  const int usual_silence_ms_;
-  const int usual_precedence_ms_ = Precedence::length_ms.exchange(1);
+  // A setting that tests may change, and that is restored with the end of the cluster.
+  struct Setting {
+    Setting(std::atomic<int>& setting, int value) : target(setting), usual(setting.exchange(value)) {}
+    ~Setting() { target = usual; }
+    std::atomic<int>& target;
+    const int usual;
+  };
+
+  const std::array<Setting, 5> settings_ = {Setting(Lender::silence_ms, 10 * kLongMs),
+                                            Setting(Lender::comeback_ms, 0),
+                                            Setting(Precedence::length_ms, 1), Setting(Series::pause_ms, 0),
+                                            Setting(GuestDatabase::host_commit_ms, 0)};
   std::atomic<Machine*> leader_{nullptr};
   std::atomic<uint64_t> term_{0};
   std::mutex mutex_;  // guards what follows
