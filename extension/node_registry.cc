@@ -133,8 +133,9 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
   do {
     if (const std::optional<pid_t> holder = raft::DirectoryLock::holder(node_directory)) {
       failure = has_no_door(node_directory, *holder);
-      if (!Door::knock(node_directory)) continue;
-      failure = attach(directory, request, create);
+      Result<vfs::HeldDescriptor> door = Door::knock(node_directory);
+      if (!door) continue;
+      failure = attach(directory, std::move(*door), request, create);
       if (failure.code() != Code::kUnknown) return failure;
     } else if (Clock::now() >= std::min(deadline, begin + kHoldBack) ||
                !has_guests(node_directory, Rank::kUnable)) {
@@ -160,12 +161,13 @@ Result<RunningNode*> NodeRegistry::start(const std::string& directory, const vfs
   return push_front(first_, std::move(*started));
 }
 
-Status NodeRegistry::attach(const std::string& directory, const vfs::OpenRequest& request, bool create) {
+Status NodeRegistry::attach(const std::string& directory, vfs::HeldDescriptor door,
+                            const vfs::OpenRequest& request, bool create) {
   const auto take_over = [this, directory](const vfs::OpenParameters& parameters) {
     return start(directory, parameters, RunningNode::Start::kTakeOver);
   };
   const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), directory + "/dqlite-node");
-  auto attachment = std::make_unique<Attachment>(directory, timeout_ms, take_over);
+  auto attachment = std::make_unique<Attachment>(directory, std::move(door), timeout_ms, take_over);
   Status attached = attachment->attach(request, create);
   if (attached) push_front(attachments_, std::move(attachment));
   return attached;

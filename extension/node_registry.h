@@ -43,7 +43,8 @@ class NodeRegistry : public vfs::NodeProvider {
   Status enter(const std::string& directory, const vfs::OpenRequest& request, bool create);
   Result<RunningNode*> start(const std::string& directory, const vfs::OpenParameters& parameters,
                              RunningNode::Start how);
-  Status attach(const std::string& directory, const vfs::OpenRequest& request, bool create);
+  Status attach(const std::string& directory, vfs::HeldDescriptor door, const vfs::OpenRequest& request,
+                bool create);
   vfs::NodeAccess* find_access(const std::string& canonical_directory);
 
   std::atomic<RunningNode*> first_{nullptr};

@@ -34,10 +34,11 @@ constexpr int kMostDoublings = 8;
 
 }  // namespace
 
-Attachment::Attachment(const std::string& directory, int timeout_ms, StartNode start_node)
+Attachment::Attachment(const std::string& directory, vfs::HeldDescriptor door, int timeout_ms,
+                       StartNode start_node)
     : paths_{directory, directory + "/dqlite-node"},
       start_node_(std::move(start_node)),
-      dialer_(paths_),
+      dialer_(paths_, std::move(door)),
       guest_(vfs::posix_files(), paths_, dialer_),
       timeout_ms_(timeout_ms),
       presence_(paths_.node_directory) {}
@@ -222,11 +223,11 @@ void Attachment::move_in(RunningNode& node) {
 
 // --- leaving ---
 
-// A guest strikes itself from the list and then knocks; a host closes its door and then reads the list. So one
+// A guest strikes itself from the list and then knocks; a host closes its door and its links, and then reads the list. So one
 // of them knows that it is the last.
-bool Attachment::is_left_to_this_process() const {
+bool Attachment::is_left_to_this_process() {
   const std::string& where = paths_.node_directory;
-  return !has_guests(where, Rank::kUnable) && Door::exists(where) &&
+  return !guest_.is_in_touch() && !has_guests(where, Rank::kUnable) && Door::exists(where) &&
          Door::knock(where).status().code() == Code::kBusy;
 }
 

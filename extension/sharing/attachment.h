@@ -29,8 +29,8 @@ class Attachment {
   // Starts the node in this process. Null: another process has the lock.
   using StartNode = std::function<Result<RunningNode*>(const vfs::OpenParameters&)>;
 
-  // `directory`: a canonical path. `timeout_ms`: the node's, as far as it is known.
-  Attachment(const std::string& directory, int timeout_ms, StartNode start_node);
+  // `directory`: a canonical path. `door`: from Door::knock. `timeout_ms`: the node's, as far as it is known.
+  Attachment(const std::string& directory, vfs::HeldDescriptor door, int timeout_ms, StartNode start_node);
 
   // Makes the first open, and this process a guest. kUnknown: the host has ended meanwhile.
   Status attach(const vfs::OpenRequest& request, bool create);
@@ -60,7 +60,7 @@ class Attachment {
                   const std::function<bool()>& goes_on);
   bool was_accepted(const vfs::OpenRequest& request);
   Rank announce();
-  [[nodiscard]] bool is_left_to_this_process() const;
+  [[nodiscard]] bool is_left_to_this_process();
 
   // --- the watching thread ---
   void run();

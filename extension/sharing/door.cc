@@ -111,6 +111,13 @@ Door::~Door() {
   if (thread_.joinable()) thread_.join();
 }
 
+// The kernel enlarges a process's table of descriptors only after a grace period, of some 20 ms.
+void Door::make_room() const {
+  const base::NoFork no_fork;
+  const int high = ::fcntl(socket_.number(), F_DUPFD_CLOEXEC, FD_SETSIZE);
+  if (high >= 0) ::close(high);
+}
+
 Status Door::serve(vfs::Lender& lender) {
   try {
     thread_ = base::start_thread("dqlite-door", [this, &lender] { accept_all(lender); });

@@ -35,6 +35,8 @@ class Door {
   Door(const Door&) = delete;
   Door& operator=(const Door&) = delete;
 
+  // Does ahead what would delay the first guest.
+  void make_room() const;
   // `lender` must outlive this object.
   Status serve(vfs::Lender& lender);
 

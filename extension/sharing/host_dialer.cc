@@ -28,10 +28,11 @@ bool is_process_stopped(pid_t process) {
 
 }  // namespace
 
-HostDialer::HostDialer(vfs::NodePaths paths)
+HostDialer::HostDialer(vfs::NodePaths paths, vfs::HeldDescriptor first)
     : paths_(std::move(paths)),
       directory_inode_(inode_at(paths_.node_directory)),
-      life_(paths_.node_directory) {
+      life_(paths_.node_directory),
+      first_(std::move(first)) {
   (void)life_.refresh();  // `dial` reports a failure
 }
 
@@ -44,9 +45,17 @@ Status HostDialer::check_directory() const {
                                "the program again"};
 }
 
+Result<vfs::HeldDescriptor> HostDialer::knock() {
+  std::unique_lock lock(mutex_);
+  std::optional<vfs::HeldDescriptor> first = std::move(first_);
+  first_.reset();
+  lock.unlock();
+  return first ? Result<vfs::HeldDescriptor>(std::move(*first)) : Door::knock(paths_.node_directory);
+}
+
 Result<std::unique_ptr<vfs::Link>> HostDialer::dial(Deadline) {
   if (Status same = check_directory(); !same) return same;
-  Result<vfs::HeldDescriptor> socket = Door::knock(paths_.node_directory);
+  Result<vfs::HeldDescriptor> socket = knock();
   if (socket.status().code() == Code::kFull) return socket.status();
   listener_ = socket ? Door::process_of(socket->number()) : -1;
   if (!socket) return Status(Code::kBusy, silence());

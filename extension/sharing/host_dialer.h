@@ -6,6 +6,7 @@
 #include <atomic>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 
 #include "extension/sharing/life_file.h"
@@ -16,7 +17,8 @@ namespace dqlite::extension {
 
 class HostDialer final : public vfs::Dialer {
  public:
-  explicit HostDialer(vfs::NodePaths paths);
+  // `first`: a socket from Door::knock, for the first link.
+  HostDialer(vfs::NodePaths paths, vfs::HeldDescriptor first);
 
   uint64_t peer() override { return life_.number(); }
   Result<std::unique_ptr<vfs::Link>> dial(Deadline deadline) override;
@@ -31,11 +33,14 @@ class HostDialer final : public vfs::Dialer {
   void set_fault(std::string fault);
 
  private:
+  Result<vfs::HeldDescriptor> knock();
+
   const vfs::NodePaths paths_;
   const uint64_t directory_inode_;
   LifeView life_;
   std::atomic<pid_t> listener_{0};  // Door::process_of at the last attempt; -1: nobody listened
-  std::mutex mutex_;                // guards fault_
+  std::mutex mutex_;                // guards what follows
+  std::optional<vfs::HeldDescriptor> first_;
   std::string fault_;
 };
 

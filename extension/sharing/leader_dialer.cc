@@ -11,6 +11,7 @@
 
 #include "codec/base/thread.h"
 #include "extension/gateway/secure_connector.h"
+#include "extension/node_condition.h"
 #include "vfs/commit/replicator.h"
 
 namespace dqlite::extension {
@@ -68,12 +69,14 @@ LeaderDialer::LeaderDialer(raft::Node& node, raft::tls::Security security)
 
 Status LeaderDialer::obstacle() {
   const raft::NodeStatus status = node_.status();
+  const auto refusal = [&](const char* why) {
+    return Status(Code::kNotLeader,
+                  "this node does not lead: write on the leader, " + status.leader_address + why);
+  };
+  if (is_spare(status)) return refusal(" (a spare has no data to write on)");
   for (const raft::MemberStatus& member : status.members) {
-    const bool is_spare = member.is_self && member.member.role == raft::MemberRole::kSpare;
-    if (!is_spare && (!member.is_leader || member.lends.value_or(true))) continue;
-    return {Code::kNotLeader, "this node does not lead: write on the leader, " + status.leader_address +
-                                  (is_spare ? " (a spare has no data to write on)"
-                                            : " (its version takes no writes from other nodes)")};
+    if (member.is_leader && !member.lends.value_or(true))
+      return refusal(" (its version takes no writes from other nodes)");
   }
   return Status::ok();
 }

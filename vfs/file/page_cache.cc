@@ -15,8 +15,10 @@ PageCache& PageCache::shared() {
 bool PageCache::read(uint64_t file, uint32_t page_number, uint64_t hash, std::span<uint8_t> out) {
   const Key key{file, page_number};
   const size_t number = place_of(key);
-  const Place& place = places_[number];
-  std::lock_guard lock(locks_[number % kLocks].mutex);
+  Shard& shard = shards_[number % kShards];
+  std::lock_guard lock(shard.mutex);
+  if (shard.places.empty()) return false;
+  const Place& place = shard.places[number / kShards];
   if (place.held != key || place.hash != hash || place.page.size() != out.size()) return false;
   std::copy(place.page.begin(), place.page.end(), out.begin());
   return true;
@@ -25,8 +27,14 @@ bool PageCache::read(uint64_t file, uint32_t page_number, uint64_t hash, std::sp
 void PageCache::missed(uint64_t file, uint32_t page_number, uint64_t hash, ByteView page) {
   const Key key{file, page_number};
   const size_t number = place_of(key);
-  Place& place = places_[number];
-  std::lock_guard lock(locks_[number % kLocks].mutex);
+  Shard& shard = shards_[number % kShards];
+  std::lock_guard lock(shard.mutex);
+  try {
+    shard.places.resize(kPlaces / kShards);
+  } catch (const std::bad_alloc&) {
+    return;
+  }
+  Place& place = shard.places[number / kShards];
   if (place.missed != key) {
     place.missed = key;
     return;
@@ -52,12 +60,13 @@ void PageCache::missed(uint64_t file, uint32_t page_number, uint64_t hash, ByteV
 }
 
 void PageCache::forget(uint64_t file) {
-  for (size_t number = 0; number < kPlaces; number++) {
-    Place& place = places_[number];
-    std::lock_guard lock(locks_[number % kLocks].mutex);
-    if (place.held.file != file) continue;
-    size_bytes_ -= place.page.size();
-    place = {};
+  for (Shard& shard : shards_) {
+    std::lock_guard lock(shard.mutex);
+    for (Place& place : shard.places) {
+      if (place.held.file != file) continue;
+      size_bytes_ -= place.page.size();
+      place = {};
+    }
   }
 }
 

@@ -34,7 +34,7 @@ class PageCache {
 
  private:
   static constexpr size_t kPlaces = kMaxBytes / 4096;
-  static constexpr size_t kLocks = 64;
+  static constexpr size_t kShards = 64;
 
   struct Key {
     uint64_t file = 0;
@@ -47,15 +47,16 @@ class PageCache {
     std::vector<uint8_t> page;
     Key missed;  // the last one
   };
-  struct alignas(64) Lock {
-    std::mutex mutex;  // guards every kLocks-th place
+  // Every kShards-th place. They are made at the first miss, since a short process reads few pages.
+  struct alignas(64) Shard {
+    std::mutex mutex;
+    std::vector<Place> places;
   };
 
   // Neighbours in a file have different slots.
   static size_t place_of(const Key& key) { return (key.file * 1021 + key.page_number) % kPlaces; }
 
-  std::vector<Place> places_{kPlaces};
-  std::array<Lock, kLocks> locks_;
+  std::array<Shard, kShards> shards_;
   std::atomic<size_t> size_bytes_{0};
 };
 

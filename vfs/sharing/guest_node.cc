@@ -138,6 +138,11 @@ bool GuestNode::watch_host(Deadline deadline) {
   return true;
 }
 
+bool GuestNode::is_in_touch() {
+  std::lock_guard lock(mutex_);
+  return read_link_ != nullptr && !read_link_->wait_ended(Clock::now());
+}
+
 template <typename Request>
 Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline,
                                      const std::function<bool()>& goes_on) {

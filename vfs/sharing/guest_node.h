@@ -34,6 +34,8 @@ class GuestNode final : public NodeAccess {
   // Keeps in touch with the host until `deadline`: moves the databases to a new life, and frees old ones. One
   // thread calls this again and again. False, at once: no host is there, or it has just ended.
   bool watch_host(Deadline deadline);
+  // True if a host has not ended its link yet.
+  [[nodiscard]] bool is_in_touch();
   // Called when this process is the host, and its node has caught up: connections move there.
   void supersede(NodeAccess& own);
   // Takes the place of `watch_host` after `supersede`. False: a read of an old life is still open, and keeps
