@@ -1,7 +1,9 @@
 #include "extension/key_functions.h"
 
+#include <mutex>
 #include <string_view>
 
+#include "codec/base/fork.h"
 #include "vfs/sqlite/key_path.h"
 
 namespace dqlite::extension {
@@ -16,11 +18,26 @@ Result<SqlRows> describe_security(RunningNode& node, const RoutineCall&) {
   return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
 }
 
+// The key that was read last: reading takes longer than a handshake.
+struct LastKey {
+  std::mutex mutex;
+  std::shared_ptr<raft::tls::Keyring> keyring;
+};
+constinit base::ProcessLocal<LastKey> last_key;
+
 Result<Security> read_security(const std::string& path, bool allows_plaintext) {
   if (path.empty()) return Security{};
+  LastKey& last = last_key.get();
+  std::unique_lock lock(last.mutex);
+  const std::shared_ptr<raft::tls::Keyring> known = last.keyring;
+  lock.unlock();
+  if (known != nullptr && known->path() == path && known->is_up_to_date())
+    return Security{known, allows_plaintext};
   Result<std::shared_ptr<raft::tls::Keyring>> keyring =
       raft::tls::Keyring::open(path, Credentials::Use::kClient);
   if (!keyring) return keyring.status();
+  lock.lock();
+  last.keyring = *keyring;
   return Security{std::move(*keyring), allows_plaintext};
 }
 

@@ -7,11 +7,12 @@
 //                   certificate is its own authority.
 //   a client's key  one file with certificate, cluster certificates and private key.
 //
-// The object never changes. Reading blocks on the disk. Any thread.
+// What the object stands for never changes. Reading blocks on the disk. Any thread.
 #pragma once
 
 #include <ctime>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -66,12 +67,22 @@ class Credentials {
   [[nodiscard]] const char* self() const { return is_node_ ? "this node" : "this client"; }
 
  private:
+  // A node's certificate that has passed `judge`, and the time for which that holds.
+  struct Accepted {
+    Certificate certificate;
+    Peer peer;
+    time_t from = 0;
+    time_t until = 0;
+  };
+
   Credentials() = default;
 
   Status read_file(const std::string& path, Use use);
   Status read_folder(const std::string& path);
   Status use_cluster_keys(std::vector<Key> keys);
   Status use(const Key& key, std::vector<Certificate> chain, const std::vector<Certificate>& accepted);
+  std::optional<Peer> recall(x509_st* certificate, time_t now) const;
+  void remember(const Peer& peer, stack_st_X509* verified, time_t now) const;
   Status untrusted(x509_store_ctx_st* verification, const std::string& other, time_t now) const;
 
   Owned<ssl_ctx_st> context_;
@@ -83,7 +94,9 @@ class Credentials {
   bool is_of_cluster_key_ = false;
   bool is_own_authority_ = false;
   time_t begin_ = 0;
-  time_t end_ = 0;  // the earliest in the own chain
+  time_t end_ = 0;                          // the earliest in the own chain
+  mutable std::mutex mutex_;                // guards accepted_; taken within an OpenSslScope
+  mutable std::vector<Accepted> accepted_;  // the oldest first
 };
 
 }  // namespace dqlite::raft::tls

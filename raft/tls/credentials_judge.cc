@@ -11,6 +11,8 @@ namespace {
 
 constexpr time_t kClockToleranceSeconds = 3600;
 constexpr time_t kLongestNoticeSeconds = 14 * 86400;
+constexpr time_t kRememberedSeconds = 60;
+constexpr size_t kMostRemembered = 16;
 constexpr int kLongestChain = 8;
 constexpr int kSecurityLevel = 2;  // 112 bits: RSA from 2048 bits on, and no SHA-1
 constexpr const char* kRenewAdvice = ": put a new one there; no restart is needed";
@@ -53,6 +55,7 @@ bool whole_chain_allows(bool (*allows)(X509*), STACK_OF(X509) * chain) {
 
 Result<Peer> Credentials::judge(X509* certificate, STACK_OF(X509) * chain, const std::string& other,
                                 std::optional<time_t> now) const {
+  if (std::optional<Peer> known = now ? recall(certificate, *now) : std::nullopt) return *known;
   const Owned<X509_STORE_CTX> owned(X509_STORE_CTX_new());
   X509_STORE_CTX* verification = owned.get();
   if (!owned || X509_STORE_CTX_init(verification, SSL_CTX_get_cert_store(context()), certificate, chain) != 1)
@@ -72,12 +75,37 @@ Result<Peer> Credentials::judge(X509* certificate, STACK_OF(X509) * chain, const
                                       self() + "'s for " + listed(names_) + ": they need a name in common");
   }
   STACK_OF(X509)* verified = X509_STORE_CTX_get0_chain(verification);
-  if (whole_chain_allows(allows_server, verified) && !is_read_only(certificate))
-    return Peer{Rights::kNode, shown_key_of(certificate)};
+  if (whole_chain_allows(allows_server, verified) && !is_read_only(certificate)) {
+    const Peer node{Rights::kNode, shown_key_of(certificate)};
+    if (now) remember(node, verified, *now);
+    return node;
+  }
   if (whole_chain_allows(allows_client, verified))
     return Peer{is_read_only(certificate) ? Rights::kReader : Rights::kClient, shown_key_of(certificate)};
   return Status(Code::kRefused, "the certificate of " + other +
                                     " is not made for TLS: a node needs serverAuth, and a client clientAuth");
+}
+
+// Saves a node that connects again and again the check of its chain, a fifth of a handshake. That it has the
+// certificate's key is proved in each one.
+std::optional<Peer> Credentials::recall(X509* certificate, time_t now) const {
+  std::lock_guard lock(mutex_);
+  for (const Accepted& each : accepted_) {
+    if (each.from <= now && now < each.until && X509_cmp(each.certificate.get(), certificate) == 0)
+      return each.peer;
+  }
+  return std::nullopt;
+}
+
+void Credentials::remember(const Peer& peer, STACK_OF(X509) * verified, time_t now) const {
+  X509* certificate = sk_X509_value(verified, 0);
+  if (X509_up_ref(certificate) != 1) return;
+  Accepted accepted{Certificate(certificate), peer, now, now + kRememberedSeconds};
+  for (int i = 0; i < sk_X509_num(verified); i++)
+    accepted.until = std::min(accepted.until, end_of(sk_X509_value(verified, i)));
+  std::lock_guard lock(mutex_);
+  if (accepted_.size() == kMostRemembered) accepted_.erase(accepted_.begin());
+  accepted_.push_back(std::move(accepted));
 }
 
 Status Credentials::untrusted(X509_STORE_CTX* verification, const std::string& other, time_t now) const {

@@ -44,6 +44,10 @@ std::string Keyring::warning(time_t now) const {
   return dates + (dates.empty() || refusal_.empty() ? "" : "; ") + refusal_;
 }
 
+bool Keyring::is_up_to_date() const {
+  return stamp_of_files(path_) == taken_stamp_;
+}
+
 // Content that was refused is read again at each look: the reason may have been a lack of descriptors.
 void Keyring::look() {
   const std::string stamp = stamp_of_files(path_);

@@ -2,7 +2,7 @@
 //
 // `look` compares device, inode, size and time of the files, through symbolic links, since Kubernetes swaps
 // one. Changed content is taken when it has stood still for one look, and only whole: if anything is wrong
-// with it, the old credentials go on and `warning` says why. Any thread; only `open` and `look` block on the
+// with it, the old credentials go on and `warning` says why. Any thread; only `open`, `is_up_to_date` and `look` block on the
 // disk, and one thread at a time calls `look`.
 #pragma once
 
@@ -27,6 +27,9 @@ class Keyring {
   [[nodiscard]] uint64_t generation() const { return generation_.load(); }
   // Says what is wrong with the files or the certificate; empty if nothing is.
   [[nodiscard]] std::string warning(time_t now) const;
+
+  // True if the files are those that were read. Blocks on the disk; not beside `look`.
+  [[nodiscard]] bool is_up_to_date() const;
 
   // To be called once a second.
   void look();

@@ -197,6 +197,8 @@ Status SecureChannel::read_records(Bytes& plain) {
     if (result != 1) return outcome_of(result);
     is_established_ = true;
     if (!check_peer()) return failure_;
+    // Nodes are few, and would allocate 16 KB for each message.
+    if (peer_.rights == Rights::kNode) SSL_clear_mode(ssl_.get(), SSL_MODE_RELEASE_BUFFERS);
   }
   uint8_t record[kRecordBytes];
   while (!input_.empty()) {

@@ -294,6 +294,13 @@ class ClientsTest(EncryptedTest):
                                        (outsider, "?tls=other.key", "has the key"), (outsider, "?tls=none.pem", "No such file")):
             self.assertIn(words, program.fails(f"sql({count.format(suffix)!r})")[1])
 
+    def test_k31_a_key_that_is_replaced_between_two_queries_is_read_again(self):
+        outsider, query = self.outsider(), f"SELECT c1 FROM dqlite_query('{self.address}/app.db?tls=own.key', 'SELECT 7')"
+        put(self.directory / "own.key", new_key())
+        self.assertIn("has the key", outsider.fails(f"sql({query!r})")[1])
+        put(self.directory / "own.key", (self.directory / "n1.key").read_bytes())
+        self.assertEqual([7], outsider.sql(query))
+
     def test_k31_a_query_is_interrupted_within_its_handshake(self):
         with socket.create_server(("127.0.0.1", 0)) as silent:
             outsider = self.outsider()

@@ -121,6 +121,23 @@ TEST(Credentials, K14_a_certificate_that_has_ended_or_soon_will) {
   STRCMP_CONTAINS(" ends on ", keys.open("brief")->warning(now + 2 * kDay + kHour).c_str());
 }
 
+TEST(Credentials, a_certificate_that_was_accepted_counts_neither_for_another_nor_after_its_end) {
+  make_signed("node");
+  make_signed("ending", {.end = kHour});
+  keys.make_authority("other-ca");
+  keys.make_folder("forged", {}, "other-ca");
+  const auto node = keys.open("node");
+  const auto accepts = [&](const std::string& name, time_t now) {
+    const Result<PemFile> shown = read_pem_file(keys.path(name + "/tls.crt"), "");
+    const OpenSslScope scope;
+    return node->current()->judge(shown->certificates[0].get(), nullptr, "db1", now).is_ok();
+  };
+  const time_t end = end_of(read_pem_file(keys.path("ending/tls.crt"), "")->certificates[0].get());
+  CHECK_TRUE(accepts("ending", end - 5) && accepts("ending", end - 4));
+  CHECK_FALSE(accepts("forged", end - 4));
+  CHECK_FALSE(accepts("ending", end + 1));
+}
+
 TEST(Credentials, K7_a_node_needs_no_usage_as_a_client) {
   make_signed("server", {.usage = "serverAuth"});
   make_signed("any", {.usage = ""});
