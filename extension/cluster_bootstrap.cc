@@ -4,6 +4,7 @@
 
 #include "codec/base/clock.h"
 #include "extension/node_condition.h"
+#include "extension/process_life.h"
 #include "raft/net/address_list.h"
 #include "raft/net/route.h"
 
@@ -75,9 +76,11 @@ Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
   if (node_.standing() <= Standing::kJoining && (address == listen_ || address == node_.status().address)) {
     return {Code::kRefused, address + " is this node itself: name a member of the cluster to join"};
   }
+  const Deadline checked = part_of_time(deadline, 1, 2);
   for (const raft::net::Address& target : *targets) {
     if (node_.standing() != Standing::kNew) break;
-    if (Status status = raft::net::check_reachable_from(target.text(), listen_); !status) return status;
+    if (Status status = raft::net::check_reachable_from(target.text(), listen_, checked); !status)
+      return status;
   }
   if (Status status = begin_join(); !status) return status;
   Status joined = node_.join(address, deadline);

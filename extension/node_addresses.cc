@@ -65,13 +65,17 @@ Result<NodeAddresses> settle_addresses(const vfs::OpenParameters& parameters, co
                                        RememberedParameters& remembered) {
   const std::string listen = listen_address(parameters, listened);
   // A node that has moved is not where its old address led.
-  if (listen != listened || parameters.advertise) remembered.set("advertise", "");
+  // It is noted for which `listen` that holds, since the two are saved in different files.
+  const std::string advertised_for = remembered.value("advertised_for");
+  if (listen != (advertised_for.empty() ? listened : advertised_for) || parameters.advertise)
+    remembered.set("advertise", "");
   if (!parameters.advertise.value_or("").empty()) {
     if (listen.empty())
       return Status(Code::kInvalid,
                     "advertise= needs listen=, the address to which the node binds, such as :9001");
     remembered.set("advertise", *complete_advertised(*parameters.advertise));
   }
+  remembered.set("advertised_for", remembered.value("advertise").empty() ? "" : listen);
   if (parameters.url) remembered.set("url", *parameters.url);
   if (parameters.http)
     remembered.set("http", *parameters.http == "on" ? "" : *complete_http(*parameters.http));

@@ -1,7 +1,6 @@
 #include "extension/outcome_search.h"
 
 #include <algorithm>
-#include <thread>
 
 #include "codec/command.h"
 #include "extension/running_node.h"
@@ -15,7 +14,6 @@ constexpr size_t kLongestNameEntry = 16;    // longer commands are not decoded
 constexpr std::chrono::seconds kQuestionTime{1};
 // Time for the closing that follows a bar. None follows if the transaction was under way, or the leader changed.
 constexpr std::chrono::milliseconds kClosingTime{250};
-constexpr std::chrono::milliseconds kSearchStep{2};
 
 // Tells `outcomes` of an entry as the applier would, but of no other name: so it forgets nothing.
 void replay_name(vfs::Outcomes& outcomes, const raft::Entry& entry, uint64_t name) {
@@ -33,6 +31,7 @@ void replay_name(vfs::Outcomes& outcomes, const raft::Entry& entry, uint64_t nam
 Result<bool> OutcomeSearch::decide() {
   Status obstacle(Code::kTimeout, "the leader has not decided it in time");
   for (Deadline ask_at = Clock::now();;) {
+    const uint64_t applied_before = node_.databases().applied_point().index;
     if (Status looked = look(); !looked) return looked;
     if (fate_ == Fate::kCommitted) {
       if (Status applied = node_.node().wait_applied(index_, deadline_); !applied) return applied;
@@ -43,7 +42,8 @@ Result<bool> OutcomeSearch::decide() {
                     "this node's log does not reach back to the transaction; that of another one may");
     if (is_over()) return obstacle;
     if (Clock::now() < ask_at) {
-      std::this_thread::sleep_for(kSearchStep);
+      const Status next = node_.node().wait_applied(applied_before + 1, std::min(ask_at, deadline_));
+      if (!next && next.code() != Code::kTimeout) return next;
       continue;
     }
     const bool bars = is_caught_up_;

@@ -1,6 +1,5 @@
 #include "extension/http/server.h"
 
-#include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -17,6 +16,7 @@
 #include "codec/base/thread.h"
 #include "extension/sharing/backoff.h"
 #include "raft/net/address.h"
+#include "raft/net/listener.h"
 
 namespace dqlite::extension::http {
 namespace {
@@ -32,15 +32,9 @@ constexpr int kAcceptsAtOnce = 16;
 // Returns the value of errno.
 int open_listener(const sockaddr_storage& address, std::optional<vfs::HeldDescriptor>& out) {
   const base::NoFork no_fork;
-  const int descriptor = ::socket(address.ss_family, SOCK_STREAM | kSocketFlags, 0);
+  const int descriptor = raft::net::open_listening_socket(address, SOMAXCONN);
   if (descriptor < 0) return errno;
-  vfs::HeldDescriptor socket(descriptor);
-  const int yes = 1;
-  ::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
-  const socklen_t size = address.ss_family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
-  if (::bind(descriptor, reinterpret_cast<const sockaddr*>(&address), size) != 0) return errno;
-  if (::listen(descriptor, SOMAXCONN) != 0) return errno;
-  out.emplace(std::move(socket));
+  out.emplace(descriptor);
   return 0;
 }
 

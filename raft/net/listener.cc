@@ -48,6 +48,20 @@ bool has_run_out(int error) {
 
 }  // namespace
 
+int open_listening_socket(const sockaddr_storage& address, int backlog) {
+  const int descriptor = ::socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (descriptor < 0) return -1;
+  const int on = 1;  // connections of an earlier process may linger at the port
+  if (::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
+      ::bind(descriptor, reinterpret_cast<const sockaddr*>(&address), size_of(address)) == 0 &&
+      ::listen(descriptor, backlog) == 0)
+    return descriptor;
+  const int error = errno;
+  ::close(descriptor);
+  errno = error;
+  return -1;
+}
+
 Status Listener::open(const Address& address, const sockaddr_storage& socket_address, Address& bound) {
   const auto deadline = std::chrono::steady_clock::now() + kOthersEnd;
   Status status = bind_and_listen(address, socket_address);
@@ -66,18 +80,8 @@ Status Listener::open(const Address& address, const sockaddr_storage& socket_add
 }
 
 Status Listener::bind_and_listen(const Address& address, const sockaddr_storage& socket_address) {
-  const int descriptor = ::socket(socket_address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  const int descriptor = open_listening_socket(socket_address, kBacklog);
   if (descriptor < 0) return cannot_listen(address, errno);
-  const int on = 1;  // connections of an earlier process may linger at the port
-  const bool listens =
-      ::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
-      ::bind(descriptor, reinterpret_cast<const sockaddr*>(&socket_address), size_of(socket_address)) == 0 &&
-      ::listen(descriptor, kBacklog) == 0;
-  if (!listens) {
-    Status status = cannot_listen(address, errno);
-    ::close(descriptor);
-    return status;
-  }
   descriptor_ = descriptor;
   context_.descriptors.add(descriptor_);
   return Status::ok();

@@ -15,6 +15,9 @@
 
 namespace dqlite::raft::net {
 
+// Returns a listening socket that does not block; -1, with errno set, if there is none.
+int open_listening_socket(const sockaddr_storage& address, int backlog);
+
 class Listener {
  public:
   // Gets a socket that does not block, and must close it. May close the listener.

@@ -6,8 +6,11 @@
 #include <unistd.h>
 
 #include <cstring>
+#include <future>
+#include <system_error>
 #include <vector>
 
+#include "codec/base/thread.h"
 #include "raft/net/address.h"
 
 namespace dqlite::raft::net {
@@ -37,7 +40,9 @@ std::string source_towards(const sockaddr_storage& target) {
   return known ? host_text(source) : "";
 }
 
-Status check_reachable_from(const std::string& target, const std::string& listen) {
+namespace {
+
+Status compare_machines(const std::string& target, const std::string& listen) {
   const Result<Address> own = parse_address(listen);
   const Result<Address> other = parse_address(target);
   if (!own || !other) return Status::ok();
@@ -52,6 +57,20 @@ Status check_reachable_from(const std::string& target, const std::string& listen
               ": end this process, and open the database with an address of this machine, for "
               "example listen=" +
               Address{source, own->port}.text()};
+}
+
+}  // namespace
+
+// The resolver has no time-out of ours, so another thread waits for it.
+Status check_reachable_from(const std::string& target, const std::string& listen, Deadline deadline) {
+  std::packaged_task<Status()> task([target, listen] { return compare_machines(target, listen); });
+  std::future<Status> answer = task.get_future();
+  try {
+    base::start_thread("dqlite-resolve", std::move(task)).detach();
+  } catch (const std::system_error&) {
+    return Status::ok();
+  }
+  return answer.wait_until(deadline) == std::future_status::ready ? answer.get() : Status::ok();
 }
 
 }  // namespace dqlite::raft::net

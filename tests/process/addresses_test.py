@@ -44,6 +44,14 @@ class AdvertiseTest(WebTest):
             self.assertEqual(address, node.status("advertise"), parameters)
             node.end()
 
+    def test_a_node_that_was_killed_while_it_moved_forgets_it_too(self):
+        moved, parameters = f"127.0.0.1:{free_port()}", self.directory / "n1" / "dqlite-node" / "parameters"
+        self.open("n1", "advertise=db1.example:7000").end()
+        before = parameters.read_bytes()
+        self.enter(f"file:n1/app.db?vfs=dqlite&listen={moved}").end()
+        parameters.write_bytes(before)  # it is saved after the identity
+        self.assertEqual(moved, self.enter("file:n1/app.db?vfs=dqlite").status("advertise"))
+
     def test_a_wrong_address_gets_a_sentence(self):
         for parameters, words in (("advertise=db1", "advertise= needs listen="), ("listen=:9001&advertise=0.0.0.0", "no address that other nodes"),
                                   ("listen=:9001&advertise=a:b", "advertise= in the URI")):

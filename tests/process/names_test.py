@@ -47,6 +47,14 @@ class NamesTest(ScratchTest):
         self.assertIn("dqlite_remove", " ".join(third.run(f"SELECT dqlite_join('one.test:{one}');")))
         self.assertEqual(["new"], third.run("SELECT value FROM dqlite_status WHERE name = 'state';"))
 
+    def test_an_open_does_not_wait_for_a_name_server_beyond_its_time(self):
+        node = self.node("n1", "", "")
+        hosts = self.directory / "n1.hosts"
+        hosts.unlink()
+        os.mkfifo(hosts)  # a lookup waits for a writer, and none comes
+        (self.directory / "n2").mkdir()
+        self.assertEqual([], node.run(f".open 'file:n2/app.db?vfs=dqlite&timeout=200&listen=127.0.0.1:{free_port()}&join=one.test'"))
+
     def test_join_peers_and_clients_try_each_address(self):
         one, two = free_port(), free_port()
         self.silence("127.0.0.3", one)
