@@ -1,6 +1,7 @@
 #include "raft/log/log_reader.h"
 
 #include <algorithm>
+#include <span>
 
 #include "raft/log/record.h"
 #include "raft/log/segment_reader.h"
@@ -14,19 +15,31 @@ std::string place(const EntryLocation& location) {
          " at " + location.segment->path + ", offset " + std::to_string(location.offset);
 }
 
-Result<Entry> read_entry(const EntryLocation& location, Bytes& scratch) {
-  scratch.resize(location.record_bytes);
-  Result<size_t> got = location.segment->file->read(location.offset, scratch);
-  if (!got) return got.status().in(place(location));
+// Returns how many of the first records follow each other in one segment, and can be read at once.
+size_t count_adjacent(std::span<const EntryLocation> locations) {
+  constexpr uint64_t kMostBytes = 64 << 10;
+  size_t count = 1;
+  for (; count < locations.size(); count++) {
+    const EntryLocation& last = locations[count - 1];
+    const EntryLocation& next = locations[count];
+    if (next.segment != last.segment || next.offset != last.offset + last.record_bytes ||
+        next.offset + next.record_bytes > locations.front().offset + kMostBytes)
+      break;
+  }
+  return count;
+}
+
+// `bytes` begin with the record, as far as the file has it.
+Result<Entry> decode_entry(const EntryLocation& location, ByteView bytes) {
   uint64_t salt = location.segment->header.salt;
-  std::optional<DecodedHeader> decoded = decode_record_header(ByteView(scratch).first(*got), salt);
+  std::optional<DecodedHeader> decoded = decode_record_header(bytes, salt);
   bool is_it = decoded && decoded->header.type == RecordType::kEntry &&
                decoded->header.index == location.id.index && decoded->header.term == location.id.term &&
-               *got == location.record_bytes &&
+               bytes.size() >= location.record_bytes &&
                record_bytes(decoded->header.payload_length) == location.record_bytes;
   if (!is_it)
     return Status(Code::kCorrupt, place(location) + ": no valid record of that entry is there any more");
-  ByteView payload = ByteView(scratch).subspan(kRecordHeaderBytes, decoded->header.payload_length);
+  ByteView payload = bytes.subspan(kRecordHeaderBytes, decoded->header.payload_length);
   if (payload_checksum(payload, salt) != decoded->header.payload_checksum) {
     return Status(Code::kCorrupt, place(location) + ": the payload's checksum is wrong");
   }
@@ -41,10 +54,20 @@ Result<std::vector<Entry>> read_entries(const std::vector<EntryLocation>& locati
   std::vector<Entry> entries;
   entries.reserve(locations.size());
   Bytes scratch;
-  for (const EntryLocation& location : locations) {
-    Result<Entry> entry = read_entry(location, scratch);
-    if (!entry) return entry.status();
-    entries.push_back(std::move(*entry));
+  for (std::span left(locations); !left.empty();) {
+    const std::span<const EntryLocation> run = left.first(count_adjacent(left));
+    left = left.subspan(run.size());
+    const EntryLocation& first = run.front();
+    scratch.resize(run.back().offset + run.back().record_bytes - first.offset);
+    const Result<size_t> got = first.segment->file->read(first.offset, scratch);
+    if (!got) return got.status().in(place(first));
+    const ByteView bytes = ByteView(scratch).first(*got);
+    for (const EntryLocation& location : run) {
+      Result<Entry> entry =
+          decode_entry(location, bytes.subspan(std::min<size_t>(*got, location.offset - first.offset)));
+      if (!entry) return entry.status();
+      entries.push_back(std::move(*entry));
+    }
   }
   return entries;
 }

@@ -54,6 +54,7 @@ void Applier::handle(Entries& entries) {
     if (failed_ || poisoned_.load()) return;
     Status applied = apply_one(entry);
     if (!applied) return fail(applied);
+    shared_.changed();
   }
 }
 
@@ -66,6 +67,7 @@ void Applier::handle(Range& range) {
       Status applied = apply_one(entry);
       if (!applied) return fail(applied);
     }
+    shared_.changed();  // not for each entry: at a start there are many, and somebody waits for the last
     next = applied_ + 1;
     events_.progressed();
   }
@@ -81,7 +83,8 @@ Status Applier::apply_one(const Entry& entry) {
   Status applied =
       machine_.apply(entry, is_machines ? std::optional<ProposalId>(own->machine_id) : std::nullopt);
   if (!applied) return applied.in("applying entry " + std::to_string(entry.index));
-  note_applied(entry.index);
+  applied_ = entry.index;
+  shared_.applied.store(applied_);
   if (own && own->ticket != 0) events_.ticket_decided(own->ticket, entry.index);
   if (gaining_ && entry.index == gaining_->noop) {
     leads_ = true;
