@@ -19,6 +19,7 @@ PATIENCE_S = 150
 LOAD_AFTER_FAULT_S = 0.6
 CALM_REQUESTS = 400  # before the first fault
 STALL_S = 1  # the shortest time for which a process must stand still to lose its write turn
+ELECTION_S = 0.5  # the shortest time after which another machine leads
 STOPS_S = (0.3, 1.0, 3.0) if IS_LONG else (0.8,)
 FAULTS = [("recycle", "leader"), ("kill", "worker"), ("kill", "host"), ("stop", "worker"), ("recycle", "host"),
           ("kill", "leader"), ("stop", "leader"), ("recycle", "master")]
@@ -55,7 +56,9 @@ def is_explained(request, faults):
         return any(fault.machine == request.machine and fault.action != "stop" for fault in faults)
     if request.name == "deferred" and request.code in (BUSY, BUSY_SNAPSHOT):  # as on a plain file
         return True
-    return request.code in (NOT_COMMITTED, BUSY_SNAPSHOT) and any(fault.action != "recycle" for fault in faults)
+    # A transaction loses its turn if its process, or the one that runs its node, stands still or comes back too late.
+    is_late = request.end - request.begin >= ELECTION_S and any(fault.action == "kill" for fault in faults)
+    return request.code == NOT_COMMITTED and (is_late or any(fault.action == "stop" for fault in faults))
 
 
 def is_excused(request, calm):
