@@ -54,13 +54,16 @@ Result<std::vector<Entry>> read_entries(const std::vector<EntryLocation>& locati
   std::vector<Entry> entries;
   entries.reserve(locations.size());
   Bytes scratch;
+  bool has_failed = false;  // entries are read one by one then, to name the one that the disk refuses
   for (std::span left(locations); !left.empty();) {
-    const std::span<const EntryLocation> run = left.first(count_adjacent(left));
-    left = left.subspan(run.size());
+    const std::span<const EntryLocation> run = left.first(has_failed ? 1 : count_adjacent(left));
     const EntryLocation& first = run.front();
     scratch.resize(run.back().offset + run.back().record_bytes - first.offset);
     const Result<size_t> got = first.segment->file->read(first.offset, scratch);
-    if (!got) return got.status().in(place(first));
+    if (!got && run.size() == 1) return got.status().in(place(first));
+    has_failed |= !got;
+    if (!got) continue;
+    left = left.subspan(run.size());
     const ByteView bytes = ByteView(scratch).first(*got);
     for (const EntryLocation& location : run) {
       Result<Entry> entry =
