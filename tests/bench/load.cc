@@ -137,6 +137,14 @@ class Worker {
   Figures figures_;
 };
 
+// Only the rows before the first load count. Else a system that has inserted more would read a larger table.
+int64_t count_keys(const std::string& uri) {
+  sqlite3* db = open(uri);
+  const int64_t keys = std::max(1L, std::atol(first_value(db, "SELECT max(id) FROM t").c_str()));
+  sqlite3_close(db);
+  return keys;
+}
+
 std::string summary(const std::vector<const Figures*>& workers) {
   Figures all;
   for (const Figures* one : workers) {
@@ -158,9 +166,7 @@ std::string summary(const std::vector<const Figures*>& workers) {
 std::string run_load(const std::string& uri, const std::string& load) {
   std::vector<std::string> parts = split(load, '|');
   std::chrono::milliseconds duration(std::stoi(parts.front()));
-  sqlite3* db = open(uri);
-  int64_t keys = std::max(1L, std::atol(first_value(db, "SELECT max(id) FROM t").c_str()));
-  sqlite3_close(db);
+  static const int64_t keys = count_keys(uri);
 
   std::vector<std::vector<std::unique_ptr<Worker>>> groups;
   std::vector<Worker*> workers;

@@ -7,7 +7,7 @@
 //
 // If MILLISECONDS is 0, it goes on until something arrives on standard input.
 //
-// ?1 is a new random blob of BYTES. ?2 is a random key of `t`, which stays the same throughout a transaction
+// ?1 is a new random blob of BYTES. ?2 is a random key that `t` had at the first load, which stays the same throughout a transaction
 // and its attempts. A number before a statement repeats it; `20 WORK` stands for an application that is busy
 // for 20 ms. A transaction that another writer blocks (SQLITE_BUSY) is rolled back, counted, and tried again
 // within a millisecond.
