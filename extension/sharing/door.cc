@@ -82,7 +82,6 @@ Result<std::unique_ptr<Door>> Door::open(const std::string& node_directory) {
   Result<vfs::HeldDescriptor> socket = door_socket(node_directory, ::bind);
   if (!socket) return socket.status();
   base::settle_socket(door_path(node_directory));
-  if (::listen(socket->number(), SOMAXCONN) != 0) return door_failure(node_directory, errno);
   return std::make_unique<Door>(std::move(*socket));
 }
 
@@ -119,6 +118,8 @@ void Door::make_room() const {
 }
 
 Status Door::serve(vfs::Lender& lender) {
+  if (::listen(socket_.number(), SOMAXCONN) != 0)
+    return {Code::kIo, std::string("the door cannot listen: ") + std::strerror(errno)};
   try {
     thread_ = base::start_thread("dqlite-door", [this, &lender] { accept_all(lender); });
     return Status::ok();

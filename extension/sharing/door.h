@@ -20,7 +20,7 @@ namespace dqlite::extension {
 
 class Door {
  public:
-  // Replaces the door of an earlier host. Guests can connect from then on, and are answered after `serve`.
+  // Replaces the door of an earlier host. Guests can connect only after `serve`: a link belongs to the life in which it was made.
   static Result<std::unique_ptr<Door>> open(const std::string& node_directory);
   static bool exists(const std::string& node_directory);
   static void remove(const std::string& node_directory);

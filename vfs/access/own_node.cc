@@ -12,6 +12,7 @@ namespace {
 // with each miss, or a follower with a slow disk could never write beside a busy leader.
 constexpr std::chrono::milliseconds kCatchUpTime{50};
 constexpr int kMostDoublings = 4;
+constexpr std::chrono::milliseconds kLookForElection{10};
 // No leader keeps a turn for a new host as long as this.
 constexpr std::chrono::seconds kGuestsReturn{2};
 
@@ -43,7 +44,7 @@ Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms, Need need) {
   if (need == Need::kTurnAndTip && !database_.wait_published(lacked_, deadline)) return behind();
   has_borrowed_ = true;
   std::shared_ptr<Loan> loan = borrower_->offer(*this, timeout_ms);
-  const Result<sharing::Turn> turn = loan->await(deadline);
+  const Result<sharing::Turn> turn = await_as_follower(*loan, deadline);
   if (!turn) return turn.status();
   const Deadline given_up = loan->lent_at() + kCatchUpTime * (1 << std::min<int>(misses_, kMostDoublings));
   deadline = std::max(deadline, loan->asked_at() + Loan::kFirstAnswer);
@@ -57,6 +58,15 @@ Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms, Need need) {
     borrower_->withdraw(*this);
   }
   return behind();
+}
+
+// Ends when this node is elected: the caller has the turn, which transactions with precedence need then.
+Result<sharing::Turn> OwnWriter::await_as_follower(Loan& loan, Deadline deadline) {
+  for (;;) {
+    Result<sharing::Turn> turn = loan.await(std::min(deadline, Clock::now() + kLookForElection));
+    if (turn.status().code() != Code::kTimeout || Clock::now() >= deadline || databases_.write_term() != 0)
+      return turn;
+  }
 }
 
 bool OwnWriter::wait_applied(uint64_t index, Deadline deadline) {

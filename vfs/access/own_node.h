@@ -37,6 +37,7 @@ class OwnWriter final : public WriteAccess {
 
  private:
   Result<Permit> borrow(Deadline deadline, int timeout_ms, Need need);
+  Result<sharing::Turn> await_as_follower(Loan& loan, Deadline deadline);
 
   DatabaseSet& databases_;
   Database& database_;

@@ -96,8 +96,7 @@ TEST(FollowerWrite, G23_a_follower_that_is_elected_does_not_keep_a_turn_that_it_
   OwnWriter& writer = follower.node().access().writer(follower.node().database());
   CHECK_TRUE(writer.turn().take(this));
   std::future<int> statement = std::async(std::launch::async, [&] {
-    return static_cast<int>(
-        writer.ask(Clock::now() + std::chrono::milliseconds(150), kLongMs).status().code());
+    return static_cast<int>(writer.ask(Deadline::max(), kLongMs).status().code());  // until the election
   });
   eventually([&] { return follower.route.count(Kind::kTake) != 0; });
   follower.lead();
