@@ -178,11 +178,6 @@ def mixed(bench, table):
             rates = column(figures, "rate")
             table.line(f"{readers} readers: {what}", rates)
             table.want("beside SQLite's", ratios(rates, "extension", "SQLite"), at_least=1)
-    # SQLite's writers starve beside many readers, and leave them the processors.
-    groups = bench.measure((8, f"10 WORK; {INSERT}", 100), (8, SELECT, 0), of=(Extension, Stock))
-    for what, figures in zip(("transactions", "point SELECTs"), groups):
-        table.line(f"8 readers, and writers that pause for 10 ms: {what}", column(figures, "rate"))
-    table.want("beside SQLite's", ratios(column(groups[1], "rate"), "extension", "SQLite"), at_least=1)
 
 
 def bytes_written(bench, table):

@@ -9,16 +9,11 @@ namespace {
 constexpr size_t kTextThatCounts = 2000;  // bytes
 
 constexpr int kAll = 65535;
+constexpr int kManyRefused = kAll / 5;
 constexpr uint32_t kFirstSpell = 32;  // transactions
-constexpr uint8_t kMostDoublings = 10;
-constexpr uint32_t kLongestSpellUs = 10'000'000;
-
-// Returns the share of refusals from which on a turn is the lesser evil. It rises with the time for which
-// others would wait.
-int many_refused(uint32_t usual_us) {
-  constexpr uint64_t kAllAtUs = 50'000;
-  return std::clamp(static_cast<int>(kAll * uint64_t{usual_us} / kAllAtUs), kAll / 20, kAll / 5);
-}
+constexpr int kMostDoublings = 10;
+constexpr uint32_t kLongestSpellUs = 5'000'000;
+constexpr uint8_t kGoodTrial = 2;  // transactions that pass
 
 }  // namespace
 
@@ -67,18 +62,23 @@ void WritePredictor::went_without(size_t opening, bool was_refused) {
   const int before = habit.refused;
   const int share = before + ((was_refused ? kAll : 0) - before) / 32;
   habit.refused = static_cast<uint16_t>(share);
-  const uint32_t usual_us = habit.usual_us;
-  if (share < many_refused(usual_us) / 2) habit.spells = 0;
-  if (!was_refused || share <= many_refused(usual_us) || habit.turns_left != 0) return;
-  const uint8_t doublings = std::min(habit.spells.load(), kMostDoublings);
-  habit.spells = static_cast<uint8_t>(doublings + 1);
-  habit.turns_left =
-      static_cast<uint16_t>(std::min(kFirstSpell << doublings, kLongestSpellUs / (usual_us + 1)));
+  if (habit.turns_left != 0) return;  // it began before the spell
+  if (!was_refused) {
+    if (habit.passed < kGoodTrial) habit.passed++;
+    if (share <= kManyRefused / 2) habit.doublings = 0;
+    return;
+  }
+  const int step = habit.passed.exchange(0) >= kGoodTrial ? -1 : 1;
+  if (share <= kManyRefused) return;
+  const int doublings = habit.doublings;
+  habit.turns_left = static_cast<uint16_t>(kFirstSpell << std::min(doublings, kMostDoublings));
+  habit.doublings = static_cast<uint8_t>(std::clamp(doublings + step, 0, kMostDoublings));
 }
 
 void WritePredictor::had_turn(size_t opening) {
-  const uint16_t left = habits_[opening].turns_left;
-  if (left != 0) habits_[opening].turns_left = static_cast<uint16_t>(left - 1);
+  Habit& habit = habits_[opening];
+  const uint32_t left = std::min<uint32_t>(habit.turns_left, kLongestSpellUs / (habit.usual_us + 1));
+  habit.turns_left = static_cast<uint16_t>(std::max(left, 1U) - 1);
 }
 
 void WritePredictor::learn_from(const WritePredictor& other) {
@@ -87,7 +87,7 @@ void WritePredictor::learn_from(const WritePredictor& other) {
     habits_[i].thought_us = other.habits_[i].thought_us.load();
     habits_[i].usual_us = other.habits_[i].usual_us.load();
     habits_[i].refused = other.habits_[i].refused.load();
-    habits_[i].spells = other.habits_[i].spells.load();
+    habits_[i].doublings = other.habits_[i].doublings.load();
     habits_[i].turns_left = other.habits_[i].turns_left.load();
     habits_[i].patience = other.habits_[i].patience.load();
   }

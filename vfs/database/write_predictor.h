@@ -7,7 +7,7 @@
 //
 // Others cannot write meanwhile. So a transaction that usually takes long to its first write goes without,
 // unless those of its kind often conflict. Then they get the turn for a spell, after which they try without
-// again. Each trial that fails doubles the next spell, since it costs an application an error.
+// again. A trial that fails at once doubles the next spell, since each one costs an application an error.
 //
 // Any thread; no locks. The guests of a node have one in shared memory, so its layout is a format.
 #pragma once
@@ -60,7 +60,8 @@ class WritePredictor {
 
   struct Habit {
     std::atomic<uint8_t> patience{0};
-    std::atomic<uint8_t> spells{0};       // in a row
+    std::atomic<uint8_t> doublings{0};    // of the next spell
+    std::atomic<uint8_t> passed{0};       // without the turn, since the last refusal
     std::atomic<uint32_t> thought_us{0};  // the longest of late, from first read to first write
     std::atomic<uint32_t> usual_us{0};    // the average
     std::atomic<uint16_t> refused{0};     // share of those without the turn, in 65536ths

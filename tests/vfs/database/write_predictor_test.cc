@@ -68,8 +68,8 @@ TEST(WritePredictor, a_kind_that_always_conflicts_is_refused_ever_more_rarely_an
     }
     return without;
   };
-  CHECK_COMPARE(run(10000, true), <=, 10);
-  CHECK_COMPARE(run(10000, false), >=, 5000);  // a spell lasts ten seconds at most
+  CHECK_COMPARE(run(10000, true), <=, 16);
+  CHECK_COMPARE(run(10000, false), >=, 7500);  // a spell lasts five seconds at most
 }
 
 TEST(WritePredictor, time_to_write_is_twice_the_longest_of_late_and_bounded) {
