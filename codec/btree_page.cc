@@ -1,6 +1,7 @@
 #include "codec/btree_page.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "codec/big_endian.h"
 
@@ -50,10 +51,13 @@ uint32_t overflow_of(ByteView page, size_t at, size_t usable, bool is_table) {
   return begin + local + 4 <= usable ? get_big_endian(page.data() + begin + local) : kNoSuchPage;
 }
 
-// A child of a table's interior page, and the largest key in it.
+// A child of a table's interior page, and the keys that belong into it. The page's parent limits the first
+// and the last one.
 struct Child {
-  uint32_t page_number = 0;  // 0: there is none
-  uint64_t key = 0;
+  uint32_t page_number = 0;       // 0: there is none
+  std::optional<uint64_t> key{};  // the largest one
+  std::optional<uint64_t> key_before{};
+  bool operator==(const Child&) const = default;
 };
 
 Child child_at(ByteView page, size_t index) {
@@ -67,6 +71,19 @@ Child child_at(ByteView page, size_t index) {
 
 size_t cell_count(ByteView page) {
   return static_cast<size_t>(page[3]) << 8 | page[4];
+}
+
+// Returns nothing if the page is no interior page of a table.
+std::vector<Child> children_of(ByteView page) {
+  if (page.size() < kInteriorHeader || static_cast<PageKind>(page[0]) != PageKind::kInteriorTable) return {};
+  std::vector<Child> children;
+  for (size_t i = 0, cells = cell_count(page); i <= cells; i++) {
+    Child child = i < cells ? child_at(page, i) : Child{get_big_endian(page.data() + kLeafHeader)};
+    if (child.page_number == 0) return {};
+    if (i != 0) child.key_before = children.back().key;
+    children.push_back(child);
+  }
+  return children;
 }
 
 }  // namespace
@@ -97,19 +114,16 @@ uint32_t largest_page_named(ByteView page, size_t reserved) {
   return largest;
 }
 
-uint32_t last_child_before_growth(ByteView before, ByteView now) {
-  const auto kind = static_cast<uint8_t>(PageKind::kInteriorTable);
-  if (before.size() < kInteriorHeader || before.size() != now.size() || before[0] != kind || now[0] != kind)
-    return 0;
-  const size_t cells = cell_count(before);
-  if (cell_count(now) <= cells) return 0;
-  for (size_t i = 0; i < cells; i++) {
-    const Child child = child_at(before, i);
-    const Child same = child_at(now, i);
-    if (child.page_number == 0 || child.page_number != same.page_number || child.key != same.key) return 0;
-  }
-  const uint32_t last = get_big_endian(before.data() + kLeafHeader);
-  return child_at(now, cells).page_number == last ? last : 0;
+std::optional<std::vector<uint32_t>> displaced_children(ByteView before, ByteView now) {
+  const std::vector<Child> old = children_of(before);
+  const std::vector<Child> present = children_of(now);
+  if (old.empty() || present.empty()) return std::nullopt;
+  const auto begin = std::mismatch(old.begin(), old.end(), present.begin(), present.end()).first;
+  const auto end = std::mismatch(old.rbegin(), std::reverse_iterator(begin), present.rbegin(), present.rend())
+                       .first.base();
+  std::vector<uint32_t> displaced;
+  for (auto child = begin; child != end; ++child) displaced.push_back(child->page_number);
+  return displaced;
 }
 
 }  // namespace dqlite::codec

@@ -6,6 +6,8 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
+#include <vector>
 
 #include "codec/bytes.h"
 
@@ -20,8 +22,8 @@ constexpr uint32_t kFirstAmbiguousPage = 0x02000000;
 // page 1 tells.
 uint32_t largest_page_named(ByteView page, size_t reserved);
 
-// Returns the last child in `before`, if both are the same interior page of a table and `now` has further
-// children after that one; otherwise 0.
-uint32_t last_child_before_growth(ByteView before, ByteView now);
+// Compares two versions of an interior page of a table. Returns children in `before`, among them all that do
+// not have the same range of keys in `now`. Nothing if one of the two is no such page.
+std::optional<std::vector<uint32_t>> displaced_children(ByteView before, ByteView now);
 
 }  // namespace dqlite::codec

@@ -75,17 +75,19 @@ TEST(BtreePage, a_table_that_grows_at_its_end_tells_what_was_its_last_child) {
   };
   const Bytes before = add(40);
   const uint32_t last = codec::get_big_endian(before.data() + 8);
-  CHECK_EQUAL(0U, codec::last_child_before_growth(before, before));
+  CHECK_TRUE(codec::displaced_children(before, before)->empty());
+  Bytes now;
   for (int i = 0; i < 3; i++) {
-    const Bytes now = add(10);
-    CHECK_EQUAL(last, codec::last_child_before_growth(before, now));
-    CHECK_EQUAL(0U, codec::last_child_before_growth(now, before));
+    now = add(10);
+    CHECK_TRUE(codec::displaced_children(before, now) == std::vector{last});
   }
-  sql.run("DELETE FROM t WHERE id BETWEEN 10 AND 30");
-  CHECK_EQUAL(0U, codec::last_child_before_growth(before, add(40)));
+  sql.run("DELETE FROM t WHERE id BETWEEN 10 AND 30; INSERT INTO t(id) VALUES(0)");
+  const std::vector<uint32_t> middle = *codec::displaced_children(now, add(0));
+  CHECK_TRUE(middle.size() >= 5 && middle.size() < static_cast<size_t>(now[4]));
+  CHECK_EQUAL(0, std::count(middle.begin(), middle.end(), codec::get_big_endian(now.data() + 8)));
   Bytes leaf = before;
   leaf[0] = 13;
-  CHECK_EQUAL(0U, codec::last_child_before_growth(leaf, leaf));
+  CHECK_FALSE(codec::displaced_children(before, leaf) || codec::displaced_children(leaf, before));
 }
 
 TEST(BtreePage, what_is_no_page_names_none_that_exists) {

@@ -16,10 +16,10 @@ struct Apart {
   uint8_t reserved = 0;           // unused bytes at the end of each page
   std::array<uint8_t, 12> known;  // size and free list in page 1 of that state
   std::array<uint8_t, 12> tip;    // the same bytes at the tip
-  // Pages of tables that have got more children at their end since that state. SQLite does not know of these,
-  // so it may neither write such a page nor read what was its last child.
-  std::vector<uint32_t> grown;
-  std::vector<uint32_t> last_children;
+  // Interior pages of tables whose children have changed since that state. SQLite does not know of that, so
+  // it may neither write such a page nor read a child that has other keys by now.
+  std::vector<uint32_t> parents;
+  std::vector<uint32_t> displaced;
 };
 // How SQLite gets its pages under the present lock, if not simply by its wal-index.
 struct ReadFirst {

@@ -15,7 +15,7 @@
 // If the database has grown or shrunk meanwhile, SQLite would have to learn a new size, which it cannot do
 // within a transaction. So the transaction stands apart: SQLite keeps the old size and the old free list, may
 // neither allocate nor free a page, and gets no page that refers to one beyond the old size. A table that has
-// grown at its end is no conflict if the transaction has not read that end.
+// grown or shrunk is no conflict if the transaction has not read that part of it.
 #include <algorithm>
 #include <cstring>
 
@@ -135,8 +135,8 @@ bool Connection::move_to_tip() {
 }
 
 // Prepares the transaction to stand apart. `changed`: the pages that SQLite may know and that differ on the
-// tip. False if they differ in more than the size, the free list, and new rows at the end of a table which
-// the transaction has not read.
+// tip. False if they differ in more than the size, the free list, and such children of a table's interior
+// pages as the transaction has not read.
 bool Connection::stand_apart(const std::vector<uint32_t>& changed) {
   Apart apart;
   bool has_page1 = false;
@@ -149,10 +149,11 @@ bool Connection::stand_apart(const std::vector<uint32_t>& changed) {
       if (!note_size(before, **now, apart)) return false;
       continue;
     }
-    const uint32_t last_child = codec::last_child_before_growth(before, **now);
-    if (last_child == 0 || shown_.cached_pages.has(last_child)) return false;
-    apart.grown.push_back(page_number);
-    apart.last_children.push_back(last_child);
+    const std::optional<std::vector<uint32_t>> displaced = codec::displaced_children(before, **now);
+    const auto is_known = [this](uint32_t child) { return shown_.cached_pages.has(child); };
+    if (!displaced || std::any_of(displaced->begin(), displaced->end(), is_known)) return false;
+    apart.parents.push_back(page_number);
+    apart.displaced.insert(apart.displaced.end(), displaced->begin(), displaced->end());
   }
   if (!has_page1) return false;
   apart.page_count = shown_.view.mark.page_count;
@@ -214,8 +215,7 @@ int Connection::read_whole_by_number(uint32_t page_number, std::span<uint8_t> pa
     std::memcpy(page.data() + kAllocation, apart.known.data(), apart.known.size());
     return SQLITE_OK;
   }
-  if (std::count(apart.last_children.begin(), apart.last_children.end(), page_number) != 0)
-    return refuse_apart();
+  if (std::count(apart.displaced.begin(), apart.displaced.end(), page_number) != 0) return refuse_apart();
   // SQLite searches the free list from the first trunk page that it knows, which may be another kind of page
   // now.
   const bool is_trunk = page_number == codec::get_big_endian(apart.known.data() + 4);
@@ -255,10 +255,10 @@ bool Connection::commits_after_plain_database() const {
 
 // Checks a page that a transaction which stands apart writes. Into page 1 it puts the size and the free list
 // of the tip; what SQLite changed there (the schema table, a cookie) stays. Refused if SQLite has allocated
-// or freed a page, or has changed a page that got more children on the tip [P16].
+// or freed a page, or has changed a page that has other children on the tip [P16].
 int Connection::write_apart(uint32_t page_number, Bytes& image) {
   const Apart& apart = *read_first_.apart;
-  if (std::count(apart.grown.begin(), apart.grown.end(), page_number) != 0) return refuse_apart();
+  if (std::count(apart.parents.begin(), apart.parents.end(), page_number) != 0) return refuse_apart();
   // Page 1 does not show an allocation that ROLLBACK TO has undone. SQLite may still write such a page, when
   // its cache is full: it takes it to be beyond the end, but on the tip it is in use.
   if (page_number > apart.page_count) return refuse_apart();

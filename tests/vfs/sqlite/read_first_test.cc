@@ -242,6 +242,22 @@ TEST(ReadFirst, P16_that_a_table_has_grown_matters_to_those_alone_who_look_at_it
   STRCMP_EQUAL("160", other.value("SELECT count(*) FROM log").c_str());
 }
 
+TEST(ReadFirst, P16_pages_that_are_split_or_merged_matter_to_those_alone_who_look_at_their_rows) {
+  Sql one(*node);
+  Sql other(*node);
+  one.run(
+      "CREATE TABLE n(id INTEGER PRIMARY KEY, x); WITH RECURSIVE k(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM k "
+      "WHERE i < 200) INSERT INTO n SELECT 10 * i, zeroblob(900) FROM k");
+  for (const char* change :
+       {"INSERT INTO n VALUES(1001, zeroblob(3000))", "DELETE FROM n WHERE id BETWEEN 900 AND 1100"}) {
+    other.run("PRAGMA shrink_memory; BEGIN; SELECT count(*) FROM n WHERE id IN (20, 1990)");
+    one.run(change);
+    other.run("UPDATE n SET x = zeroblob(900) WHERE id IN (20, 1990)");
+    CHECK_EQUAL(SQLITE_BUSY_SNAPSHOT, other.attempt("SELECT count(*) FROM n WHERE id BETWEEN 990 AND 1010"));
+    other.run("ROLLBACK; BEGIN; UPDATE u SET x = x; COMMIT");
+  }
+}
+
 TEST(ReadFirst, P12_a_statement_that_was_refused_halfway_is_never_committed) {
   Sql one(*node);
   Sql other(*node);
