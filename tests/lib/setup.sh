@@ -74,10 +74,10 @@ unpack() (
   echo "$*" >complete
 )
 
-# configure DIRECTORY [cmake argument...]: configures a build below $ROOT; quiet unless it fails. Eight files are
+# configure DIRECTORY [cmake argument...]: configures a build below $ROOT; quiet unless it fails. Sixteen files are
 # compiled as one, which takes a third of the time. Another step of run.sh compiles each file by itself.
 configure() {
-  local directory=$ROOT/$1 output options=(-DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=8)
+  local directory=$ROOT/$1 output options=(-DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=16)
   shift
   command -v ccache >/dev/null && options+=(-DCMAKE_C_COMPILER_LAUNCHER=ccache -DCMAKE_CXX_COMPILER_LAUNCHER=ccache)
   output=$(cmake -S "$ROOT" -B "$directory" -G Ninja "${options[@]}" "$@" 2>&1) || fail "$output"
