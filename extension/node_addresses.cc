@@ -33,6 +33,14 @@ Result<std::string> complete_http(const std::string& typed) {
                 "'" + typed + "' is not on, off, or an address with a port, such as 127.0.0.1:8008 or :8008");
 }
 
+// True if the last start was killed between saving a new `listen` and the parameters, which are in another
+// file. An older version changes `advertise` without the note.
+bool was_cut_off(const std::string& listened, const RememberedParameters& remembered) {
+  const std::string note = remembered.value("advertised_for");
+  const std::string head = remembered.value("advertise") + " ";
+  return note.starts_with(head) && note != head + listened;
+}
+
 Result<std::string> guess(const std::string& listen, const vfs::OpenParameters& parameters,
                           RememberedParameters& remembered) {
   const std::vector<Address> members =
@@ -65,9 +73,7 @@ Result<NodeAddresses> settle_addresses(const vfs::OpenParameters& parameters, co
                                        RememberedParameters& remembered) {
   const std::string listen = listen_address(parameters, listened);
   // A node that has moved is not where its old address led.
-  // It is noted for which `listen` that holds, since the two are saved in different files.
-  const std::string advertised_for = remembered.value("advertised_for");
-  if (listen != (advertised_for.empty() ? listened : advertised_for) || parameters.advertise)
+  if (listen != listened || parameters.advertise || was_cut_off(listened, remembered))
     remembered.set("advertise", "");
   if (!parameters.advertise.value_or("").empty()) {
     if (listen.empty())
@@ -75,7 +81,8 @@ Result<NodeAddresses> settle_addresses(const vfs::OpenParameters& parameters, co
                     "advertise= needs listen=, the address to which the node binds, such as :9001");
     remembered.set("advertise", *complete_advertised(*parameters.advertise));
   }
-  remembered.set("advertised_for", remembered.value("advertise").empty() ? "" : listen);
+  const std::string advertise = remembered.value("advertise");
+  remembered.set("advertised_for", advertise.empty() ? "" : advertise + " " + listen);
   if (parameters.url) remembered.set("url", *parameters.url);
   if (parameters.http)
     remembered.set("http", *parameters.http == "on" ? "" : *complete_http(*parameters.http));

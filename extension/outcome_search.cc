@@ -31,7 +31,7 @@ void replay_name(vfs::Outcomes& outcomes, const raft::Entry& entry, uint64_t nam
 Result<bool> OutcomeSearch::decide() {
   Status obstacle(Code::kTimeout, "the leader has not decided it in time");
   for (Deadline ask_at = Clock::now();;) {
-    const uint64_t applied_before = node_.databases().applied_point().index;
+    const uint64_t applied_before = node_.node().status().applied_index;
     if (Status looked = look(); !looked) return looked;
     if (fate_ == Fate::kCommitted) {
       if (Status applied = node_.node().wait_applied(index_, deadline_); !applied) return applied;

@@ -4,7 +4,7 @@
 // names are kept, and an older version ignores the file. The line for `tls` is always there:
 //
 //   advertise=db1.example:9001
-//   advertised_for=0.0.0.0:9001
+//   advertised_for=db1.example:9001 0.0.0.0:9001
 //   tls=off
 //
 // The caller has the lock on the directory. `read` and `save` block on the disk.

@@ -198,7 +198,8 @@ void RunningNode::start_lending(int idle_ms) {
 Status RunningNode::open_door() {
   Status status = prepare_life(node_directory(), node_->status().identity.boot_counter);
   Result<std::unique_ptr<Door>> door = status ? Door::open(node_directory()) : status;
-  if (door && inherits_guests_) (*door)->make_room();  // their reads wait from the next line to our answer
+  if (door && inherits_guests_)
+    (*door)->enlarge_descriptor_table();  // their reads wait from the next line to our answer
   status = door ? raise_life(node_directory()) : door.status();
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now());
   if (status) status = (*door)->serve(*lender_);

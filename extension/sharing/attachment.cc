@@ -223,8 +223,8 @@ void Attachment::move_in(RunningNode& node) {
 
 // --- leaving ---
 
-// A guest strikes itself from the list and then knocks; a host closes its door and its links, and then reads the list. So one
-// of them knows that it is the last.
+// A guest strikes itself from the list and then knocks; a host closes its door and its links, and then reads
+// the list. So one of them knows that it is the last.
 bool Attachment::is_left_to_this_process() {
   const std::string& where = paths_.node_directory;
   return !guest_.is_in_touch() && !has_guests(where, Rank::kUnable) && Door::exists(where) &&

@@ -111,7 +111,7 @@ Door::~Door() {
 }
 
 // The kernel enlarges a process's table of descriptors only after a grace period, of some 20 ms.
-void Door::make_room() const {
+void Door::enlarge_descriptor_table() const {
   const base::NoFork no_fork;
   const int high = ::fcntl(socket_.number(), F_DUPFD_CLOEXEC, FD_SETSIZE);
   if (high >= 0) ::close(high);

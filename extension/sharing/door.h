@@ -20,7 +20,8 @@ namespace dqlite::extension {
 
 class Door {
  public:
-  // Replaces the door of an earlier host. Guests can connect only after `serve`: a link belongs to the life in which it was made.
+  // Replaces the door of an earlier host. Guests can connect only after `serve`: a link belongs to the life
+  // in which it was made.
   static Result<std::unique_ptr<Door>> open(const std::string& node_directory);
   static bool exists(const std::string& node_directory);
   static void remove(const std::string& node_directory);
@@ -36,7 +37,7 @@ class Door {
   Door& operator=(const Door&) = delete;
 
   // Does ahead what would delay the first guest.
-  void make_room() const;
+  void enlarge_descriptor_table() const;
   // `lender` must outlive this object.
   Status serve(vfs::Lender& lender);
 

@@ -13,7 +13,8 @@
 namespace dqlite::raft::net {
 
 // Returns kInvalid, with the address to use instead, if `listen` is a loopback address and `target` is on
-// another machine. Returns ok if that cannot be found out by `deadline`, too. Both must be complete addresses.
+// another machine. Returns ok if that cannot be found out by `deadline`, too. Both must be complete
+// addresses.
 Status check_reachable_from(const std::string& target, const std::string& listen, Deadline deadline);
 
 // Returns the address from which packets to `target` would leave: `target` itself if that is this machine.

@@ -31,7 +31,7 @@ bool StrangerLimits::has_time(Pool pool) const {
 
 void StrangerLimits::spend(Pool pool, const std::string& host, Clock::duration time) {
   of(pool).spent += time;
-  if (pool == Pool::kStrangers && spent_in_vain_.size() < kMostHosts) spent_in_vain_[host] += time;
+  if (pool == Pool::kStrangers && spent_as_stranger_.size() < kMostHosts) spent_as_stranger_[host] += time;
 }
 
 // Only suspects pay off in later ticks what they have spent too much, and for a second at most: the process
@@ -43,13 +43,14 @@ void StrangerLimits::begin_tick() {
                                           kMostTicksOfDebt * suspects.time_per_tick);
   for (Share& share : shares_) share.spent = {};
   suspects.spent = debt;
-  if (++ticks_ % kForgivenEveryTicks == 0) spent_in_vain_.clear();
+  if (++ticks_ % kForgivenEveryTicks == 0) spent_as_stranger_.clear();
 }
 
 StrangerLimits::Pool StrangerLimits::pool_of(const std::string& host) const {
   if (proved_hosts_.contains(host)) return Pool::kAcquainted;
-  const auto found = spent_in_vain_.find(host);
-  return found != spent_in_vain_.end() && found->second >= kSuspicious ? Pool::kSuspects : Pool::kStrangers;
+  const auto found = spent_as_stranger_.find(host);
+  return found != spent_as_stranger_.end() && found->second >= kSuspicious ? Pool::kSuspects
+                                                                           : Pool::kStrangers;
 }
 
 // Members lose nothing when the list begins anew: the transport knows their addresses.

@@ -51,11 +51,11 @@ class StrangerLimits {
   Share& of(Pool pool) { return shares_[static_cast<size_t>(pool)]; }
 
   // The second pool has room for all clients of a node, which come back at once after its restart.
-  // The third has time for some handshakes a second, so that who has mended his key gets in.
+  // The third has time for some handshakes a second, so that a host whose key was corrected gets in.
   std::array<Share, 3> shares_ = {Share{128, std::chrono::milliseconds(5)},
                                   Share{512, std::chrono::milliseconds(25)},
                                   Share{16, std::chrono::microseconds(200)}};
-  std::map<std::string, Clock::duration> spent_in_vain_;  // by host
+  std::map<std::string, Clock::duration> spent_as_stranger_;  // by host
   uint64_t ticks_ = 0;
   std::set<std::string> proved_hosts_;
 };

@@ -2,8 +2,8 @@
 //
 // `look` compares device, inode, size and time of the files, through symbolic links, since Kubernetes swaps
 // one. Changed content is taken when it has stood still for one look, and only whole: if anything is wrong
-// with it, the old credentials go on and `warning` says why. Any thread; only `open`, `is_up_to_date` and `look` block on the
-// disk, and one thread at a time calls `look`.
+// with it, the old credentials go on and `warning` says why. Any thread; only `open`, `is_up_to_date` and
+// `look` block on the disk, and one thread at a time calls `look`.
 #pragma once
 
 #include <atomic>

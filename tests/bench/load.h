@@ -7,10 +7,10 @@
 //
 // If MILLISECONDS is 0, it goes on until something arrives on standard input.
 //
-// ?1 is a new random blob of BYTES. ?2 is a random key that `t` had at the first load, which stays the same throughout a transaction
-// and its attempts. A number before a statement repeats it; `20 WORK` stands for an application that is busy
-// for 20 ms. A transaction that another writer blocks (SQLITE_BUSY) is rolled back, counted, and tried again
-// within a millisecond.
+// ?1 is a new random blob of BYTES. ?2 is a random key that `t` had at the first load, which stays the same
+// throughout a transaction and its attempts. A number before a statement repeats it; `20 WORK` stands for an
+// application that is busy for 20 ms. A transaction that another writer blocks (SQLITE_BUSY) is rolled back,
+// counted, and tried again within a millisecond.
 //
 // The answer is one line with six numbers for each group: transactions done in the given time, refused
 // attempts, transactions that needed one attempt only, and the time of a transaction with all its attempts in

@@ -22,11 +22,13 @@ Borrower::~Borrower() {
   if (thread_.joinable()) thread_.join();
 }
 
-std::shared_ptr<Loan> Borrower::make_loan(const WriteAccess& access, int timeout_ms, WriteTurn* local) {
+std::shared_ptr<Loan> Borrower::make_loan(const WriteAccess& access, int timeout_ms, WriteTurn* local,
+                                          bool is_early) {
   if (!thread_.joinable()) thread_ = base::start_thread("dqlite-loans", [this] { run(); });
-  auto loan = std::make_shared<Loan>(
-      links_, sharing::Take{access.name(), static_cast<uint32_t>(timeout_ms), local == nullptr ? 1U : 0U},
-      local);
+  auto loan = std::make_shared<Loan>(links_,
+                                     sharing::Take{access.name(), static_cast<uint32_t>(timeout_ms),
+                                                   local == nullptr ? 1U : 0U, is_early ? 1U : 0U},
+                                     local);
   loans_.push_back(loan);
   if (std::exchange(is_resting_, false)) needed_.notify_all();
   return loan;
@@ -38,10 +40,10 @@ std::shared_ptr<Loan> Borrower::offered(const WriteAccess& access) {
   return found == offers_.end() ? nullptr : found->loan;
 }
 
-std::shared_ptr<Loan> Borrower::offer(WriteAccess& access, int timeout_ms) {
+std::shared_ptr<Loan> Borrower::offer(WriteAccess& access, int timeout_ms, bool is_early) {
   std::lock_guard lock(mutex_);
   if (std::shared_ptr<Loan> loan = offered(access)) return loan;
-  offers_.push_back({&access, make_loan(access, timeout_ms, &access.turn())});
+  offers_.push_back({&access, make_loan(access, timeout_ms, &access.turn(), is_early)});
   return offers_.back().loan;
 }
 

@@ -31,8 +31,9 @@ class Borrower {
 
   [[nodiscard]] LinkPool& links() { return links_; }
 
-  // Returns the loan that the next writer of `access` will use, which may not be lent yet.
-  std::shared_ptr<Loan> offer(WriteAccess& access, int timeout_ms);
+  // Returns the loan that the next writer of `access` will use, which may not be lent yet. `is_early`: see
+  // sharing::Take.
+  std::shared_ptr<Loan> offer(WriteAccess& access, int timeout_ms, bool is_early = false);
   // Takes the loan out of the offers, for its transaction alone.
   void claim(const std::shared_ptr<Loan>& loan);
   // Ends the offer of `access`, if there is one.
@@ -50,7 +51,8 @@ class Borrower {
   };
 
   // These two require mutex_.
-  std::shared_ptr<Loan> make_loan(const WriteAccess& access, int timeout_ms, WriteTurn* local);
+  std::shared_ptr<Loan> make_loan(const WriteAccess& access, int timeout_ms, WriteTurn* local,
+                                  bool is_early = false);
   std::shared_ptr<Loan> offered(const WriteAccess& access);
   void run();
   void tend_all(std::unique_lock<std::mutex>& lock);

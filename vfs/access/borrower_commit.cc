@@ -139,7 +139,8 @@ Status Borrower::attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadli
     if (terms.sent_term == 0) terms.sent_after = turn.applied;
     terms.sent_term = std::max(terms.sent_term, turn.term);
   }
-  // Sent by itself: after a failure of `send`, only the last message is known not to have arrived.
+  // The Take is sent by itself: after a failure of `send`, only the last message is known not to have
+  // arrived.
   if (asks_early) (void)link->send(early_take(parts.front()), Clock::now());
   Status status =
       receive_outcome(link, parts, deadline + kAnswerMargin + static_cast<int64_t>(bytes) * kTimePerByte);
@@ -152,7 +153,10 @@ Status Borrower::attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadli
 bool Borrower::is_in_series(std::span<const CommitPart> parts, const sharing::Turn& turn) {
   const CommitPart& part = parts.front();
   std::lock_guard lock(mutex_);
-  return series_.goes_on(part.access, part.permit.loan->asked_at(), turn.newest) && parts.size() == 1;
+  const Loan& loan = *part.permit.loan;
+  // A repeated COMMIT may have borrowed from this very node, which must not lend itself a turn ahead.
+  return series_.goes_on(part.access, loan.asked_at(), turn.newest) && parts.size() == 1 &&
+         loan.request().is_again == 0;
 }
 
 // `early`: the link on which the next turn was asked for, or null. If it is dropped, that request ends.

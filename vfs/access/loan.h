@@ -4,6 +4,8 @@
 // away from a borrower that is silent (vfs/sharing/stand_in.h). Nothing rests on these times but who waits: a
 // transaction whose loan has ended borrows again at COMMIT, and succeeds if nobody wrote in between.
 //
+// An early loan is asked for before its transaction begins (series.h), and is given back if none does.
+//
 // The thread that has the local write turn calls `await`; the Borrower's thread calls `tend`.
 #pragma once
 

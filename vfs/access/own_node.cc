@@ -41,9 +41,9 @@ Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms, Need need) {
     return Status(Code::kTimeout, "this node can write when it has caught up with the leader in " + name() +
                                       "; if that lasts, see warning in dqlite_status");
   };
-  if (need == Need::kTurnAndTip && !database_.wait_published(lacked_, deadline)) return behind();
+  if (need != Need::kTurn && !database_.wait_published(lacked_, deadline)) return behind();
   has_borrowed_ = true;
-  std::shared_ptr<Loan> loan = borrower_->offer(*this, timeout_ms);
+  std::shared_ptr<Loan> loan = borrower_->offer(*this, timeout_ms, need == Need::kEarly);
   const Result<sharing::Turn> turn = await_as_follower(*loan, deadline);
   if (!turn) return turn.status();
   const Deadline given_up = loan->lent_at() + kCatchUpTime * (1 << std::min<int>(misses_, kMostDoublings));

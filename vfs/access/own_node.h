@@ -25,8 +25,11 @@ class OwnWriter final : public WriteAccess {
   Result<Permit> ask(Deadline deadline, int timeout_ms) override {
     return ask(deadline, timeout_ms, Need::kTurnAndTip);
   }
-  // A finished transaction reads nothing more, so a follower need not catch up for it.
-  enum class Need : uint8_t { kTurn, kTurnAndTip };
+  enum class Need : uint8_t {
+    kTurn,  // for a finished transaction, which reads nothing more: a follower need not catch up
+    kTurnAndTip,
+    kEarly,  // both, for a transaction that has not begun
+  };
   Result<Permit> ask(Deadline deadline, int timeout_ms, Need need);
   void claim(const Permit& permit) override;
   void release(WriteTurn::Owner owner) override;
@@ -57,7 +60,7 @@ class OwnNode final : public NodeAccess {
   void borrow_from(Dialer& leader, Clock::duration idle);
   // Called by a host that takes over guests. If it follows, their transactions that were cut off go first.
   void expect_guests();
-  // True if this node leads or may borrow, even while those have precedence.
+  // True if this node leads or may borrow, even during a Precedence.
   [[nodiscard]] bool can_write(bool borrows);
   [[nodiscard]] DatabaseSet& databases() { return databases_; }
   [[nodiscard]] OwnWriter& writer(Database& database);

@@ -1,6 +1,6 @@
-// Notices a series: this process commits one transaction right after the other, and no other process writes in
-// between. It then asks for the next write turn together with each COMMIT, which saves a round trip. Others pay
-// for that once, when the series ends. Pure; not thread-safe.
+// Notices a series: this process commits one transaction right after the other, and no other process writes
+// in between. It then asks for the next write turn together with each COMMIT, which saves a round trip.
+// Others pay for that once, when the series ends. Pure; not thread-safe.
 #pragma once
 
 #include <algorithm>

@@ -1,6 +1,6 @@
-// The first moment of a term or of a host, which belongs to the transactions that the loss of the last leader or host has
-// cut off. Their pages fit only as long as no other transaction is committed. They may stand on each other,
-// and arrive in any order. Any thread; no locks.
+// The first moment of a term or of a host, which belongs to the transactions that the loss of the last leader
+// or host has cut off. Their pages fit only as long as no other transaction is committed. They may stand on
+// each other, and arrive in any order. Any thread; no locks.
 #pragma once
 
 #include <atomic>
@@ -12,7 +12,7 @@ namespace dqlite::vfs {
 
 class Precedence {
  public:
-  // How long it lasts after its beginning, and after each such transaction. Tests change it.
+  // How long it lasts after its beginning, and on a leader after each such transaction. Tests change it.
   static inline std::atomic<int> length_ms{40};
 
   void begin() { since_ = Clock::now(); }

@@ -205,8 +205,8 @@ class Database {
   bool wait_committed(const ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline);
   // Waits until the newest commit is the tip. False: it is not by `deadline`.
   bool wait_drained(std::chrono::steady_clock::time_point deadline);
-  // Sets who is told, without the mutex, that somebody is about to wait for a proposal. Called before the first
-  // connection.
+  // Sets who is told, without the mutex, that somebody is about to wait for a proposal. Called before the
+  // first connection.
   void watch_waits(std::function<void()> watcher) { wait_watcher_ = std::move(watcher); }
 
   // Ok if the database file has its name, else why not (DatabaseFile::keep_place): nothing may be committed

@@ -89,7 +89,8 @@ class WriteTurn {
   void hold_on(Owner owner);
 
   // Notes that `owner` stands in for another process, until it calls `release`. `who` lives as long.
-  // `is_early`: that process has begun no transaction yet, and gives the turn back in a moment if it does not.
+  // `is_early`: that process has begun no transaction yet, and gives the turn back in a moment if it does
+  // not.
   void stand_in(Owner owner, const std::string& who, bool is_early = false);
   [[nodiscard]] bool has_stand_ins();
   // Waits with the ticket of `owner` for such an early turn to come back, and takes it. False at once if
@@ -130,7 +131,7 @@ class WriteTurn {
 
     [[nodiscard]] bool waits() const { return signal != nullptr || notice != nullptr; }
   };
-  struct Borrower {
+  struct Lending {
     const std::string* who = nullptr;
     bool is_early = false;
   };
@@ -161,7 +162,7 @@ class WriteTurn {
   std::chrono::milliseconds upgrade_{0};  // length of a reservation before a snapshot
   Time taken_at_;
   std::list<Ticket> line_;
-  std::map<Owner, Borrower> stand_ins_;
+  std::map<Owner, Lending> stand_ins_;
   uint64_t wake_ups_ = 0;  // counts calls of end_term
 };
 

@@ -1,5 +1,5 @@
 // The memory in which a host shows one database to its guests. A change here is a new protocol version
-// (codec/sharing.h).
+// (codec/sharing.h), unless it gives unused bytes a meaning for which zero is harmless.
 //
 // Nobody waits for anybody, so either side may be stopped or killed at any instruction. Three rules hold:
 //

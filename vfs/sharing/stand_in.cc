@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 
 #include "codec/base/log_queue.h"
@@ -40,12 +41,12 @@ void StandIn::run() {
   }
   for (;;) {
     const Deadline tidy_at = mappings_.empty() ? Deadline::max() : Clock::now() + kTidyInterval;
-    const Deadline heard = link_.last_heard();
+    const Deadline heard = std::max(link_.last_heard(), asked_at_);
     const Result<sharing::Frame> frame = link_.receive(loan_ != 0 ? silence_ends(heard) : tidy_at);
     if (!frame && link_.is_broken() && is_for_guest_) lender_.keep_for(member_, lender_.take_out(loan_));
     if (frame ? !handle(*frame) : link_.is_broken()) return;
     if (frame) continue;
-    if (loan_ != 0 && link_.last_heard() == heard) break;
+    if (loan_ != 0 && link_.last_heard() <= heard) break;
     for (const auto& [number, publisher] : mappings_) publisher->database().release_unread();
   }
   base::queue_log(who_ + " does not answer, and has lost its turn to write");

@@ -3,7 +3,8 @@
 //
 // Safety rests on no lease. Pages are committed only under a turn that is held at that moment, and only if
 // they stand on the tip [G14, G15]. Nothing begins before the last byte of a COMMIT [G16]. Whatever a
-// stand-in holds ends with its link, but for a turn whose transaction may come back (Lender::keep_for). It ends the link of a borrower that is silent [G24, G63].
+// stand-in holds ends with its link, but for a turn whose transaction may come back (Lender::keep_for). It
+// ends the link of a borrower that is silent [G24, G63].
 #pragma once
 
 #include <map>
@@ -74,9 +75,10 @@ class StandIn {
   uint64_t member_ = 0;
   std::map<uint64_t, std::shared_ptr<Publisher>> mappings_;
   uint64_t last_mapping_ = 0;
-  uint64_t loan_ = 0;                     // 0: no turn is lent on this link
-  bool is_for_guest_ = false;             // of the follower that has that turn
-  std::weak_ptr<Loan> borrowed_;          // from the leader, for that one
+  uint64_t loan_ = 0;             // 0: no turn is lent on this link
+  bool is_for_guest_ = false;     // the follower has passed that turn to a guest
+  Deadline asked_at_;             // when the last Take was taken up; an early one has arrived long before
+  std::weak_ptr<Loan> borrowed_;  // from the leader, for that one
   std::map<uint64_t, FrameList> frames_;  // for the next COMMIT, by loan
   Status frames_kept_;
 };

@@ -48,6 +48,7 @@ class TurnNotice final : public WriteTurn::Notice {
 }  // namespace
 
 bool StandIn::serve(const sharing::Take& request) {
+  asked_at_ = Clock::now();
   const Result<Database*> database = open(request.database);
   if (!database) return refuse(database.status());
   OwnWriter& writer = lender_.node().writer(**database);
@@ -131,7 +132,10 @@ Status StandIn::become_writable(LentTurn& lent, const sharing::Take& request) {
 // A follower sees only what is committed, so it gets a tip without proposals.
 Result<Permit> StandIn::permit_for(LentTurn& lent, const sharing::Take& request, Deadline deadline) {
   lent.writer.turn().hold_on(&lent);
-  const auto need = request.is_again != 0 ? OwnWriter::Need::kTurn : OwnWriter::Need::kTurnAndTip;
+  using Need = OwnWriter::Need;
+  const Need need = request.is_again != 0   ? Need::kTurn
+                    : request.is_early != 0 ? Need::kEarly
+                                            : Need::kTurnAndTip;
   if (origin_ != Origin::kMember)
     return lent.writer.ask(deadline, static_cast<int>(request.timeout_ms), need);
   // The borrower may be this node itself, whose offer counts as wanted while this stand-in has the turn.
@@ -149,7 +153,7 @@ bool StandIn::keep_in_touch(const std::string& reason) {
   const Deadline now = Clock::now();
   while (link_.receive(now)) {
   }
-  if (now >= silence_ends(link_.last_heard())) link_.shut_down();
+  if (now >= silence_ends(std::max(link_.last_heard(), asked_at_))) link_.shut_down();
   const bool is_from_afar = origin_ == Origin::kMember && !reason.empty();  // it may name a process
   return link_.send(sharing::Waiting{is_from_afar ? reason + " (on the leader's machine)" : reason}, now)
       .is_ok();

@@ -246,6 +246,18 @@ TEST(FollowerWrite, G65_a_series_asks_for_each_turn_with_the_commit_before_and_g
   LONGS_EQUAL(asked + 1, follower.route.count(Kind::kTake));
 }
 
+TEST(FollowerWrite, G65_a_follower_that_is_elected_within_a_series_does_not_lend_itself_a_turn) {
+  Series::pause_ms = kLongMs;
+  Precedence::length_ms = 0;
+  Session sql(follower);
+  for (int i = 0; i < Series::kShortest; i++) sql.run(kRaise);
+  sql.run("BEGIN; UPDATE counter SET v = 100");
+  follower.lead();
+  sql.run("COMMIT");
+  eventually([&] { return !follower.turn().is_in_use(); });
+  sql.run(kRaise);
+}
+
 TEST(FollowerWrite, G65_series_of_all_processes_lose_no_transaction) {
   Series::pause_ms = kLongMs;
   int expected = 1;
