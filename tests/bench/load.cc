@@ -137,10 +137,15 @@ class Worker {
   Figures figures_;
 };
 
-// Only the rows before the first load count. Else a system that has inserted more would read a larger table.
+// Only the rows before the database's first load count. Else a system that has inserted more would read a
+// larger table.
 int64_t count_keys(const std::string& uri) {
   sqlite3* db = open(uri);
-  const int64_t keys = std::max(1L, std::atol(first_value(db, "SELECT max(id) FROM t").c_str()));
+  int64_t keys = std::atol(first_value(db, "PRAGMA user_version").c_str());
+  if (keys == 0) {
+    keys = std::max(1L, std::atol(first_value(db, "SELECT max(id) FROM t").c_str()));
+    first_value(db, "PRAGMA user_version = " + std::to_string(keys));
+  }
   sqlite3_close(db);
   return keys;
 }
@@ -166,7 +171,7 @@ std::string summary(const std::vector<const Figures*>& workers) {
 std::string run_load(const std::string& uri, const std::string& load) {
   std::vector<std::string> parts = split(load, '|');
   std::chrono::milliseconds duration(std::stoi(parts.front()));
-  static const int64_t keys = count_keys(uri);
+  const int64_t keys = count_keys(uri);
 
   std::vector<std::vector<std::unique_ptr<Worker>>> groups;
   std::vector<Worker*> workers;
