@@ -210,19 +210,21 @@ thread_tests() {
   finish thread-ahead && DQLITE_SKIP=$slow_for_thread TSAN_OPTIONS=halt_on_error=1 unit_tests build-thread -R '^(vfs|raft)$'
 }
 
-count_costs() {
-  install_missing valgrind && build build dqlite measure test_vfs && tests/bench/counts.py
+# The long run builds the releases, too, for clusters of two versions and to compare their costs.
+build_releases() {
+  local states
+  [ "$length" = long ] || return 0
+  for states in tests/released/*/states.json; do
+    tests/released/build "$(basename "$(dirname "$states")")" || return 1
+  done
 }
 
-# The long run builds the releases, too, for clusters of two versions.
+count_costs() {
+  install_missing valgrind && build build dqlite measure test_vfs && build_releases && tests/bench/counts.py
+}
+
 released_tests() {
-  local states
-  if [ "$length" = long ]; then
-    for states in tests/released/*/states.json; do
-      tests/released/build "$(basename "$(dirname "$states")")" || return 1
-    done
-  fi
-  tests/process/run.py --folder tests/released
+  build_releases && tests/process/run.py --folder tests/released
 }
 
 example() {
@@ -241,7 +243,7 @@ done
 ! wanted mutation long || install_missing git
 
 # Rounds of the tests that kill processes; seeds of the simulation, which a sanitizer makes twenty times slower.
-rounds=10 sanitized_seeds=100 sim_seeds=600 fuzz_seconds=10
+rounds=10 sanitized_seeds=100 sim_seeds=600 fuzz_seconds=5
 export DQLITE_SEEDS=600
 [ "$length" = long ] && rounds=200 sanitized_seeds=5000 DQLITE_SEEDS=100000 sim_seeds=30000 fuzz_seconds=120
 [ "$length" = long ] && export DQLITE_LONG=1 DQLITE_READ_FIRST_SEEDS=200

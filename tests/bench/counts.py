@@ -5,6 +5,7 @@ and instructions.
 So a slower commit path fails a check, while times would depend on the machine. The counts of three nodes include
 other work, such as heartbeats and checkpoints; so several batches are run, and the best one is judged. The
 instructions are those of a unit test, tests/vfs/allocations_test.cc, which also limits the allocations of a commit.
+Releases that tests/released/build has built are compared, too.
 The last line is 'N passed, N failed'.
 """
 
@@ -12,7 +13,7 @@ import re
 import subprocess
 import sys
 
-from process import REPOSITORY, scratch
+from process import EXTENSION, MEASURE, REPOSITORY, TABLE, scratch
 from subjects import INSERT, Extension
 
 BATCHES = 10
@@ -38,16 +39,28 @@ def batch(cluster, writers):
     return [(now - earlier) / done for now, earlier in zip(after, before)]
 
 
-def instructions():
-    """Returns thousands of instructions of SQLite and the extension on the application's thread, for each commit
-    of the unit test."""
+def count_instructions(command, commands=""):
+    """Returns the instructions of SQLite and the extension on the application's thread."""
     # Otherwise callgrind counts one instruction for each byte that libc copies, on processors with fast string copies.
     plain_copies = "glibc.cpu.x86_rep_stosb_threshold=1000000000:glibc.cpu.x86_rep_movsb_threshold=1000000000"
     said = subprocess.run(["valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null", "--collect-atstart=no",
-                           "--toggle-collect=sqlite3_step", REPOSITORY / "build" / "tests" / "test_vfs",
-                           "-g", "Allocations", "-n", "a_commit_of_one_row_makes_few"],
-                          check=True, capture_output=True, text=True, env={"GLIBC_TUNABLES": plain_copies}).stderr
-    return int(re.search(r"Collected : (\d+)", said)[1]) / 100 / 1000
+                           "--toggle-collect=sqlite3_step", *command],
+                          input=commands, check=True, capture_output=True, text=True, env={"GLIBC_TUNABLES": plain_copies}).stderr
+    return int(re.search(r"Collected : (\d+)", said)[1])
+
+
+def instructions():
+    """Returns thousands of instructions for each commit of the unit test."""
+    test = [REPOSITORY / "build" / "tests" / "test_vfs", "-g", "Allocations", "-n", "a_commit_of_one_row_makes_few"]
+    return count_instructions(test) / 100 / 1000
+
+
+def instructions_of_inserts(library, folder):
+    """Returns the instructions of a thousand INSERTs of a process alone, with this library."""
+    folder.mkdir()
+    command = [MEASURE, library.with_suffix(""), f"file:{folder}/app.db?vfs=dqlite"]
+    subprocess.run(command, input=f"sql {TABLE}\n", check=True, capture_output=True, text=True)
+    return count_instructions(command, "insert 1000\n")
 
 
 def main():
@@ -63,6 +76,10 @@ def main():
             best = [min(values) for values in zip(*(batch(cluster, writers) for _ in range(BATCHES)))]
             for (what, limit), value in zip(limits.items(), best):
                 judge(f"{writers:2} at a time: {what}", value, limit)
+        for released in sorted(REPOSITORY.glob("build/released/*/dqlite.so")):
+            name = released.parent.name
+            own, other = instructions_of_inserts(EXTENSION, root / f"own-{name}"), instructions_of_inserts(released, root / name)
+            judge(f"instructions of a process alone, beside {name}", own / other, 1.03)
     judge("thousand instructions", instructions(), THOUSAND_INSTRUCTIONS)
     print(f"{results.count(True)} passed, {results.count(False)} failed")
     return 0 if all(results) else 1
