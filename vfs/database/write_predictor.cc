@@ -11,7 +11,7 @@ constexpr size_t kTextThatCounts = 2000;  // bytes
 constexpr int kAll = 65535;
 constexpr int kManyRefused = kAll / 5;
 constexpr uint32_t kFirstSpell = 32;  // transactions
-constexpr int kMostDoublings = 10;
+constexpr int kMostSpellDoublings = 10;
 constexpr uint32_t kLongestSpellUs = 5'000'000;
 constexpr uint8_t kGoodTrial = 2;  // transactions that pass
 
@@ -71,8 +71,8 @@ void WritePredictor::went_without(size_t opening, bool was_refused) {
   const int step = habit.passed.exchange(0) >= kGoodTrial ? -1 : 1;
   if (share <= kManyRefused) return;
   const int doublings = habit.doublings;
-  habit.turns_left = static_cast<uint16_t>(kFirstSpell << std::min(doublings, kMostDoublings));
-  habit.doublings = static_cast<uint8_t>(std::clamp(doublings + step, 0, kMostDoublings));
+  habit.turns_left = static_cast<uint16_t>(kFirstSpell << std::min(doublings, kMostSpellDoublings));
+  habit.doublings = static_cast<uint8_t>(std::clamp(doublings + step, 0, kMostSpellDoublings));
 }
 
 void WritePredictor::had_turn(size_t opening) {
