@@ -237,7 +237,7 @@ TEST(TransportTls, K17_strangers_who_say_too_little_are_gone_after_three_seconds
   strangers.back().send({tls::kHandshakeRecord});
   a.know(b);
   a.send_to(b, SnapshotAck{});
-  CHECK(comes([&] { return b.messages.size() == 1; }, false));
+  CHECK(comes([&] { return b.messages.size() == 1; }));  // a slow handshake goes on with the next tick
   strangers.back().send({3});
   turn();
   CHECK_EQUAL(0, count_closed(strangers));
