@@ -88,6 +88,11 @@ std::vector<Child> children_of(ByteView page) {
 
 }  // namespace
 
+bool is_leaf(ByteView page) {
+  const auto kind = static_cast<PageKind>(page[0]);
+  return kind == PageKind::kLeafIndex || kind == PageKind::kLeafTable;
+}
+
 uint32_t largest_page_named(ByteView page, size_t reserved) {
   constexpr size_t kLeastUsable = 480;
   if (page.size() < kLeastUsable + reserved) return kNoSuchPage;

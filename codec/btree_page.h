@@ -17,6 +17,9 @@ namespace dqlite::codec {
 // number stands where that has its type.
 constexpr uint32_t kFirstAmbiguousPage = 0x02000000;
 
+// True for a leaf of a table or an index. `page` is not page 1.
+bool is_leaf(ByteView page);
+
 // Returns the largest page number in a b-tree page (not page 1) or an overflow page; 0 if there is none,
 // UINT32_MAX if the page is neither. `reserved`: bytes at the end of each page that SQLite does not use, as
 // page 1 tells.

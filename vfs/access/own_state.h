@@ -48,6 +48,9 @@ class OwnState final : public StateAccess {
   Status read_file(const DatabaseView& shown, uint32_t page_number, std::span<uint8_t> out) override {
     return database_.read_file(*shown.file, page_number, out);
   }
+  SharedPage cached_page(const DatabaseView& shown, uint32_t page_number) override {
+    return database_.versions().cached_page(*shown.file, page_number);
+  }
   void suspect_disk() override { databases_.verifier().suspect(); }
 
   bool is_tip(const CommitMark& mark) override { return database_.is_tip(mark); }

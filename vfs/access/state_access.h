@@ -42,6 +42,8 @@ class StateAccess {
   virtual std::optional<PageImage> newest_frame(uint32_t page_number, uint64_t until) = 0;
   // kBusy: the page is gone.
   virtual Status read_file(const DatabaseView& shown, uint32_t page_number, std::span<uint8_t> out) = 0;
+  // Returns the same page without a copy if the PageCache has it, else null.
+  virtual SharedPage cached_page(const DatabaseView& shown, uint32_t page_number) = 0;
   // Called when a frame in a spill file is rotten.
   virtual void suspect_disk() = 0;
 

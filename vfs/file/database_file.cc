@@ -80,6 +80,15 @@ Status DatabaseFile::read_cached(uint32_t page_number, std::span<uint8_t> out) {
   return state_->read(page_number, out, &state_->page_cache);
 }
 
+// A page that a checkpoint is writing is found with its old content, by its old hash.
+SharedPage DatabaseFile::cached_page(uint32_t page_number) {
+  std::shared_lock<std::shared_mutex> guard(state_->reads);
+  if (!state_->has_sums) return nullptr;
+  const uint64_t hash = state_->sums.of(page_number);
+  guard.unlock();
+  return state_->page_cache.find(state_->cache_number, page_number, hash);
+}
+
 bool DatabaseFile::read_run(uint32_t first_page, std::span<uint8_t> out) {
   return state_->read_run(first_page, out);
 }

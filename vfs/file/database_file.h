@@ -103,6 +103,8 @@ class DatabaseFile {
   // Reads like `read`, for connections, which ask for the same pages again: perhaps from the memory of this
   // process (vfs/file/page_cache.h).
   Status read_cached(uint32_t page_number, std::span<uint8_t> out);
+  // Returns the page if that memory has it, else null.
+  SharedPage cached_page(uint32_t page_number);
   // Reads consecutive pages with one system call. False if any of them needs a closer look, since a
   // checkpoint is writing it, for instance, or it is rotten: `read` them one by one then.
   bool read_run(uint32_t first_page, std::span<uint8_t> out);

@@ -48,6 +48,12 @@ Status FileVersions::read(const FileVersion& version, uint32_t page_number, std:
   return status;
 }
 
+SharedPage FileVersions::cached_page(const FileVersion& version, uint32_t page_number) {
+  SharedPage page = file_->cached_page(page_number);
+  std::atomic_thread_fence(std::memory_order_acquire);  // as in `read`
+  return version.is_replaced_.load(std::memory_order_relaxed) ? nullptr : page;
+}
+
 Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out) {
   const size_t page_size = version.record().page_size;
   const bool is_there = file_->read_run(first_page, out);

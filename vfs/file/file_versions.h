@@ -93,6 +93,8 @@ class FileVersions {
 
   // Reads one page as of `version`, in canonical form. kBusy: another copy of the database replaced the file.
   Status read(const FileVersion& version, uint32_t page_number, std::span<uint8_t> out);
+  // Returns the page as of `version` if it is at hand in memory, else null.
+  SharedPage cached_page(const FileVersion& version, uint32_t page_number);
   // Reads consecutive pages, as many as `out` has room for; faster than one by one.
   Status read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out);
 

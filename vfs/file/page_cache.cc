@@ -6,21 +6,39 @@
 #include "codec/base/fork.h"
 
 namespace dqlite::vfs {
+namespace {
+
+// SQLite may read this far beyond a page with a corrupt structure (os_unix.c, unixFetch).
+constexpr size_t kOverreadBytes = 256;
+
+SharedBytes copy_of(ByteView page) {
+  auto copy = std::make_shared<Bytes>();
+  copy->reserve(page.size() + kOverreadBytes);
+  copy->assign(page.begin(), page.end());
+  return copy;
+}
+
+}  // namespace
 
 PageCache& PageCache::shared() {
   static constinit base::ProcessLocal<PageCache> instance;
   return instance.get();
 }
 
-bool PageCache::read(uint64_t file, uint32_t page_number, uint64_t hash, std::span<uint8_t> out) {
+SharedBytes PageCache::find(uint64_t file, uint32_t page_number, uint64_t hash) {
   const Key key{file, page_number};
   const size_t number = place_of(key);
   Shard& shard = shards_[number % kShards];
   std::lock_guard lock(shard.mutex);
-  if (shard.places.empty()) return false;
+  if (shard.places.empty()) return nullptr;
   const Place& place = shard.places[number / kShards];
-  if (place.held != key || place.hash != hash || place.page.size() != out.size()) return false;
-  std::copy(place.page.begin(), place.page.end(), out.begin());
+  return place.held == key && place.hash == hash ? place.page : nullptr;
+}
+
+bool PageCache::read(uint64_t file, uint32_t page_number, uint64_t hash, std::span<uint8_t> out) {
+  const SharedBytes page = find(file, page_number, hash);
+  if (page == nullptr || page->size() != out.size()) return false;
+  std::copy(page->begin(), page->end(), out.begin());
   return true;
 }
 
@@ -39,22 +57,18 @@ void PageCache::missed(uint64_t file, uint32_t page_number, uint64_t hash, ByteV
     place.missed = key;
     return;
   }
-  if (place.page.size() != page.size()) {
-    const size_t before = place.page.size();
-    if (size_bytes_.fetch_add(page.size()) + page.size() > kMaxBytes + before) {
-      size_bytes_ -= page.size();
-      return;
-    }
-    size_bytes_ -= before;
-    place.held = {};
-    try {
-      place.page = std::vector<uint8_t>(page.size());
-    } catch (const std::bad_alloc&) {  // the page is read from the file again then
-      size_bytes_ -= page.size() - place.page.size();
-      return;
-    }
+  const size_t before = place.size_bytes();
+  if (size_bytes_.fetch_add(page.size()) + page.size() > kMaxBytes + before) {
+    size_bytes_ -= page.size();
+    return;
   }
-  std::copy(page.begin(), page.end(), place.page.begin());
+  try {
+    place.page = copy_of(page);
+  } catch (const std::bad_alloc&) {  // the page is read from the file again then
+    size_bytes_ -= page.size();
+    return;
+  }
+  size_bytes_ -= before;
   place.held = key;
   place.hash = hash;
 }
@@ -64,7 +78,7 @@ void PageCache::forget(uint64_t file) {
     std::lock_guard lock(shard.mutex);
     for (Place& place : shard.places) {
       if (place.held.file != file) continue;
-      size_bytes_ -= place.page.size();
+      size_bytes_ -= place.size_bytes();
       place = {};
     }
   }

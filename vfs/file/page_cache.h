@@ -1,5 +1,5 @@
 // A cache of database pages in memory, for all connections of the process: a page that the cache of one
-// SQLite connection has no room for costs a copy, instead of a system call and a checksum.
+// SQLite connection has no room for is read in place or copied, without a system call and a checksum.
 //
 // An entry is found by page number and hash. So a page that a checkpoint replaced is never found again, and
 // nothing needs to be invalidated. Each page has one slot, which it takes from another page only if it is
@@ -24,7 +24,10 @@ class PageCache {
   // The cache of this process.
   static PageCache& shared();
 
-  // False if the page is not there. `file`: a number that no other file of the process ever has.
+  // Returns null if the page is not there. Its content never changes. `file`: a number that no other file of
+  // the process ever has.
+  SharedBytes find(uint64_t file, uint32_t page_number, uint64_t hash);
+  // Copies what `find` returns. False if that is no page of this size.
   bool read(uint64_t file, uint32_t page_number, uint64_t hash, std::span<uint8_t> out);
   // Called with a page that `read` did not find. `hash` is its codec::page_hash.
   void missed(uint64_t file, uint32_t page_number, uint64_t hash, ByteView page);
@@ -44,8 +47,10 @@ class PageCache {
   struct Place {
     Key held;
     uint64_t hash = 0;
-    std::vector<uint8_t> page;
+    SharedBytes page;
     Key missed;  // the last one
+
+    [[nodiscard]] size_t size_bytes() const { return page == nullptr ? 0 : page->size(); }
   };
   // Every kShards-th place. They are made at the first miss, since a short process reads few pages.
   struct alignas(64) Shard {

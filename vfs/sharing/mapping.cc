@@ -197,6 +197,19 @@ Result<PageImage> Mapping::newest_frame(const ReaderSlot& slot, uint32_t page_nu
   return found && found->number == 0 ? lost() : found;
 }
 
+// Returns nothing if a later checkpoint has written the page, or the shared memory has no room for its hash.
+std::optional<uint64_t> Mapping::hash_in_file(const ReaderSlot& slot, uint32_t page_number) {
+  const std::span<PublishedFilePage> pages = memory_.after<Published, PublishedFilePage>();
+  if (page_number >= pages.size()) return std::nullopt;
+  const uint64_t hash = pages[page_number].hash;
+  return pages[page_number].written_at > slot.backfill ? std::nullopt : std::optional(hash);
+}
+
+SharedPage Mapping::cached_page(const ReaderSlot& slot, uint32_t page_number) {
+  const uint64_t hash = hash_in_file(slot, page_number).value_or(0);
+  return hash == 0 ? nullptr : PageCache::shared().find(kGuestFiles, page_number, hash);
+}
+
 bool Mapping::read_checked(uint32_t page_number, uint64_t hash, std::span<uint8_t> out) {
   PageCache& cache = PageCache::shared();
   if (hash != 0 && cache.read(kGuestFiles, page_number, hash, out)) return true;
@@ -220,12 +233,7 @@ Status Mapping::ask_file(uint64_t file_version, uint32_t page_number, std::span<
 
 Status Mapping::read_file(const ReaderSlot& slot, uint32_t page_number, std::span<uint8_t> out,
                           int timeout_ms) {
-  const std::span<PublishedFilePage> pages = memory_.after<Published, PublishedFilePage>();
-  std::optional<uint64_t> hash;
-  if (page_number < pages.size()) {
-    hash = pages[page_number].hash;
-    if (pages[page_number].written_at > slot.backfill) hash.reset();
-  }
+  const std::optional<uint64_t> hash = hash_in_file(slot, page_number);
   if (hash && read_checked(page_number, *hash, out)) return Status::ok();
   Status asked = ask_file(slot.file_version, page_number, out, timeout_ms);
   if (asked || !hash) return asked;

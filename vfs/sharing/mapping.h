@@ -56,6 +56,7 @@ class Mapping {
   Result<PageImage> newest_frame(const ReaderSlot& slot, uint32_t page_number, uint64_t until,
                                  uint32_t page_size, int timeout_ms);
   Status read_file(const ReaderSlot& slot, uint32_t page_number, std::span<uint8_t> out, int timeout_ms);
+  SharedPage cached_page(const ReaderSlot& slot, uint32_t page_number);
   // Like `page_numbers`, without a message.
   bool ring_page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) const;
 
@@ -77,6 +78,7 @@ class Mapping {
   Result<PageImage> ask_frame(const ReaderSlot& slot, const sharing::Read& request, uint32_t page_size,
                               int timeout_ms);
   Status ask_file(uint64_t file_version, uint32_t page_number, std::span<uint8_t> out, int timeout_ms);
+  std::optional<uint64_t> hash_in_file(const ReaderSlot& slot, uint32_t page_number);
   bool read_checked(uint32_t page_number, uint64_t hash, std::span<uint8_t> out);
 
   Dialer& host_;

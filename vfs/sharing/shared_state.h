@@ -36,6 +36,9 @@ class SharedState final : public StateAccess {
   PageImage frame(uint64_t sequence) override;
   std::optional<PageImage> newest_frame(uint32_t page_number, uint64_t until) override;
   Status read_file(const DatabaseView& shown, uint32_t page_number, std::span<uint8_t> out) override;
+  SharedPage cached_page(const DatabaseView&, uint32_t page_number) override {
+    return mapping().cached_page(*slot_, page_number);
+  }
   void suspect_disk() override {}  // the host reads its own spill files
 
   bool is_tip(const CommitMark& mark) override;

@@ -202,7 +202,7 @@ int Connection::file_control(int operation, void* argument) {
     case SQLITE_FCNTL_HAS_MOVED:
       *static_cast<int*>(argument) = 0;
       return SQLITE_OK;
-    case SQLITE_FCNTL_MMAP_SIZE:  // memory mapping would go around the snapshot
+    case SQLITE_FCNTL_MMAP_SIZE:  // the file is never mapped, which would go around the snapshot
       *static_cast<sqlite3_int64*>(argument) = 0;
       return SQLITE_OK;
     default:
@@ -244,7 +244,7 @@ int Connection::shm_unmap() {
 // Does what each of SQLite's locks stands for: a snapshot, the write turn, a checkpoint. The memory itself
 // needs no lock, since nobody shares it.
 int Connection::shm_lock(int offset, int count, int flags) {
-  last_thread_ = std::this_thread::get_id();
+  last_thread_.store(std::this_thread::get_id(), std::memory_order_release);
   bool lock = (flags & SQLITE_SHM_LOCK) != 0;
   bool exclusive = (flags & SQLITE_SHM_EXCLUSIVE) != 0;
   if (offset >= kFirstReadLock) {

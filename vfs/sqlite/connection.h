@@ -60,6 +60,11 @@ class Connection {
   // Answers xLock for SQLITE_LOCK_EXCLUSIVE, which nobody gets.
   int refuse_exclusive();
 
+  // --- the main file: xFetch, xUnfetch (connection_fetch.cc) ---
+  // Returns a page that SQLite may read in place until `unfetch`. Null: it has to use `read`.
+  const void* fetch(sqlite3_int64 offset, int amount);
+  void unfetch(const void* page);
+
   // --- shared memory: xShmMap, xShmLock, xShmUnmap ---
   int shm_map(int region, int size, int extend, void volatile** out);
   int shm_lock(int offset, int count, int flags);
@@ -239,6 +244,9 @@ class Connection {
   int read_page(const DatabaseView& view, std::span<uint8_t> out, sqlite3_int64 offset, size_t& done);
   int read_file(const DatabaseView& view, uint32_t page_number, size_t within, std::span<uint8_t> out);
 
+  // connection_fetch.cc
+  void allow_fetch();
+
   // connection_fork.cc
   void leak_inherited();
 
@@ -368,8 +376,9 @@ class Connection {
   bool is_mapped_ = false;  // SQLite has mapped the wal-index
   ShownState shown_;
   SchemaState schema_;
-  bool read_held_ = false;  // SQLite holds a read lock
-  ReadFirst read_first_;    // how pages are read in this snapshot
+  bool read_held_ = false;           // SQLite holds a read lock
+  ReadFirst read_first_;             // how pages are read in this snapshot
+  std::vector<SharedPage> fetched_;  // pages that SQLite reads in place
   TurnState turn_;
   WriteState write_;
   FrameList pending_;               // frames of the open write transaction

@@ -49,6 +49,7 @@ bool Connection::awaits_state() const {
 // still count if this node founds a cluster after all. This call takes that look, before a backup does it and
 // copies the empty database.
 void Connection::opened() {
+  allow_fetch();
   if (!awaits_state()) return;
   sqlite3_table_column_metadata(handle(), "main", "sqlite_schema", nullptr, nullptr, nullptr, nullptr,
                                 nullptr, nullptr);

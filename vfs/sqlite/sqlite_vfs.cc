@@ -143,7 +143,22 @@ int main_shm_unmap(sqlite3_file* file, int) {
   return guarded([&] { return connection(file).shm_unmap(); });
 }
 
-constexpr sqlite3_io_methods kMainMethods = {2,  // no xFetch: memory mapping would go around the snapshot
+// SQLite never writes to a fetched page.
+int main_fetch(sqlite3_file* file, sqlite3_int64 offset, int amount, void** out) {
+  *out = nullptr;
+  if (connection(file).is_inherited()) return SQLITE_OK;
+  return guarded([&] {
+    *out = const_cast<void*>(connection(file).fetch(offset, amount));
+    return SQLITE_OK;
+  });
+}
+
+int main_unfetch(sqlite3_file* file, sqlite3_int64, void* page) {
+  connection(file).unfetch(page);
+  return SQLITE_OK;
+}
+
+constexpr sqlite3_io_methods kMainMethods = {3,
                                              main_close,
                                              main_read,
                                              main_write,
@@ -160,8 +175,8 @@ constexpr sqlite3_io_methods kMainMethods = {2,  // no xFetch: memory mapping wo
                                              main_shm_lock,
                                              main_shm_barrier,
                                              main_shm_unmap,
-                                             nullptr,
-                                             nullptr};
+                                             main_fetch,
+                                             main_unfetch};
 
 // --- the WAL, which exists in memory only ---
 
