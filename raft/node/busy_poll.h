@@ -1,9 +1,9 @@
 // Decides whether a thread polls for its next event for a moment before it sleeps.
 //
 // An idle processor takes 20 to 50 us to wake, above all in a virtual machine, and a COMMIT on three nodes
-// needs several such wake-ups, one after the other. So a loop that has peers polls first if its last waits
-// were all short. It polls for kShortWait at most, and yields its processor between two polls. After one long
-// wait it sleeps at once again, so a node with little to do never polls.
+// needs several such wake-ups, one after the other. So a loop that has peers polls first if nearly all of its
+// last waits were short. It polls for kShortWait at most, and yields its processor between two polls. After
+// two long waits it sleeps at once again, so a node with little to do never polls.
 //
 // Polling needs a processor that no other thread wants. On a busy one a yield may cost a whole time slice,
 // since the kernel preempts the other thread for one that wakes up, but not for one that polls. And in a
@@ -20,13 +20,15 @@ namespace dqlite::raft {
 
 class BusyPoll {
  public:
-  // Longest wait that counts as short, and the longest time to poll.
-  static constexpr std::chrono::microseconds kShortWait{300};
-  // Number of short waits in a row after which the next one is expected to be short.
+  // Longest wait that counts as short, and the longest time to poll. It must cover the sync of a follower and
+  // two slow wake-ups: else a leader that sleeps never sees the short waits that polling would bring.
+  static constexpr std::chrono::microseconds kShortWait{600};
+  // Number of short waits in a row after which the next one is expected to be short. A long wait undoes as
+  // many, of twice as many at most.
   static constexpr int kShortWaitsInARow = 8;
-  // Time between two polls from which on the processor counts as busy. The threads of a COMMIT, which do a
-  // little work and sleep again, take less.
-  static constexpr std::chrono::microseconds kKeptAway{200};
+  // Time between two polls from which on the processor counts as busy: the shortest time slice of
+  // Linux. The threads of a COMMIT and the applier, which do a little work and sleep again, take less.
+  static constexpr std::chrono::microseconds kKeptAway{700};
   static constexpr int kSleepFactor = 100;
   static constexpr std::chrono::seconds kLongestSleep{10};
 

@@ -30,8 +30,10 @@ TEST(BusyPoll, who_is_woken_soon_again_and_again_looks_out) {
   CHECK(poll.patience(now) == BusyPoll::kShortWait);
 }
 
-TEST(BusyPoll, one_long_wait_and_the_next_ones_are_slept_through) {
+TEST(BusyPoll, one_long_wait_is_forgiven_and_after_two_the_next_ones_are_slept_through) {
   waits(100, microseconds(50));
+  waits(1, milliseconds(1));
+  CHECK(looks_out());
   waits(1, milliseconds(1));
   CHECK_FALSE(looks_out());
   waits(BusyPoll::kShortWaitsInARow, microseconds(50));
@@ -49,7 +51,7 @@ TEST(BusyPoll, who_has_pauses_sleeps) {
 
 TEST(BusyPoll, who_is_kept_away_from_its_processor_sleeps_for_a_hundred_times_as_long) {
   waits(BusyPoll::kShortWaitsInARow, microseconds(50));
-  poll.looked(now, now + microseconds(100));  // the loop was away from the processor for a moment
+  poll.looked(now, now + microseconds(500));  // the applier had the processor
   CHECK(looks_out());
   poll.looked(now, now + milliseconds(50));
   now += milliseconds(5049);
