@@ -48,6 +48,7 @@ void WritePredictor::wrote(size_t opening, std::chrono::steady_clock::duration t
   const uint32_t before = habit.thought_us;
   habit.thought_us = now > before ? now : before - (before - now) / 8;
   habit.usual_us = (7 * habit.usual_us + now) / 8;
+  if (time >= kLongThought) habit.turns_left = 0;  // the average would take several more to tell
 }
 
 bool WritePredictor::wants_turn(size_t opening) const {

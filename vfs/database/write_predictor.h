@@ -33,6 +33,7 @@ class WritePredictor {
   // it.
   static std::atomic<uint32_t> short_thought_us;
   // Transactions that usually take this long get no turn before they read, however often they are refused.
+  // One that does ends a spell.
   static constexpr std::chrono::milliseconds kLongThought{100};
 
   [[nodiscard]] bool writes_later(size_t opening) const {

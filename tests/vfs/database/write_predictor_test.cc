@@ -46,9 +46,12 @@ TEST(WritePredictor, the_turn_is_for_those_that_write_soon_or_are_in_each_others
   CHECK_TRUE(write_predictor.wants_turn(opening));
   int had = 0;
   for (; write_predictor.wants_turn(opening); had++) write_predictor.had_turn(opening);
-  CHECK(had > 20);  // after these, one transaction tries without the turn
-  for (int i = 1; i < 200; i++) write_predictor.went_without(opening, i % 20 == 0);
-  CHECK_FALSE(write_predictor.wants_turn(opening));
+  CHECK(had > 20);                 // after these, one transaction tries without the turn
+  for (int i = 0; i < 400; i++) {  // the first of these conflicts begin further spells
+    CHECK_TRUE(i < 100 || !write_predictor.wants_turn(opening));
+    while (write_predictor.wants_turn(opening)) write_predictor.had_turn(opening);
+    write_predictor.went_without(opening, i % 10 == 0);
+  }
   for (int i = 0; i < 50; i++) {
     write_predictor.wrote(opening, milliseconds(150));
     write_predictor.went_without(opening, true);
@@ -70,6 +73,18 @@ TEST(WritePredictor, a_kind_that_always_conflicts_is_refused_ever_more_rarely_an
   };
   CHECK_COMPARE(run(10000, true), <=, 16);
   CHECK_COMPARE(run(10000, false), >=, 7500);  // a spell lasts five seconds at most
+}
+
+TEST(WritePredictor, a_kind_that_becomes_slow_keeps_others_waiting_once) {
+  const size_t opening = WritePredictor::opening("SELECT 1");
+  for (int i = 0; i < 10; i++) {
+    write_predictor.wrote(opening, std::chrono::milliseconds(20));
+    write_predictor.went_without(opening, true);
+  }
+  CHECK_TRUE(write_predictor.wants_turn(opening));
+  write_predictor.wrote(opening, std::chrono::milliseconds(150));
+  write_predictor.had_turn(opening);
+  CHECK_FALSE(write_predictor.wants_turn(opening));
 }
 
 TEST(WritePredictor, time_to_write_is_twice_the_longest_of_late_and_bounded) {
