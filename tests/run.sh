@@ -243,7 +243,7 @@ done
 ! wanted mutation long || install_missing git
 
 # Rounds of the tests that kill processes; seeds of the simulation, which a sanitizer makes twenty times slower.
-rounds=10 sanitized_seeds=100 sim_seeds=600 fuzz_seconds=5
+rounds=10 sanitized_seeds=100 sim_seeds=600 fuzz_seconds=10
 export DQLITE_SEEDS=600
 [ "$length" = long ] && rounds=200 sanitized_seeds=5000 DQLITE_SEEDS=100000 sim_seeds=30000 fuzz_seconds=120
 [ "$length" = long ] && export DQLITE_LONG=1 DQLITE_READ_FIRST_SEEDS=200

@@ -80,6 +80,10 @@ TEST(BtreePage, a_table_that_grows_at_its_end_tells_what_was_its_last_child) {
   for (int i = 0; i < 3; i++) {
     now = add(10);
     CHECK_TRUE(codec::displaced_children(before, now) == std::vector{last});
+    // Seen the other way round the table has shrunk: its new children are gone, and `last` has more keys.
+    const std::vector<uint32_t> gone = *codec::displaced_children(now, before);
+    CHECK_EQUAL(static_cast<size_t>(now[4] - before[4] + 1), gone.size());
+    CHECK_EQUAL(last, gone.front());
   }
   sql.run("DELETE FROM t WHERE id BETWEEN 10 AND 30; INSERT INTO t(id) VALUES(0)");
   const std::vector<uint32_t> middle = *codec::displaced_children(now, add(0));

@@ -27,6 +27,7 @@ uint64_t Route::peer() {
 
 Result<std::unique_ptr<Link>> Route::dial(Deadline) {
   const UncountedNew uncounted;
+  if (before_dial) std::exchange(before_dial, nullptr)();
   Machine& callee = host_ != nullptr ? *host_ : *cluster_.leader_;
   std::lock_guard dialing(dialing_);
   std::lock_guard door(callee.door_);

@@ -42,6 +42,7 @@ class Route final : public Dialer, public Relay {
 
   std::atomic<uint32_t> version{sharing::kProtocolVersion};
   std::atomic<bool> finds_no_thread{false};  // new links are refused and closed, as Lender::admit does
+  std::function<void()> before_dial;         // called once; set it while nobody dials
 
  private:
   Cluster& cluster_;
