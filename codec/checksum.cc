@@ -2,6 +2,8 @@
 
 #include <cstring>
 
+#include "codec/checksum_avx2.h"
+
 // Header only: the library exports no symbol of xxHash that could clash with the host's.
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -10,6 +12,8 @@ static_assert(XXH_VERSION_NUMBER >= 800, "before xxHash 0.8 XXH3 gave other valu
 namespace dqlite::codec {
 
 namespace {
+
+[[maybe_unused]] constexpr size_t kLongestWithoutVectors = 240;  // bytes, in XXH3
 
 // The first byte decides for nearly every page: a b-tree page begins with its type, which is never 0. For the
 // rest, libc's vectorised memcmp finds out whether every byte equals the one before it.
@@ -20,6 +24,10 @@ bool is_all_zero(ByteView page) {
 }  // namespace
 
 uint64_t checksum(ByteView bytes, uint64_t seed) {
+#ifdef DQLITE_HAS_AVX2_FILE
+  if (bytes.size() > kLongestWithoutVectors && __builtin_cpu_supports("avx2"))
+    return checksum_avx2(bytes.data(), bytes.size(), seed);
+#endif
   return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
 }
 
