@@ -22,7 +22,7 @@ constexpr int kUsedPlacesBits = 10;
 constexpr size_t kFollowingPlaces = 16;
 std::array<std::atomic<BlockWord>, (size_t{1} << kUsedPlacesBits) + kFollowingPlaces> used_blocks;
 
-std::array<std::atomic<BlockWord>, 32> kept_blocks;
+std::array<std::atomic<BlockWord>, 64> kept_blocks;
 std::atomic<size_t> kept_bytes;
 
 uintptr_t address_of(BlockWord block) {

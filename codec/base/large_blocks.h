@@ -10,8 +10,10 @@
 
 namespace dqlite::base {
 
-// The size from which on the C library maps a block by itself, and the one up to which it adapts.
-constexpr size_t kSmallestLargeBlock = 128 << 10;
+// The C library maps blocks from twice this size on. But it trims its heap when a few of this size are free,
+// as the pieces of a snapshot are again and again, and the next ones would cost page faults.
+constexpr size_t kSmallestLargeBlock = 64 << 10;
+// The size up to which the C library adapts.
 constexpr size_t kLargestLargeBlock = 32 << 20;
 
 // Returns null if the system has no memory, if there are too many blocks, or if the size is out of these

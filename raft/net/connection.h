@@ -34,7 +34,6 @@ struct Context {
   tls::Security security;
   std::vector<Connection*> unflushed;  // connections with frames that wait for `flush_all`
   std::vector<char> read_buffer = std::vector<char>(256 << 10);
-  Bytes plain_buffer;  // what one read has decrypted
 
   // Sends what the connections have collected since the last call, with one system call for each.
   void flush_all();
@@ -126,6 +125,7 @@ class Connection {
   void begin_tls(tls::SecureChannel::Side side);
   void send_handshake();
   void received_encrypted(ByteView wire);
+  void received_first_encrypted(ByteView wire);
   void fail_handshake(const Status& why);
   void reconnect_in_plain_text();
   void flush_encrypted();

@@ -27,10 +27,17 @@ void Connection::send_handshake() {
 }
 
 void Connection::received_encrypted(ByteView wire) {
+  if (!has_first_bytes_) return received_first_encrypted(wire);
+  const Status decrypted = channel_->decrypt(wire, reader_.buffer_to_append());
+  deliver_frames();
+  if (!decrypted) fail(decrypted);
+}
+
+// Takes the handshake and the first plain text, which the owner sees before it counts as frames.
+void Connection::received_first_encrypted(ByteView wire) {
   const bool was_established = channel_->is_established();
   const Deadline began = was_established ? Deadline() : Clock::now();
-  Bytes& plain = context_.plain_buffer;
-  plain.clear();
+  Bytes plain;
   const Status decrypted = channel_->decrypt(wire, plain);
   if (!was_established) {
     if (owner_ != nullptr) owner_->on_handshake(*this, Clock::now() - began, decrypted);
@@ -38,6 +45,7 @@ void Connection::received_encrypted(ByteView wire) {
     send_handshake();
     flush();
   }
+  if (channel_ && channel_->is_established()) reader_.trust_bodies();
   if (!closing_ && !plain.empty()) received_plain(plain);
   if (!decrypted) fail(decrypted);
 }

@@ -63,13 +63,18 @@ Bytes seal_frame(FrameType type, Bytes frame) {
   return frame;
 }
 
-void FrameReader::append(ByteView bytes) {
+Bytes& FrameReader::buffer_to_append() {
   if (consumed_ > 0) {
     buffer_.erase(buffer_.begin(), buffer_.begin() + static_cast<ptrdiff_t>(consumed_));
     consumed_ = 0;
     if (buffer_.capacity() > kKeptBuffer && buffer_.size() < kKeptBuffer / 2) buffer_.shrink_to_fit();
   }
-  buffer_.insert(buffer_.end(), bytes.begin(), bytes.end());
+  return buffer_;
+}
+
+void FrameReader::append(ByteView bytes) {
+  Bytes& buffer = buffer_to_append();
+  buffer.insert(buffer.end(), bytes.begin(), bytes.end());
 }
 
 Status FrameReader::check_header() {
@@ -114,7 +119,7 @@ Result<std::optional<Frame>> FrameReader::next() {
   const size_t body_at = consumed_ + kFrameHeaderSize;
   if (buffer_.size() - body_at < length_) return std::optional<Frame>();
   const ByteView body = ByteView(buffer_).subspan(body_at, length_);
-  if (codec::checksum(body, static_cast<uint64_t>(*type_)) != body_checksum_) {
+  if (!trusts_bodies_ && codec::checksum(body, static_cast<uint64_t>(*type_)) != body_checksum_) {
     return Status(Code::kCorrupt, "the checksum of a message's body is wrong");
   }
   consumed_ = body_at + length_;

@@ -80,7 +80,11 @@ class FrameReader {
   explicit FrameReader(uint32_t max_body) : max_body_(max_body) {}
 
   void set_max_body(uint32_t max_body) { max_body_ = max_body; }
+  // Skips the checksums of bodies from now on: the bytes come through a cipher that proves them.
+  void trust_bodies() { trusts_bodies_ = true; }
   void append(ByteView bytes);
+  // Returns the buffer, for a caller that appends by itself.
+  Bytes& buffer_to_append();
   // Returns the next complete frame, or nothing yet. A failure is final: the position in the stream is lost.
   Result<std::optional<Frame>> next();
   // The type of a frame that has arrived in part; known once its header is complete.
@@ -91,6 +95,7 @@ class FrameReader {
   Status check_header();
 
   uint32_t max_body_;
+  bool trusts_bodies_ = false;
   Bytes buffer_;
   size_t consumed_ = 0;
   // The frame at `consumed_`, once its header was checked.

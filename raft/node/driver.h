@@ -120,7 +120,9 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void on_soon() override;
   void on_turn_end() override;
   void on_turn_sent() override;
-  [[nodiscard]] bool has_peers() const override { return transport_.has_peers(); }
+  [[nodiscard]] bool may_poll() const override {
+    return transport_.has_peers() && !(member_ && member_->moves_snapshot());
+  }
   [[nodiscard]] bool is_gathering() const override { return member_ && member_->is_gathering(); }
 
   // --- net::TransportDelegate ---

@@ -71,6 +71,7 @@ class MemberRuntime {
   void tell_commit() { core_.hurry_commit(); }
   void expect_entry(Index index) { waited_for_ = std::max(waited_for_, index); }
   [[nodiscard]] bool is_gathering() const { return core_.is_gathering(); }
+  [[nodiscard]] bool moves_snapshot() const { return sender_.is_sending() || receiver_.is_receiving(); }
   void propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion);
   void change_members(const MemberChange& change, Deadline deadline, MemberCompletion completion);
   void inquire(NodeId member, SharedBytes question, Clock::duration silence, AnswerCompletion completion) {

@@ -49,6 +49,7 @@ class SnapshotReceiver {
 
   void handle_chunk(const Message& message);
   void tick();
+  [[nodiscard]] bool is_receiving() const { return stream_.has_value(); }
 
   // Stored bytes and size of the snapshot that is arriving; zeros if none is.
   [[nodiscard]] std::pair<uint64_t, uint64_t> progress() const {

@@ -9,6 +9,8 @@ namespace dqlite::raft {
 namespace {
 
 constexpr uint64_t kWindowBytes = 32 * kSnapshotPieceBytes;
+// With one read at a time, the reader thread and the loop would each sleep for every piece.
+constexpr size_t kReadsAhead = 4;
 
 size_t piece_of(uint64_t offset) {
   return static_cast<size_t>(offset / kSnapshotPieceBytes);
@@ -72,15 +74,21 @@ void SnapshotSender::opened(uint64_t id, std::shared_ptr<SnapshotSource> source,
   pump(id, stream);
 }
 
-// Reads the next piece if the window has space for it. One read is under way at a time; when a piece arrives,
-// the next one is read while this one is sent.
+// Reads the next pieces as far as the window has space for them. Reads for a place that the receiver has left
+// end first.
 void SnapshotSender::pump(uint64_t id, Stream& stream) {
-  if (!stream.source || stream.reading) return;
-  const bool all_sent = stream.next >= stream.total && !(stream.total == 0 && stream.next == 0);
+  if (!stream.source || (!stream.reading.empty() && stream.reading.front() != stream.next)) return;
   const uint64_t window = stream.answered ? kWindowBytes : kSnapshotPieceBytes;
-  if (all_sent || stream.next >= stream.acknowledged + window) return;
-  stream.reading = true;
-  const uint64_t offset = stream.next;
+  const uint64_t end = std::min(std::max<uint64_t>(stream.total, 1), stream.acknowledged + window);
+  while (stream.reading.size() < kReadsAhead) {
+    const uint64_t offset = stream.next + stream.reading.size() * kSnapshotPieceBytes;
+    if (offset >= end) return;
+    read_piece(id, stream, offset);
+  }
+}
+
+void SnapshotSender::read_piece(uint64_t id, Stream& stream, uint64_t offset) {
+  stream.reading.push_back(offset);
   const size_t size = static_cast<size_t>(std::min<uint64_t>(kSnapshotPieceBytes, stream.total - offset));
   reader_.post([this, id, offset, size, source = stream.source] {
     auto piece = std::make_shared<Result<Bytes>>(source->read(offset, size));
@@ -94,7 +102,7 @@ void SnapshotSender::piece_read(uint64_t id, uint64_t offset, Result<Bytes> piec
   const auto found = streams_.find(id);
   if (found == streams_.end()) return;
   Stream& stream = found->second;
-  stream.reading = false;
+  stream.reading.pop_front();
   if (!may_go_on(stream)) return;
   if (!piece) return finish(found, false);
   if (offset != stream.next) return pump(id, stream);  // the receiver asked for another one

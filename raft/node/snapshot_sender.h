@@ -15,6 +15,7 @@
 // it the pin. Loop thread; the reader thread reads.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -41,6 +42,7 @@ class SnapshotSender {
   void tick();
   // Called when leadership is lost.
   void cancel_all();
+  [[nodiscard]] bool is_sending() const { return !streams_.empty(); }
   // Entry after which the log is still needed; nothing: no member needs it.
   [[nodiscard]] std::optional<Index> pinned() const;
 
@@ -58,7 +60,7 @@ class SnapshotSender {
     std::vector<uint64_t> held = {};   // checksums of the pieces that the receiver has
     // True once the receiver has answered. Until then only one piece goes out, since it may hold the others.
     bool answered = false;
-    bool reading = false;
+    std::deque<uint64_t> reading = {};  // offsets of the pieces that the reader thread was asked for
     int ticks_without_progress = 0;
     int ticks_without_word = 0;
   };
@@ -72,6 +74,7 @@ class SnapshotSender {
   [[nodiscard]] static bool may_have_stored(const Stream& stream, uint64_t offset);
   void opened(uint64_t id, std::shared_ptr<SnapshotSource> source, const Status& status);
   void pump(uint64_t id, Stream& stream);
+  void read_piece(uint64_t id, Stream& stream, uint64_t offset);
   void piece_read(uint64_t id, uint64_t offset, Result<Bytes> piece, uint64_t checksum);
   void send_piece(uint64_t id, Stream& stream, uint64_t offset, Bytes piece, uint64_t checksum);
   void finish(Streams::iterator found, bool ok);

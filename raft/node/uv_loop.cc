@@ -124,7 +124,7 @@ bool UvLoop::wait_for_events() {
   const bool waits = uv_backend_timeout(&loop_) != 0;
   const Deadline end = began + busy_poll_.patience(began);
   // A loop that gathers has several writers, which need the processor.
-  if (waits && end > began && !gathers_ && delegate_.has_peers()) look_out(began, end);
+  if (waits && end > began && !gathers_ && delegate_.may_poll()) look_out(began, end);
   const bool goes_on = uv_run(&loop_, UV_RUN_ONCE) != 0;
   busy_poll_.ended(now() - began);
   return goes_on;

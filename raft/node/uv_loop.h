@@ -34,8 +34,8 @@ class LoopDelegate {
   virtual void on_turn_end() = 0;
   // Called when the turn's messages are with the kernel.
   virtual void on_turn_sent() = 0;
-  // True if there are other nodes whose answers the loop waits for.
-  [[nodiscard]] virtual bool has_peers() const { return false; }
+  // True if the loop waits for the answers of other nodes, and no bulk work needs the processor.
+  [[nodiscard]] virtual bool may_poll() const { return false; }
   // True if jobs of `post_gathered` would achieve nothing before another event.
   [[nodiscard]] virtual bool is_gathering() const { return false; }
 };

@@ -48,7 +48,7 @@ TEST_GROUP(UvLoop) {
       at_sent();
     }
     // The loop asks this before it polls for new messages.
-    [[nodiscard]] bool has_peers() const override {
+    [[nodiscard]] bool may_poll() const override {
       was_asked = true;
       return is_among_others;
     }
