@@ -86,8 +86,8 @@ Result<Peer> Credentials::judge(X509* certificate, STACK_OF(X509) * chain, const
                                     " is not made for TLS: a node needs serverAuth, and a client clientAuth");
 }
 
-// Saves a node that connects again and again the check of its chain, a fifth of a handshake. Each handshake
-// still proves that the node has the certificate's key.
+// Saves a node that connects again and again the check of its chain. Each handshake still proves that the
+// node has the certificate's key.
 std::optional<Peer> Credentials::recall(X509* certificate, time_t now) const {
   std::lock_guard lock(mutex_);
   for (const Accepted& each : accepted_) {

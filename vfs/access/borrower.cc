@@ -22,13 +22,9 @@ Borrower::~Borrower() {
   if (thread_.joinable()) thread_.join();
 }
 
-std::shared_ptr<Loan> Borrower::make_loan(const WriteAccess& access, int timeout_ms, WriteTurn* local,
-                                          bool is_early) {
+std::shared_ptr<Loan> Borrower::make_loan(sharing::Take request, WriteTurn* local) {
   if (!thread_.joinable()) thread_ = base::start_thread("dqlite-loans", [this] { run(); });
-  auto loan = std::make_shared<Loan>(links_,
-                                     sharing::Take{access.name(), static_cast<uint32_t>(timeout_ms),
-                                                   local == nullptr ? 1U : 0U, is_early ? 1U : 0U},
-                                     local);
+  auto loan = std::make_shared<Loan>(links_, std::move(request), local);
   loans_.push_back(loan);
   if (std::exchange(is_resting_, false)) needed_.notify_all();
   return loan;
@@ -43,7 +39,10 @@ std::shared_ptr<Loan> Borrower::offered(const WriteAccess& access) {
 std::shared_ptr<Loan> Borrower::offer(WriteAccess& access, int timeout_ms, bool is_early) {
   std::lock_guard lock(mutex_);
   if (std::shared_ptr<Loan> loan = offered(access)) return loan;
-  offers_.push_back({&access, make_loan(access, timeout_ms, &access.turn(), is_early)});
+  sharing::Take request{.database = access.name(),
+                        .timeout_ms = static_cast<uint32_t>(timeout_ms),
+                        .is_early = is_early ? 1U : 0U};
+  offers_.push_back({&access, make_loan(std::move(request), &access.turn())});
   return offers_.back().loan;
 }
 

@@ -51,8 +51,7 @@ class Borrower {
   };
 
   // These two require mutex_.
-  std::shared_ptr<Loan> make_loan(const WriteAccess& access, int timeout_ms, WriteTurn* local,
-                                  bool is_early = false);
+  std::shared_ptr<Loan> make_loan(sharing::Take request, WriteTurn* local);
   std::shared_ptr<Loan> offered(const WriteAccess& access);
   void run();
   void tend_all(std::unique_lock<std::mutex>& lock);

@@ -33,9 +33,11 @@ Status send_frames(Link& link, uint64_t loan, std::span<const PageImage> frames,
   return Status::ok();
 }
 
-sharing::Take early_take(const CommitPart& part) {
-  return {
-      .database = part.access->name(), .timeout_ms = part.permit.loan->request().timeout_ms, .is_early = 1};
+// Asks for the turn of the next transaction after `part`.
+sharing::Take next_take(const CommitPart& part, bool is_early) {
+  sharing::Take request = part.permit.loan->request();
+  request.is_early = is_early ? 1 : 0;
+  return request;
 }
 
 Status given_up(const CommitTerms& terms, const std::string& reason) {
@@ -100,7 +102,9 @@ Status Borrower::borrow_again(std::span<CommitPart> parts, int timeout_ms, Deadl
   for (CommitPart* part : ordered) {
     {
       std::lock_guard lock(mutex_);
-      part->permit.loan = make_loan(*part->access, timeout_ms, nullptr);
+      part->permit.loan = make_loan(
+          {.database = part->access->name(), .timeout_ms = static_cast<uint32_t>(timeout_ms), .is_again = 1},
+          nullptr);
     }
     const Result<sharing::Turn> turn = part->permit.loan->await(deadline);
     if (!turn) return turn.status();
@@ -141,7 +145,7 @@ Status Borrower::attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadli
   }
   // The Take is sent by itself: after a failure of `send`, only the last message is known not to have
   // arrived.
-  if (asks_early) (void)link->send(early_take(parts.front()), Clock::now());
+  if (asks_early) (void)link->send(next_take(parts.front(), true), Clock::now());
   Status status =
       receive_outcome(link, parts, deadline + kAnswerMargin + static_cast<int64_t>(bytes) * kTimePerByte);
   if (status.code() == Code::kBusy) terms = before;
@@ -166,8 +170,8 @@ void Borrower::note_commit(const CommitPart& part, std::unique_ptr<Link> early) 
   series_.committed(part.after.index, now);
   if (early == nullptr || offered(*part.access) != nullptr) return;
   try {
-    const auto timeout_ms = static_cast<int>(part.permit.loan->request().timeout_ms);
-    offers_.push_back({part.access, make_loan(*part.access, timeout_ms, &part.access->turn())});
+    // The loan sends its own request only if it loses this link, and for a transaction that has begun.
+    offers_.push_back({part.access, make_loan(next_take(part, false), &part.access->turn())});
   } catch (const std::exception&) {
     return;
   }

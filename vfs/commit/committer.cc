@@ -139,6 +139,15 @@ Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t te
   return Status::ok();
 }
 
+// Returns the number of writers in line whose proposals may share a batch with this one.
+size_t Committer::writers_to_wait_for(const Pending& pending) {
+  if (pending.parts.size() != 1 || pending.closed_set != 0) return 0;
+  WriteTurn& turn = pending.parts[0].database->turn();
+  const size_t in_line = turn.sleeping();
+  // A guest in line would wait for a proposal of this process (GuestDatabase::ask).
+  return in_line == 0 || pending.parts[0].is_lent || !turn.has_stand_ins() ? in_line : 0;
+}
+
 Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
   const uint64_t id = proposal.id;
   try {
@@ -149,11 +158,7 @@ Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
       }
       pending_[id] = pending;
     }
-    // A guest in line would wait for a proposal of this process (GuestDatabase::ask).
-    const bool may_wait = pending->parts.size() == 1 && pending->closed_set == 0 &&
-                          (pending->parts[0].is_lent || !pending->parts[0].database->turn().has_stand_ins());
-    pending->begins_batch = batch_.propose(
-        std::move(proposal), may_wait ? pending->parts[0].database->turn().sleeping() : 0, Clock::now());
+    pending->begins_batch = batch_.propose(std::move(proposal), writers_to_wait_for(*pending), Clock::now());
   } catch (...) {
     // Memory ran out before the consensus took the proposal.
     std::lock_guard lock(mutex_);

@@ -154,6 +154,7 @@ class Committer {
   Status propose_on_tips(const Handle& pending, ReplicatedProposal proposal);
   // The id of `proposal` is set. Fails only if `admit` does.
   Status propose(const Handle& pending, ReplicatedProposal proposal);
+  static size_t writers_to_wait_for(const Pending& pending);
   static Status wait(Pending& pending, Deadline deadline);
   void drop_unsent(uint64_t id);
   void give_up(uint64_t set);

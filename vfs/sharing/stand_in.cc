@@ -33,6 +33,11 @@ Deadline StandIn::silence_ends(Deadline begin) {
   return begin + std::chrono::milliseconds(Lender::silence_ms.load());
 }
 
+// An early Take has arrived long before it is taken up, and its sender is silent until its COMMIT ends.
+Deadline StandIn::silent_since() const {
+  return std::max(link_.last_heard(), asked_at_);
+}
+
 void StandIn::run() {
   if (const Status greeted = greet(); !greeted) {
     // The request is read first: a socket that is closed with unread bytes may lose the answer.
@@ -41,7 +46,7 @@ void StandIn::run() {
   }
   for (;;) {
     const Deadline tidy_at = mappings_.empty() ? Deadline::max() : Clock::now() + kTidyInterval;
-    const Deadline heard = std::max(link_.last_heard(), asked_at_);
+    const Deadline heard = silent_since();
     const Result<sharing::Frame> frame = link_.receive(loan_ != 0 ? silence_ends(heard) : tidy_at);
     if (!frame && link_.is_broken() && is_for_guest_) lender_.keep_for(member_, lender_.take_out(loan_));
     if (frame ? !handle(*frame) : link_.is_broken()) return;

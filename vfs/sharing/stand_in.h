@@ -40,6 +40,7 @@ class StandIn {
   }
   bool refuse(const Status& reason);
   static Deadline silence_ends(Deadline begin);
+  [[nodiscard]] Deadline silent_since() const;
   Result<Database*> open(const std::string& name);
   // Each `serve` answers one request. False: the link is to end.
   bool serve(const sharing::Map& request);
@@ -75,10 +76,10 @@ class StandIn {
   uint64_t member_ = 0;
   std::map<uint64_t, std::shared_ptr<Publisher>> mappings_;
   uint64_t last_mapping_ = 0;
-  uint64_t loan_ = 0;             // 0: no turn is lent on this link
-  bool is_for_guest_ = false;     // the follower has passed that turn to a guest
-  Deadline asked_at_;             // when the last Take was taken up; an early one has arrived long before
-  std::weak_ptr<Loan> borrowed_;  // from the leader, for that one
+  uint64_t loan_ = 0;                     // 0: no turn is lent on this link
+  bool is_for_guest_ = false;             // the follower has passed that turn to a guest
+  Deadline asked_at_;                     // when the last Take was taken up
+  std::weak_ptr<Loan> borrowed_;          // from the leader, for that one
   std::map<uint64_t, FrameList> frames_;  // for the next COMMIT, by loan
   Status frames_kept_;
 };

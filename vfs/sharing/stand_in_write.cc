@@ -15,6 +15,11 @@ Status host_leaves() {
   return {Code::kBusy, "the process that runs the node is ending, and no other has taken over yet"};
 }
 
+OwnWriter::Need need_of(const sharing::Take& request) {
+  if (request.is_again != 0) return OwnWriter::Need::kTurn;
+  return request.is_early != 0 ? OwnWriter::Need::kEarly : OwnWriter::Need::kTurnAndTip;
+}
+
 // The answer to a Take, for whoever passes the turn on. The stand-in only watches the link meanwhile.
 class TurnNotice final : public WriteTurn::Notice {
  public:
@@ -132,12 +137,8 @@ Status StandIn::become_writable(LentTurn& lent, const sharing::Take& request) {
 // A follower sees only what is committed, so it gets a tip without proposals.
 Result<Permit> StandIn::permit_for(LentTurn& lent, const sharing::Take& request, Deadline deadline) {
   lent.writer.turn().hold_on(&lent);
-  using Need = OwnWriter::Need;
-  const Need need = request.is_again != 0   ? Need::kTurn
-                    : request.is_early != 0 ? Need::kEarly
-                                            : Need::kTurnAndTip;
   if (origin_ != Origin::kMember)
-    return lent.writer.ask(deadline, static_cast<int>(request.timeout_ms), need);
+    return lent.writer.ask(deadline, static_cast<int>(request.timeout_ms), need_of(request));
   // The borrower may be this node itself, whose offer counts as wanted while this stand-in has the turn.
   lent.writer.stop_borrowing();
   const uint64_t term = databases_.write_term();
@@ -153,7 +154,7 @@ bool StandIn::keep_in_touch(const std::string& reason) {
   const Deadline now = Clock::now();
   while (link_.receive(now)) {
   }
-  if (now >= silence_ends(std::max(link_.last_heard(), asked_at_))) link_.shut_down();
+  if (now >= silence_ends(silent_since())) link_.shut_down();
   const bool is_from_afar = origin_ == Origin::kMember && !reason.empty();  // it may name a process
   return link_.send(sharing::Waiting{is_from_afar ? reason + " (on the leader's machine)" : reason}, now)
       .is_ok();
