@@ -426,6 +426,12 @@ mutation("a database that was locked in an old term counts as locked", "vfs/acce
          "    is_void |= part.permit.term != term;\n", "")
 mutation("a snapshot moves beside an older one of another database", "vfs/sqlite/connection_read_first.cc",
          " || reads_older_state_elsewhere()", "")
+mutation("a fetched page does not count as read", "vfs/sqlite/connection_fetch.cc", "  shown_.cached_pages.add(page_number);\n", "")
+mutation("an old snapshot fetches pages of a later checkpoint", "vfs/file/file_versions.cc",
+         "return version.is_replaced_.load(std::memory_order_relaxed) ? nullptr : page;", "return (void)version, page;")
+mutation("an early Take counts as silent during the COMMIT before it", "vfs/sharing/stand_in.cc",
+         "return std::max(link_.last_heard(), asked_at_);", "return link_.last_heard();")
+mutation("an elected follower keeps what it has asked of itself", "vfs/sharing/stand_in_write.cc", "  lent.writer.stop_borrowing();\n", "")
 mutation("what was only read of another database may vanish", COMMIT,
          "precondition ? wait_for_what_was_read(group) : precondition", "precondition")
 mutation("a commit without changes does not wait for what it read", COMMIT,

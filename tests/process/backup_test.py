@@ -3,7 +3,7 @@
 import os
 import sqlite3
 
-from processes import ScratchTest, free_port, wait_until
+from processes import IS_LONG, ScratchTest, free_port, wait_until
 
 WRITER = """
 node = connect(sys.argv[1])
@@ -55,7 +55,7 @@ class BackupTest(ScratchTest):
         writer.stdin.write("go\n")
         writer.stdin.flush()
         indexes = []
-        for i in range(20 if os.environ.get("DQLITE_LONG") else 6):
+        for i in range(20 if IS_LONG else 6):
             if i > 0:
                 wait_until(lambda: self.stock("n2/app.db", "SELECT max(amount) FROM account") != before, "a checkpoint")
             before = self.stock("n2/app.db", "SELECT max(amount) FROM account")

@@ -4,7 +4,7 @@ import os
 import time
 
 from disks import DiskTest, Program
-from processes import free_port, wait_until
+from processes import IS_LONG, free_port, wait_until
 
 MB = 1 << 20
 
@@ -53,7 +53,7 @@ class FullDiskTest(DiskTest):
         node = self.node("n1")
         node.ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
         # Three times the size of the disk goes through the log, and nine times in the long run.
-        for _ in range(150 if os.environ.get("DQLITE_LONG") else 50):
+        for _ in range(150 if IS_LONG else 50):
             said = node.ask("rows 1 200")
             if said != "done":  # writes may be faster than checkpoints free space, but not for long
                 self.assertEqual("SQLITE_FULL", said.split()[0])

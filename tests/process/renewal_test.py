@@ -4,7 +4,7 @@ import os
 import shutil
 import unittest
 
-from processes import ScratchTest, wait_until
+from processes import IS_LONG, ScratchTest, wait_until
 
 from cluster import Cluster
 
@@ -85,7 +85,7 @@ class RenewalTest(ScratchTest):
             self.check_all(names, row)
         self.assertEqual(["precious"], self.stock("other.db", "SELECT x FROM other"))
 
-    @unittest.skipUnless(os.environ.get("DQLITE_LONG"), "a hand-over that fails is repeated after half a minute")
+    @unittest.skipUnless(IS_LONG, "a hand-over that fails is repeated after half a minute")
     def test_a_leader_whose_file_is_truncated_twice_hands_over_twice(self):
         cluster, names = self.cluster, ["n1", "n2", "n3"]
         for row in (ROWS + 1, ROWS + 2):

@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import unittest
 
-from processes import AS_NOBODY, NOBODY, free_port, wait_until
+from processes import AS_NOBODY, IS_LONG, NOBODY, free_port, wait_until
 from sharing import NOT_COMMITTED, URI, SharingTest
 
 HASTY = URI.replace("60000", "200")
@@ -160,7 +160,7 @@ class StoppedAndKilled(SharingTest):
 
 
 class Leadership(SharingTest):
-    @unittest.skipUnless(os.environ.get("DQLITE_LONG"), "takes more than a minute")
+    @unittest.skipUnless(IS_LONG, "takes more than a minute")
     def test_a_follower_that_alone_writes_comes_to_lead(self):
         first = f"127.0.0.1:{free_port()}"
         self.found(f"{URI}&listen={first}")

@@ -8,10 +8,10 @@ import struct
 import subprocess
 import time
 
-from processes import free_port, wait_until
+from processes import IS_LONG, free_port, wait_until
 from sharing import NOT_COMMITTED, PATIENCE, SNAPSHOT_LOST, URI, Program, SharingTest
 
-ROUNDS = 100 if os.environ.get("DQLITE_LONG") else 5
+ROUNDS = 100 if IS_LONG else 5
 FILL = "WITH n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 200) INSERT INTO t SELECT printf('%.3000c', 'a') FROM n"
 CHANGE = "UPDATE t SET x = replace(x, 'a', 'b')"
 LETTERS = "SELECT DISTINCT substr(x, 1, 1) FROM t"

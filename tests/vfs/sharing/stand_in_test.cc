@@ -79,6 +79,28 @@ TEST(StandIn, G15_a_loan_that_has_ended_commits_nothing) {
   check_unharmed();
 }
 
+TEST(StandIn, G24_the_wait_for_a_commit_is_not_counted_as_silence_of_the_take_behind_it) {
+  constexpr std::chrono::milliseconds kSilence{50};
+  const sharing::Commit commit = borrow();
+  Bytes page = **host.node().database().tip_page(2);
+  page[2000] ^= 1;  // between the cell pointers and the cells
+  host.replicator().pause();
+  const size_t proposals = host.replicator().proposals();
+  link->queue(sharing::Pages{commit.parts[0].loan, {2}, page});
+  link->queue(commit);
+  CHECK_TRUE(
+      link->send(sharing::Take{.database = "app.db", .timeout_ms = kLongMs, .is_early = 1}, far_deadline())
+          .is_ok());
+  host.replicator().wait_proposed(proposals + 1);
+  Lender::silence_ms = kSilence.count();
+  CHECK_FALSE(link->wait_ended(Clock::now() + kSilence));
+  const Deadline resumed = Clock::now();
+  host.replicator().resume();
+  CHECK_TRUE(link->wait_ended(far_deadline()));
+  CHECK_TRUE(Clock::now() - resumed >= kSilence);  // no pause of the machine makes that shorter
+  check_unharmed();
+}
+
 TEST(StandIn, G24_a_silent_borrower_loses_its_place_in_line) {
   {
     Session own(host);
