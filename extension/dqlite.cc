@@ -93,7 +93,7 @@ int connection_opened(sqlite3* handle, char** message, const sqlite3_api_routine
     vfs::Connection* connection = vfs::connection_of(handle, "main");
     if (connection != nullptr) {
       sqlite3_busy_timeout(handle, connection->options().timeout_ms);
-      connection->opened();
+      connection->opened(handle);
     }
     return SQLITE_OK;
   } catch (const std::bad_alloc&) {

@@ -39,6 +39,11 @@ class WritePredictor {
   [[nodiscard]] bool writes_later(size_t opening) const {
     return opening != 0 && habits_[opening].patience != 0;
   }
+  // Notes that a transaction begins. True: it is the first of its kind.
+  bool is_first(size_t opening) {
+    std::atomic<bool>& was_seen = habits_[opening].was_seen;
+    return !was_seen && !was_seen.exchange(true);
+  }
   // True if such a transaction should get the write turn before it reads.
   [[nodiscard]] bool wants_turn(size_t opening) const;
   // How long the transaction may take from its first read to its first write: twice what others that began
@@ -61,8 +66,9 @@ class WritePredictor {
 
   struct Habit {
     std::atomic<uint8_t> patience{0};
-    std::atomic<uint8_t> doublings{0};    // of the next spell
-    std::atomic<uint8_t> passed{0};       // without the turn, since the last refusal
+    std::atomic<uint8_t> doublings{0};  // of the next spell
+    std::atomic<uint8_t> passed{0};     // without the turn, since the last refusal
+    std::atomic<bool> was_seen{false};
     std::atomic<uint32_t> thought_us{0};  // the longest of late, from first read to first write
     std::atomic<uint32_t> usual_us{0};    // the average
     std::atomic<uint16_t> refused{0};     // share of those without the turn, in 65536ths

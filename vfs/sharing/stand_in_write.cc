@@ -155,7 +155,7 @@ bool StandIn::keep_in_touch(const std::string& reason) {
   while (link_.receive(now)) {
   }
   if (now >= silence_ends(silent_since())) link_.shut_down();
-  const bool is_from_afar = origin_ == Origin::kMember && !reason.empty();  // it may name a process
+  const bool is_from_afar = origin_ == Origin::kMember && reason.find(" of process ") != reason.npos;
   return link_.send(sharing::Waiting{is_from_afar ? reason + " (on the leader's machine)" : reason}, now)
       .is_ok();
 }

@@ -62,6 +62,7 @@ uint32_t Connection::page_size() const {
 
 // Keeps `sentence` for dqlite_last_error(), and returns `code`.
 int Connection::fail(int code, const std::string& sentence) {
+  has_failed_ = true;
   report_error(handle(), code, sentence);
   return code;
 }

@@ -79,8 +79,8 @@ class Connection {
   static std::atomic<uint64_t> renumber_after;
 
   // Called once, when a handle has been opened with this connection as its main database, and before anything
-  // else reads it.
-  void opened();
+  // else reads it. With a shared cache `handle()` may be another one, which another thread uses.
+  void opened(sqlite3* new_handle);
 
   // Implements xSleep, which SQLite's busy handler calls. Waits for what a connection was refused on this
   // thread: the write turn, or a leader. Returns after at most `microseconds`. False: this thread waits for
@@ -191,9 +191,8 @@ class Connection {
     bool reserved_until_end = false;
     // The transaction reads first, and others that began alike wrote in the end. False once it writes.
     bool writes_later = false;
-    bool was_explained = false;  // dqlite_last_error() tells of an earlier wait
-    bool did_without = false;    // the transaction reads without the turn, since it may take long
-    size_t opening = 0;          // kind of the transaction's first statement (WritePredictor); 0: unknown
+    bool did_without = false;  // the transaction reads without the turn, since it may take long
+    size_t opening = 0;        // kind of the transaction's first statement (WritePredictor); 0: unknown
     std::chrono::steady_clock::time_point reads_since;  // without the time that was spent waiting for commits
   };
 
@@ -245,7 +244,7 @@ class Connection {
   int read_file(const DatabaseView& view, uint32_t page_number, size_t within, std::span<uint8_t> out);
 
   // connection_fetch.cc
-  void allow_fetch();
+  static void allow_fetch(sqlite3* new_handle);
 
   // connection_fork.cc
   void leak_inherited();
@@ -266,6 +265,7 @@ class Connection {
   void wait_caught_up();
   int wait_newest();
   bool expects_to_write();
+  void predict_write();
   void take_turn_before_snapshot();
   [[nodiscard]] std::vector<Connection*> others_with_turn() const;
   [[nodiscard]] bool is_about_to_write() const;
@@ -288,6 +288,7 @@ class Connection {
   // connection_read_first.cc: transactions that read first and write later
   void wait_for_frame(uint64_t sequence);
   int write_after_reading();
+  int refuse_conflict();
   [[nodiscard]] bool is_as_shown() const;
   [[nodiscard]] bool reads_older_state_elsewhere() const;
   bool move_to_tip();
@@ -321,7 +322,7 @@ class Connection {
   void abandon();
   void take_back();
   int refuse_write(const Status& reason);
-  int refuse_busy(int code, const Status& reason);
+  int refuse_busy(const Status& reason);
   Status become_writable();
   void touch_loan() const;
   int read_frame(const PageImage& frame, std::span<uint8_t> out);
@@ -385,6 +386,7 @@ class Connection {
   uint32_t pending_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
   uint64_t committed_index_ = 0;    // of the last COMMIT, which a follower may not have applied yet [G47]
   bool lacks_own_write_ = false;
+  bool has_failed_ = false;  // dqlite_last_error() tells of something else than an ordinary wait
   CheckpointState checkpoint_;
   const OpenRequest request_;  // with which a forked child opens the database again
 };

@@ -13,9 +13,9 @@ namespace dqlite::vfs {
 
 // SQLite calls xFetch only if `mmap_size` is not 0 (pager.c, pagerFixMaplimit); the size itself has no effect.
 // The empty statement clears the error of a SQLite without this PRAGMA, which would fail the open.
-void Connection::allow_fetch() {
-  if (sqlite3_exec(handle(), "PRAGMA main.mmap_size = 1", nullptr, nullptr, nullptr) != SQLITE_OK)
-    sqlite3_exec(handle(), "", nullptr, nullptr, nullptr);
+void Connection::allow_fetch(sqlite3* new_handle) {
+  if (sqlite3_exec(new_handle, "PRAGMA main.mmap_size = 1", nullptr, nullptr, nullptr) != SQLITE_OK)
+    sqlite3_exec(new_handle, "", nullptr, nullptr, nullptr);
 }
 
 // SQLite asks only for pages that have no frame in its wal-index (pager.c, getPageMMap).

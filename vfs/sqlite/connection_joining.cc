@@ -48,10 +48,10 @@ bool Connection::awaits_state() const {
 // SQLite's first look at the schema finds a database without pages, so that PRAGMA page_size and auto_vacuum
 // still count if this node founds a cluster after all. This call takes that look, before a backup does it and
 // copies the empty database.
-void Connection::opened() {
-  allow_fetch();
+void Connection::opened(sqlite3* new_handle) {
+  allow_fetch(new_handle);
   if (!awaits_state()) return;
-  sqlite3_table_column_metadata(handle(), "main", "sqlite_schema", nullptr, nullptr, nullptr, nullptr,
+  sqlite3_table_column_metadata(new_handle, "main", "sqlite_schema", nullptr, nullptr, nullptr, nullptr,
                                 nullptr, nullptr);
 }
 

@@ -125,6 +125,21 @@ bool Connection::expects_to_write() {
   return node_->is_writable(borrows_) || (node_->leads_here() && become_writable());
 }
 
+// Decides for a transaction that reads first whether it stands in line before it reads.
+void Connection::predict_write() {
+  WriteTurn& turn = writer_->turn();
+  WritePredictor& predictor = state_->write_predictor();
+  const bool is_repeated = turn.was_passed_over(this);
+  turn_.opening = WritePredictor::opening(sqlite3_sql(next_running(handle())));
+  turn_.writes_later = predictor.writes_later(turn_.opening) && expects_to_write();
+  turn_.did_without = !is_repeated && !turn.holds(this) && !predictor.wants_turn(turn_.opening);
+  if (turn_.writes_later && !turn_.did_without && !turn.holds(this)) turn.step_back(this);
+  // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause needless
+  // conflicts [P8]. They stay for a kind that is known to only read, or to write while it has the turn.
+  shown_.drops_cache |=
+      predictor.is_first(turn_.opening) || is_repeated || (turn_.writes_later && turn_.did_without);
+}
+
 // Takes the write turn before the snapshot, for two kinds of transactions [V-B4, B1]:
 //
 // - A statement that writes, on a connection that was passed over in line. Its busy handler sleeps by itself
@@ -142,16 +157,7 @@ void Connection::take_turn_before_snapshot() {
   const bool writes_at_once = writing_statement() != nullptr;
   if (!explicit_transaction && !writes_at_once) return;
   const bool reads_first = explicit_transaction && !writes_at_once;
-  if (reads_first) {
-    turn_.opening = WritePredictor::opening(sqlite3_sql(next_running(handle())));
-    turn_.writes_later = state_->write_predictor().writes_later(turn_.opening) && expects_to_write();
-    turn_.did_without = !turn.was_passed_over(this) && !turn.holds(this) &&
-                        !state_->write_predictor().wants_turn(turn_.opening);
-    if (turn_.writes_later && !turn_.did_without && !turn.holds(this)) turn.step_back(this);
-    // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause
-    // needless conflicts [P8].
-    shown_.drops_cache |= turn_.writes_later && turn_.did_without;
-  }
+  if (reads_first) predict_write();
   if (turn.was_passed_over(this)) {
     bool has_turn = reads_first ? wait_for_turn() : look_for_turn();
     if (has_turn && node_->is_writable(borrows_)) {

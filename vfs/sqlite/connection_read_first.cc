@@ -92,7 +92,12 @@ int Connection::write_after_reading() {
   turn.step_back(this);
   turn_.was_refused = true;
   turn_.refused_statement = nullptr;
-  return refuse_busy(has_turn ? SQLITE_BUSY_SNAPSHOT : SQLITE_BUSY, permit.status());
+  return has_turn ? refuse_conflict() : refuse_busy(permit.status());
+}
+
+int Connection::refuse_conflict() {
+  return fail(SQLITE_BUSY_SNAPSHOT, "another transaction has changed what this one read of " + name() +
+                                        ": nothing of it is committed; ROLLBACK, and do it again");
 }
 
 // True if SQLite reads exactly the state that was shown last: what its wal-index header describes, or since
@@ -235,7 +240,7 @@ int Connection::read_whole_by_number(uint32_t page_number, std::span<uint8_t> pa
 int Connection::refuse_apart() {
   read_first_.was_refused = true;
   for (Connection* sibling : ConnectionRegistry::of(handle())) sibling->read_first_.was_refused = true;
-  if (!commits_after_plain_database()) return SQLITE_BUSY_SNAPSHOT;
+  if (!commits_after_plain_database()) return refuse_conflict();
   // A refusal at COMMIT would come too late for that one. After an error of this family SQLite rolls back at
   // once.
   return fail(kSnapshotLost, "what was read of " + writer_->name() + " was changed meanwhile; read again");

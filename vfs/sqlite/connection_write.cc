@@ -88,15 +88,14 @@ int Connection::refuse_write(const Status& reason) {
   }
 }
 
-// Returns `code`, and names whoever keeps the write turn for long, here or in another process. An ordinary
+// Returns SQLITE_BUSY, and names whoever keeps the write turn for long, here or in another process. An ordinary
 // wait is no error, and gets a sentence only to replace an outdated one.
-int Connection::refuse_busy(int code, const Status& reason) {
+int Connection::refuse_busy(const Status& reason) {
   const std::string sentence = reason.sentence().empty() ? writer_->why_busy() : reason.sentence();
-  const bool was_explained = std::exchange(turn_.was_explained, !sentence.empty());
-  if (turn_.was_explained) return fail(code, sentence);
-  return was_explained
-             ? fail(code, "another transaction writes to " + name() + ", or has changed what this one read")
-             : code;
+  if (!sentence.empty()) return fail(SQLITE_BUSY, sentence);
+  if (std::exchange(has_failed_, false))
+    report_error(handle(), SQLITE_BUSY, "another transaction writes to " + name());
+  return SQLITE_BUSY;
 }
 
 Status Connection::become_writable() {
@@ -151,7 +150,7 @@ int Connection::take_turn() {
   turn_.is_prompt = false;
   turn_.was_refused = true;
   turn_.refused_statement = writing_statement();
-  return permit ? SQLITE_BUSY : refuse_busy(SQLITE_BUSY, permit.status());
+  return permit ? SQLITE_BUSY : refuse_busy(permit.status());
 }
 
 void Connection::begin_writing(Permit permit) {

@@ -116,6 +116,21 @@ TEST(Open, V_C4_a_shared_cache_that_the_uri_asks_for_is_one_connection_to_the_no
   STRCMP_EQUAL("3", alone.value("SELECT count(*) FROM t").c_str());
 }
 
+TEST(Open, V_C4_an_open_runs_nothing_on_the_handle_that_used_a_shared_cache_last) {
+  Sql one(*node, "app.db", "&cache=shared");
+  Sql two(*node, "app.db", "&cache=shared");
+  Connection* connection = connection_of(two.handle(), "main");
+  one.run("CREATE TABLE t(x)");
+  int calls = 0;
+  const auto count = [](void* counter, int, const char*, const char*, const char*, const char*) {
+    ++*static_cast<int*>(counter);
+    return SQLITE_OK;
+  };
+  sqlite3_set_authorizer(one.handle(), count, &calls);
+  connection->opened(two.handle());
+  CHECK_EQUAL(0, calls);
+}
+
 TEST(Open, V_C4_a_shared_cache_that_the_host_switched_on_for_all_shows_committed_rows_only) {
   sqlite3_enable_shared_cache(1);
   {

@@ -202,6 +202,7 @@ TEST(ReadFirst, P14_who_has_read_what_another_one_changed_meanwhile_is_refused) 
 TEST(ReadFirst, P7_a_page_that_sqlite_made_itself_and_never_read_counts_as_read) {
   Sql one(*node);
   Sql other(*node);
+  other.run("BEGIN; SELECT min(x) FROM u; COMMIT");  // the next of this kind keeps SQLite's cache
   other.run(
       "WITH RECURSIVE k(i) AS (SELECT 2 UNION ALL SELECT i + 1 FROM k WHERE i < 9) "
       "INSERT INTO t SELECT i, zeroblob(1500) FROM k");
@@ -275,6 +276,28 @@ TEST(ReadFirst, P8_pages_of_earlier_transactions_are_no_conflict_for_one_that_th
   Sql other(*node);
   other.run("SELECT x FROM t; BEGIN; SELECT x FROM u");
   one.busy_timeout(0);
+  one.run("UPDATE t SET x = 'new'");
+  other.run("UPDATE u SET x = 'mine'; COMMIT");
+  STRCMP_EQUAL("new|mine\n", one.rows("SELECT t.x, u.x FROM t, u").c_str());
+}
+
+TEST(ReadFirst, P8_nor_for_the_first_of_its_kind) {
+  Sql one(*node);
+  Sql other(*node);
+  other.run("SELECT x FROM t; BEGIN; SELECT id, x FROM u");
+  one.run("UPDATE t SET x = 'new'");
+  other.run("UPDATE u SET x = 'mine'; COMMIT");
+  STRCMP_EQUAL("new|mine\n", one.rows("SELECT t.x, u.x FROM t, u").c_str());
+}
+
+TEST(ReadFirst, P8_nor_for_one_that_is_repeated_and_thinks_until_its_turn_is_over) {
+  Sql one(*node);
+  Sql other(*node);
+  other.run("BEGIN; SELECT x FROM u");
+  one.run("UPDATE u SET x = 'first'");
+  CHECK_EQUAL(SQLITE_BUSY_SNAPSHOT, other.attempt("UPDATE u SET x = 'mine'"));
+  STRCMP_CONTAINS("has changed what this one read of app.db", other.sentence().c_str());
+  other.run("ROLLBACK; SELECT x FROM t; BEGIN; SELECT x FROM u");
   one.run("UPDATE t SET x = 'new'");
   other.run("UPDATE u SET x = 'mine'; COMMIT");
   STRCMP_EQUAL("new|mine\n", one.rows("SELECT t.x, u.x FROM t, u").c_str());
