@@ -1,6 +1,7 @@
 #include "raft/net/connection.h"
 
 #include <fcntl.h>
+#include <netinet/tcp.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -15,6 +16,15 @@ namespace {
 
 constexpr unsigned kKeepAliveSeconds = 30;
 constexpr uint64_t kLastFramesMs = 3000;  // time for the other side to take what is left when this one closes
+// Acknowledgements are delayed anew after so many bytes, if these came in smaller reads.
+constexpr size_t kSmallRead = 2048;
+
+// A member answers on another connection. So TCP sees no dialogue, and would acknowledge each message within
+// read(), before the message is handled. The kernel ends this mode at each pause (tcp(7)).
+void delay_acknowledgements(int socket) {
+  const int off = 0;
+  (void)::setsockopt(socket, IPPROTO_TCP, TCP_QUICKACK, &off, sizeof(off));
+}
 
 Connection& of(uv_handle_t* handle) {
   return *static_cast<Connection*>(handle->data);
@@ -210,6 +220,8 @@ void Connection::input_ended(int code) {
 
 void Connection::received(ByteView bytes) {
   const bool asks_for_tls = is_accepted_ && received_bytes_ == 0 && bytes.front() == tls::kHandshakeRecord;
+  if (bytes.size() < kSmallRead && received_bytes_ % kSmallRead < bytes.size())
+    delay_acknowledgements(descriptor_);
   received_bytes_ += bytes.size();
   if (is_turned_away_) return;
   if (asks_for_tls && offers_tls_) begin_tls(tls::SecureChannel::Side::kAcceptor);

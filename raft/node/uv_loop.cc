@@ -125,14 +125,23 @@ bool UvLoop::wait_for_events() {
   const Deadline end = began + busy_poll_.patience(began);
   // A loop that gathers has several writers, which need the processor.
   if (waits && end > began && !gathers_ && delegate_.may_poll()) look_out(began, end);
-  const bool goes_on = uv_run(&loop_, UV_RUN_ONCE) != 0;
+  // Says first and looks then, as `wake` does the other way round: one of the two sees the other.
+  may_sleep_ = true;
+  const bool is_woken = is_woken_;
+  if (is_woken) {
+    may_sleep_ = false;
+    uv_update_time(&loop_);
+    run_jobs();
+  }
+  const bool goes_on = uv_run(&loop_, is_woken ? UV_RUN_NOWAIT : UV_RUN_ONCE) != 0;
+  may_sleep_ = false;
   busy_poll_.ended(now() - began);
   return goes_on;
 }
 
 void UvLoop::look_out(Deadline began, Deadline end) {
   pollfd events{uv_backend_fd(&loop_), POLLIN, 0};
-  for (Deadline last = began; last < end;) {
+  for (Deadline last = began; last < end && !is_woken_;) {
     if (::poll(&events, 1, 0) != 0) return;
     ::sched_yield();
     const Deadline looked = now();
@@ -180,7 +189,7 @@ bool UvLoop::queue(Job job, bool may_wait) {
     MutexLock lock(mutex_);
     if (!accepts_) return false;
     jobs_.push_back(std::move(job));
-    if ((may_wait && gathers_) || std::exchange(wake_sent_, true)) return true;
+    if ((may_wait && gathers_) || is_woken_.exchange(true)) return true;
   }
   wake();
   return true;
@@ -189,13 +198,14 @@ bool UvLoop::queue(Job job, bool may_wait) {
 void UvLoop::poke() {
   {
     MutexLock lock(mutex_);
-    if (!accepts_ || std::exchange(wake_sent_, true)) return;
+    if (!accepts_ || is_woken_.exchange(true)) return;
   }
   wake();
 }
 
 // Wakes the loop without holding the mutex, which the loop takes first. Harmless when the loop has ended.
 void UvLoop::wake() {
+  if (!may_sleep_) return;
   const uint64_t one = 1;
   while (write(wake_descriptor_, &one, sizeof one) < 0 && errno == EINTR) {
   }
@@ -224,7 +234,7 @@ void UvLoop::run_jobs() {
   {
     MutexLock lock(mutex_);
     jobs.swap(jobs_);
-    wake_sent_ = false;
+    is_woken_ = false;
     gathers_ = false;
   }
   for (Job& job : jobs) job();
