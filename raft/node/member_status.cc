@@ -152,9 +152,6 @@ void MemberRuntime::fill(NodeStatus& status) const {
     member.lends = services_.handshake.lends(peer.member.id);
     member.problem = problem_of(peer.member);
     member.is_refused = !services_.network.link_refusal(peer.member.id);
-    // Without a leader, a member that refuses this one is the likeliest reason.
-    if (member.is_refused && status.leader == 0 && !removed_ && status.warning.empty())
-      status.warning = member.problem;
     member.silent_ms = member.is_self ? 0 : static_cast<int64_t>(role_manager_.silent_ms(peer.member.id));
     member.lag_bytes = lag_of(peer);
     if (!removed_ || !member.is_self) status.members.push_back(std::move(member));

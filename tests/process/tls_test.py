@@ -87,7 +87,6 @@ class NodesTest(EncryptedTest):
             third = self.open("n3", parameters)
             wait_until(lambda: f"{self.addresses['n3']} {here}" in first.sql("SELECT problem FROM dqlite_cluster"), here)
             wait_until(lambda: there in third.sql("SELECT problem FROM dqlite_cluster"), there)
-            wait_until(lambda: there.removeprefix(one) in (third.status("warning") or ""), "a warning")
             third.kill()
 
     def test_k14_a_key_that_cannot_be_used_leaves_no_node_behind(self):
