@@ -103,8 +103,8 @@ class UvLoop final : public EventLoop {
   BusyPoll busy_poll_;
   // True from the end of a turn after which the delegate was gathering, until the jobs are taken.
   std::atomic<bool> gathers_{false};
-  std::atomic<bool> is_woken_{false};   // since the jobs were taken; changes under mutex_
-  std::atomic<bool> may_sleep_{false};  // else the loop sees `is_woken_` without a system call
+  std::atomic<bool> is_woken_{false};  // since the jobs were taken; changes under mutex_
+  std::atomic<bool> may_sleep_{true};  // else the loop sees `is_woken_` without a system call
   Mutex mutex_;
   std::vector<Job> jobs_ DQLITE_GUARDED_BY(mutex_);
   bool accepts_ DQLITE_GUARDED_BY(mutex_) = false;
