@@ -91,6 +91,20 @@ TEST(FollowerWrite, G46_a_follower_that_is_elected_within_its_commit_commits_its
   LONGS_EQUAL(4, sql.number(kCounter));
 }
 
+TEST(FollowerWrite, G23_a_follower_that_is_elected_stops_waiting_for_the_last_leader) {
+  own.run("BEGIN IMMEDIATE");
+  OwnWriter& writer = follower.node().access().writer(follower.node().database());
+  CHECK_TRUE(writer.turn().take(this));
+  std::future<int> statement = std::async(std::launch::async, [&] {
+    return static_cast<int>(writer.ask(Deadline::max(), kLongMs).status().code());  // until the election
+  });
+  eventually([&] { return follower.route.count(Kind::kTake) != 0; });
+  follower.lead();
+  LONGS_EQUAL(static_cast<int>(Code::kTimeout), statement.get());
+  writer.release(this);
+  Session(follower).run(kRaise);
+}
+
 TEST(FollowerWrite, G23_a_follower_that_is_elected_does_not_keep_a_turn_that_it_has_asked_of_itself) {
   OwnWriter& writer = follower.node().access().writer(follower.node().database());
   CHECK_TRUE(writer.turn().take(this));
