@@ -3,43 +3,21 @@
 
 #include <future>
 
-#include "tests/vfs/fixture.h"
+#include "tests/vfs/paused_node.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
 using namespace dqlite::vfs::test;
 
-TEST_GROUP(Pipeline) {
-  TemporaryDirectory directory;
-  std::unique_ptr<TestNode> node;
-
+struct PipelineFixture : PausedNode {
   void setup() override {
-    node = std::make_unique<TestNode>(directory.path());
+    PausedNode::setup();
     Sql sql(*node);
     sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x); INSERT INTO t VALUES(1, 'committed')");
   }
-  void teardown() override {
-    node.reset();
-  }
-
-  // Runs `text` on another thread, and returns when its COMMIT has been proposed. The cluster commits nothing
-  // while it is paused.
-  std::future<int> propose(Sql & sql, const std::string& text) {
-    const size_t before = node->cluster().proposals();
-    auto code = std::async(std::launch::async, [&sql, text] { return sql.attempt(text); });
-    node->cluster().wait_proposed(before + 1);
-    return code;
-  }
-  static bool is_waiting(std::future<int> & code) {
-    return code.wait_for(std::chrono::milliseconds(20)) == std::future_status::timeout;
-  }
-  // A new leader without the waiting entries takes over.
-  void overwrite() {
-    node->cluster().lose_leadership(false);
-    node->cluster().resume();
-    node->cluster().gain_leadership();
-  }
 };
+
+TEST_GROUP_BASE(Pipeline, PipelineFixture){};
 
 TEST(Pipeline, many_commits_are_under_way_at_once_and_each_stands_on_the_one_before) {
   node->cluster().pause();

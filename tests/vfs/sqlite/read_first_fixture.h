@@ -3,19 +3,17 @@
 
 #include <future>
 
-#include "tests/vfs/fixture.h"
+#include "tests/vfs/paused_node.h"
 
 namespace dqlite::vfs::test {
 
-struct ReadFirstFixture : Utest {
-  TemporaryDirectory directory;
-  std::unique_ptr<TestNode> node;
+struct ReadFirstFixture : PausedNode {
   const uint32_t short_thought_us = WritePredictor::short_thought_us;
 
   // Two tables have two pages, which change independently.
   void setup() override {
     WritePredictor::short_thought_us = 1000000;  // a busy machine must not count as a slow application
-    node = std::make_unique<TestNode>(directory.path());
+    PausedNode::setup();
     Sql sql(*node);
     sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x); INSERT INTO t VALUES(1, 'old')");
     sql.run("CREATE TABLE u(id INTEGER PRIMARY KEY, x); INSERT INTO u VALUES(1, 'other')");
@@ -30,26 +28,11 @@ struct ReadFirstFixture : Utest {
   }
   void teardown() override {
     WritePredictor::short_thought_us = short_thought_us;
-    node.reset();
+    PausedNode::teardown();
   }
 
-  std::future<int> propose(Sql& sql, const std::string& text) {
-    const size_t before = node->cluster().proposals();
-    auto code = std::async(std::launch::async, [&sql, text] { return sql.attempt(text); });
-    node->cluster().wait_proposed(before + 1);
-    return code;
-  }
   static std::future<std::string> look(Sql& sql, const std::string& text) {
     return std::async(std::launch::async, [&sql, text] { return sql.value(text); });
-  }
-  template <typename T>
-  static bool is_waiting(std::future<T>& result) {
-    return result.wait_for(std::chrono::milliseconds(20)) == std::future_status::timeout;
-  }
-  void overwrite() {
-    node->cluster().lose_leadership(false);
-    node->cluster().resume();
-    node->cluster().gain_leadership();
   }
 };
 
