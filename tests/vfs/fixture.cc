@@ -157,9 +157,9 @@ Sql::Sql(const std::string& uri) {
   open_result_ = sqlite3_open_v2(uri.c_str(), &handle_,
                                  SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI, nullptr);
   sqlite3_extended_result_codes(handle_, 1);
-  // The extension does this for every connection (Connection::opened).
-  if (open_result_ == SQLITE_OK && connection_of(handle_, "main") != nullptr)
-    run("PRAGMA main.mmap_size = 1");
+  if (open_result_ != SQLITE_OK) return;
+  if (Connection* connection = connection_of(handle_, "main"))
+    connection->opened(handle_);  // as the extension does
 }
 
 Sql::~Sql() {

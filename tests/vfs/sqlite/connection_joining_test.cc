@@ -101,7 +101,6 @@ TEST(JoiningConnection, an_attached_database_is_busy_too) {
 
 TEST(JoiningConnection, nothing_is_copied) {
   Sql sql(*node);
-  connection_of(sql.handle(), "main")->opened(sql.handle());
   sql.busy_timeout(0);
   Sql copy(":memory:");
   for (int again = 0; again < 3; again++) {
