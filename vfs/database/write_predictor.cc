@@ -44,7 +44,7 @@ void WritePredictor::wrote(size_t opening, std::chrono::steady_clock::duration t
   habit.patience = kPatience;
   const auto time = std::chrono::duration_cast<std::chrono::microseconds>(thought);
   constexpr std::chrono::microseconds kLongest = kLongestThought;
-  const auto now = static_cast<uint32_t>(std::clamp(time, std::chrono::microseconds(0), kLongest).count());
+  const auto now = static_cast<uint32_t>(std::clamp(time, std::chrono::microseconds(1), kLongest).count());
   const uint32_t before = habit.thought_us;
   habit.thought_us = now > before ? now : before - (before - now) / 8;
   habit.usual_us = (7 * habit.usual_us + now) / 8;

@@ -39,6 +39,8 @@ class WritePredictor {
   [[nodiscard]] bool writes_later(size_t opening) const {
     return opening != 0 && habits_[opening].patience != 0;
   }
+  // True if any transaction of this kind has written, however long ago.
+  [[nodiscard]] bool has_written(size_t opening) const { return habits_[opening].thought_us != 0; }
   // Notes that a transaction begins. True: it is the first of its kind.
   bool is_first(size_t opening) {
     std::atomic<bool>& was_seen = habits_[opening].was_seen;
@@ -69,7 +71,7 @@ class WritePredictor {
     std::atomic<uint8_t> doublings{0};  // of the next spell
     std::atomic<uint8_t> passed{0};     // without the turn, since the last refusal
     std::atomic<bool> was_seen{false};
-    std::atomic<uint32_t> thought_us{0};  // the longest of late, from first read to first write
+    std::atomic<uint32_t> thought_us{0};  // the longest of late, from first read to first write; 0: none
     std::atomic<uint32_t> usual_us{0};    // the average
     std::atomic<uint16_t> refused{0};     // share of those without the turn, in 65536ths
     std::atomic<uint16_t> turns_left{0};  // of the present spell

@@ -133,11 +133,12 @@ void Connection::predict_write() {
   turn_.opening = WritePredictor::opening(sqlite3_sql(next_running(handle())));
   turn_.writes_later = predictor.writes_later(turn_.opening) && expects_to_write();
   turn_.did_without = !is_repeated && !turn.holds(this) && !predictor.wants_turn(turn_.opening);
-  if (turn_.writes_later && !turn_.did_without && !turn.holds(this)) turn.step_back(this);
+  const bool gets_turn = turn_.writes_later && !turn_.did_without;
+  if (gets_turn && !turn.holds(this)) turn.step_back(this);
   // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause needless
-  // conflicts [P8]. They stay for a kind that is known to only read, or to write while it has the turn.
-  shown_.drops_cache |=
-      predictor.is_first(turn_.opening) || is_repeated || (turn_.writes_later && turn_.did_without);
+  // conflicts [P8]. They stay for a kind that has never written, and for one that gets the turn first.
+  shown_.drops_cache |= predictor.is_first(turn_.opening) || is_repeated ||
+                        (predictor.has_written(turn_.opening) && !gets_turn);
 }
 
 // Takes the write turn before the snapshot, for two kinds of transactions [V-B4, B1]:

@@ -290,6 +290,17 @@ TEST(ReadFirst, P8_nor_for_the_first_of_its_kind) {
   STRCMP_EQUAL("new|mine\n", one.rows("SELECT t.x, u.x FROM t, u").c_str());
 }
 
+TEST(ReadFirst, P8_nor_for_a_kind_that_seldom_writes) {
+  Sql one(*node);
+  Sql other(*node);
+  other.run("BEGIN; SELECT x FROM u; UPDATE u SET x = 'once'; COMMIT");
+  for (int i = 0; i < 10; i++) other.run("BEGIN; SELECT x FROM u; COMMIT");
+  other.run("SELECT x FROM t; BEGIN; SELECT x FROM u");
+  one.run("UPDATE t SET x = 'new'");
+  other.run("UPDATE u SET x = 'mine'; COMMIT");
+  STRCMP_EQUAL("new|mine\n", one.rows("SELECT t.x, u.x FROM t, u").c_str());
+}
+
 TEST(ReadFirst, P8_nor_for_one_that_is_repeated_and_thinks_until_its_turn_is_over) {
   Sql one(*node);
   Sql other(*node);
