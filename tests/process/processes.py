@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -36,6 +37,8 @@ node.execute("CREATE TABLE second.t(row TEXT)")
 class Worker:
     """A worker.py process and its output. `tried`, `acknowledged` and `refused` are sets of ids."""
 
+    _lives = itertools.count(1)  # process ids come again in a long test
+
     def __init__(self, directory, name, port, parameters="", extension=EXTENSION):
         (directory / name).mkdir(exist_ok=True)
         uri = f"file:{directory}/{name}/app.db?vfs=dqlite&listen=127.0.0.1:{port}{parameters}"
@@ -43,7 +46,7 @@ class Worker:
         self.tried, self.acknowledged, self.refused = set(), set(), set()
         self._answers = queue.Queue()
         self._errors = tempfile.TemporaryFile()
-        self._process = subprocess.Popen([PYTHON, HERE / "worker.py", extension.with_suffix(""), uri, name],
+        self._process = subprocess.Popen([PYTHON, HERE / "worker.py", extension.with_suffix(""), uri, f"{name}-{next(self._lives)}"],
                                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors, text=True)
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()

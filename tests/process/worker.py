@@ -2,8 +2,8 @@
 
     worker.py EXTENSION URI NAME
 
-Two threads write rows with ids of their own. Each row is a transaction over two databases. The
-process prints one line for each event:
+NAME begins the ids of its rows, so no other process of the test may have it. Two threads write rows with
+ids of their own. Each row is a transaction over two databases. The process prints one line for each event:
 
     try ID    a transaction with this id has begun, and may take effect from now on
     ok ID     COMMIT returned without an error
@@ -18,7 +18,6 @@ Commands on standard input: `report` stops the writers and answers `report JSON`
 
 import hashlib
 import json
-import os
 import sqlite3
 import sys
 import threading
@@ -51,7 +50,7 @@ class Writer(threading.Thread):
     def __init__(self, extension, uri, name, number):
         super().__init__(daemon=True)
         self.extension, self.uri, self.number = extension, uri, number
-        self.prefix = f"{name}-{os.getpid()}-{number}"  # differs from that of earlier processes
+        self.prefix = f"{name}-{number}"
         self.count = 0
 
     def run(self):
