@@ -128,6 +128,7 @@ bool ClientDatabase::is_wanted() {
 // never takes effect.
 void ClientDatabase::stop_for_good() {
   socket_.send(codec::encode_failure(for_client(not_leader())));
+  socket_.note_idle();
   service_.leave();
   pause_for_good();
 }

@@ -92,7 +92,7 @@ ClientSocket::Arrival ClientSocket::receive(int idle_ms) {
   if (body_.capacity() > kKeptBody) Bytes().swap(body_);
   body_.clear();
   Arrival arrival = read(body_, codec::kMessageHeaderSize, idle_ms);
-  is_idle_ = false;
+  is_idle_ = arrival == Arrival::kClosed;
   if (arrival != Arrival::kWhole) return body_.empty() ? arrival : Arrival::kClosed;
   header_ = codec::read_message_header(body_);
   if (header_.body_size > kLongestRequest) return Arrival::kTooLong;
@@ -142,13 +142,19 @@ ClientSocket::Wish ClientSocket::look() {
   return interrupts ? Wish::kInterrupt : otherwise;
 }
 
-void ClientSocket::hang_up() {
-  int unread = 0;
-  const bool has_all_answers = is_idle_.load() && ::ioctl(descriptor_, SIOCOUTQ, &unread) == 0 && unread == 0;
+// Later requests are refused, so a reset may cut their answers off.
+bool ClientSocket::end_by_reset() {
+  if (resets_) return true;
+  int unacknowledged = 0;
+  if (!is_idle_ || ::ioctl(descriptor_, SIOCOUTQ, &unacknowledged) != 0 || unacknowledged != 0) return false;
   const linger at_once{1, 0};
-  if (has_all_answers) ::setsockopt(descriptor_, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
-  // When the process ends, requests are answered to the last; its end closes the socket.
-  if (service_.phase() != Service::Phase::kProcessEnds) ::shutdown(descriptor_, SHUT_RD);
+  ::setsockopt(descriptor_, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
+  resets_ = true;
+  return true;
+}
+
+void ClientSocket::hang_up() const {
+  ::shutdown(descriptor_, SHUT_RD);
 }
 
 }  // namespace dqlite::extension

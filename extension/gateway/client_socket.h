@@ -1,6 +1,6 @@
 // The socket of one client: receives whole requests, and sends answers.
 //
-// Used by the client's own thread, which blocks here; only `hang_up` is called by others. Memory is allocated
+// Used by the client's own thread, which blocks here; only `end_by_reset` and `hang_up` are called by others. Memory is allocated
 // for bytes that have arrived, not for the length that a request claims. A client that stalls within a
 // request, or does not read its answer, is given up after a while. No call raises SIGPIPE.
 #pragma once
@@ -51,10 +51,14 @@ class ClientSocket {
   enum class Wish : uint8_t { kAnswer, kInterrupt, kGone, kNodeEnds };
   Wish look();
 
-  // Ends the connection the next time it waits for a request. Any thread. A client that has got all its
-  // answers sees a reset instead of an orderly end: Go's driver takes a reset for "nothing was done" and uses
-  // another connection, but reports an orderly end to the program.
-  void hang_up();
+  // Says that all requests are answered, for a thread that never comes back to `receive`.
+  void note_idle() { is_idle_ = true; }
+  // Makes the end of the connection a reset, once the service is over: Go's driver takes a reset for "nothing
+  // was done" and uses another connection, but reports an orderly end to the program. False, and nothing
+  // changes: the client may lack an answer. Any thread.
+  bool end_by_reset();
+  // Ends the connection the next time it waits for a request. Any thread.
+  void hang_up() const;
 
  private:
   Arrival read(Bytes& out, uint64_t size, int first_patience_ms);
@@ -73,6 +77,7 @@ class ClientSocket {
   size_t end_ = 0;
   bool is_stuck_ = false;             // the client does not read an answer, or was given up
   std::atomic<bool> is_idle_{false};  // all requests that have arrived are answered
+  std::atomic<bool> resets_{false};
   codec::MessageHeader header_;
   Bytes body_;
 };

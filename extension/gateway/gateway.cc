@@ -3,6 +3,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <exception>
@@ -13,9 +14,13 @@
 #include "codec/base/thread.h"
 #include "extension/gateway/client_session.h"
 #include "extension/gateway/database_dump.h"
+#include "extension/sharing/backoff.h"
 
 namespace dqlite::extension {
 namespace {
+
+// A client's TCP may delay the acknowledgement of an answer for 200 ms.
+constexpr std::chrono::milliseconds kLongestAcknowledgement{250};
 
 // Returns false if SQLite was built for a single thread, or set to one with sqlite3_config(): its connections
 // then have no mutex, even if one is asked for.
@@ -147,12 +152,24 @@ void Gateway::end_service(Deadline deadline) {
   (void)service_.wait_empty(deadline);
 }
 
+// False: a client may still lack an answer.
+bool Gateway::end_by_reset() {
+  std::lock_guard lock(mutex_);
+  bool has_all = true;
+  for (ClientSocket* socket : sockets_) has_all &= socket->end_by_reset();
+  return has_all;
+}
+
 void Gateway::stop(Deadline deadline) {
   end_service(deadline);
   if (service_.phase() == Service::Phase::kProcessEnds) (void)service_.wait_answered(deadline);
+  const Deadline acknowledged_by = std::min(deadline, Clock::now() + kLongestAcknowledgement);
+  for (Backoff backoff; !end_by_reset() && backoff.pause(acknowledged_by);) {
+  }
+  // When the process ends, requests are answered to the last; its end closes the sockets.
+  if (service_.phase() == Service::Phase::kProcessEnds) return;
   std::unique_lock lock(mutex_);
   for (ClientSocket* socket : sockets_) socket->hang_up();
-  if (service_.phase() == Service::Phase::kProcessEnds) return;
   const auto ended = [this] { return threads_ == 0; };
   if (deadline == Deadline::max()) {
     changed_.wait(lock, ended);

@@ -69,6 +69,7 @@ class Gateway {
   void start(RunningNode& node, raft::net::ClientArrival& arrival);
   void serve(RunningNode& node, raft::net::ClientArrival arrival);
   static void refuse(raft::net::ClientArrival& arrival, const std::string& reason);
+  bool end_by_reset();
 
   const GatewayLimits limits_;
   Service service_;

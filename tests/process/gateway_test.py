@@ -582,10 +582,10 @@ class ThreeNodesTest(ThreeNodes):
         closed to the program."""
         with Client(self.addresses[0]) as idle, Client(self.addresses[0]) as busy:
             idle.open("app.db")
-            idle.execute("INSERT INTO t VALUES(1)")
-            # Acknowledges at once what has arrived, so that the node knows that this client has its answer.
-            idle.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
             busy.open("app.db").request(QUERY_SQL, number(0) + text(ENDLESS + "max(x) FROM c"))
+            # The acknowledgement of this answer is delayed: the node does not know at once that the client has it.
+            idle.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 0)
+            idle.execute("INSERT INTO t VALUES(1)")
             self.assertEqual([], self.cluster.quit("n1"))
             with self.assertRaises(Failure) as caught:
                 busy.receive()

@@ -121,6 +121,19 @@ TEST(ClientSocket, a_client_that_does_not_take_its_answer_is_given_up) {
   CHECK(socket->receive(-1) == Arrival::kClosed);
 }
 
+TEST(ClientSocket, no_reset_before_the_client_has_its_answer) {
+  send(request(codec::RequestType::kExecSql, 0));
+  CHECK(socket->receive(-1) == Arrival::kWhole);
+  CHECK_FALSE(socket->end_by_reset());
+  Bytes answer(8);
+  CHECK(socket->send(answer));
+  CHECK(socket->receive(1) == Arrival::kIdle);
+  socket->note_idle();
+  CHECK_FALSE(socket->end_by_reset());
+  CHECK(read(client, answer.data(), answer.size()) == static_cast<ssize_t>(answer.size()));
+  CHECK(socket->end_by_reset());
+}
+
 TEST(ClientSocket, another_thread_can_end_the_wait) {
   std::thread other([this] { socket->hang_up(); });
   CHECK(socket->receive(-1) == Arrival::kClosed);
