@@ -7,6 +7,7 @@ as not committed must not. What each transaction and each reader saw must be the
 """
 
 import collections
+import math
 
 INSERT, TRANSFER, BOTH, ROWS, COUNT, UNDONE, REFUSED, LOOK = range(8)
 WITHOUT_ROW = (UNDONE, REFUSED, LOOK)
@@ -55,13 +56,14 @@ class Histories:
 class Judge:
     """Finds violations. `problems` has a sentence for each."""
 
-    def __init__(self, histories, database, balances):
+    def __init__(self, histories, database, balances, timeouts=None):
         """`database` is an sqlite3 connection to the final state, with `second` attached. `balances` are
-        the initial ones."""
+        the initial ones. `timeouts` has the `timeout` of each process, in the unit of the histories."""
         self.histories = histories
         self.journal = database.execute("SELECT position, id, kind, a, b, amount FROM journal ORDER BY position").fetchall()
         self.problems = []
         self._database = database
+        self._timeouts = timeouts or {}
         self._balances = dict(balances)
         self._total = sum(self._balances.values())
         self._counters = [0]  # value of the counter after each position
@@ -147,7 +149,9 @@ class Judge:
                 there = read.position <= len(self.journal) and (
                     self.journal[read.position - 1][1], self._counters[read.position], self._total)
                 self._check(seen == there, process, "read what was never committed:", read, "is", there)
-            known = [(end.end, end.position) for end in self.histories.ends_of[process] if witnesses(end)]
+            # A follower's COMMIT returns after `timeout` even if its own node does not show it yet [G47].
+            known = [(end.end, end.position) for end in self.histories.ends_of[process]
+                     if witnesses(end) and (end.kind == LOOK or end.end - end.begin < self._timeouts.get(process, math.inf))]
             known += [(read.end, read.position) for read in reads]
             for began, position, newest in in_time(known, [(read.begin, read.position) for read in reads]):
                 self._check(position >= newest, process, "went back from", newest, "to", position, "at", began)

@@ -84,6 +84,7 @@ class PipelineTest(ScratchTest):
         self.ports = {name: free_port() for name in NAMES}
         self.lives = 0
         self.nodes = {}
+        self.timeouts_ns = {}  # by process
         self.addCleanup(lambda: [node.end() for node in self.nodes.values() if node.is_alive()])
 
     def begin(self, name):
@@ -91,6 +92,7 @@ class PipelineTest(ScratchTest):
         join = "" if name == "n1" else f"&join=127.0.0.1:{self.ports['n1']}"
         # With a short time-out of COMMIT some outcomes remain unknown. n1 keeps a long one for the final questions.
         timeout = 5000 if name == "n1" or self.lives <= len(NAMES) else self.dice.choice((300, 5000))
+        self.timeouts_ns[f"{name}-{self.lives}"] = timeout * 10**6
         self.nodes[name] = Node(self.directory, name, self.lives,
                                 f"listen=127.0.0.1:{self.ports[name]}&timeout={timeout}{join}{self.parameters.format(name=name)}")
         return self.nodes[name]
@@ -168,7 +170,7 @@ class PipelineTest(ScratchTest):
         database = sqlite3.connect(paths[0])
         self.addCleanup(database.close)
         database.execute("ATTACH ? AS second", (str(paths[1]),))
-        judge = Judge(Histories(self.directory / "histories"), database, BALANCES)
+        judge = Judge(Histories(self.directory / "histories"), database, BALANCES, self.timeouts_ns)
         self.assertEqual([], judge.problems[:10], f"{len(judge.problems)} problems in {self.directory}")
         return judge
 

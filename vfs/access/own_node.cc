@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <new>
 
+#include "codec/base/log_queue.h"
 #include "vfs/access/own_state.h"
 
 namespace dqlite::vfs {
@@ -18,6 +19,16 @@ constexpr std::chrono::seconds kGuestsReturn{2};
 
 Database& database_of(const CommitPart& part) {
   return static_cast<OwnWriter*>(part.access)->database();
+}
+
+void note_unapplied(const std::string& database) {
+  try {
+    base::queue_log(
+        "a transaction on " + database +
+        " is committed, but did not reach this node within timeout: reads here lack it until it does");
+  } catch (const std::bad_alloc&) {
+    // A committed transaction must not become an error [G47].
+  }
 }
 
 }  // namespace
@@ -181,7 +192,8 @@ Status OwnNode::commit_anywhere(std::span<CommitPart> parts, const CommitTerms& 
   const Deadline applied_by = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
   for (CommitPart& part : parts) {
     if (part.change.frames.empty()) continue;
-    static_cast<OwnWriter*>(part.access)->wait_applied(part.after.index, applied_by);
+    if (!static_cast<OwnWriter*>(part.access)->wait_applied(part.after.index, applied_by))
+      note_unapplied(part.access->name());
     part.after = database_of(part).mark_at(part.after.index);
   }
   return Status::ok();

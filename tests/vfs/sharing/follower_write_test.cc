@@ -1,5 +1,6 @@
 // Transactions on a follower, and in a guest of one. `host` leads.
 
+#include "codec/base/log_queue.h"
 #include "tests/vfs/sharing/machines.h"
 
 using namespace dqlite;
@@ -133,6 +134,9 @@ TEST(FollowerWrite, G47_a_commit_that_the_follower_cannot_apply_is_no_error) {
     const int code = sql.attempt("COMMIT");
     follower.follow();
     if (code != SQLITE_OK) continue;
+    const std::vector<std::string> lines = base::take_log();
+    CHECK_FALSE(lines.empty());
+    STRCMP_CONTAINS("is committed, but did not reach this node within timeout", lines.back().c_str());
     LONGS_EQUAL(timeout_ms, sql.number(kCounter));
     return;
   }
