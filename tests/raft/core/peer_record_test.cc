@@ -38,6 +38,23 @@ TEST(PeerRecord, A13_a_member_that_starts_votes_only_after_the_others_could_tell
   CHECK_EQUAL(acked.term, cluster.member(2).disk.term_at(acked.index));
 }
 
+// Members 2 and 3 have equal logs, and member 3 has heard that a later entry is committed.
+TEST(PeerRecord, A13_no_vote_for_a_candidate_that_lacks_what_was_heard_to_be_committed) {
+  Cluster cluster(3);
+  cluster.set_log(1, {1, 1, 2}, 2, 3);
+  for (const NodeId id : {2, 3}) cluster.set_log(id, {1, 1}, 2, 2);
+  cluster.core(3).greeted(1, cluster.core(1).peer_record_for(3), true);
+  cluster.collect(cluster.member(3));
+  cluster.isolate(1);
+  cluster.time_out(2);
+  cluster.settle();
+  CHECK_EQUAL(0, cluster.leader());
+
+  cluster.heal();
+  cluster.elect(1);
+  STRCMP_CONTAINS("1 1 2", cluster.log_of(2).c_str());
+}
+
 TEST(PeerRecord, A13_a_question_to_a_new_leader_proves_no_stored_term) {
   Cluster cluster(3);
   cluster.core(1).step({2, 1, 7, ReadRequest{1}});
