@@ -27,8 +27,12 @@ TEST_GROUP(Identity) {
   }
   // The lock is a file on the real disk. The faulty disk has the other files, under the same names.
   void prepare(FaultDisk & disk) {
-    OK(disk.make_directory("/tmp"));
-    OK(disk.sync_directory("/"));
+    std::filesystem::path above = "/";
+    for (const auto& name : std::filesystem::path(directory.path()).parent_path().relative_path()) {
+      OK(disk.make_directory(above / name));
+      OK(disk.sync_directory(above));
+      above /= name;
+    }
   }
   std::string path(const std::string& name) {
     return directory.path() + "/" + name;
