@@ -48,6 +48,24 @@ TEST(SimSetBack, A13_a_leader_is_told_too) {
   check_acked_writes();
 }
 
+TEST(SimSetBack, A13_the_only_voter_hears_its_standby_before_it_leads) {
+  cluster.form(1);
+  SimHost& host = *cluster.leader();
+  cluster.add_host();
+  CHECK(cluster.run_until(
+      [&] { return host.process()->core().committed_configuration().members.size() == 2; }));
+  CHECK(cluster.settle());
+  LONGS_EQUAL(1, host.process()->core().configuration().voter_count());
+  host.take_snapshot();
+  CHECK(cluster.write(30));
+  cluster.run_for(2 * kSecond);  // the standby learns what the voter has confirmed
+  host.set_back();
+  host.start();
+  CHECK(cluster.run_until([&] { return is_told(host); }));
+  cluster.run_for(5 * kSecond);
+  STRCMP_EQUAL("", cluster.violation().c_str());
+}
+
 TEST(SimSetBack, A13_a_state_behind_which_the_log_was_cut_comes_back_by_a_snapshot) {
   cluster.options.log_tail_bytes = 0;
   cluster.form(3);

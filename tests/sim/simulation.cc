@@ -147,9 +147,10 @@ void Simulation::harm_disk(Fault fault, SimHost& host, Random& random) {
 
 void Simulation::set_back(SimHost& host, Random& random) {
   if (!host.may_be_set_back() || random.below(4) == 0) {
-    // A founder that goes back to when it was alone knows of nobody who could tell it.
+    // A member that goes back to when it was the only voter needs nobody to lead. It is told only if the others
+    // reach it in time, which cuts and crashes prevent.
     const bool is_alone = host.is_running() && host.process()->member() != nullptr &&
-                          host.process()->core().committed_configuration().members.size() < 2;
+                          host.process()->core().committed_configuration().voter_count() < 2;
     if (host.is_running() && !host.is_damaged() && !is_alone) host.take_snapshot();
     return;
   }
