@@ -55,6 +55,43 @@ TEST(PeerRecord, A13_no_vote_for_a_candidate_that_lacks_what_was_heard_to_be_com
   STRCMP_CONTAINS("1 1 2", cluster.log_of(2).c_str());
 }
 
+TEST(PeerRecord, A13_no_consent_to_a_loss_while_a_member_has_told_of_a_newer_log) {
+  Cluster cluster(3);
+  cluster.set_log(3, {1, 1}, 2, 2);
+  const auto consents = [&cluster](EntryId end_of_1) {
+    const HeardCommit committed{{3, 2}, 2};
+    cluster.core(3).greeted(
+        1, PeerRecord{.term = 2, .last = end_of_1, .committed = committed, .promised = {}}, true);
+    cluster.core(3).greeted(2, PeerRecord{.term = 2, .last = {2, 1}, .committed = {}, .promised = {}}, true);
+    cluster.core(3).step({2, 3, 3, VoteRequest{.pre_vote = true, .last = {2, 1}}});
+    cluster.collect(cluster.member(3));
+    return !cluster
+                .in_flight([](const Message& each) { return std::holds_alternative<VoteConsent>(each.body); })
+                .empty();
+  };
+  CHECK_FALSE(consents({3, 2}));
+  CHECK(consents({2, 1}));
+}
+
+// The new process of member 2 may have another disk, so two of five are known to have the entry.
+TEST(PeerRecord, A13_a_follower_that_restarts_counts_only_with_what_it_confirms_again) {
+  Cluster cluster(5);
+  cluster.elect(1);
+  for (const NodeId id : {3, 4, 5}) cluster.isolate(id);
+  const EntryId entry = cluster.propose(1, "a");
+  cluster.settle();
+  cluster.heal();
+  for (const NodeId id : {2, 4, 5}) cluster.isolate(id);
+  cluster.core(1).greeted(2, PeerRecord(), true);
+  cluster.tick_all(6);
+  CHECK_EQUAL(entry.term, cluster.member(3).disk.term_at(entry.index));
+  CHECK(cluster.core(1).commit_index() < entry.index);
+
+  cluster.heal();
+  cluster.tick_all(6);
+  CHECK_EQUAL(entry.index, cluster.core(1).commit_index());
+}
+
 TEST(PeerRecord, A13_a_question_to_a_new_leader_proves_no_stored_term) {
   Cluster cluster(3);
   cluster.core(1).step({2, 1, 7, ReadRequest{1}});
