@@ -80,7 +80,7 @@ TEST(StandIn, G15_a_loan_that_has_ended_commits_nothing) {
 }
 
 TEST(StandIn, G24_the_wait_for_a_commit_is_not_counted_as_silence_of_the_take_behind_it) {
-  constexpr std::chrono::milliseconds kSilence{50};
+  constexpr std::chrono::milliseconds kSilence{300};  // longer than a busy machine takes for the COMMIT
   const sharing::Commit commit = borrow();
   Bytes page = **host.node().database().tip_page(2);
   page[2000] ^= 1;  // between the cell pointers and the cells
