@@ -2,7 +2,6 @@
 
 #include <CppUTest/TestHarness.h>
 
-#include <algorithm>
 #include <filesystem>
 #include <iterator>
 #include <optional>
@@ -14,6 +13,9 @@ using dqlite::raft::eventually;
 using namespace dqlite::raft::net;
 
 namespace {
+
+// The resolver knows this one without /etc/hosts and without a name server.
+constexpr const char* kName = "127.1";
 
 auto count_threads() {
   return std::distance(std::filesystem::directory_iterator("/proc/self/task"), {});
@@ -40,10 +42,10 @@ TEST_GROUP(Lookup) {
 };
 
 TEST(Lookup, finds_the_addresses_of_a_name) {
-  look_up("localhost");
+  look_up(kName);
   CHECK(found.has_value() && *found);
-  CHECK(
-      std::all_of((*found)->begin(), (*found)->end(), [](const Address& each) { return each.port == 9001; }));
+  LONGS_EQUAL(1, (*found)->size());
+  STRCMP_EQUAL("127.0.0.1:9001", (*found)->front().text().c_str());
 }
 
 TEST(Lookup, says_that_there_is_no_such_name) {
@@ -55,7 +57,7 @@ TEST(Lookup, says_that_there_is_no_such_name) {
 TEST(Lookup, a_destroyed_one_is_not_answered) {
   {
     Lookup lookup([this](const Result<std::vector<Address>>& addresses) { found = addresses; });
-    STRCMP_EQUAL("", lookup.begin(&loop, {"localhost", 9001}).sentence().c_str());
+    STRCMP_EQUAL("", lookup.begin(&loop, {kName, 9001}).sentence().c_str());
   }
   uv_run(&loop, UV_RUN_DEFAULT);
   CHECK(!found.has_value());
@@ -65,6 +67,6 @@ TEST(Lookup, a_destroyed_one_is_not_answered) {
 // create them.
 TEST(Lookup, leaves_no_thread_behind) {
   const auto before = count_threads();
-  look_up("localhost");
+  look_up(kName);
   CHECK(eventually([before] { return count_threads() <= before; }));
 }
