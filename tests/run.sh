@@ -4,7 +4,7 @@
 #   tests/run.sh                all of it
 #   tests/run.sh --quick        the build, the unit tests and the scripts for the sqlite3 shell
 #   tests/run.sh --long         the same with many more rounds of the tests that crash processes, and many more seeds of
-#                               the simulation, and with planted faults (tests/mutation): an hour and a half on two cores
+#                               the simulation, and with planted faults (tests/mutation): some three hours on two cores
 #   tests/run.sh --only NAME    one step (may be given again): see the list at the end of this file
 #
 # One line per step; what a step printed is in build/test-logs/NAME.log, and is shown if the step fails. The failed
