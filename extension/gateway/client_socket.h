@@ -1,8 +1,8 @@
 // The socket of one client: receives whole requests, and sends answers.
 //
-// Used by the client's own thread, which blocks here; only `end_by_reset` and `hang_up` are called by others. Memory is allocated
-// for bytes that have arrived, not for the length that a request claims. A client that stalls within a
-// request, or does not read its answer, is given up after a while. No call raises SIGPIPE.
+// Used by the client's own thread, which blocks here; only `end_by_reset` and `hang_up` are called by others.
+// Memory is allocated for bytes that have arrived, not for the length that a request claims. A client that
+// stalls within a request, or does not read its answer, is given up after a while. No call raises SIGPIPE.
 #pragma once
 
 #include <atomic>
