@@ -28,6 +28,8 @@ make_root() {
   cp /etc/resolv.conf "$folder/etc/"
   touch "$folder/etc/hosts"  # empty; tests mount files of their own over it
   apt-config dump | grep -i '^Acquire::https\?::' >"$folder/etc/apt/apt.conf.d/90here" || true  # proxies
+  # A mirror of npm's registry may have its certificate from an authority that this machine was told to trust.
+  [ ! -d /usr/local/share/ca-certificates ] || cp -rL /usr/local/share/ca-certificates "$folder/usr/local/share/"
 }
 
 # pivot_root makes the folder the root of all mounts: after a mere chroot the kernel would create no user namespaces, which many
