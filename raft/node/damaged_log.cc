@@ -47,29 +47,30 @@ bool is_alone(const Log& log, NodeId self) {
 }
 
 // Does steps 1 to 3.
-Result<OpenedLog> result_of_write(Disk& disk, const NodeOptions& options, const Identity& identity,
-                                  std::unique_ptr<Log> readable, const std::optional<RepairMarker>& before) {
-  RepairMarker note{readable->highest_term() + 1, readable->damage()};
+Result<OpenedLog> put_aside(Disk& disk, const NodeOptions& options, const Identity& identity,
+                            std::unique_ptr<Log> readable, const std::optional<RepairMarker>& before) {
+  RepairMarker marker{readable->highest_term() + 1, readable->damage()};
   // `before` is set if the log is damaged again during a repair: all that was acknowledged lies below both
   // terms.
-  if (before) note.mute_below = std::max(note.mute_below, before->mute_below);
+  if (before) marker.mute_below = std::max(marker.mute_below, before->mute_below);
   readable.reset();
-  Status noted = write_repair_marker(disk, options.directory, note);
-  if (!noted) return noted;
-  Result<std::unique_ptr<Log>> log = open_log(disk, options, identity, OnDamage::kPutAside, note.mute_below);
+  Status marked = write_repair_marker(disk, options.directory, marker);
+  if (!marked) return marked;
+  Result<std::unique_ptr<Log>> log =
+      open_log(disk, options, identity, OnDamage::kPutAside, marker.mute_below);
   if (!log) return log.status();
   OpenedLog opened;
   opened.log = std::move(*log);
-  opened.mute_below = note.mute_below;
-  opened.damage = being_repaired(note);
-  opened.lost = note.damage;
+  opened.mute_below = marker.mute_below;
+  opened.damage = being_repaired(marker);
+  opened.lost = marker.damage;
   return opened;
 }
 
 // Called when `recover_log` has found damage.
 Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Identity& identity,
                                bool knows_peers, const std::string& reason,
-                               const std::optional<RepairMarker>& note) {
+                               const std::optional<RepairMarker>& marker) {
   Result<std::unique_ptr<Log>> readable = open_log(disk, options, identity, OnDamage::kKeepReadable);
   if (!readable) {
     return readable.status().code() == Code::kCorrupt ? Result<OpenedLog>(without_votes(reason))
@@ -83,7 +84,7 @@ Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Ide
     opened.is_alone = true;
     return opened;
   }
-  Result<OpenedLog> opened = result_of_write(disk, options, identity, std::move(*readable), note);
+  Result<OpenedLog> opened = put_aside(disk, options, identity, std::move(*readable), marker);
   if (opened || opened.status().code() != Code::kFull) return opened;
   const std::string full = opened.status().sentence();
   readable = open_log(disk, options, identity, OnDamage::kKeepReadable);
@@ -94,11 +95,11 @@ Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Ide
 
 }  // namespace
 
-std::string being_repaired(const RepairMarker& note) {
+std::string being_repaired(const RepairMarker& marker) {
   const std::string kept =
-      note.is_set_back ? ""
-                       : ". The damaged files are kept beside the log under names that begin with damaged-";
-  return note.damage + kept +
+      marker.is_set_back ? ""
+                         : ". The damaged files are kept beside the log under names that begin with damaged-";
+  return marker.damage + kept +
          ". This member neither votes nor campaigns until a leader, elected by the others, has sent it what is missing, "
          "which goes by itself; if the others can elect none, because most of them are down or damaged too, "
          "bring those back, or make the member that has the most a new cluster with dqlite_recover('force')";
@@ -128,27 +129,27 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
     return without_votes(options.directory + " belongs to member " + std::to_string(identity.node_id) +
                          " of a cluster, but its log is gone, and with it the votes it gave: " + kJoinAnew);
   }
-  Result<std::optional<RepairMarker>> note = read_repair_marker(disk, options.directory);
-  if (!note) return note.status();
+  Result<std::optional<RepairMarker>> marker = read_repair_marker(disk, options.directory);
+  if (!marker) return marker.status();
   Result<std::unique_ptr<Log>> log = open_log(disk, options, identity, OnDamage::kRefuse);
   if (log.status().code() == Code::kCorrupt) {
-    return open_damaged(disk, options, identity, knows_peers, log.status().sentence(), *note);
+    return open_damaged(disk, options, identity, knows_peers, log.status().sentence(), *marker);
   }
   if (!log) return log.status();
-  if (*note && (*note)->is_set_back && (*log)->hard_state().term < (*note)->mute_below) {
+  if (*marker && (*marker)->is_set_back && (*log)->hard_state().term < (*marker)->mute_below) {
     // The process ended between steps 1 and 2. Opening the log shows no damage that would begin the repair
     // again, so step 2 is done here.
     log->reset();
-    log = open_log(disk, options, identity, OnDamage::kPutAside, (*note)->mute_below);
+    log = open_log(disk, options, identity, OnDamage::kPutAside, (*marker)->mute_below);
     if (!log) return log.status();
   }
   OpenedLog opened;
-  if (*note && (*log)->hard_state().term >= (*note)->mute_below) {
-    opened.mute_below = (*note)->mute_below;
-    opened.damage = being_repaired(**note);
-    opened.was_set_back = (*note)->is_set_back;
-    opened.lost = (*note)->damage;
-  } else if (*note) {
+  if (*marker && (*log)->hard_state().term >= (*marker)->mute_below) {
+    opened.mute_below = (*marker)->mute_below;
+    opened.damage = being_repaired(**marker);
+    opened.was_set_back = (*marker)->is_set_back;
+    opened.lost = (*marker)->damage;
+  } else if (*marker) {
     // The process ended between steps 1 and 2, and all of the log is readable again: nothing was lost.
     Status removed = remove_repair_marker(disk, options.directory);
     if (!removed) return removed;
@@ -159,9 +160,9 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
 
 Result<OpenedLog> open_log_as_set_back(Disk& disk, const NodeOptions& options, const Identity& identity,
                                        Term seen, const std::string& reason) {
-  const RepairMarker note{seen + kUnheardTerms, reason, true};
-  Status noted = write_repair_marker(disk, options.directory, note);
-  if (!noted) return noted;
+  const RepairMarker marker{seen + kUnheardTerms, reason, true};
+  Status marked = write_repair_marker(disk, options.directory, marker);
+  if (!marked) return marked;
   return open_log_of_member(disk, options, identity, true);
 }
 

@@ -46,7 +46,7 @@ struct OpenedLog {
 Result<OpenedLog> open_log_as_set_back(Disk& disk, const NodeOptions& options, const Identity& identity,
                                        Term seen, const std::string& reason);
 // Sentence that a mute member shows in its status.
-std::string being_repaired(const RepairMarker& note);
+std::string being_repaired(const RepairMarker& marker);
 
 LogOptions log_options(const NodeOptions& options, const Identity& identity);
 // Advice at the end of error texts, for members that are alone and have failed.

@@ -101,7 +101,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       space_(files.log, services.writer, services.options),
       peer_records_({core_, services.network, services.loop, services.reader, services.disk,
                      services.handshake, services.options.directory,
-                     [this](const RepairMarker& note) { set_back(note); }, services_.renumber},
+                     [this](const RepairMarker& marker) { set_back(marker); }, services_.renumber},
                     identity.cluster_id, files.recovered.commit) {
   core_.applied(files.applied);
   apply_sent_ = applied_told_ = std::max(files.applied, files.recovered.start.last.index);
@@ -530,9 +530,9 @@ void MemberRuntime::installed(const LogStart& start) {
 }
 
 // Makes readers wait until this member has again what it had confirmed, unless they were let in before.
-void MemberRuntime::set_back(const RepairMarker& note) {
-  damage_ = being_repaired(note);
-  lost_ = note.damage;
+void MemberRuntime::set_back(const RepairMarker& marker) {
+  damage_ = being_repaired(marker);
+  lost_ = marker.damage;
   caught_up_at_ = std::numeric_limits<Index>::max();
 }
 

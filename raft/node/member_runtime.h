@@ -155,7 +155,7 @@ class MemberRuntime {
   void read_log(const LogReadRequest& request);
   void installed(const LogStart& start);
   void repaired();
-  void set_back(const RepairMarker& note);
+  void set_back(const RepairMarker& marker);
   [[nodiscard]] std::string own_trouble() const;
   [[nodiscard]] std::string problem_of(const Member& member) const;
   void propose_as(Origin origin, Proposal proposal);

@@ -13,13 +13,13 @@ constexpr uint64_t kSetBack = 2;
 
 }  // namespace
 
-Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& note) {
+Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& marker) {
   Bytes body;
   codec::Writer writer(body);
-  writer.u64(note.mute_below);
-  writer.text(note.damage);
+  writer.u64(marker.mute_below);
+  writer.text(marker.damage);
   return replace_file(disk, directory, kRepairName,
-                      encode_checked(kRepairMagic, note.is_set_back ? kSetBack : kDamaged, body));
+                      encode_checked(kRepairMagic, marker.is_set_back ? kSetBack : kDamaged, body));
 }
 
 Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::string& directory) {
@@ -32,13 +32,13 @@ Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::st
   Result<CheckedContent> content = decode_checked(kRepairMagic, *file, path);
   if (!content) return content.status();
   codec::Reader reader(content->body);
-  RepairMarker note;
-  note.mute_below = reader.u64();
-  note.damage = reader.text();
-  note.is_set_back = content->sequence == kSetBack;
-  if (!reader.finished() || note.mute_below == 0)
+  RepairMarker marker;
+  marker.mute_below = reader.u64();
+  marker.damage = reader.text();
+  marker.is_set_back = content->sequence == kSetBack;
+  if (!reader.finished() || marker.mute_below == 0)
     return Status(Code::kCorrupt, path + ": the note of a damaged log is malformed");
-  return std::optional<RepairMarker>(std::move(note));
+  return std::optional<RepairMarker>(std::move(marker));
 }
 
 Status remove_repair_marker(Disk& disk, const std::string& directory) {

@@ -25,7 +25,7 @@ struct RepairMarker {
   bool is_set_back = false;
 };
 
-Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& note);
+Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& marker);
 // Returns nothing if there is no marker, and kCorrupt if it cannot be read.
 Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::string& directory);
 Status remove_repair_marker(Disk& disk, const std::string& directory);

@@ -53,7 +53,7 @@ mutation("a member with a damaged log consents", TESTIMONY, " || (is_mute() && !
 mutation("a damaged member counts as repaired by an entry that it had before", ELECTION,
          "value_or(0) < mute_below) return;", "value_or(0) + 1 < mute_below) return;")
 mutation("a damaged member stays in the term it took part in", "raft/node/damaged_log.cc",
-         "RepairMarker note{readable->highest_term() + 1,", "RepairMarker note{readable->highest_term(),")
+         "RepairMarker marker{readable->highest_term() + 1,", "RepairMarker marker{readable->highest_term(),")
 mutation("the vote is not stored", ELECTION,
          "    vote = message.from;\n    storage.set_hard_state({term, vote});", "    vote = message.from;")
 mutation("the own vote counts before it is durable", ELECTION,

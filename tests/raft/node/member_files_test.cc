@@ -214,8 +214,8 @@ TEST(MemberFiles, S5_an_install_cut_off_anywhere_leaves_state_and_log_in_agreeme
     CHECK(installed || !through);
     LONGS_EQUAL(installed ? 100 : 0, files->recovered.start.last.index);
     LONGS_EQUAL(installed ? 100 : 1, files->recovered.last_index);
-    Result<std::optional<LogStart>> note = read_install_marker(disk(), directory.path());
-    CHECK(note.is_ok() && !*note);
+    Result<std::optional<LogStart>> marker = read_install_marker(disk(), directory.path());
+    CHECK(marker.is_ok() && !*marker);
   });
 }
 
@@ -227,8 +227,8 @@ TEST(MemberFiles, a_log_that_reached_a_snapshot_by_itself_outlives_the_note_of_i
   WORKS(files.status());
   LONGS_EQUAL(0, files->recovered.start.last.index);
   LONGS_EQUAL(10, files->recovered.last_index);
-  Result<std::optional<LogStart>> note = read_install_marker(disk(), directory.path());
-  CHECK(note.is_ok() && !*note);
+  Result<std::optional<LogStart>> marker = read_install_marker(disk(), directory.path());
+  CHECK(marker.is_ok() && !*marker);
 }
 
 TEST(MemberFiles, a_log_with_another_entry_where_an_installed_snapshot_stands_gives_way_to_it) {
@@ -281,6 +281,6 @@ TEST(MemberFiles, D13_a_sector_that_can_be_read_again_has_cost_nothing) {
   Result<MemberFiles> files = open_member_files(disk(), options, *identity, *machine);
   WORKS(files.status());
   LONGS_EQUAL(0, files->recovered.mute_below);
-  Result<std::optional<RepairMarker>> note = read_repair_marker(disk(), directory.path());
-  CHECK(note.is_ok() && !*note);
+  Result<std::optional<RepairMarker>> marker = read_repair_marker(disk(), directory.path());
+  CHECK(marker.is_ok() && !*marker);
 }
