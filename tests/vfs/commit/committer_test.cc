@@ -17,7 +17,7 @@ using namespace dqlite::vfs::test;
 namespace {
 
 // Keeps proposals and does nothing with them: the test does the applier's work.
-class Desk : public Replicator {
+class RecordingReplicator : public Replicator {
  public:
   Standing standing() override { return Standing::kLeader; }
   Status bootstrap(bool, Deadline) override { return Status::ok(); }
@@ -65,7 +65,7 @@ Deadline in(std::chrono::milliseconds time) {
 TEST_GROUP(Committer) {
   TemporaryDirectory directory;
   std::unique_ptr<TestNode> node;
-  Desk handler;
+  RecordingReplicator replicator;
   std::atomic<uint64_t> write_term{7};
   std::unique_ptr<Committer> committer;
   int connection = 0;  // its address is the owner of the write turn
@@ -74,7 +74,7 @@ TEST_GROUP(Committer) {
     node = std::make_unique<TestNode>(directory.path());
     Sql sql(*node);
     sql.run("CREATE TABLE t(x); INSERT INTO t VALUES('old')");
-    committer = std::make_unique<Committer>(handler, write_term);
+    committer = std::make_unique<Committer>(replicator, write_term);
   }
   void teardown() override {
     node.reset();
@@ -130,7 +130,7 @@ TEST_GROUP(Committer) {
 TEST(Committer, a_proposal_is_the_tip_at_once_and_published_before_commit_returns) {
   const uint64_t before = node->database().committed().mark.index;
   std::future<Status> status = commit(5);
-  ReplicatedProposal proposal = handler.wait_for(0);
+  ReplicatedProposal proposal = replicator.wait_for(0);
   CHECK_EQUAL(7U, proposal.term);
   CHECK_EQUAL(1U, proposal.bases.size());
   CHECK_EQUAL(before, proposal.bases[0].index);
@@ -147,10 +147,10 @@ TEST(Committer, a_proposal_is_the_tip_at_once_and_published_before_commit_return
 
 TEST(Committer, A1_one_after_the_other_each_names_the_proposal_it_stands_on) {
   std::future<Status> first = commit(5);
-  const uint64_t first_id = handler.wait_for(0).id;
+  const uint64_t first_id = replicator.wait_for(0).id;
   wait_for_turn();
   std::future<Status> second = commit(6);
-  const ReplicatedProposal on_it = handler.wait_for(1);
+  const ReplicatedProposal on_it = replicator.wait_for(1);
   CHECK_EQUAL(first_id, on_it.bases[0].proposal);
   wait_for_turn();
   CHECK_EQUAL(6, on_tip());
@@ -164,10 +164,10 @@ TEST(Committer, A1_one_after_the_other_each_names_the_proposal_it_stands_on) {
 
 TEST(Committer, A1_ii_what_stands_on_a_refused_proposal_goes_with_it_and_the_rest_stays) {
   std::future<Status> first = commit(5);
-  const uint64_t first_id = handler.wait_for(0).id;
+  const uint64_t first_id = replicator.wait_for(0).id;
   wait_for_turn();
   std::future<Status> second = commit(6);
-  const uint64_t second_id = handler.wait_for(1).id;
+  const uint64_t second_id = replicator.wait_for(1).id;
   wait_for_turn();
   std::vector<DatabaseCommit> late;
   late.push_back(part(8));  // based on the second transaction
@@ -177,11 +177,11 @@ TEST(Committer, A1_ii_what_stands_on_a_refused_proposal_goes_with_it_and_the_res
   CHECK_EQUAL(5, on_tip());
   CHECK_TRUE(committer->commit(std::move(late), 7, in(std::chrono::seconds(60))).status().code() ==
              Code::kNotCommitted);
-  CHECK_EQUAL(2U, handler.count());  // the late one was not proposed
+  CHECK_EQUAL(2U, replicator.count());  // the late one was not proposed
   std::future<Status> third = commit(7);
-  CHECK_EQUAL(first_id, handler.wait_for(2).bases[0].proposal);
+  CHECK_EQUAL(first_id, replicator.wait_for(2).bases[0].proposal);
   CHECK_TRUE(*committer->settle(first_id, 50, 7));
-  CHECK_TRUE(*committer->settle(handler.wait_for(2).id, 51, 7));
+  CHECK_TRUE(*committer->settle(replicator.wait_for(2).id, 51, 7));
   CHECK_TRUE(first.get().is_ok() && third.get().is_ok());
   CHECK_EQUAL(7, published());
 }
@@ -192,7 +192,7 @@ TEST(Committer, A1_iii_nothing_gets_on_the_tip_in_another_term_than_it_was_compu
   write_term = 9;
   Status status = committer->commit(std::move(parts), 7, in(std::chrono::seconds(60))).status();
   CHECK_TRUE(status.code() == Code::kNotCommitted);
-  CHECK_EQUAL(0U, handler.count());
+  CHECK_EQUAL(0U, replicator.count());
   CHECK_FALSE(node->database().has_proposed());
 }
 
@@ -215,7 +215,7 @@ TEST(Committer, B14_the_proposal_names_what_each_database_stands_on_in_order) {
   auto result = std::async(std::launch::async, [this, moved = std::move(parts)]() mutable {
     return committer->commit(std::move(moved), 7, in(std::chrono::seconds(60))).status();
   });
-  ReplicatedProposal proposal = handler.wait_for(0);
+  ReplicatedProposal proposal = replicator.wait_for(0);
   CHECK_EQUAL(2U, proposal.bases.size());
   CHECK(proposal.bases[0].database < proposal.bases[1].database);
   Result<codec::Command> command = codec::decode(*proposal.payload);
@@ -236,13 +236,13 @@ TEST(Committer, B14_what_one_database_cannot_take_is_on_the_tip_of_none) {
   parts.back().base.mark.proposal = 12345;  // a proposal that was withdrawn
   Status status = committer->commit(std::move(parts), 7, in(std::chrono::seconds(60))).status();
   CHECK_TRUE(status.code() == Code::kNotCommitted);
-  CHECK_EQUAL(0U, handler.count());
+  CHECK_EQUAL(0U, replicator.count());
   CHECK_FALSE(node->database().has_proposed());
 }
 
 TEST(Committer, a_dropped_proposal_is_certainly_not_committed) {
   std::future<Status> status = commit(5);
-  ReplicatedProposal proposal = handler.wait_for(0);
+  ReplicatedProposal proposal = replicator.wait_for(0);
   committer->drop(proposal.id, {Code::kNotLeader, "overwritten"});
   Status told = status.get();
   wait_for_turn();
@@ -254,7 +254,7 @@ TEST(Committer, a_dropped_proposal_is_certainly_not_committed) {
 
 TEST(Committer, A7_a_proposal_whose_fate_a_snapshot_hides_is_unknown_and_not_called_uncommitted) {
   std::future<Status> status = commit(5);
-  ReplicatedProposal proposal = handler.wait_for(0);
+  ReplicatedProposal proposal = replicator.wait_for(0);
   committer->drop(proposal.id, {Code::kUnknown, "a snapshot replaced the state"});
   Status told = status.get();
   CHECK_TRUE(told.code() == Code::kUnknown);
@@ -267,13 +267,13 @@ TEST(Committer, a_time_out_is_unknown_and_the_next_one_stands_on_it_all_the_same
   CHECK_TRUE(status.get().code() == Code::kUnknown);
   CHECK_EQUAL(5, on_tip());
   CHECK_FALSE(published() == 5);
-  CHECK_TRUE(*committer->settle(handler.wait_for(0).id, 50, 7));
+  CHECK_TRUE(*committer->settle(replicator.wait_for(0).id, 50, 7));
   CHECK_EQUAL(5, published());
 }
 
 TEST(Committer, A7_a_waiter_goes_on_waiting_until_its_entry_is_overwritten_or_committed) {
   std::future<Status> status = commit(5);
-  ReplicatedProposal proposal = handler.wait_for(0);
+  ReplicatedProposal proposal = replicator.wait_for(0);
   node->cluster().lose_leadership(true);
   CHECK_TRUE(status.wait_for(std::chrono::milliseconds(0)) == std::future_status::timeout);
   CHECK_TRUE(*committer->settle(proposal.id, 50, 7));
@@ -282,7 +282,7 @@ TEST(Committer, A7_a_waiter_goes_on_waiting_until_its_entry_is_overwritten_or_co
 
 TEST(Committer, a_node_that_stops_leaves_outcomes_unknown) {
   std::future<Status> status = commit(5);
-  handler.wait_for(0);
+  replicator.wait_for(0);
   committer->drop_all({Code::kPoisoned, "the disk failed"});
   Status told = status.get();
   CHECK_TRUE(told.code() == Code::kUnknown);
@@ -291,7 +291,7 @@ TEST(Committer, a_node_that_stops_leaves_outcomes_unknown) {
 
 TEST(Committer, A1_frames_are_not_published_over_another_entry_than_they_stand_on) {
   std::future<Status> status = commit(5);
-  ReplicatedProposal proposal = handler.wait_for(0);
+  ReplicatedProposal proposal = replicator.wait_for(0);
   node->database().withdraw_all();  // happens when leadership is lost
   CommitMark foreign = node->database().committed().mark;
   foreign.index += 1;
@@ -324,24 +324,24 @@ TEST(Committer, an_unknown_proposal_is_somebody_elses) {
 TEST(Committer, A3_a_set_of_an_older_term_that_is_given_up_late_takes_no_newer_one_with_it) {
   Sql second(*node, "second.db");
   second.run("CREATE TABLE t(x)");
-  committer = std::make_unique<Committer>(handler, write_term,
+  committer = std::make_unique<Committer>(replicator, write_term,
                                           TransactionLimits{.fragment_bytes = 1, .fragments_in_flight = 1});
   const Status refused(Code::kBusy, "a test");
   std::future<Status> older = commit(1, std::chrono::seconds(60), 5);
-  const ReplicatedProposal older_part = handler.wait_for(0);
+  const ReplicatedProposal older_part = replicator.wait_for(0);
   std::future<Status> newer = commit(2, std::chrono::seconds(60), 7, "second.db");
-  const ReplicatedProposal newer_part = handler.wait_for(1);
+  const ReplicatedProposal newer_part = replicator.wait_for(1);
   committer->drop(newer_part.id, refused);
   CHECK_FALSE(newer.get().is_ok());
-  CHECK_EQUAL(set_of(newer_part), set_of(handler.wait_for(2)));
-  committer->drop(handler.wait_for(2).id, refused);
+  CHECK_EQUAL(set_of(newer_part), set_of(replicator.wait_for(2)));
+  committer->drop(replicator.wait_for(2).id, refused);
   committer->drop(older_part.id, refused);
   CHECK_FALSE(older.get().is_ok());
-  for (size_t i = 3; i < handler.count(); i++) committer->drop(handler.wait_for(i).id, refused);
-  const size_t before = handler.count();
+  for (size_t i = 3; i < replicator.count(); i++) committer->drop(replicator.wait_for(i).id, refused);
+  const size_t before = replicator.count();
   committer->retry_aborts(7);
-  CHECK_EQUAL(before + 1, handler.count());
-  CHECK_EQUAL(set_of(newer_part), set_of(handler.wait_for(before)));
+  CHECK_EQUAL(before + 1, replicator.count());
+  CHECK_EQUAL(set_of(newer_part), set_of(replicator.wait_for(before)));
 }
 
 TEST(Committer, a_name_is_closed_only_when_its_transaction_is_not_under_way) {
@@ -351,10 +351,10 @@ TEST(Committer, a_name_is_closed_only_when_its_transaction_is_not_under_way) {
   CHECK_TRUE(committer->commit(std::move(parts), 7, Clock::now(), {}, name).status().code() ==
              Code::kUnknown);
   committer->close_name(name);
-  CHECK_EQUAL(1U, handler.count());
-  committer->drop(handler.wait_for(0).id, {Code::kNotLeader, "replaced"});
+  CHECK_EQUAL(1U, replicator.count());
+  committer->drop(replicator.wait_for(0).id, {Code::kNotLeader, "replaced"});
   committer->close_name(name);
-  CHECK_EQUAL(Outcomes::closing_of(name), set_of(handler.wait_for(1)));
+  CHECK_EQUAL(Outcomes::closing_of(name), set_of(replicator.wait_for(1)));
 }
 
 TEST(Committer, a_transaction_that_is_not_admitted_leaves_the_tip_as_it_was) {
@@ -366,6 +366,6 @@ TEST(Committer, a_transaction_that_is_not_admitted_leaves_the_tip_as_it_was) {
       committer->commit(std::move(parts), 7, in(std::chrono::seconds(60)), {}, Outcomes::name_of(5), refuse)
           .status();
   CHECK_TRUE(status.code() == Code::kNotCommitted);
-  CHECK_EQUAL(0U, handler.count());
+  CHECK_EQUAL(0U, replicator.count());
   CHECK_EQUAL(before, on_tip());
 }
