@@ -117,6 +117,12 @@ std::vector<std::string> LogFixture::segments() const {
   return result;
 }
 
+std::map<std::string, Bytes> LogFixture::contents() const {
+  std::map<std::string, Bytes> result;
+  for (const std::string& path : segments()) result[path] = disk.content(path);
+  return result;
+}
+
 std::vector<FoundRecord> LogFixture::records() const {
   std::vector<FoundRecord> result;
   for (const std::string& path : segments()) {

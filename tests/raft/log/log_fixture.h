@@ -4,6 +4,7 @@
 // A payload is a function of (index, term, size), so a reader can tell whether it belongs to its entry.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -57,8 +58,9 @@ class LogFixture {
   std::string text() { return describe(*log); }
   // Returns the records of all segments, oldest first. Payloads are not checked.
   [[nodiscard]] std::vector<FoundRecord> records() const;
-  [[nodiscard]] FoundRecord record_of(Index index) const;   // the newest record of that entry
-  [[nodiscard]] std::vector<std::string> segments() const;  // paths, oldest first
+  [[nodiscard]] FoundRecord record_of(Index index) const;       // the newest record of that entry
+  [[nodiscard]] std::vector<std::string> segments() const;      // paths, oldest first
+  [[nodiscard]] std::map<std::string, Bytes> contents() const;  // of each segment, by its path
 
   // --- damage ---
   void rot(const FoundRecord& record, uint64_t offset_in_record) {
