@@ -11,12 +11,13 @@ class TemporaryDirectory {
  public:
   enum class Place {
     kDisk,    // a real file system, with real syncs
-    kMemory,  // in memory if possible, for tests that would mostly wait for syncs
+    kMemory,  // /dev/shm or $DQLITE_MEMORY_DIR if it exists, for tests that would mostly wait for syncs
   };
 
   explicit TemporaryDirectory(Place place = Place::kDisk) {
     std::error_code none;
-    std::filesystem::path base("/dev/shm");
+    const char* memory = std::getenv("DQLITE_MEMORY_DIR");
+    std::filesystem::path base(memory != nullptr ? memory : "/dev/shm");
     if (place == Place::kDisk || !std::filesystem::is_directory(base, none)) {
       base = std::filesystem::temp_directory_path();
     }
