@@ -33,6 +33,7 @@ class Histories:
         self.reads_of = collections.defaultdict(list)
         self.linearizable = []  # the reads that were linearizable
         self.ends_of = collections.defaultdict(list)
+        self.warned_at = {}  # when each process last logged that it does not show a committed transaction
         for path in sorted(directory.glob("*-[lrw]*")):
             process, _, thread = path.name.rpartition("-")
             for line in path.read_text().splitlines():
@@ -49,6 +50,8 @@ class Histories:
             self.reads_of[process].append(Read(*numbers))
             if thread == "l":
                 self.linearizable.append(Read(*numbers))
+        elif word == "unshown":
+            self.warned_at[process] = numbers[0]
         elif thread != "l" or numbers[2] != READ_UNCONFIRMED:
             self.unread.append((process, numbers))
 
@@ -149,12 +152,17 @@ class Judge:
                 there = read.position <= len(self.journal) and (
                     self.journal[read.position - 1][1], self._counters[read.position], self._total)
                 self._check(seen == there, process, "read what was never committed:", read, "is", there)
-            # A follower's COMMIT returns after `timeout` even if its own node does not show it yet [G47].
             known = [(end.end, end.position) for end in self.histories.ends_of[process]
-                     if witnesses(end) and (end.kind == LOOK or end.end - end.begin < self._timeouts.get(process, math.inf))]
+                     if witnesses(end) and not self._may_be_unshown(process, end)]
             known += [(read.end, read.position) for read in reads]
             for began, position, newest in in_time(known, [(read.begin, read.position) for read in reads]):
                 self._check(position >= newest, process, "went back from", newest, "to", position, "at", began)
+
+    def _may_be_unshown(self, process, end):
+        """Returns true for a COMMIT that may have returned before its node showed it. A follower's does so after
+        `timeout`, and says so in the log [G47]."""
+        overdue = end.begin + self._timeouts.get(process, math.inf)
+        return end.kind != LOOK and overdue <= end.end and overdue <= self.histories.warned_at.get(process, 0)
 
     def _check_order(self):
         """Checks that whatever began after a transaction had ended, on any node, comes after it in the order. This

@@ -42,7 +42,7 @@ INSERT INTO second.journal VALUES(3, 3);
 
 
 class HistoryTest(unittest.TestCase):
-    def problems(self, change="", writer=("", ""), reader=("", ""), linearizable="", timeout=1000):
+    def problems(self, change="", writer=("", ""), reader=("", ""), linearizable="", warnings="", timeout=1000):
         """Returns the problems that are found after a change of the final state, or of a thread's history."""
         database = sqlite3.connect(":memory:")
         self.addCleanup(database.close)
@@ -51,16 +51,19 @@ class HistoryTest(unittest.TestCase):
             directory = pathlib.Path(name)
             (directory / "n1-1-w0").write_text(WRITER.replace(*writer))
             (directory / "n1-1-r").write_text(READER.replace(*reader))
+            (directory / "n1-1-warnings").write_text(warnings)
             (directory / "n2-2-l").write_text(linearizable)
             return "\n".join(Judge(Histories(directory), database, {0: 100, 1: 100}, {"n1-1": timeout}).problems)
 
     def test_nothing_is_wrong_where_all_is_as_it_was_told(self):
         self.assertEqual("", self.problems())
 
-    def test_only_a_commit_that_outlasts_its_timeout_may_be_missing_in_the_next_read(self):
+    def test_only_a_commit_that_outlasts_its_timeout_and_says_so_may_be_missing_in_the_next_read(self):
         stale = ("read 21 22 1 1 0 200", "read 41 42 1 1 0 200")
-        self.assertIn("went back", self.problems(reader=stale, timeout=11))
-        self.assertEqual("", self.problems(reader=stale, timeout=10))
+        self.assertEqual("", self.problems(reader=stale, timeout=10, warnings="unshown 41"))
+        self.assertIn("went back", self.problems(reader=stale, timeout=11, warnings="unshown 41"))
+        self.assertIn("went back", self.problems(reader=stale, timeout=10))
+        self.assertIn("went back", self.problems(reader=stale, timeout=10, warnings="unshown 39"))
 
     def test_each_change_of_what_is_there_is_noticed(self):
         for change, sentence in (

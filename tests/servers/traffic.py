@@ -85,7 +85,7 @@ class Traffic:
     def histories(self, database):
         """Returns what a Judge needs. Every error but LEADERSHIP_LOST promises that nothing was written."""
         was_read = {row[0]: row[1:] for row in database.execute("SELECT id, read_position, read_counter FROM journal")}
-        found = types.SimpleNamespace(intents={0: Intent(0, INSERT, *[None] * 7)}, ends={}, unread=[], linearizable=[],
+        found = types.SimpleNamespace(intents={0: Intent(0, INSERT, *[None] * 7)}, ends={}, unread=[], linearizable=[], warned_at={},
                                       reads_of=collections.defaultdict(list), ends_of=collections.defaultdict(list))
         for request in self.requests:
             if request.name not in KINDS:

@@ -5,8 +5,9 @@
 //   end ID KIND BEGIN END CODE POSITION                     SQLite's final result; code 0: committed
 //   read BEGIN END POSITION ID COUNTER TOTAL                the transaction of a reader
 //   unread BEGIN END CODE                                   a reader's transaction that failed
+//   unshown TIME                                            the log says that a committed one is not shown here
 //
-// BEGIN and END are nanoseconds of the machine's monotonic clock, which all processes share. history.py
+// BEGIN, END and TIME are nanoseconds of the machine's monotonic clock, which all processes share. history.py
 // checks the histories of all threads.
 #pragma once
 

@@ -12,10 +12,12 @@
 #include <algorithm>
 #include <iostream>
 #include <string>
+#include <string_view>
 #include <thread>
 
 #include "tests/bench/sql.h"
 #include "tests/process/pipeline/gate.h"
+#include "tests/process/pipeline/history.h"
 #include "tests/process/pipeline/reader.h"
 #include "tests/process/pipeline/session.h"
 #include "tests/process/pipeline/writer.h"
@@ -25,6 +27,13 @@ using namespace dqlite::pipeline;
 namespace {
 
 constexpr int kWriters = 32;
+
+// Receives SQLite's log, on any thread.
+void note_unshown(void* history, int /*code*/, const char* line) {
+  if (std::string_view(line).find("is committed, but did not reach this node") == std::string_view::npos)
+    return;
+  static_cast<History*>(history)->add("unshown", {now_ns()});
+}
 
 // Starts a thread. If it cannot open its connection, the process ends, and with it the test.
 template <typename Work>
@@ -58,6 +67,8 @@ int main(int argc, char** argv) {
     std::cerr << "usage: pipeline_node EXTENSION URI HISTORY LIFE" << std::endl;
     return 2;
   }
+  // The history is never destroyed: threads may log while the process ends.
+  sqlite3_config(SQLITE_CONFIG_LOG, note_unshown, new History(std::string(argv[3]) + "-warnings"));
   dqlite::bench::load_extension(argv[1]);
   Gate& gate = *new Gate;  // never destroyed: threads wait at it while the process ends
   Session session(argv[2], true);
