@@ -37,7 +37,7 @@ bool ConnectionNode::is_stopped() const {
 Result<SqlRows> ConnectionNode::run(const Routine& routine, RoutineCall call) const {
   call.timeout_ms = connection->options().timeout_ms;
   RunningNode* node = running();
-  return node != nullptr ? routine.run(*node, call) : call_host(attachment()->guest(), routine, call);
+  return node != nullptr ? run_here(routine, *node, call) : call_host(attachment()->guest(), routine, call);
 }
 
 int result_code(const Status& status) {

@@ -66,6 +66,16 @@ std::string condition_of(const raft::NodeStatus& status) {
   return "this node has stopped";
 }
 
+Status with_refusal(Status outcome, const raft::Node& node) {
+  const bool has_waited = outcome.code() == Code::kNoQuorum || outcome.code() == Code::kTimeout;
+  if (!has_waited || node.standing() != raft::Standing::kLeaderless) return outcome;
+  const std::vector<raft::MemberStatus> members = node.status().members;
+  const auto refusing = std::ranges::find_if(members, &raft::MemberStatus::is_refused);
+  if (refusing == members.end() || outcome.sentence().find(refusing->problem) != std::string::npos)
+    return outcome;
+  return {outcome.code(), outcome.sentence() + "; " + refusing->problem};
+}
+
 std::vector<std::string> warnings_of(RunningNode& node, const raft::NodeStatus& status) {
   std::vector<std::string> warnings = {status.warning, node.security().warning(), node.doubt(), node.notice(),
                                        base::event_log_trouble()};

@@ -17,6 +17,9 @@ const raft::MemberStatus* own_member(const raft::NodeStatus& status);
 bool is_spare(const raft::NodeStatus& status);
 // Says in a sentence what the node is to its cluster.
 std::string condition_of(const raft::NodeStatus& status);
+// Adds to a failure for lack of a leader that a member runs and refuses this node, as for another key: starting
+// more machines would not help then. Returns any other outcome as it is.
+Status with_refusal(Status outcome, const raft::Node& node);
 // Returns everything that needs attention at present.
 std::vector<std::string> warnings_of(RunningNode& node, const raft::NodeStatus& status);
 // Says who has had a write turn for more than a second; else empty.

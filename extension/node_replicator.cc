@@ -4,6 +4,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/command.h"
+#include "extension/node_condition.h"
 
 namespace dqlite::extension {
 namespace {
@@ -92,7 +93,7 @@ Status NodeReplicator::confirm_leadership(uint64_t term, Deadline deadline) {
 
 Status NodeReplicator::read_barrier(Deadline deadline) {
   raft::Node* opened = node();
-  return opened == nullptr ? not_open_yet() : opened->read_barrier(deadline);
+  return opened == nullptr ? not_open_yet() : with_refusal(opened->read_barrier(deadline), *opened);
 }
 
 uint64_t NodeReplicator::durable_index() {
@@ -200,6 +201,12 @@ std::string NodeReplicator::fault() {
 std::string NodeReplicator::leader_address() {
   raft::Node* opened = node();
   return opened == nullptr ? "" : opened->status().leader_address;
+}
+
+std::string NodeReplicator::why_no_leader() {
+  raft::Node* opened = node();
+  return opened == nullptr ? vfs::kNoLeader
+                           : with_refusal({Code::kNoQuorum, vfs::kNoLeader}, *opened).sentence();
 }
 
 }  // namespace dqlite::extension

@@ -42,6 +42,7 @@ class NodeReplicator : public vfs::Replicator {
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
   std::string fault() override;
   std::string leader_address() override;
+  std::string why_no_leader() override;
 
  private:
   [[nodiscard]] raft::Node* node() const { return node_.load(std::memory_order_acquire); }

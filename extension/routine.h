@@ -64,4 +64,7 @@ struct Routine {
   Effect effect = Effect::kRepeatable;
 };
 
+// Runs a routine in this process. A failure for lack of a leader gets its cause, if the node knows one.
+Result<SqlRows> run_here(const Routine& routine, RunningNode& node, const RoutineCall& call);
+
 }  // namespace dqlite::extension

@@ -177,8 +177,8 @@ Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<
   // A host that was stopped finds requests that their senders have given up long ago.
   const auto is_over = [&] { return node.lender().is_leaving() || is_gone(); };
   if (is_over()) return codec::sharing::encode_fields(RoutineAnswer{.is_leaving = 1});
-  const Result<SqlRows> rows =
-      routine->run(node, {from_sent(request->arguments), static_cast<int>(request->timeout_ms), is_over});
+  const Result<SqlRows> rows = run_here(
+      *routine, node, {from_sent(request->arguments), static_cast<int>(request->timeout_ms), is_over});
   if (routine->effect == Routine::Effect::kRepeatable && is_over())
     return codec::sharing::encode_fields(RoutineAnswer{.is_leaving = 1});
   RoutineAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),

@@ -89,6 +89,23 @@ class NodesTest(EncryptedTest):
             wait_until(lambda: there in third.sql("SELECT problem FROM dqlite_cluster"), there)
             third.kill()
 
+    def test_k14_a_request_on_a_member_with_another_key_is_told_why_it_finds_no_leader(self):
+        *_, third = self.form()
+        third.end()
+        other = make_key(self.directory / "other.key")
+        why = f"has the key {fingerprint(self.key)}, and this node {other}: all need the same file"
+
+        def is_told(program, statement):
+            wait_until(lambda: why in program.fails(f"sql({statement!r})")[1], f"the cause in the error of {statement}")
+        host, guest = self.idle(), self.idle()
+        for program in (host, guest):
+            program.do("enter('file:n3/app.db?vfs=dqlite&timeout=200&tls=other.key', busy_s=0)")
+            for statement in ("INSERT INTO t VALUES(1)", "SELECT dqlite_exec('DELETE FROM t')", "SELECT dqlite_checkpoint()",
+                              "SELECT dqlite_remove(2)"):
+                is_told(program, statement)
+        guest.do("enter('file:n3/app.db?vfs=dqlite&timeout=200&read=linearizable', busy_s=0)")
+        is_told(guest, "SELECT x FROM t")
+
     def test_k14_a_key_that_cannot_be_used_leaves_no_node_behind(self):
         path = self.directory / "cluster.key"
         self.assertEqual(f"cannot read {path}, tls= in the URI: No such file or directory. Make it once with SELECT dqlite_key('{path}'), "

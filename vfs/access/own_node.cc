@@ -172,7 +172,7 @@ Status OwnNode::refuse_write() {
               in_the_way.empty() ? "this node is joining a cluster: wait until it is a member" : in_the_way};
     }
     default:
-      return {Code::kNoQuorum, kNoLeader};
+      return {Code::kNoQuorum, replicator.why_no_leader()};
   }
 }
 

@@ -92,6 +92,8 @@ class Replicator {
   // who leads.
   [[nodiscard]] virtual std::string fault() = 0;
   [[nodiscard]] virtual std::string leader_address() = 0;
+  // Returns kNoLeader, and the cause if this node knows one.
+  [[nodiscard]] virtual std::string why_no_leader() { return kNoLeader; }
 };
 
 }  // namespace dqlite::vfs
