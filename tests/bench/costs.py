@@ -30,6 +30,12 @@ def spent(subject):
     return Spent(ticks * 1e6 / os.sysconf("SC_CLK_TCK"), *_traffic(subject), subject.syncs() or 0)
 
 
+def machine_ticks():
+    """Returns the ticks of all processors so far: those that the host of a virtual machine has taken away, and all."""
+    ticks = [int(word) for word in pathlib.Path("/proc/stat").read_text().split()[1:9]]
+    return ticks[7], sum(ticks)
+
+
 def _traffic(subject):
     """Returns segments and bytes that the nodes sent to each other over connections that are still open."""
     nodes = {node.pid() for node in subject.nodes}

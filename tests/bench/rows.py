@@ -120,13 +120,22 @@ def read_first_beside_others(bench, table):
     """4 threads that read first, beside 4 that insert, without and with 4 that read: per second"""
     for others in ([(4, INSERT, 100)], [(4, INSERT, 100), (4, SELECT, 0)]):
         for work in (0, 1, 20):
-            alone = []
+            alone, beside_blind = [], []
+
+            def measure_inserts():
+                alone.append(bench.the(Extension).load(bench.seconds, *others)[0].rate)
+                if work == 0:
+                    beside_blind.append(bench.the(Extension).load(bench.seconds, *others, (4, UPDATE, 100))[0].rate)
+
             groups = bench.measure((4, READ_WORK_WRITE % work if work else READ_THEN_WRITE, 100), *others, of=(Extension, Stock),
-                                   beside=lambda: alone.append(bench.the(Extension).load(bench.seconds, *others)[0].rate))
+                                   beside=measure_inserts)
             for what, figures in zip((f"read first, {work} ms of work", "  inserts", "  point SELECTs"), groups):
                 table.line(what, column(figures, "rate"))
             table.want("inserts, beside those where nobody reads first",
                        ratios(column(groups[1], "rate") | {"alone": alone}, "extension", "alone"), at_least=0.8)
+            if beside_blind:
+                table.line("  the same beside 4 blind updates instead",
+                           {"extension": ratios({"blind": beside_blind, "alone": alone}, "blind", "alone")})
             table.want("refused attempts beside SQLite's", ratios(column(groups[0], "refused"), "extension", "SQLite"), at_most=0.1)
 
 

@@ -5,6 +5,7 @@ import argparse
 import statistics
 import subprocess
 
+from costs import machine_ticks
 from process import scratch
 from report import Table
 from rows import ROWS
@@ -75,7 +76,11 @@ def main():
         table.begin()
         for name in given.only or ROWS:
             table.title(f"{ROWS[name].__doc__}  [{name}]")
+            before = machine_ticks()
             ROWS[name](bench, table)
+            stolen, ticks = (now - then for now, then in zip(machine_ticks(), before))
+            if stolen:
+                print(f"  The host of this virtual machine took {stolen / ticks:.0%} of its processor time meanwhile.")
         table.end()
 
 
