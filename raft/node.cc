@@ -534,7 +534,6 @@ NodeStatus RealNode::status() const {
   });
   if (posted) (void)refreshed->wait(Clock::now() + kPatience);
   NodeStatus status = shared_.details();
-  status.standing = standing();
   status.listening_on = listening_on_;
   status.is_on_network = is_on_network_;
   status.commit_index = shared_.commit.load();

@@ -62,7 +62,12 @@ void SharedNodeState::set_details(const NodeStatus& details) {
 
 NodeStatus SharedNodeState::details() const {
   MutexLock lock(mutex_);
-  return details_;
+  NodeStatus status = details_;
+  status.standing = standing.load();
+  // The standing changes within a turn of the loop, and the details at its end.
+  const bool names_another = status.leader != 0 && status.leader != status.identity.node_id;
+  if (status.standing == Standing::kFollower && !names_another) status.standing = Standing::kLeaderless;
+  return status;
 }
 
 }  // namespace dqlite::raft

@@ -46,6 +46,7 @@ class SharedNodeState {
   [[nodiscard]] std::string warning() const;
 
   void set_details(const NodeStatus& details);
+  // Returns the details with the present standing. A node counts as follower once they name its leader.
   [[nodiscard]] NodeStatus details() const;
 
  private:
