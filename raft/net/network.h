@@ -5,6 +5,7 @@
 #pragma once
 
 #include <functional>
+#include <string>
 #include <vector>
 
 #include "raft/net/address.h"
@@ -24,6 +25,8 @@ class Network {
   virtual void keep_peers(const std::vector<NodeId>& peers) = 0;
   [[nodiscard]] virtual std::vector<NodeId> peers() const = 0;
   [[nodiscard]] virtual bool has_peer(NodeId peer) const = 0;
+  // Returns where the link to `peer` leads, or an empty text if there is none.
+  [[nodiscard]] virtual std::string address_of(NodeId peer) const = 0;
   // Queues a message, which leaves at the end of the loop's turn. Returns false if it was dropped.
   virtual bool send(const Message& message) = 0;
   virtual bool send_forward(NodeId peer, const ForwardRequest& request) = 0;

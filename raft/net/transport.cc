@@ -150,6 +150,11 @@ std::vector<NodeId> Transport::peers() const {
   return peers;
 }
 
+std::string Transport::address_of(NodeId peer) const {
+  const auto link = links_.find(peer);
+  return link == links_.end() ? "" : link->second->address().text();
+}
+
 bool Transport::send(const Message& message) {
   const auto link = links_.find(message.to);
   if (closed_ || link == links_.end() || !link->second->accepts()) return false;

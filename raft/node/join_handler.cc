@@ -1,5 +1,7 @@
 #include "raft/node/join_handler.h"
 
+#include "raft/node/known_leader.h"
+
 namespace dqlite::raft {
 
 namespace {
@@ -42,8 +44,8 @@ void JoinHandler::handle(net::ConnectionId from, const net::JoinRequest& request
 }
 
 void JoinHandler::refer_to_leader(net::ConnectionId to) {
-  const Member* leader = core_.configuration().find(core_.leader());
-  if (leader == nullptr || leader->id == core_.self()) {
+  const std::optional<Member> leader = known_leader(core_, network_);
+  if (!leader || leader->id == core_.self()) {
     return network_.reply(to, without_success(JoinCode::kLater, "the cluster has no leader now"));
   }
   JoinReply reply;

@@ -2,6 +2,7 @@
 
 #include "codec/base/clock.h"
 #include "raft/node.h"
+#include "raft/node/known_leader.h"
 
 namespace dqlite::raft {
 
@@ -121,8 +122,8 @@ void MemberClient::tick() {
     const bool was_handed_over =
         may_have_been_handed_over(each) && leader != 0 && leader != each.leader_before;
     if (was_handed_over) {
-      const Member* member = core_.configuration().find(leader);
-      finish(id, MemberAnswer{0, leader, member == nullptr ? "" : member->address, 0});
+      const std::optional<Member> member = known_leader(core_, network_);
+      finish(id, MemberAnswer{0, leader, member ? member->address : "", 0});
     } else if (now >= each.deadline) {
       finish(id, late(each));
     } else {

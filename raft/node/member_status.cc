@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "raft/node.h"
+#include "raft/node/known_leader.h"
 #include "raft/node/member_runtime.h"
 
 namespace dqlite::raft {
@@ -119,14 +120,14 @@ std::string MemberRuntime::problem_of(const Member& member) const {
 
 void MemberRuntime::fill(NodeStatus& status) const {
   status.term = core_.term();
-  status.leader = removed_ ? 0 : core_.leader();
+  const std::optional<Member> leader = removed_ ? std::nullopt : known_leader(core_, services_.network);
+  status.leader = leader ? leader->id : 0;
+  status.leader_address = leader ? leader->address : "";
   status.last_index = core_.last().index;
   status.log_start = log_->start().last.index;
   status.log_bytes = log_->size_bytes();
   status.log_bytes_dropped = log_->dropped_bytes();
   status.sync_count = log_->sync_count();
-  const Member* leader = core_.configuration().find(status.leader);
-  status.leader_address = leader == nullptr ? "" : leader->address;
   status.leaderless_ms =
       static_cast<uint64_t>(leaderless_ticks_) * static_cast<uint64_t>(services_.options.tick_ms);
   status.leader_changes = leader_changes_;

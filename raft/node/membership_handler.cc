@@ -1,5 +1,7 @@
 #include "raft/node/membership_handler.h"
 
+#include "raft/node/known_leader.h"
+
 namespace dqlite::raft {
 
 void MembershipHandler::handle(net::ConnectionId from, const net::MemberRequest& request) {
@@ -46,7 +48,7 @@ void MembershipHandler::succeed(const Asker& asker, Index index) {
   reply.request_id = asker.request_id;
   reply.index = index;
   reply.leader = core_.leader();
-  if (const Member* leader = core_.configuration().find(reply.leader)) reply.leader_address = leader->address;
+  if (const auto leader = known_leader(core_, network_)) reply.leader_address = leader->address;
   reply.member_count = static_cast<uint32_t>(core_.configuration().members.size());
   answer(asker, reply);
 }
@@ -54,8 +56,8 @@ void MembershipHandler::succeed(const Asker& asker, Index index) {
 void MembershipHandler::refer_to_leader(const Asker& asker) {
   net::MemberReply reply;
   reply.request_id = asker.request_id;
-  const Member* leader = core_.configuration().find(core_.leader());
-  if (leader == nullptr || leader->id == core_.self()) {
+  const std::optional<Member> leader = known_leader(core_, network_);
+  if (!leader || leader->id == core_.self()) {
     reply.status = {
         Code::kNoQuorum,
         "no leader is known now: a majority of the cluster's voters must be running and reachable"};

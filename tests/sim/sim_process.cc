@@ -167,6 +167,11 @@ void SimProcess::keep_peers(const std::vector<NodeId>& peers) {
   });
 }
 
+std::string SimProcess::address_of(NodeId peer) const {
+  const auto found = peers_.find(peer);
+  return found == peers_.end() ? "" : found->second;
+}
+
 std::vector<NodeId> SimProcess::peers() const {
   std::vector<NodeId> ids;
   for (const auto& [id, address] : peers_) ids.push_back(id);

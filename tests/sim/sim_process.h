@@ -31,6 +31,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void keep_peers(const std::vector<NodeId>& peers) override;
   [[nodiscard]] std::vector<NodeId> peers() const override;
   [[nodiscard]] bool has_peer(NodeId peer) const override { return peers_.contains(peer); }
+  [[nodiscard]] std::string address_of(NodeId peer) const override;
   bool send(const Message& message) override;
   void wake(NodeId peer) override;
   bool send_forward(NodeId peer, const net::ForwardRequest& request) override;

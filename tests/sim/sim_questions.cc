@@ -1,5 +1,6 @@
 // Part of SimProcess: requests of clients and operators, their answers, and what is observed after each turn.
 #include "codec/base/clock.h"
+#include "raft/node/known_leader.h"
 #include "tests/sim/sim_process.h"
 
 namespace dqlite::raft::sim {
@@ -47,9 +48,7 @@ void SimProcess::tell_commit() {
 }
 
 std::string SimProcess::leader_address() const {
-  if (leads()) return host_.address;
-  const auto found = peers_.find(shared_.leader.load());
-  return found == peers_.end() ? "" : found->second;
+  return leads() ? host_.address : address_of(shared_.leader.load());
 }
 
 void SimProcess::write_anywhere(size_t padding, Micros patience) {
@@ -203,6 +202,8 @@ void SimProcess::observe() {
   if (core.term() < seen_term_) checker.fail(who + "the term went back");
   if (core.commit_index() < seen_commit_) checker.fail(who + "the commit index went back");
   if (core.applied_index() < seen_applied_) checker.fail(who + "the applied index went back");
+  if (core.leader() != 0 && !core.was_removed(core.leader()) && !known_leader(core, *this))
+    checker.fail(who + "it follows a leader whose address it does not know");
   const bool is_new_term = core.term() != seen_term_;
   seen_term_ = core.term();
   seen_applied_ = core.applied_index();

@@ -142,6 +142,15 @@ TEST(JoinHandler, a_member_that_does_not_lead_names_the_leader) {
   STRCMP_EQUAL("there:2", reply.redirect.c_str());
 }
 
+TEST(JoinHandler, a_member_names_a_leader_that_its_configuration_lacks) {
+  transport->set_peer(12, *net::parse_address("127.0.0.1:12"));
+  core.step({12, kHandler, core.term() + 1, AppendRequest{}});
+  ask();
+  const net::JoinReply reply = answered();
+  CHECK(reply.code == net::JoinCode::kRedirect);
+  STRCMP_EQUAL("127.0.0.1:12", reply.redirect.c_str());
+}
+
 // A redirect would say that nothing has been done for the node.
 TEST(JoinHandler, a_leader_that_was_deposed_with_the_change_in_its_log_says_later) {
   lead();

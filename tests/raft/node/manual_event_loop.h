@@ -44,10 +44,14 @@ class ManualEventLoop final : public EventLoop {
 
 class KeepingNetwork final : public net::Network {
  public:
-  void set_peer(NodeId, const net::Address&) override {}
+  void set_peer(NodeId peer, const net::Address& address) override { addresses[peer] = address.text(); }
   void keep_peers(const std::vector<NodeId>& peers) override { kept = peers; }
   [[nodiscard]] std::vector<NodeId> peers() const override { return {}; }
   [[nodiscard]] bool has_peer(NodeId) const override { return true; }
+  [[nodiscard]] std::string address_of(NodeId peer) const override {
+    const auto found = addresses.find(peer);
+    return found == addresses.end() ? "" : found->second;
+  }
   bool send(const Message& message) override {
     sent.push_back(message);
     return true;
@@ -67,7 +71,7 @@ class KeepingNetwork final : public net::Network {
   }
   void reply(net::ConnectionId, const net::JoinReply&) override {}
   void reply(net::ConnectionId, const net::ForwardReply&) override {}
-  void reply(net::ConnectionId, const net::MemberReply&) override {}
+  void reply(net::ConnectionId, const net::MemberReply& reply) override { replies.push_back(reply); }
   void reply(net::ConnectionId, const net::InquiryReply&) override {}
   [[nodiscard]] Status link_failure(NodeId) const override { return Status::ok(); }
   [[nodiscard]] Status link_refusal(NodeId peer) const override {
@@ -79,6 +83,8 @@ class KeepingNetwork final : public net::Network {
   std::optional<std::vector<NodeId>> kept;
   std::vector<net::Hello> greeted;
   std::vector<NodeId> asked;  // to change the members
+  std::vector<net::MemberReply> replies;
+  std::map<NodeId, std::string> addresses;
   std::set<NodeId> answering;
   std::map<NodeId, Status> refusals;
 };

@@ -48,6 +48,16 @@ TEST(MemberClient, leadership_that_was_taken_over_late_is_not_handed_on) {
   LONGS_EQUAL(2, (*answer)->leader);
 }
 
+TEST(MemberClient, the_answer_names_a_leader_that_the_configuration_lacks) {
+  network.set_peer(4, *net::parse_address("newcomer:4"));
+  cluster.core(1).step({4, 1, cluster.core(1).term() + 1, AppendRequest{}});
+  refuse();
+  client.tick();
+  const auto answer = completion->wait(loop.now());
+  CHECK(answer.has_value());
+  STRCMP_EQUAL("newcomer:4", (*answer)->leader_address.c_str());
+}
+
 TEST(MemberClient, a_leader_that_kept_its_office_is_asked_again) {
   refuse();
   client.tick();

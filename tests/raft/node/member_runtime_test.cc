@@ -133,6 +133,40 @@ TEST(MemberRuntime, E7_a_vote_leaves_when_the_log_writer_is_done_and_not_before)
   CHECK(last_sent<VoteResponse>() != nullptr && last_sent<VoteResponse>()->granted);
 }
 
+// Member 4 joined and was elected while this one was away. The entries that name it are still to come.
+TEST(MemberRuntime, a_follower_names_a_leader_that_its_configuration_lacks) {
+  network.set_peer(4, *net::parse_address("newcomer:4"));
+  member->step(append(4, 1, 5, {9, 5}, {}, 0));
+  settle();
+  NodeStatus status;
+  member->fill(status);
+  LONGS_EQUAL(4, status.leader);
+  STRCMP_EQUAL("newcomer:4", status.leader_address.c_str());
+  member->handle_request(7, net::MemberRequest{});
+  LONGS_EQUAL(1, network.replies.size());
+  STRCMP_EQUAL("member 4 (newcomer:4) leads", network.replies.front().status.sentence().c_str());
+  STRCMP_EQUAL("newcomer:4", network.replies.front().leader_address.c_str());
+}
+
+TEST(MemberRuntime, a_leader_that_removes_itself_is_named_until_that_is_committed) {
+  Configuration changed = Cluster(3).first_configuration;
+  const Member leaver = changed.members.back();
+  changed.members.pop_back();
+  const Entry removal{4, 5, EntryKind::kConfiguration, std::make_shared<const Bytes>(encode(changed))};
+  network.set_peer(3, *net::parse_address("leaver:3"));
+  member->step(
+      append(3, 1, 5, {0, 0}, {command_entry(1, 5), command_entry(2, 5), command_entry(3, 5), removal}, 3));
+  settle();
+  NodeStatus status;
+  member->fill(status);
+  LONGS_EQUAL(3, status.leader);
+  STRCMP_EQUAL(leaver.address.c_str(), status.leader_address.c_str());
+  member->step(append(3, 1, 5, {4, 5}, {}, 4));
+  settle();
+  member->fill(status);
+  LONGS_EQUAL(0, status.leader);
+}
+
 // The leader sends nothing to a spare, so nobody tells it that its newest entries are committed.
 TEST(MemberRuntime, A2_a_spare_that_restarts_has_caught_up_with_what_it_knows_to_be_committed) {
   Configuration changed = Cluster(3).first_configuration;
