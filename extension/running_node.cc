@@ -181,6 +181,7 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   if (how_ == Start::kTakeOver && parameters.join && node_->standing() > raft::Standing::kJoining)
     node_->look_for_members_at(*parameters.join);
   if (!listen_.empty()) gateway_->begin(*this);
+  is_meant_to_join_ = parameters.join.has_value();
   http_.begin();
   return Status::ok();
 }

@@ -57,6 +57,8 @@ class RunningNode {
   [[nodiscard]] int timeout_ms() const { return timeout_ms_; }
   // What the operator should know of this start, or empty.
   [[nodiscard]] const std::string& notice() const { return notice_; }
+  // True if the URI of this start has join=.
+  [[nodiscard]] bool is_meant_to_join() const { return is_meant_to_join_; }
 
   // Checks the URI of a further open, in this process or in a guest: it must fit the node that runs.
   Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
@@ -108,6 +110,7 @@ class RunningNode {
   const Start how_;
   uint64_t inode_ = 0;  // of the node's directory
   bool inherits_guests_ = false;
+  bool is_meant_to_join_ = false;
   std::string listen_;
   NodeAddresses addresses_;
   NodeSecurity security_;

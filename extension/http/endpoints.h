@@ -18,6 +18,7 @@ class Endpoints {
   Response answer(const Request& request);
 
  private:
+  Response ready();
   Response leader();
   const raft::NodeStatus& recent_status();
 

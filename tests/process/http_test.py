@@ -5,6 +5,7 @@ import re
 import resource
 import socket
 import subprocess
+import time
 
 from encrypted import NAMES
 from processes import HERE, IS_LONG, free_port, wait_until
@@ -27,9 +28,14 @@ class ChecksTest(WebTest):
         self.assertNotIn("dqlite-http\n", node.do("[open(f'/proc/self/task/{task}/comm').read() for task in os.listdir('/proc/self/task')]"))
 
     def test_a_node_that_waits_for_others_lives_and_is_not_ready(self):
-        self.enter(self.uri("n1", "join=" + ",".join(self.addresses.values())).replace("timeout=60s", "timeout=100ms"))
+        uri = self.uri("n1", "join=" + ",".join(self.addresses.values())).replace("timeout=60s", "timeout=100ms")
+        self.idle().tell(f"enter({uri!r})")
+        # Asked without a pause, since the moment between listening and joining is short.
+        deadline, text = time.monotonic() + PATIENCE_S, ""
+        while f"{self.addresses['n2']} (connection refused)" not in text:
+            status, text = self.get("n1", "/ready")
+            self.assertTrue(status != 200 and time.monotonic() < deadline, text)
         self.assertEqual((200, "joining\n"), self.get("n1", "/health"))
-        self.wait_for("n1", "/ready", 503, f"{self.addresses['n2']} (connection refused)")
 
     def test_the_answers_follow_the_leader_and_its_majority(self):
         self.form()
@@ -94,13 +100,14 @@ class ReportsTest(WebTest):
             program.insert(1)
         node.sql("SELECT dqlite_checkpoint()")
         node.fails("sql('SELECT dqlite_remove(77)')")
+        after = samples(self.get("n1", "/metrics")[1])
 
-        def growth():
-            after = samples(self.get("n1", "/metrics")[1])
-            return [after.get(f"dqlite_{name}", 0) - before.get(f"dqlite_{name}", 0) for name in (
-                "commits_total", "commit_duration_seconds_count", 'commit_duration_seconds_bucket{le="+Inf"}', "checkpoints_total", "guests",
-                'errors_total{code="1"}')]
-        self.assertEqual([3, 3, 3, 1, 1, 1], growth())
+        def growth(name):
+            return after.get(f"dqlite_{name}", 0) - before.get(f"dqlite_{name}", 0)
+        self.assertEqual([3, 3, 3, 1, 1], [growth(name) for name in (
+            "commits_total", "commit_duration_seconds_count", 'commit_duration_seconds_bucket{le="+Inf"}', "guests", 'errors_total{code="1"}')])
+        # The node adds a checkpoint of its own if the guest takes a second to come in.
+        self.assertGreaterEqual(growth("checkpoints_total"), 1)
         self.assertEqual(1, before['dqlite_state{state="leader"}'])
 
     def test_the_format_of_the_metrics_is_that_which_is_asked_for(self):
