@@ -29,7 +29,7 @@ TEST_GROUP(Resync) {
   TemporaryDirectory directory;
   TemporaryDirectory leader_directory;
   BadFiles node_files;
-  std::mutex step_mutex;  // guards `step`
+  std::mutex step_mutex;  // guards `step`, and `node` for the node's own threads
   std::function<bool(std::string_view)> step;
   std::atomic<bool> holds_checkpoint{false};
   std::atomic<bool> has_verifier_read{false};
@@ -62,17 +62,18 @@ TEST_GROUP(Resync) {
     node->cluster().set_other(&leader->databases());
   }
   void teardown() override {
+    // The node's threads run on for a while after `node` has become null.
+    holds_checkpoint = false;
+    interleave(nullptr);
     node.reset();
     leader.reset();
   }
   void start_anew() {
     teardown();
-    interleave(nullptr);
     for (const std::string& path : {directory.path(), leader_directory.path()}) {
       std::filesystem::remove_all(path);
       std::filesystem::create_directory(path);
     }
-    holds_checkpoint = false;
     has_verifier_read = false;
     setup();
   }
@@ -88,8 +89,11 @@ TEST_GROUP(Resync) {
   // so takes the pages of this checkpoint from memory.
   void maybe_hold_checkpoint() {
     if (is_thread("dqlite-verify")) has_verifier_read = true;
-    if (!holds_checkpoint || !is_thread("dqlite-ckpt") || node->cluster().doubt().empty()) return;
-    (void)comes_true([this] { return has_verifier_read.load(); });
+    {
+      std::lock_guard lock(step_mutex);
+      if (!holds_checkpoint || !is_thread("dqlite-ckpt") || node->cluster().doubt().empty()) return;
+    }
+    (void)comes_true([this] { return has_verifier_read || !holds_checkpoint; });
     holds_checkpoint = false;
   }
   // Runs `action` before each call of the node's database files, until it returns true.
