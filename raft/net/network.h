@@ -24,7 +24,6 @@ class Network {
   // method.
   virtual void keep_peers(const std::vector<NodeId>& peers) = 0;
   [[nodiscard]] virtual std::vector<NodeId> peers() const = 0;
-  [[nodiscard]] virtual bool has_peer(NodeId peer) const = 0;
   // Returns where the link to `peer` leads, or an empty text if there is none.
   [[nodiscard]] virtual std::string address_of(NodeId peer) const = 0;
   // Queues a message, which leaves at the end of the loop's turn. Returns false if it was dropped.

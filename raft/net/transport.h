@@ -65,7 +65,6 @@ class Transport final : public Network, private PeerLinkDelegate {
   void set_peer(NodeId peer, const Address& address) override;
   void keep_peers(const std::vector<NodeId>& peers) override;
   [[nodiscard]] std::vector<NodeId> peers() const override;
-  [[nodiscard]] bool has_peer(NodeId peer) const override { return links_.count(peer) != 0; }
   [[nodiscard]] std::string address_of(NodeId peer) const override;
   bool send(const Message& message) override;
   bool send_forward(NodeId peer, const ForwardRequest& request) override;

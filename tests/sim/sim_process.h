@@ -30,7 +30,6 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void set_peer(NodeId peer, const net::Address& address) override { peers_[peer] = address.text(); }
   void keep_peers(const std::vector<NodeId>& peers) override;
   [[nodiscard]] std::vector<NodeId> peers() const override;
-  [[nodiscard]] bool has_peer(NodeId peer) const override { return peers_.contains(peer); }
   [[nodiscard]] std::string address_of(NodeId peer) const override;
   bool send(const Message& message) override;
   void wake(NodeId peer) override;

@@ -47,7 +47,6 @@ class KeepingNetwork final : public net::Network {
   void set_peer(NodeId peer, const net::Address& address) override { addresses[peer] = address.text(); }
   void keep_peers(const std::vector<NodeId>& peers) override { kept = peers; }
   [[nodiscard]] std::vector<NodeId> peers() const override { return {}; }
-  [[nodiscard]] bool has_peer(NodeId) const override { return true; }
   [[nodiscard]] std::string address_of(NodeId peer) const override {
     const auto found = addresses.find(peer);
     return found == addresses.end() ? "" : found->second;
