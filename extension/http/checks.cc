@@ -43,9 +43,11 @@ Response check_health(const raft::NodeStatus& status) {
   return has_ended ? unavailable(condition_of(status)) : available(status);
 }
 
-Response check_readiness(const raft::NodeStatus& status, bool is_caught_up) {
+Response check_readiness(const raft::NodeStatus& status, bool is_caught_up, bool is_meant_to_join) {
   switch (status.standing) {
     case Standing::kNew:
+      // A node that is to join counts as new until it has looked up its targets and stored them.
+      if (is_meant_to_join) return unavailable("this node has not joined the cluster that its URI names");
       return available(status);
     case Standing::kLeader:
     case Standing::kFollower:

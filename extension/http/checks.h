@@ -12,7 +12,7 @@ namespace dqlite::extension::http {
 Response unavailable(const std::string& reason);
 
 Response check_health(const raft::NodeStatus& status);
-Response check_readiness(const raft::NodeStatus& status, bool is_caught_up);
+Response check_readiness(const raft::NodeStatus& status, bool is_caught_up, bool is_meant_to_join);
 // `lag`: a number of bytes as the request has it, such as 10MB.
 Response check_replica(const raft::NodeStatus& status, const std::optional<std::string>& lag);
 

@@ -21,21 +21,14 @@ Response Endpoints::answer(const Request& request) {
   if (path == "/leader" || path == "/primary" || path == "/read-write") return leader();
   if (path == "/replica") return check_replica(recent_status(), request.parameter("lag"));
   if (path == "/health" || path == "/liveness") return check_health(recent_status());
-  if (path == "/ready" || path == "/readiness" || path == "/read-only") return ready();
+  if (path == "/ready" || path == "/readiness" || path == "/read-only")
+    return check_readiness(recent_status(), node_.node().is_caught_up(), node_.is_meant_to_join());
   if (path == "/status") return status_json(node_, recent_status());
   if (path == "/metrics")
     return metrics(node_, recent_status(),
                    request.accept.find("application/openmetrics-text") != std::string::npos);
   if (path == "/") return page(node_, recent_status());
   return {404, "there are /, /leader, /primary, /replica, /health, /ready, /status and /metrics\n"};
-}
-
-// A node that is to join counts as new until it has looked up its targets and stored them.
-Response Endpoints::ready() {
-  const raft::NodeStatus& status = recent_status();
-  if (node_.is_meant_to_join() && status.standing == raft::Standing::kNew)
-    return unavailable("this node has not joined the cluster that its URI names");
-  return check_readiness(status, node_.node().is_caught_up());
 }
 
 // A leader that is cut off goes on believing that it leads, for an election time-out. So it asks the others.

@@ -18,7 +18,6 @@ class Endpoints {
   Response answer(const Request& request);
 
  private:
-  Response ready();
   Response leader();
   const raft::NodeStatus& recent_status();
 
