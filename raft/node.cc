@@ -5,6 +5,7 @@
 #include <atomic>
 
 #include "codec/base/clock.h"
+#include "codec/base/syscall_filter.h"
 #include "raft/net/address_list.h"
 #include "raft/node/completion.h"
 #include "raft/node/driver.h"
@@ -23,8 +24,8 @@ constexpr std::chrono::seconds kDecision{20};
 // and on busy processors a COMMIT would wait for it at each of its steps. The priority is not the lowest one:
 // the reader takes locks that a COMMIT needs, too, and must get on where the processors are never idle.
 void give_way() {
-  constexpr int kSteps = 10;  // leaves it a tenth of what another thread gets
-  (void)!::nice(kSteps);      // on Linux, of this thread alone
+  constexpr int kSteps = 10;                               // leaves it a tenth of what another thread gets
+  if (!base::has_syscall_filter()) (void)!::nice(kSteps);  // on Linux, of this thread alone
 }
 
 Status timed_out(const std::string& what) {

@@ -155,7 +155,8 @@ void settle_socket(const std::string& path) {
   struct stat found {};
   if (::fstat(descriptor, &found) == 0 && S_ISSOCK(found.st_mode) && found.st_nlink == 1) {
     const struct stat& owner = parent.status();
-    if (::geteuid() == 0) (void)!::fchownat(descriptor, "", owner.st_uid, owner.st_gid, AT_EMPTY_PATH);
+    if (::geteuid() == 0 && (owner.st_uid != found.st_uid || owner.st_gid != found.st_gid))
+      (void)!::fchownat(descriptor, "", owner.st_uid, owner.st_gid, AT_EMPTY_PATH);
     char itself[32];
     std::snprintf(itself, sizeof(itself), "/proc/self/fd/%d", descriptor);
     (void)::chmod(itself, S_IRUSR | S_IWUSR);

@@ -16,6 +16,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
+#include "codec/base/syscall_filter.h"
 #include "vfs/os/files.h"
 
 namespace dqlite::vfs {
@@ -56,7 +57,9 @@ Status give_owner(const struct stat& from, int descriptor, const std::string& pa
   if (::fstat(descriptor, &found) != 0) return failed_call("fstat", path, errno);
   const bool is_owners = found.st_uid == from.st_uid && found.st_gid == from.st_gid;
   if (!S_ISREG(found.st_mode)) return {Code::kRefused, path + " is no file"};
-  if (!is_owners && ::fchownat(descriptor, "", from.st_uid, from.st_gid, AT_EMPTY_PATH) != 0)
+  // Like SQLite, only root calls chown under a filter: systemd's ~@privileged kills the process for it.
+  const bool may_chown = ::geteuid() == 0 || !base::has_syscall_filter();
+  if (!is_owners && may_chown && ::fchownat(descriptor, "", from.st_uid, from.st_gid, AT_EMPTY_PATH) != 0)
     return failed_call("chown", path, errno);
   if ((found.st_mode & 07777) == (from.st_mode & 07777)) return Status::ok();
   if (::fchmod(descriptor, from.st_mode & 07777) == 0) return Status::ok();

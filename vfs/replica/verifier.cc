@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "codec/base/patient_memory.h"
+#include "codec/base/syscall_filter.h"
 #include "codec/base/thread.h"
 #include "vfs/replica/database_set.h"
 
@@ -24,6 +25,7 @@ constexpr std::chrono::milliseconds kLongestRest{20};
 void lower_priority() {
   constexpr int kOneThread = 1;       // IOPRIO_WHO_PROCESS
   constexpr int kWhenIdle = 3 << 13;  // IOPRIO_CLASS_IDLE
+  if (base::has_syscall_filter()) return;
   (void)::setpriority(PRIO_PROCESS, static_cast<id_t>(::syscall(SYS_gettid)), 19);
   (void)::syscall(SYS_ioprio_set, kOneThread, 0, kWhenIdle);
 }
