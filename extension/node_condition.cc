@@ -2,9 +2,6 @@
 
 #include <algorithm>
 
-#include "codec/base/event_log.h"
-#include "extension/running_node.h"
-
 namespace dqlite::extension {
 
 const char* standing_name(raft::Standing standing) {
@@ -74,24 +71,6 @@ Status with_refusal(Status outcome, const raft::Node& node) {
   if (refusing == members.end() || outcome.sentence().find(refusing->problem) != std::string::npos)
     return outcome;
   return {outcome.code(), outcome.sentence() + "; " + refusing->problem};
-}
-
-std::vector<std::string> warnings_of(RunningNode& node, const raft::NodeStatus& status) {
-  std::vector<std::string> warnings = {status.warning, node.security().warning(), node.doubt(), node.notice(),
-                                       base::event_log_trouble()};
-  for (vfs::Database* database : node.databases().databases())
-    warnings.push_back(database->long_wait(Clock::now()));
-  std::erase(warnings, "");
-  return warnings;
-}
-
-std::string long_writers(RunningNode& node) {
-  std::vector<std::string> writers;
-  for (vfs::Database* database : node.databases().databases()) {
-    const std::string holder = database->turn().long_holder();
-    if (!holder.empty()) writers.push_back(database->name() + ": " + holder);
-  }
-  return joined(writers);
 }
 
 std::string joined(const std::vector<std::string>& sentences) {

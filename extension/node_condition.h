@@ -8,8 +8,6 @@
 
 namespace dqlite::extension {
 
-class RunningNode;
-
 // Returns the value of `state` in dqlite_status.
 const char* standing_name(raft::Standing standing);
 // Returns null on a node that is no member.
@@ -20,10 +18,6 @@ std::string condition_of(const raft::NodeStatus& status);
 // Adds to a failure for lack of a leader that a member runs and refuses this node, as for another key: starting
 // more machines would not help then. Returns any other outcome as it is.
 Status with_refusal(Status outcome, const raft::Node& node);
-// Returns everything that needs attention at present.
-std::vector<std::string> warnings_of(RunningNode& node, const raft::NodeStatus& status);
-// Says who has had a write turn for more than a second; else empty.
-std::string long_writers(RunningNode& node);
 // Returns the sentences as one text.
 std::string joined(const std::vector<std::string>& sentences);
 

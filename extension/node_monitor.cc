@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "codec/base/event_log.h"
-#include "extension/node_condition.h"
+#include "extension/node_health.h"
 #include "extension/running_node.h"
 
 namespace dqlite::extension {
@@ -73,8 +73,8 @@ void NodeMonitor::report_troubles(RunningNode& node) {
       base::log_event(base::Level::kWarning, words, {{key, sentence}, {"node", node.directory()}});
   };
   report("a write turn is held for long", "by", long_writers(node));
-  for (const std::string& warning : warnings_of(node, node.node().status()))
-    report("the node needs attention", "why", warning);
+  const Health health = assess_health(health_facts(node));
+  for (const std::string& warning : health.warnings) report("the node needs attention", "why", warning);
   troubles_ = std::move(troubles);
 }
 

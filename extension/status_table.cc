@@ -10,6 +10,7 @@
 #include "extension/cluster_table.h"
 #include "extension/connection_node.h"
 #include "extension/node_condition.h"
+#include "extension/node_health.h"
 #include "extension/sharing/attachment.h"
 #include "raft/node.h"
 
@@ -125,7 +126,6 @@ void add_log(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
   rows.number_or_null("snapshot_size", status.snapshot_size);
   rows.number("is_caught_up", node.node().is_caught_up() ? 1 : 0);
   rows.text("fault", status.fault);
-  rows.text("warning", joined(warnings_of(node, status)));
 }
 
 std::string describe(const vfs::DatabaseStatus& database) {
@@ -173,7 +173,8 @@ void add_encryption(Rows& rows, const NodeSecurity& security, const raft::NodeSt
 }
 
 Result<SqlRows> describe_node(RunningNode& node, const RoutineCall&) {
-  return status_rows(node, node.node().status());
+  const HealthFacts facts = health_facts(node);
+  return status_rows(node, facts.status, assess_health(facts));
 }
 
 // Returns the value of `name`, which is added as NULL if it is missing.
@@ -216,10 +217,11 @@ Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
 
 }  // namespace
 
-SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status) {
+SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
   Rows rows;
   add_identity(rows, node, status);
   add_log(rows, node, status);
+  rows.text("warning", joined(health.warnings));
   add_clients(rows, node.gateway());
   add_databases(rows, node.databases());
   add_processes(rows, node);

@@ -5,6 +5,7 @@
 // (raft/node/member_status.cc). A guest gets the rows from its host, and adds what concerns its own process.
 #pragma once
 
+#include "extension/health.h"
 #include "extension/row_table.h"
 
 namespace dqlite::extension {
@@ -13,6 +14,6 @@ extern const Routine kStatusRoutine;
 extern const RowTable kStatusTable;
 
 // Returns the rows that do not depend on the process that asks.
-SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status);
+SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status, const Health& health);
 
 }  // namespace dqlite::extension

@@ -13,9 +13,6 @@ namespace {
 
 using raft::Standing;
 
-// An election is shorter, and a query waits for it. So a balancer keeps all servers meanwhile.
-constexpr uint64_t kLongestElectionMs = 2000;
-
 Response available(const raft::NodeStatus& status) {
   return {200, std::string(standing_name(status.standing)) + "\n"};
 }
@@ -38,43 +35,28 @@ Response unavailable(const std::string& reason) {
   return {503, base::printable_utf8(reason) + "\n"};
 }
 
-Response check_health(const raft::NodeStatus& status) {
-  const bool has_ended = status.standing == Standing::kPoisoned || status.standing == Standing::kStopped;
-  return has_ended ? unavailable(condition_of(status)) : available(status);
+Response check_health(const raft::NodeStatus& status, const Health& health) {
+  return health.is_live ? available(status) : unavailable(health.summary);
 }
 
-Response check_readiness(const raft::NodeStatus& status, bool is_caught_up, bool is_meant_to_join) {
-  switch (status.standing) {
-    case Standing::kNew:
-      // A node that is to join counts as new until it has looked up its targets and stored them.
-      if (is_meant_to_join) return unavailable("this node has not joined the cluster that its URI names");
-      return available(status);
-    case Standing::kLeader:
-    case Standing::kFollower:
-      if (is_spare(status)) break;
-      return is_caught_up && status.snapshot_size == 0 ? available(status)
-                                                       : unavailable("this node is catching up");
-    case Standing::kLeaderless:
-      if (is_spare(status) || !is_caught_up || status.leaderless_ms >= kLongestElectionMs) break;
-      return available(status);
-    default:
-      break;
-  }
-  return unavailable(condition_of(status));
-}
-
-Response check_replica(const raft::NodeStatus& status, const std::optional<std::string>& lag) {
+Response check_readiness(const raft::NodeStatus& status, const Health& health,
+                         const std::optional<std::string>& lag) {
   const std::optional<uint64_t> limit = lag ? parse_bytes(*lag) : std::nullopt;
   if (lag && !limit) return {400, "lag= takes a number of bytes, such as 4096, 512kB or 10MB\n"};
+  if (!health.is_ready) return unavailable(health.summary);
   const raft::MemberStatus* self = own_member(status);
-  if (status.standing != Standing::kFollower || self == nullptr || is_spare(status))
-    return unavailable(condition_of(status));
-  if (status.snapshot_size != 0) return unavailable("this node is getting a snapshot");
-  if (!limit) return available(status);
+  if (!limit || self == nullptr) return available(status);
   if (!self->lag_bytes) return unavailable("the leader has not said how far behind this node is");
   if (*self->lag_bytes <= *limit) return available(status);
   if (*self->lag_bytes == raft::kBeyondLog) return unavailable("this node needs a snapshot");
   return unavailable("this node is " + std::to_string(*self->lag_bytes) + " bytes behind");
+}
+
+Response check_replica(const raft::NodeStatus& status, const Health& health,
+                       const std::optional<std::string>& lag) {
+  Response readiness = check_readiness(status, health, lag);
+  if (readiness.code == 400 || status.standing == Standing::kFollower) return readiness;
+  return unavailable(health.summary);
 }
 
 }  // namespace dqlite::extension::http

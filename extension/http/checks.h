@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 
+#include "extension/health.h"
 #include "extension/http/message.h"
 #include "raft/node.h"
 
@@ -11,9 +12,11 @@ namespace dqlite::extension::http {
 
 Response unavailable(const std::string& reason);
 
-Response check_health(const raft::NodeStatus& status);
-Response check_readiness(const raft::NodeStatus& status, bool is_caught_up, bool is_meant_to_join);
+Response check_health(const raft::NodeStatus& status, const Health& health);
 // `lag`: a number of bytes as the request has it, such as 10MB.
-Response check_replica(const raft::NodeStatus& status, const std::optional<std::string>& lag);
+Response check_readiness(const raft::NodeStatus& status, const Health& health,
+                         const std::optional<std::string>& lag);
+Response check_replica(const raft::NodeStatus& status, const Health& health,
+                       const std::optional<std::string>& lag);
 
 }  // namespace dqlite::extension::http

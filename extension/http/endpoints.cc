@@ -1,10 +1,12 @@
 #include "extension/http/endpoints.h"
 
+#include <utility>
+
 #include "extension/http/checks.h"
 #include "extension/http/metrics.h"
 #include "extension/http/page.h"
 #include "extension/http/status_json.h"
-#include "extension/node_condition.h"
+#include "extension/node_health.h"
 #include "extension/running_node.h"
 
 namespace dqlite::extension::http {
@@ -18,24 +20,25 @@ constexpr std::chrono::milliseconds kConfirmationTime{500};  // the shortest ele
 Response Endpoints::answer(const Request& request) {
   const std::string& path = request.path;
   if (node_.is_stopped()) return unavailable("the node ends in this process");
+  refresh();
   if (path == "/leader" || path == "/primary" || path == "/read-write") return leader();
-  if (path == "/replica") return check_replica(recent_status(), request.parameter("lag"));
-  if (path == "/health" || path == "/liveness") return check_health(recent_status());
+  if (path == "/replica") return check_replica(status_, health_, request.parameter("lag"));
+  if (path == "/health" || path == "/liveness") return check_health(status_, health_);
   if (path == "/ready" || path == "/readiness" || path == "/read-only")
-    return check_readiness(recent_status(), node_.node().is_caught_up(), node_.is_meant_to_join());
-  if (path == "/status") return status_json(node_, recent_status());
+    return check_readiness(status_, health_, request.parameter("lag"));
+  if (path == "/status") return status_json(node_, status_, health_);
   if (path == "/metrics")
-    return metrics(node_, recent_status(),
+    return metrics(node_, status_, health_,
                    request.accept.find("application/openmetrics-text") != std::string::npos);
-  if (path == "/") return page(node_, recent_status());
+  if (path == "/") return page(node_, status_, health_);
   return {404, "there are /, /leader, /primary, /replica, /health, /ready, /status and /metrics\n"};
 }
 
 // A leader that is cut off goes on believing that it leads, for an election time-out. So it asks the others.
 Response Endpoints::leader() {
   const raft::Term term = node_.databases().write_term();
-  if (term == 0 || node_.node().standing() != raft::Standing::kLeader)
-    return unavailable(condition_of(recent_status()));
+  if (!health_.is_ready || term == 0 || node_.node().standing() != raft::Standing::kLeader)
+    return unavailable(health_.summary);
   if (term != confirmed_term_ || Clock::now() >= confirmed_until_) {
     is_confirmed_ = node_.node().confirm_leadership(term, Clock::now() + kConfirmationTime).is_ok();
     confirmed_term_ = term;
@@ -44,12 +47,12 @@ Response Endpoints::leader() {
   return is_confirmed_ ? Response{200, "leader\n"} : unavailable("no majority answers this leader");
 }
 
-const raft::NodeStatus& Endpoints::recent_status() {
-  if (Clock::now() >= status_until_ || status_.standing != node_.node().standing()) {
-    status_ = node_.node().status();
-    status_until_ = Clock::now() + kRecent;
-  }
-  return status_;
+void Endpoints::refresh() {
+  if (Clock::now() < status_until_ && status_.standing == node_.node().standing()) return;
+  HealthFacts facts = health_facts(node_);
+  health_ = assess_health(facts);
+  status_ = std::move(facts.status);
+  status_until_ = Clock::now() + kRecent;
 }
 
 }  // namespace dqlite::extension::http

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "codec/base/clock.h"
+#include "extension/health.h"
 #include "extension/http/message.h"
 #include "raft/node.h"
 
@@ -19,11 +20,12 @@ class Endpoints {
 
  private:
   Response leader();
-  const raft::NodeStatus& recent_status();
+  void refresh();
 
   RunningNode& node_;
   // What the consensus has said last is used for a moment, so that no flood of requests reaches it.
   raft::NodeStatus status_;
+  Health health_;
   Deadline status_until_;
   raft::Term confirmed_term_ = 0;
   bool is_confirmed_ = false;

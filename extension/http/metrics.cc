@@ -16,7 +16,7 @@ std::string seconds_of_us(uint64_t us) {
   return exact_text(static_cast<double>(us) / 1e6);
 }
 
-void write_node(Exposition& out, RunningNode& node, const raft::NodeStatus& status) {
+void write_node(Exposition& out, RunningNode& node, const raft::NodeStatus& status, const Health& health) {
   using raft::Standing;
   out.family("build_info", Type::kGauge, "The version of the library.");
   out.sample(1, {{"version", DQLITE_VERSION}});
@@ -27,8 +27,7 @@ void write_node(Exposition& out, RunningNode& node, const raft::NodeStatus& stat
   out.gauge("has_leader", "1 if this node knows a leader.", status.leader != 0 ? 1 : 0);
   out.gauge("term", "The term of Raft.", status.term);
   out.counter("leader_changes", "Leaders that this node has seen since its start.", status.leader_changes);
-  out.gauge("warnings", "Things that need attention: see warning in /status.",
-            warnings_of(node, status).size());
+  out.gauge("warnings", "Things that need attention: see warning in /status.", health.warnings.size());
   out.gauge("clients", "Clients that are connected.", node.gateway().client_count());
   out.gauge("guests", "Other processes that use this node.", node.lender().guest_count());
   out.family("errors", Type::kCounter,
@@ -112,9 +111,10 @@ void write_storage(Exposition& out, RunningNode& node, const raft::NodeStatus& s
 
 }  // namespace
 
-Response metrics(RunningNode& node, const raft::NodeStatus& status, bool is_open_metrics) {
+Response metrics(RunningNode& node, const raft::NodeStatus& status, const Health& health,
+                 bool is_open_metrics) {
   Exposition out(is_open_metrics);
-  write_node(out, node, status);
+  write_node(out, node, status, health);
   write_members(out, status);
   write_commits(out, node);
   write_storage(out, node, status);

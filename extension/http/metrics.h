@@ -5,6 +5,7 @@
 
 namespace dqlite::extension::http {
 
-Response metrics(RunningNode& node, const raft::NodeStatus& status, bool is_open_metrics);
+Response metrics(RunningNode& node, const raft::NodeStatus& status, const Health& health,
+                 bool is_open_metrics);
 
 }  // namespace dqlite::extension::http

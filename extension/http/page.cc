@@ -7,6 +7,7 @@
 #include "extension/http/number_text.h"
 #include "extension/http/plot.h"
 #include "extension/node_condition.h"
+#include "extension/node_health.h"
 #include "extension/running_node.h"
 
 namespace dqlite::extension::http {
@@ -66,8 +67,9 @@ bool is_down(const raft::NodeStatus& status, const raft::MemberStatus& member) {
 }
 
 // Returns plain texts, each with what to do.
-std::vector<std::string> troubles_of(RunningNode& node, const raft::NodeStatus& status) {
-  std::vector<std::string> troubles = warnings_of(node, status);
+std::vector<std::string> troubles_of(RunningNode& node, const raft::NodeStatus& status,
+                                     const Health& health) {
+  std::vector<std::string> troubles = health.warnings;
   if (status.standing == Standing::kLeaderless && status.warning.empty())
     troubles.emplace_back(
         "Nothing can be written without a leader: start a majority of the voters, and let them reach each other");
@@ -90,15 +92,14 @@ std::vector<std::string> troubles_of(RunningNode& node, const raft::NodeStatus& 
   return troubles;
 }
 
-std::string summary_html(RunningNode& node, const raft::NodeStatus& status) {
-  const bool is_well = status.standing == Standing::kLeader || status.standing == Standing::kFollower ||
-                       status.standing == Standing::kNew;
-  std::string condition = condition_of(status);
-  condition.front() = static_cast<char>(condition.front() - 'a' + 'A');
-  std::string html =
-      std::string("<p class=\"") + (is_well ? "good" : "bad") + "\">" + escaped(condition) + ".</p>\n";
-  for (const std::string& trouble : troubles_of(node, status)) {
-    if (condition.find(trouble) == std::string::npos)
+std::string summary_html(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
+  std::string condition = health.summary;
+  if (condition.front() >= 'a' && condition.front() <= 'z')
+    condition.front() = static_cast<char>(condition.front() - 'a' + 'A');
+  std::string html = std::string("<p class=\"") + (health.is_ready ? "good" : "bad") + "\">" +
+                     escaped(condition) + ".</p>\n";
+  for (const std::string& trouble : troubles_of(node, status, health)) {
+    if (health.summary.find(trouble) == std::string::npos)
       html += "<p class=\"bad\">" + escaped(trouble) + "</p>\n";
   }
   return html;
@@ -153,14 +154,15 @@ std::string databases_html(RunningNode& node) {
 
 }  // namespace
 
-Response page(RunningNode& node, const raft::NodeStatus& status) {
+Response page(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
   const std::string name = escaped(status.address.empty() ? node.directory() : status.address);
   std::string html = kPageHead;
   html += "<title>" + name + ": " + standing_name(status.standing) + "</title>\n<h1>" + name + "</h1>\n";
   html += "<small>" + escaped(node.directory()) +
           (node.addresses().is_guessed ? " &middot; the address is a guess: advertise= sets another" : "") +
           "</small>\n";
-  html += summary_html(node, status) + members_html(status) + commits_html(node) + databases_html(node);
+  html +=
+      summary_html(node, status, health) + members_html(status) + commits_html(node) + databases_html(node);
   html +=
       "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
       " &middot; entry " + std::to_string(status.commit_index) + " &middot; log " +

@@ -33,10 +33,10 @@ std::string json_member(const raft::MemberStatus& member) {
 
 }  // namespace
 
-Response status_json(RunningNode& node, const raft::NodeStatus& status) {
+Response status_json(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
   std::string values;
   std::string databases;
-  for (const SqlRow& row : status_rows(node, status)) {
+  for (const SqlRow& row : status_rows(node, status, health)) {
     if (text_at(row, 0) == "database") {
       add_item(databases, ", ", json_value(row[1]));
     } else {

@@ -1,0 +1,17 @@
+// Collects the facts about a running node for extension/health.h. Any thread; never waits for a disk or for
+// another member.
+#pragma once
+
+#include <string>
+
+#include "extension/health.h"
+
+namespace dqlite::extension {
+
+class RunningNode;
+
+HealthFacts health_facts(RunningNode& node);
+// Says who has had a write turn for more than a second; else empty.
+std::string long_writers(RunningNode& node);
+
+}  // namespace dqlite::extension
