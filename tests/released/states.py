@@ -33,9 +33,9 @@ def start(root, extension, scratch):
 
 
 def pack(root, names, archive):
-    """Segments of the log are written ahead with zeros: they become holes."""
+    """Segments of the log are written ahead with zeros: they become holes. An archive cannot hold the socket for guests."""
     tar = subprocess.run(["tar", "--create", "--sparse", "--hole-detection=raw", "--sort=name", "--owner=0", "--group=0",
-                          "--numeric-owner", "--directory", root, *names], check=True, stdout=subprocess.PIPE).stdout
+                          "--numeric-owner", "--exclude=door", "--directory", root, *names], check=True, stdout=subprocess.PIPE).stdout
     archive.write_bytes(lzma.compress(tar, preset=9 | lzma.PRESET_EXTREME))
 
 
