@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(dqlite VERSION 0.1.0 LANGUAGES C CXX)
+project(dqlite VERSION 0.2.0 LANGUAGES C CXX)
 
 # DQLITE_SANITIZE is empty, "address" (which includes undefined behaviour) or "thread".
 set(DQLITE_SANITIZE "" CACHE STRING "Sanitizer build: address or thread")
@@ -58,6 +58,7 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   target_compile_definitions(codec PRIVATE DQLITE_HAS_AVX2_FILE)
 endif()
 dqlite_module(raft raft codec uv openssl)
+target_compile_definitions(raft PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
 dqlite_module(vfs vfs codec)
 target_include_directories(vfs PUBLIC ${SQLITE_INCLUDE_DIRS})
 

@@ -35,6 +35,8 @@ SqlRow cluster_row(const raft::MemberStatus& status) {
   if (!status.key.empty()) key = status.key;
   SqlValue url;
   if (!status.url.empty()) url = status.url;
+  SqlValue version;
+  if (!status.version.empty()) version = status.version;
   return {static_cast<int64_t>(status.member.id),
           status.member.address,
           std::string(role_of(status)),
@@ -46,7 +48,8 @@ SqlRow cluster_row(const raft::MemberStatus& status) {
           weight,
           problem,
           key,
-          url};
+          url,
+          version};
 }
 
 const char* role_of(const raft::MemberStatus& status) {
@@ -58,7 +61,7 @@ const RowTable kClusterTable = {
     "dqlite_cluster",
     "CREATE TABLE dqlite_cluster(id INTEGER, address TEXT, role TEXT, is_leader INTEGER, is_self INTEGER, "
     "match_index INTEGER, last_contact_ms INTEGER, "
-    "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT)",
+    "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT, version TEXT)",
     rows_of_cluster};
 
 }  // namespace dqlite::extension

@@ -12,7 +12,7 @@ extern const RowTable kClusterTable;
 
 constexpr const char* kClusterColumns[] = {
     "id",     "address", "role", "is_leader", "is_self", "match_index", "last_contact_ms", "failure_domain",
-    "weight", "problem", "key",  "url"};
+    "weight", "problem", "key",  "url",       "version"};
 
 // Returns a value for each of kClusterColumns.
 SqlRow cluster_row(const raft::MemberStatus& status);

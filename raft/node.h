@@ -98,6 +98,7 @@ struct MemberStatus {
   int64_t silent_ms = 0;    // leader only: `last_contact_ms`, or since it was elected or the member joined
   // Bytes of the committed log that it lacks. A leader knows that of all members, a follower of itself.
   std::optional<uint64_t> lag_bytes{};
+  std::string version{};  // of the library that its newest start runs; empty: unknown here
 };
 
 struct NodeStatus {

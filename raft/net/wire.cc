@@ -79,7 +79,8 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
     writer.u64(ended.nonce);
     writer.u64((hello.lends ? kFeatureLends : 0) |
                (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
-    if (!hello.url.empty()) writer.text(hello.url);
+    if (!hello.url.empty() || !hello.release.empty()) writer.text(hello.url);
+    if (!hello.release.empty()) writer.text(hello.release);
   }
   return seal_frame(type, std::move(frame));
 }
@@ -111,6 +112,7 @@ Result<Hello> read_hello(ByteView body, const char* what) {
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
     Reader rest = reader;  // what is no text is a later version's
     if (std::string url = rest.text(); !rest.failed()) hello.url = std::move(url);
+    if (std::string release = rest.text(); !rest.failed()) hello.release = std::move(release);
   }
   if (reader.failed()) return malformed(what);
   return hello;

@@ -6,6 +6,9 @@ namespace dqlite::raft {
 
 namespace {
 
+// Every release that sends no version in its greeting has this one.
+constexpr const char* kUnannouncedVersion = "0.1.0";
+
 std::string name_of(const net::Hello& hello) {
   return "member " + std::to_string(hello.node_id) + (hello.address.empty() ? "" : " at " + hello.address);
 }
@@ -39,8 +42,20 @@ std::optional<Place> HandshakePolicy::place_of(NodeId id) const {
 
 std::optional<bool> HandshakePolicy::lends(NodeId id) const {
   if (id == identity_.node_id) return true;
-  const auto found = lends_.find(id);
-  return found == lends_.end() ? std::nullopt : std::optional<bool>(found->second);
+  const auto found = libraries_.find(id);
+  return found == libraries_.end() ? std::nullopt : std::optional<bool>(found->second.lends);
+}
+
+std::string HandshakePolicy::version_of(const Member& member) const {
+  if (member.id == identity_.node_id) return DQLITE_VERSION;
+  const auto found = libraries_.find(member.id);
+  const bool is_current =
+      found != libraries_.end() && found->second.boot_counter >= newest(member.instance).counter;
+  return is_current ? found->second.version : "";
+}
+
+bool HandshakePolicy::needs_greeting(const Member& member) const {
+  return alive_.contains(member.instance) && version_of(member).empty();
 }
 
 net::Hello HandshakePolicy::greeting(NodeId to) const {
@@ -59,6 +74,7 @@ net::Hello HandshakePolicy::greeting(NodeId to) const {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
     hello.lends = true;
+    hello.release = DQLITE_VERSION;
   }
   return hello;
 }
@@ -183,7 +199,8 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
                              kJoinAnew};
   }
   places_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
-  lends_[hello.node_id] = hello.lends;
+  libraries_[hello.node_id] = {hello.boot_counter,
+                               hello.release.empty() ? kUnannouncedVersion : hello.release, hello.lends};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return Status::ok();
 }

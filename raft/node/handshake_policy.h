@@ -58,6 +58,10 @@ class HandshakePolicy {
   [[nodiscard]] std::optional<Place> place_of(NodeId id) const;
   // True if the version that a member runs lends the write turn. Unset: not heard since this process started.
   [[nodiscard]] std::optional<bool> lends(NodeId id) const;
+  // Version of the library that a member runs. Empty if its newest known start has not greeted this process.
+  [[nodiscard]] std::string version_of(const Member& member) const;
+  // True if the leader hears a start of the member that has not exchanged greetings with this process.
+  [[nodiscard]] bool needs_greeting(const Member& member) const;
 
   // `was_removed` knows the members that were removed. They are refused with kNotFound, from which they learn
   // it.
@@ -111,6 +115,13 @@ class HandshakePolicy {
     bool operator==(const Boot&) const = default;
   };
 
+  // The library of a member, as one of its starts described it.
+  struct Library {
+    uint64_t boot_counter = 0;
+    std::string version;
+    bool lends = false;
+  };
+
   [[nodiscard]] bool has_left(const ClusterId& cluster) const;
   [[nodiscard]] Status judge_cluster(const net::Hello& hello) const;
   [[nodiscard]] Status not_a_member() const;
@@ -130,7 +141,7 @@ class HandshakePolicy {
   std::string address_;
   Place place_;
   std::map<NodeId, Place> places_;
-  std::map<NodeId, bool> lends_;
+  std::map<NodeId, Library> libraries_;
   Configuration configuration_;
   std::function<bool(NodeId)> was_removed_;
   std::map<uint64_t, Boot> boots_;      // by instance, since this process started

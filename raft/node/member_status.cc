@@ -151,6 +151,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
       member.url = place->url;
     }
     member.lends = services_.handshake.lends(peer.member.id);
+    member.version = services_.handshake.version_of(peer.member);
     member.problem = problem_of(peer.member);
     member.is_refused = !services_.network.link_refusal(peer.member.id);
     member.silent_ms = member.is_self ? 0 : static_cast<int64_t>(role_manager_.silent_ms(peer.member.id));
@@ -163,6 +164,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   self.member.address = own_address_;
   self.is_removed = self.is_self = true;
   self.lends = true;
+  self.version = services_.handshake.version_of(self.member);
   self.problem = refusal_of_removed().sentence();
   status.members.push_back(std::move(self));
 }

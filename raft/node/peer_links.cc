@@ -71,7 +71,12 @@ Status PeerLinks::learn(NodeId from, const net::BootReport& report) {
   const bool is_leader = from == core_.leader();
   if (is_leader) boot_report_age_ = 0;
   Status learned = handshake_.learn(report, is_leader);
-  if (learned) link_members();
+  if (!learned) return learned;
+  link_members();
+  // Raft gives followers no reason to connect to each other, but only a greeting tells a member's version.
+  for (const Member& member : core_.configuration().members) {
+    if (is_leader && handshake_.needs_greeting(member)) network_.wake(member.id);
+  }
   return learned;
 }
 

@@ -15,7 +15,7 @@ from states import HERE
 
 NAMES = ("n1", "n2", "n3")
 COMMITS = sorted(path.parent.name for path in HERE.glob("*/states.json"))
-WITHOUT_SHARING = "ab23dff"  # has neither guests nor writes on followers
+FIRST = "ab23dff"  # has no guests, no writes on followers, no lists of machines and no TLS
 
 
 def released(commit):
@@ -53,7 +53,7 @@ class MixedTest(ScratchTest):
 
     def test_in_a_list_of_machines_an_older_one_is_waited_for(self):
         """It knows no list, and founds a cluster whenever somebody writes there."""
-        old = released(COMMITS[-1])
+        old = released(FIRST)
         cluster = self.cluster
         addresses = {name: cluster.address(name) for name in NAMES}
         self.open("n1", old)
@@ -70,8 +70,8 @@ class MixedTest(ScratchTest):
         cluster = self.cluster
         self.open("n1", EXTENSION)
         cluster.run("n1", "CREATE TABLE t(x);")
-        for name in ("n2", "n3"):
-            self.open(name, released(COMMITS[-1]), "n1")
+        for name, commit in (("n2", FIRST), ("n3", COMMITS[-1])):
+            self.open(name, released(commit), "n1")
         cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
         cluster.kill("n1")
         shutil.rmtree(self.directory / "n1")
@@ -82,7 +82,7 @@ class MixedTest(ScratchTest):
 
     def test_a_follower_writes_only_under_a_leader_that_lends_its_turn(self):
         cluster, run = self.cluster, self.cluster.run
-        self.open("n1", released(WITHOUT_SHARING))
+        self.open("n1", released(FIRST))
         run("n1", "CREATE TABLE t(x);")
         self.open("n2", EXTENSION, "n1")
         self.assertIn("readonly", str(run("n2", "INSERT INTO t VALUES('refused');")))
@@ -103,7 +103,7 @@ class MixedTest(ScratchTest):
         self.open("n1", EXTENSION)
         run("n1", "CREATE TABLE t(who, body);")
         self.open("n2", EXTENSION, "n1")
-        self.open("n3", released(WITHOUT_SHARING), "n1")
+        self.open("n3", released(FIRST), "n1")
         cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
         self.assertEqual(["standby"], run("n1", f"SELECT dqlite_role('{cluster.address('n3')}', 'standby');"))
         for name, node in (("guest1", "n1"), ("guest2", "n2"), ("n2", "n2")):
@@ -124,17 +124,37 @@ class MixedTest(ScratchTest):
         self.assertEqual(["3003"], run("guest2", "SELECT dqlite_exec('DELETE FROM t');"))
         self.assertEqual(["ok|12"], run("n3", "SELECT result, count(*) FROM dqlite_verify GROUP BY result;"))
 
+    def test_all_releases_share_a_cluster_and_each_new_node_shows_their_versions(self):
+        cluster, run = self.cluster, self.cluster.run
+        libraries = [*map(released, COMMITS), EXTENSION, EXTENSION]
+        names = [f"n{number}" for number in range(1, len(libraries) + 1)]
+        self.open("n1", libraries[0])
+        run("n1", "CREATE TABLE t(id INTEGER PRIMARY KEY, x);")
+        for name, library in zip(names[1:], libraries[1:]):
+            self.open(name, library, "n1")
+
+        def check_versions():
+            versions = [run(name, "SELECT dqlite_version();")[0] for name in names]
+            for name in names[-2:]:
+                cluster.wait_answer(name, "SELECT version FROM dqlite_cluster ORDER BY id;", versions)
+        check_versions()
+        self.write_and_read("n1", names[1:])
+        for library in (EXTENSION, libraries[1]):
+            cluster.quit("n2")
+            self.open("n2", library)
+            check_versions()
+
     def test_k32_an_older_version_opens_a_directory_that_remembers_a_key(self):
         make_key(self.directory / "cluster.key")
         self.cluster.open("n1", "tls=cluster.key")
         self.cluster.run("n1", "CREATE TABLE t AS SELECT 7 AS x;")
         self.cluster.quit("n1")
-        self.cluster.extensions["n1"] = released(COMMITS[0])
+        self.cluster.extensions["n1"] = released(FIRST)
         self.assertEqual([], self.cluster.open("n1"))
         self.assertEqual(["7"], self.cluster.run("n1", "SELECT x FROM t;"))
 
     def test_k14_an_older_member_is_asked_for_tls(self):
-        self.open("n1", released(COMMITS[0]))
+        self.open("n1", released(FIRST))
         self.cluster.run("n1", "CREATE TABLE t(x);")
         make_key(self.directory / "cluster.key")
         self.cluster.open("n2", f"listen={self.cluster.address('n2')}&tls=cluster.key")
@@ -203,7 +223,7 @@ class UpgradeTest(WritersTest):
             worker.tell("go")
 
     def test_k13_tls_is_turned_on_with_the_upgrade_and_off_with_the_downgrade(self):
-        self.extension = old = released(COMMITS[0])
+        self.extension = old = released(FIRST)
         self.found("n1")
         for name in NAMES:
             self.begin(name)

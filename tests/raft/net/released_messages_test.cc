@@ -111,6 +111,9 @@ std::map<std::string, Bytes> present_frames() {
   Hello of_member = greeting();
   of_member.peer_record = PeerRecord{0x91, {0x92, 0x93}, {{0x94, 0x95}, 0x98}, {0x96, 0x97}};
   frames["greeting_of_member"] = encode(of_member);
+  of_member.url = "https://db1";
+  of_member.release = "1.2.3";
+  frames["greeting_with_release"] = encode(of_member);
   for (const auto& [name, body] : bodies()) frames[name] = encode(Message{0x01, 0x02, 0x03, body});
   return frames;
 }

@@ -163,6 +163,22 @@ TEST(Wire, a_greeting_that_ends_before_the_features_offers_none) {
   CHECK(decode_hello(body)->peer_record == PeerRecord());
 }
 
+TEST(Wire, a_greeting_has_the_release_after_the_url_and_one_of_an_older_release_has_none) {
+  for (const char* url : {"", "https://db1.example"}) {
+    Hello hello;
+    hello.peer_record = PeerRecord();
+    hello.url = url;
+    const Bytes older = body_of(encode(hello));
+    STRCMP_EQUAL(url, decode_hello(older)->url.c_str());
+    STRCMP_EQUAL("", decode_hello(older)->release.c_str());
+    hello.release = "12.3.4";
+    const Bytes body = body_of(encode(hello));
+    CHECK(Bytes(body.begin(), body.begin() + std::ssize(older)) == older);
+    STRCMP_EQUAL(url, decode_hello(body)->url.c_str());
+    STRCMP_EQUAL("12.3.4", decode_hello(body)->release.c_str());
+  }
+}
+
 TEST(Wire, A13_a_report_of_promises_keeps_each_field) {
   const Result<Message> decoded = decode_message(
       body_of(encode(Message{1, 2, 3, PromiseReport{{{5, 2}, 4}, {{1, {2, 5}}, {3, {1, 4}}}}})));

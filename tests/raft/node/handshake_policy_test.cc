@@ -67,6 +67,23 @@ TEST(HandshakePolicy, a_member_is_welcome_and_its_address_remembered) {
   STRCMP_EQUAL("moved:3", handshake->heard_address(member_2())->c_str());
 }
 
+TEST(HandshakePolicy, the_version_of_a_member_is_that_of_its_newest_start) {
+  STRCMP_EQUAL("", handshake->version_of(member_2()).c_str());
+  CHECK_FALSE(handshake->needs_greeting(member_2()));
+  WORKS(handshake->judge_greeting(of_member_2()));
+  STRCMP_EQUAL("0.1.0", handshake->version_of(member_2()).c_str());
+
+  WORKS(handshake->learn({{{22, 2, 7, true}}}, true));
+  STRCMP_EQUAL("", handshake->version_of(member_2()).c_str());
+  CHECK_TRUE(handshake->needs_greeting(member_2()));
+
+  net::Hello upgraded = of_member_2(2, 7);
+  upgraded.release = "3.4.5";
+  WORKS(handshake->judge_answer(2, upgraded));
+  STRCMP_EQUAL("3.4.5", handshake->version_of(member_2()).c_str());
+  CHECK_FALSE(handshake->needs_greeting(member_2()));
+}
+
 TEST(HandshakePolicy, only_what_a_member_says_to_this_one_is_a_testimony) {
   size_t heard = 0;
   handshake->set_peer_record_hooks({{}, [&heard](const net::Hello&) { heard++; }});
