@@ -113,6 +113,8 @@ if(NOT DQLITE_SANITIZE)
   dqlite_runs_on_old_glibc(dqlite_preload DQLITE_DL_ALONE)
 endif()
 
+include(packaging/hardening.cmake)
+dqlite_harden_targets()
 include(packaging/packages.cmake)
 
 include(CTest)

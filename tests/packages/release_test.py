@@ -1,12 +1,35 @@
 """The files of packaging/build.sh as a whole, and those for arm64 under qemu."""
 
 import platform
+import shutil
 import subprocess
 
 from cluster import REPOSITORY
+from hardening import missing_from_compilation, missing_from_link
 from installed import PACKAGES, VERSION, InstalledTest, long_run, with_module
 
 WITH_ARCHIVE = ["bash", "-c", 'source "$0/tests/lib/setup.sh" && source "$0/packaging/debian/archive.sh" && "$@"', REPOSITORY]
+
+
+def check_hardening(test, folder, count):
+    """Unpacks all packages of the folder, which must have `count` binaries in all."""
+    unpacked = test.directory / "unpacked"
+    for package in list(folder.glob("sqlite?quorum*")):
+        target = unpacked / package.name
+        target.mkdir(parents=True)
+        if package.suffix == ".deb":
+            test.output("dpkg-deb", "--extract", package, target)
+        elif package.suffix != ".txt":
+            shutil.unpack_archive(package, target, "zip" if package.suffix == ".whl" else "gztar")
+    binaries = [file for file in unpacked.rglob("dqlite*") if file.is_file() and file.read_bytes().startswith(b"\x7fELF")]
+    test.assertEqual(count, len(binaries), binaries)
+    for file in binaries:
+        test.assertEqual([], missing_from_link(file) + missing_from_compilation(file, [REPOSITORY]), file)
+
+
+class HardeningTest(InstalledTest):
+    def test_each_binary_of_each_package_is_hardened(self):
+        check_hardening(self, PACKAGES, 10)
 
 
 class TarballTest(InstalledTest):
@@ -44,6 +67,7 @@ class ReleaseTest(InstalledTest):
                          f"sqlite_quorum-{VERSION}-py3-none-manylinux_2_31_{processor}.whl"}
             self.assertIn(f"linux-{in_node}/dqlite.so", in_npm_package)
         self.assertEqual(expected, {file.name for file in self.directory.iterdir()})
+        check_hardening(self, self.directory, 20)
 
     def test_main_job_on_arm64(self):
         qemu = self.emulator("bookworm", "python3")
