@@ -22,7 +22,6 @@
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/open_request.h"
 #include "vfs/sqlite/sqlite_vfs.h"
-#include "vfs/sqlite/uri_parameters.h"
 
 namespace dqlite::extension {
 namespace {
@@ -46,7 +45,7 @@ int register_on(sqlite3* handle, char** message) {
 }
 
 int refuse_connection(char** message, const std::string& sentence) {
-  vfs::log_refused_open(sentence);
+  vfs::report_error(nullptr, SQLITE_CANTOPEN, sentence);
   if (message != nullptr) *message = sqlite3_mprintf("%s", sentence.c_str());
   return SQLITE_CANTOPEN;
 }
@@ -65,12 +64,10 @@ int refuse_mistaken_uri(sqlite3* handle, char** message) {
   return refuse_connection(message, vfs::mistaken_uri(name).sentence());
 }
 
-int refuse_misspelt_vfs(sqlite3* handle, char** message) {
+int refuse_lost_vfs(sqlite3* handle, char** message) {
   const char* name = plain_file_of(handle);
-  const char* typed = name == nullptr ? nullptr : vfs::UriParameters::misspelt_vfs(name);
-  if (typed == nullptr) return SQLITE_OK;
-  return refuse_connection(message, std::string("SQLite does not know '") + typed + "' in the URI, so " +
-                                        name + " would not be replicated: write vfs=dqlite");
+  const Status checked = name == nullptr ? Status::ok() : vfs::check_plain_uri(name);
+  return checked ? SQLITE_OK : refuse_connection(message, checked.sentence());
 }
 
 // Drivers load extensions through an open connection, and it is natural to take that of the database.
@@ -89,7 +86,7 @@ int connection_opened(sqlite3* handle, char** message, const sqlite3_api_routine
   try {
     if (int rc = register_on(handle, message); rc != SQLITE_OK) return rc;
     if (int rc = refuse_mistaken_uri(handle, message); rc != SQLITE_OK) return rc;
-    if (int rc = refuse_misspelt_vfs(handle, message); rc != SQLITE_OK) return rc;
+    if (int rc = refuse_lost_vfs(handle, message); rc != SQLITE_OK) return rc;
     vfs::Connection* connection = vfs::connection_of(handle, "main");
     if (connection != nullptr) {
       sqlite3_busy_timeout(handle, connection->options().timeout_ms);
@@ -133,6 +130,7 @@ int load(sqlite3* handle, char** message, const sqlite3_api_routines* api) {
   if (handle == nullptr) return SQLITE_OK_LOAD_PERMANENTLY;
   rc = register_on(handle, message);
   if (rc == SQLITE_OK) rc = refuse_mistaken_uri(handle, message);
+  if (rc == SQLITE_OK) rc = refuse_lost_vfs(handle, message);
   if (rc == SQLITE_OK && !was_named) rc = refuse_open_before_load(handle, message);
   return rc == SQLITE_OK ? SQLITE_OK_LOAD_PERMANENTLY : rc;
 }

@@ -17,6 +17,7 @@
 #include "extension/launcher/options.h"
 #include "extension/launcher/program_file.h"
 #include "vfs/sqlite/database_path.h"
+#include "vfs/sqlite/settings.h"
 
 namespace {
 
@@ -103,7 +104,8 @@ int become(const std::vector<std::string>& program) {
 }
 
 int run(const std::vector<std::string>& words) {
-  const Result<launcher::Options> options = launcher::read_options(words, variable("DQLITE_DATABASE"));
+  const Result<launcher::Options> options =
+      launcher::read_options(words, vfs::settings_in(environ)["database"]);
   if (!options) return fail(kUsage, options.status().sentence());
   if (options->wants_help) return std::cout << kHelp, 0;
   if (options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;

@@ -17,6 +17,8 @@
 #include <thread>
 #include <vector>
 
+#include "vfs/sqlite/settings.h"
+
 extern "C" {
 #include "extension/launcher/sqlite_library.h"
 }
@@ -49,8 +51,7 @@ sigset_t block_ending_signals() {
 bool found_if_new(void* library, void* handle) {
   char state[kSentenceBytes];
   run_sql(library, handle, "SELECT value FROM dqlite_status WHERE name = 'state'", state, sizeof state);
-  const char* join = std::getenv("DQLITE_JOIN");
-  if (std::string_view(state) != "new" || (join != nullptr && *join != 0)) return true;
+  if (std::string_view(state) != "new" || vfs::settings_in(environ).contains("join")) return true;
   return run_sql(library, handle, "BEGIN IMMEDIATE; COMMIT", state, sizeof state) != 0;
 }
 

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <system_error>
 
 #include "vfs/sqlite/database_path.h"
 #include "vfs/sqlite/key_path.h"
 #include "vfs/sqlite/log_destination.h"
 #include "vfs/sqlite/parameter_names.h"
+#include "vfs/sqlite/settings.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -39,25 +39,17 @@ bool is_option(const std::string& option) {
                                               parameter) != vfs::kParameterNames.end();
 }
 
-Status set_database(const std::string& typed, Options& options) {
+// `origin`: the option or variable that `typed` comes from.
+Status set_database(const std::string& typed, const char* origin, Options& options) {
   if (typed.empty()) {
     return {
         Code::kInvalid,
         "say which database is replicated, before the program: dqlite-run --database /path/to/app.db -- PROGRAM"};
   }
   const Result<std::string> absolute = vfs::absolute_database_path(typed);
-  if (!absolute) return absolute.status().in("--database");
+  if (!absolute) return absolute.status().in(origin);
   const std::filesystem::path path = vfs::without_links(*absolute);
-  const std::string directory = path.parent_path().string();
-  std::error_code failure;
-  if (!std::filesystem::is_directory(directory, failure)) {
-    if (failure == std::errc::no_such_file_or_directory) {
-      return {Code::kNotFound,
-              "the directory " + directory + " does not exist: make it first (mkdir -p " + directory + ")"};
-    }
-    return {Code::kInvalid, "the directory " + directory +
-                                " cannot be used: " + (failure ? failure.message() : "it is a file")};
-  }
+  if (Status usable = vfs::check_directory_of(path); !usable) return usable.in(origin);
   if ((options.program.empty() || options.serves) && !path.has_filename()) {
     return {Code::kInvalid, std::string(options.serves ? "with --serve" : "without a program") +
                                 " name one file: --database " + path.string() + "app.db"};
@@ -72,7 +64,7 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
   Options options;
   size_t at = 0;
   while (at < arguments.size() && arguments[at].starts_with("-")) {
-    const std::string& argument = arguments[at++];
+    const std::string argument(vfs::trimmed(arguments[at++]));
     if (argument == "--") break;
     options.wants_help = argument == "--help" || argument == "-h";
     options.wants_version = argument == "--version";
@@ -88,7 +80,7 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
       return Status(Code::kInvalid, option + " needs a value behind it");
     }
     const std::string value = equals == std::string::npos ? arguments[at++] : argument.substr(equals + 1);
-    if (Status added = add_option(option, value, options); !added) return added;
+    if (Status added = add_option(option, vfs::clean_value(value), options); !added) return added;
   }
   options.program.assign(arguments.begin() + static_cast<ptrdiff_t>(at), arguments.end());
   // An option comes before the environment, also where that has the parameter's other name.
@@ -102,7 +94,9 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
   if (const auto log = options.variables.find("DQLITE_LOG"); log != options.variables.end())
     log->second = vfs::log_destination_of(log->second);
   const auto given = options.variables.extract("DQLITE_DATABASE");
-  if (Status set = set_database(given ? given.mapped() : database, options); !set) return set;
+  const Status set = given ? set_database(given.mapped(), "--database", options)
+                           : set_database(database, "DQLITE_DATABASE", options);
+  if (!set) return set;
   return options;
 }
 

@@ -2,7 +2,7 @@
 
 import os
 
-from launching import STATE, LaunchingTest
+from launching import RUN, STATE, LaunchingTest
 from processes import EXTENSION, PYTHON, free_port
 
 LOAD = f".load '{EXTENSION}'"
@@ -111,6 +111,47 @@ except sqlite3.Error as error: print(error)
             self.assertEqual(1, done.returncode, opened)
             self.assertIn(sentence, done.stderr)
         self.assertEqual(["n1"], os.listdir(self.directory))
+
+    def test_variables_work_as_env_files_leave_them(self):
+        forms = (" {}\r", '"{}" \n')
+        for number, form in enumerate(forms):
+            for way in ("library", "variable", "option"):
+                name, address = f"{way}{number}", f"127.0.0.1:{free_port()}"
+                (self.directory / name).mkdir()
+                path, sql = form.format(f"~/{name}/app.db"), "SELECT value FROM dqlite_status WHERE name = 'listen'"
+                variables = {"HOME": str(self.directory), "DQLITE_TLS": form.format(""), "DQLITE_LISTEN": form.format(address)}
+                if way == "library":
+                    said = self.shell(f".open {name}/app.db", sql, database=path, **variables)
+                elif way == "variable":
+                    said = self.output(RUN, "sqlite3", f"{name}/app.db", sql, **{"\ufeffDQLITE_DATABASE": path}, **variables)
+                else:
+                    said = self.launched("sqlite3", f"{name}/app.db", sql, database=path, options=("--read", form.format("local")), **variables)
+                self.assertEqual(f"{address}\n", said, (form, way))
+
+    def test_a_program_may_take_its_path_from_the_same_untidy_variable(self):
+        self.python('connect(os.environ["DQLITE_DATABASE"]).execute("SELECT * FROM dqlite_status")', DQLITE_DATABASE="n1/app.db\r")
+
+    def test_a_wrong_variable_is_named(self):
+        for name, value, words in (("DATABASE", "sqlite:///n1/app.db", "DQLITE_DATABASE: .* is a URL"),
+                                   ("DATABASE", "/dev/null/app.db", "DQLITE_DATABASE: the directory /dev/null cannot be used"),
+                                   ("DATABSE", "n1/app.db", "DQLITE_DATABSE: did you mean DQLITE_DATABASE"),
+                                   ("JOIN", "[db1, db2]", r"\(DQLITE_JOIN\): .* is not host:port"),
+                                   ("TLS", "missing.key", r"missing.key.*\(DQLITE_TLS\)")):
+            said = self.python("""
+try: connect("file:n1/app.db?vfs=dqlite")
+except sqlite3.Error as error: print(error if "DQLITE" in str(error) else connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
+""", **{f"DQLITE_{name}": value})
+            self.assertRegex(said, words)
+
+    def test_a_uri_that_has_lost_its_vfs_is_refused(self):
+        uris = ("app.db&vfs=dqlite", "app.db;vfs=dqlite", "app.db%3Flisten=db1", "a?b.db?vfs=dqlite", "app.db?_fk=1;vfs=dqlite",
+                "app.db?_fk=1&amp;vfs=dqlite", "app.db?listen=db1", "app.db?join=db1")
+        said = self.python(f"""
+for uri in {uris}:
+    try: connect("file:n1/" + uri); print(uri)
+    except sqlite3.Error as error: print("vfs=dqlite" in str(error) or "plain file" in str(error))
+""")
+        self.assertEqual("True\n" * len(uris), said)
 
     def test_a_uri_that_arrives_as_a_plain_path_is_refused_and_leaves_no_file(self):
         for named in ("", "n1/app.db", "n1/"):

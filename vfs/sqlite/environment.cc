@@ -6,13 +6,14 @@
 #include <atomic>
 #include <filesystem>
 #include <memory>
-#include <string_view>
+#include <system_error>
 
 #include "codec/base/event_log.h"
 #include "vfs/sqlite/database_path.h"
 #include "vfs/sqlite/log_destination.h"
 #include "vfs/sqlite/open_request.h"
 #include "vfs/sqlite/parameter_names.h"
+#include "vfs/sqlite/similar_names.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -20,7 +21,7 @@ namespace {
 struct Environment {
   std::string typed_database;
   std::string database;  // absolute; its links are followed at each open, since they may be made later
-  std::vector<EnvironmentVariable> variables;
+  Settings variables;
 
   bool operator==(const Environment&) const = default;
 };
@@ -29,22 +30,20 @@ struct Environment {
 std::atomic<const Environment*> known_environment{nullptr};
 
 Environment present_environment() {
-  constexpr std::string_view kPrefix = "DQLITE_";
   Environment found;
-  for (char** each = environ; each != nullptr && *each != nullptr; each++) {
-    const std::string_view variable = *each;
-    const size_t equals = variable.find('=');
-    if (!variable.starts_with(kPrefix) || equals == std::string_view::npos) continue;
-    std::string name = lower_case(std::string(variable.substr(kPrefix.size(), equals - kPrefix.size())));
-    std::string value(variable.substr(equals + 1));
-    if (value.empty()) continue;  // as a file for containers has it for a variable that is not used
-    if (name == "database") {
-      found.typed_database = std::move(value);
-    } else {
-      found.variables.push_back({std::move(name), std::move(value)});
-    }
-  }
+  found.variables = settings_in(environ);
+  if (auto database = found.variables.extract("database"))
+    found.typed_database = std::move(database.mapped());
   return found;
+}
+
+// With a misspelt DQLITE_DATABASE nothing would be replicated. Longer names may be the application's own.
+Status check_spelling(const Settings& variables) {
+  for (const auto& [name, value] : variables) {
+    if (name.starts_with("database") || edit_distance(name, "database") > 2) continue;
+    return {Code::kInvalid, "unknown variable " + variable_of(name) + ": did you mean DQLITE_DATABASE?"};
+  }
+  return Status::ok();
 }
 
 Status check_same_database(const Environment& known, const Environment& present) {
@@ -56,8 +55,12 @@ Status check_same_database(const Environment& known, const Environment& present)
                               " at an earlier load: name one directory for all databases, or use URIs"};
 }
 
+// Directories are compared by device and inode, since a bind mount gives one of them several paths.
 bool is_in_directory_of(const std::filesystem::path& wanted, const std::string& path) {
-  return without_links(split_path(path).directory + "/").parent_path() == wanted.parent_path();
+  const std::filesystem::path directory = split_path(path).directory + "/";
+  std::error_code missing;
+  return std::filesystem::equivalent(directory, wanted.parent_path(), missing) ||
+         without_links(directory).parent_path() == wanted.parent_path();
 }
 
 }  // namespace
@@ -71,14 +74,17 @@ Status read_environment() {
     return {Code::kRefused,
             "DQLITE_DATABASE does not count in a program that is set-uid or has capabilities: use a URI"};
   }
-  for (const EnvironmentVariable& variable : present->variables) {
-    if (variable.parameter == "log" && !base::is_logging())
-      base::set_event_destination(log_destination_of(variable.value));
-  }
+  if (const auto log = present->variables.find("log"); log != present->variables.end() && !base::is_logging())
+    base::set_event_destination(log_destination_of(log->second));
   if (names_database) {
     const Result<std::string> path = absolute_database_path(present->typed_database);
     if (!path) return path.status().in("DQLITE_DATABASE");
+    // The program may still make a directory that is missing.
+    const Status directory = check_directory_of(without_links(*path));
+    if (!directory && directory.code() != Code::kNotFound) return directory.in("DQLITE_DATABASE");
     present->database = *path;
+  } else if (Status spelt = check_spelling(present->variables); !spelt) {
+    return spelt;
   }
   const Environment* known = known_environment.load();
   do {
@@ -97,11 +103,13 @@ bool environment_names_databases() {
 bool environment_names(const std::string& path) {
   if (!environment_names_databases()) return false;
   const std::filesystem::path wanted = without_links(known_environment.load()->database);
-  if (wanted.has_filename() && wanted.filename() != split_path(path).name) return false;
+  // The program may take its path from the same env file, with the same carriage return at its end.
+  if (wanted.has_filename() && clean_value(wanted.filename().native()) != clean_value(split_path(path).name))
+    return false;
   return is_in_directory_of(wanted, path);
 }
 
-std::vector<EnvironmentVariable> environment_of(const std::string& path) {
+Settings environment_of(const std::string& path) {
   const Environment* known = known_environment.load();
   if (known == nullptr) return {};
   if (!known->database.empty() && !is_in_directory_of(without_links(known->database), path)) return {};

@@ -10,18 +10,11 @@
 #pragma once
 
 #include <string>
-#include <vector>
 
 #include "codec/base/status.h"
+#include "vfs/sqlite/settings.h"
 
 namespace dqlite::vfs {
-
-struct EnvironmentVariable {
-  std::string parameter;  // the name of the URI parameter: listen
-  std::string value;      // never empty
-
-  bool operator==(const EnvironmentVariable&) const = default;
-};
 
 // Called at each load. The first environment that has DQLITE_DATABASE holds until the process ends. Fails
 // where the database that it names would stay a plain file.
@@ -32,6 +25,6 @@ bool environment_names_databases();
 // True if DQLITE_DATABASE names the file `path`. If that file is a link, it is not followed.
 bool environment_names(const std::string& path);
 // Returns the variables that count for the database file `path`.
-std::vector<EnvironmentVariable> environment_of(const std::string& path);
+Settings environment_of(const std::string& path);
 
 }  // namespace dqlite::vfs

@@ -7,6 +7,7 @@
 
 #include "codec/base/status.h"
 #include "vfs/sqlite/parameter_names.h"
+#include "vfs/sqlite/settings.h"
 
 namespace dqlite::vfs {
 
@@ -19,7 +20,7 @@ inline Result<std::string> key_path_of(const std::string& typed) {
     return Status(Code::kInvalid, "expected the path of a key, such as /etc/app/cluster.key, or off");
   std::error_code failure;
   std::filesystem::path path;
-  for (const std::filesystem::path& part : std::filesystem::absolute(typed, failure)) {
+  for (const std::filesystem::path& part : std::filesystem::absolute(with_home(typed), failure)) {
     if (!part.empty() && part != ".") path /= part;
   }
   if (failure) return Status(Code::kIo, "the working directory cannot be found: " + failure.message());

@@ -6,6 +6,7 @@
 #include <system_error>
 
 #include "vfs/sqlite/parameter_names.h"
+#include "vfs/sqlite/settings.h"
 
 namespace dqlite::vfs {
 
@@ -17,7 +18,7 @@ inline std::string log_destination_of(const std::string& typed) {
   if (word == "syslog") return "syslog";
   if (word == "stdout") return "/dev/stdout";
   std::error_code ignored;
-  return std::filesystem::absolute(typed, ignored).string();
+  return std::filesystem::absolute(with_home(typed), ignored).string();
 }
 
 }  // namespace dqlite::vfs

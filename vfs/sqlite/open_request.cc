@@ -34,7 +34,7 @@ Status read_tls(const UriParameters& uri, OpenParameters& out) {
   if (Status status = take(uri.boolean("plaintext"), out.plaintext); !status) return status;
   if (Status status = take(uri.text("tls"), out.tls); !status || !out.tls) return status;
   Result<std::string> path = key_path_of(*out.tls);
-  if (!path) return path.status().in("tls=" + uri.place_of("tls"));
+  if (!path) return path.status().in("tls= in the URI");
   out.tls = std::move(*path);
   return Status::ok();
 }
@@ -43,8 +43,8 @@ Status read_places(const UriParameters& uri, OpenParameters& out) {
   out.advertise = uri.find("advertise");
   out.url = uri.find("url");
   if (out.url && (out.url->size() > kLongestUrl || out.url->find('\n') != std::string::npos)) {
-    return {Code::kInvalid, "url=" + uri.place_of("url") + ": expected one line of at most " +
-                                std::to_string(kLongestUrl) + " bytes"};
+    return {Code::kInvalid,
+            "url= in the URI: expected one line of at most " + std::to_string(kLongestUrl) + " bytes"};
   }
   if (Status status = take(uri.text("http"), out.http); !status || !out.http) return status;
   const std::string word = lower_case(*out.http);
@@ -54,7 +54,6 @@ Status read_places(const UriParameters& uri, OpenParameters& out) {
 
 Status read_node(const UriParameters& uri, OpenParameters& out) {
   out.failure_domain = uri.find("failure_domain");  // an empty value removes the one that the node remembers
-  out.doubt = uri.doubt();
   Status status = take(uri.text("listen"), out.listen);
   if (status) status = take(uri.text("join"), out.join);
   // `commit_timeout` comes first: many drivers read a `timeout` of their own from the URI.
@@ -79,8 +78,8 @@ Status read_page_size(const UriParameters& uri, uint32_t& out) {
   if (!status || !size) return status;
   out = static_cast<uint32_t>(*size);
   if (codec::is_page_size(out)) return Status::ok();
-  return {Code::kInvalid, "page_size=" + std::to_string(out) + uri.place_of("page_size") +
-                              ": expected a power of two from 512 to 65536"};
+  return {Code::kInvalid,
+          "page_size=" + std::to_string(out) + " in the URI: expected a power of two from 512 to 65536"};
 }
 
 Status read_connection(const UriParameters& uri, OpenRequest& out) {
@@ -94,18 +93,26 @@ Status read_connection(const UriParameters& uri, OpenRequest& out) {
   if (read) read = lower_case(*read);
   out.linearizable = read == "linearizable";
   if (!read || out.linearizable || read == "local") return Status::ok();
-  return {Code::kInvalid, "read=" + *read + uri.place_of("read") + ": expected local or linearizable"};
+  return {Code::kInvalid, "read=" + *read + " in the URI: expected local or linearizable"};
 }
 
-// Reads the URI again after a wrong value. Under a name in another letter case, such as a driver's
-// `Timeout=5.0`, that is only a doubt: existing nodes are opened with such URIs.
-Status read_exact_names(UriParameters uri, const Status& mistake, OpenRequest& out) {
-  uri.keep_exact_names();
-  out.page_size = 0;
-  Status status = read_node(uri, out.parameters);
-  if (status) status = read_connection(uri, out);
-  out.parameters.doubt = mistake.sentence();
-  return status;
+Status read_parameters(const UriParameters& uri, OpenRequest& out) {
+  const Status status = read_node(uri, out.parameters);
+  return status ? read_connection(uri, out) : status;
+}
+
+// A wrong value under a name in another letter case, such as `Timeout=5.0`, may be a driver's. It is dropped, and
+// returned as a mistake.
+ParameterMistake drop_values_of_drivers(UriParameters& uri) {
+  ParameterMistake mistake;
+  for (const std::string& name : uri.inexact_names()) {
+    OpenRequest unused;
+    const Status read = read_parameters(uri.only(name), unused);
+    if (read) continue;
+    uri.drop_inexact(name);
+    if (!mistake.is_severe) mistake = {read.sentence(), is_essential_parameter(name)};
+  }
+  return mistake;
 }
 
 // Refuses the URI parameters with which SQLite would read the file past the node.
@@ -124,15 +131,16 @@ Status check_name(const std::string& name) {
   return {Code::kInvalid, "'" + name + "' cannot be the name of a replicated database"};
 }
 
-void add_environment(const char* file_name, bool node_runs, UriParameters& uri) {
-  std::vector<EnvironmentVariable> variables = environment_of(file_name);
-  std::erase_if(variables, [&](const EnvironmentVariable& variable) {
+// Returns the names of the parameters that were added.
+std::vector<std::string> add_environment(const char* file_name, bool node_runs, UriParameters& uri) {
+  Settings variables = environment_of(file_name);
+  std::erase_if(variables, [&](const auto& variable) {
     // A node that runs may have these from the URI of an earlier open, which comes first.
-    const std::string& name = variable.parameter;
+    const std::string& name = variable.first;
     if (name == "listen" || name == "tls") return node_runs;
     return name == "commit_timeout" && uri.find("timeout").has_value();
   });
-  uri.add(variables);
+  return uri.add(variables);
 }
 
 }  // namespace
@@ -156,6 +164,29 @@ Status mistaken_uri(const char* file_name) {
           "one (in Python with uri=True), or name the file in DQLITE_DATABASE and open it by its plain path"};
 }
 
+Status check_plain_uri(const char* file_name) {
+  const std::string sign = UriParameters(file_name).sign_of_lost_vfs();
+  if (sign.empty()) return Status::ok();
+  return {
+      Code::kInvalid,
+      std::string(file_name) + " would not be replicated, because " + sign +
+          " (a URI has the form file:PATH?vfs=dqlite&listen=HOST, with %3F for a ? in PATH): write vfs=dqlite"};
+}
+
+Status naming_variable(const Status& status, const OpenRequest& request) {
+  constexpr std::string_view kInUri = " in the URI";
+  std::string message = status.sentence();
+  const size_t at = message.find(kInUri);
+  if (at == std::string::npos) return status;
+  const std::string head = " " + message.substr(0, at);
+  for (const std::string& name : request.variables) {
+    if (head.find(" " + name + "=") == std::string::npos) continue;
+    return {status.code(),
+            message.replace(at, kInUri.size(), " in the environment (" + variable_of(name) + ")")};
+  }
+  return status;
+}
+
 Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
   if (is_mistaken_uri(file_name)) return mistaken_uri(file_name);
   OpenRequest request;
@@ -163,13 +194,16 @@ Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
   UriParameters uri(file_name);
   // The log comes first, so that it gets the refusal of this very open.
   if (const auto log = uri.find("log")) base::set_event_destination(log_destination_of(*log));
-  add_environment(file_name, node_runs, uri);
-  Status status = read_node(uri, request.parameters);
-  if (status) status = read_connection(uri, request);
-  if (!status) status = read_exact_names(uri, status, request);
+  ParameterMistake mistake = drop_values_of_drivers(uri);
+  request.variables = add_environment(file_name, node_runs, uri);
+  if (ParameterMistake other = uri.doubt(); other.is_severe || mistake.message.empty())
+    mistake = std::move(other);
+  request.parameters.doubt = std::move(mistake.message);
+  request.parameters.is_doubt_severe = mistake.is_severe;
+  Status status = read_parameters(uri, request);
   if (status) status = check_modes(file_name);
   if (status) status = check_name(request.path.name);
-  if (!status) return status;
+  if (!status) return naming_variable(status, request);
   return request;
 }
 

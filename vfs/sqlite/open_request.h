@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "codec/base/status.h"
 
@@ -30,9 +31,10 @@ struct OpenParameters {
   // The key file or folder, as an absolute path in which symbolic links stay; empty for `tls=off`.
   std::optional<std::string> tls;
   std::optional<bool> plaintext;
-  // What looks like a mistake (UriParameters::doubt), or empty. A new node is refused for that, since a typo
-  // may change which cluster it belongs to. An existing one opens with a warning.
+  // What looks like a mistake (UriParameters::doubt), or empty. The node opens with a warning, unless it is new
+  // and the mistake is severe: that may change which cluster it belongs to, or who can reach it.
   std::string doubt;
+  bool is_doubt_severe = false;
 };
 
 struct Path {
@@ -49,12 +51,20 @@ struct OpenRequest {
   uint32_t page_size = 0;  // 0: any
   bool linearizable = false;
   std::optional<int> max_transaction_mb;
+  std::vector<std::string> variables;  // the parameters that come from the environment
 };
 
 // True if SQLite took a URI for the name of a file: it accepts URIs only if the program asks for them. A file
 // of that name with content is left to the program that uses it.
 bool is_mistaken_uri(const char* file_name);
 Status mistaken_uri(const char* file_name);
+
+// Returns kInvalid if the URI of a file that is opened as a plain one was meant to have `vfs=dqlite`.
+Status check_plain_uri(const char* file_name);
+
+// Messages about a parameter say "in the URI", also those of another process. Returns `status` with the name of
+// the variable instead if the parameter comes from the environment.
+Status naming_variable(const Status& status, const OpenRequest& request);
 
 // Reads the name that xOpen gets from SQLite, and the environment. `node_runs`: that of the file's directory,
 // in this process. kInvalid: the sentence says what is wrong.

@@ -271,20 +271,23 @@ Status open_main(const char* name, int flags, Connection** out) {
   if (!request) return request.status();
   bool create = (flags & SQLITE_OPEN_CREATE) != 0;
   Result<OpenedNode> node = node_provider->open(*request, create);
-  if (!node) return node.status();
+  if (!node) return naming_variable(node.status(), *request);
   Result<DatabaseAccess> access = node->node->access(request->path.name, node->timeout_ms);
   if (!access) return access.status();
   uint32_t page_size = access->state->committed().page_size;
   if (request->page_size != 0 && page_size != 0 && page_size != request->page_size) {
-    return {Code::kInvalid, "page_size=" + std::to_string(request->page_size) + " in the URI, but " +
-                                request->path.name + " has pages of " + std::to_string(page_size) +
-                                " bytes: the size is chosen once, at creation"};
+    return naming_variable(
+        {Code::kInvalid, "page_size=" + std::to_string(request->page_size) + " in the URI, but " +
+                             request->path.name + " has pages of " + std::to_string(page_size) +
+                             " bytes: the size is chosen once, at creation"},
+        *request);
   }
   ConnectionOptions options{node->timeout_ms, request->page_size, request->linearizable};
   if (request->max_transaction_mb) {
     options.max_transaction_mb = static_cast<uint64_t>(*request->max_transaction_mb);
   }
   request->parameters.doubt.clear();  // was logged
+  request->parameters.is_doubt_severe = false;
   *out = new Connection(std::move(*access), options, std::move(*request));
   return Status::ok();
 }

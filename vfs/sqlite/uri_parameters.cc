@@ -4,19 +4,15 @@
 #include <array>
 #include <charconv>
 #include <cstring>
-#include <numeric>
 
 #include "vfs/sqlite/parameter_names.h"
+#include "vfs/sqlite/similar_names.h"
 #include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::vfs {
 namespace {
 
-constexpr const auto& kNames = kParameterNames;
-
-// Too many words of SQLite and of drivers are two letters away from these names, such as `vfs` and `uri`.
-constexpr std::string_view kShortNames[] = {"tls", "url", "http", "log"};
-constexpr std::string_view kMistakenForTls[] = {"tsl", "lts", "ssl", "tlss", "ttls", "mtls"};
+constexpr std::string_view kEssentialNames[] = {"listen", "join", "tls"};
 
 constexpr UriParameters::Unit kCount[] = {{"", 1}};
 constexpr UriParameters::Unit kTimes[] = {{"", 1},      {"ms", 1},      {"s", 1000},    {"sec", 1000},
@@ -27,54 +23,36 @@ constexpr UriParameters::Unit kMegabytes[] = {{"", 1},       {"m", 1},       {"m
                                               {"gib", 1024}, {"t", 1 << 20}, {"tb", 1 << 20}};
 
 bool is_known(std::string_view name) {
-  return std::find(kNames.begin(), kNames.end(), name) != kNames.end();
+  return std::ranges::count(kParameterNames, name) != 0;
 }
 
-std::string trimmed(std::string_view text) {
-  constexpr std::string_view kSpaces = " \t\r\n";
-  const size_t begin = text.find_first_not_of(kSpaces);
-  if (begin == std::string_view::npos) return "";
-  return std::string(text.substr(begin, text.find_last_not_of(kSpaces) - begin + 1));
+// Tells a misspelt `listen`, `join` or `tls` from a parameter of the application, such as `json=1`, `login=ann`
+// or `ssl=false`.
+bool is_severe_typo(std::string_view name, std::string_view meant, const std::string& value) {
+  const std::string word = lower_case(value);
+  if (!is_essential_parameter(meant) || word.empty() || means_off(word)) return false;
+  if (meant == "tls") return true;
+  const bool is_address =
+      word.find_first_of(":.") != std::string::npos && word.find_first_of("@/") == std::string::npos;
+  return is_address || (edit_distance(without_entity(name), meant) <= 1 && !means_on(word));
 }
 
-// Returns the number of letters to insert, remove or replace (Levenshtein distance).
-size_t distance(std::string_view a, std::string_view b) {
-  std::vector<size_t> row(b.size() + 1);
-  std::iota(row.begin(), row.end(), size_t{0});
-  for (size_t i = 0; i < a.size(); i++) {
-    size_t diagonal = row[0];
-    row[0] = i + 1;
-    for (size_t j = 0; j < b.size(); j++) {
-      const size_t replaced = diagonal + (a[i] == b[j] ? 0 : 1);
-      diagonal = row[j + 1];
-      row[j + 1] = std::min({replaced, row[j] + 1, diagonal + 1});
+// Returns the essential parameter that a wrong separator has made part of `text`: `_fk=1;join=db1`. Empty if
+// there is none.
+std::string_view swallowed_parameter(const std::string& text) {
+  const std::string word = lower_case(text);
+  for (const std::string_view name : kEssentialNames) {
+    for (const char separator : {';', '?', ',', ' '}) {
+      if (word.find(separator + std::string(name) + "=") != std::string::npos) return name;
     }
   }
-  return row.back();
-}
-
-// Returns the parameter that was probably meant; empty if none is similar. Names that begin with an
-// underscore, such as `_timeout`, belong to drivers for Go.
-std::string_view nearest(std::string_view name) {
-  constexpr std::string_view kEscapedSeparator = "amp;";  // a URI from an XML file has `&amp;`
-  if (name.starts_with(kEscapedSeparator)) name.remove_prefix(kEscapedSeparator.size());
-  if (name.starts_with('_') || name.size() < 3) return {};
-  if (std::ranges::count(kMistakenForTls, name) != 0) return "tls";
-  const auto remoteness = [name](std::string_view known) {
-    return name != known && std::ranges::count(kShortNames, known) != 0 ? SIZE_MAX : distance(name, known);
-  };
-  const std::string_view found = std::ranges::min(kNames, {}, remoteness);
-  return remoteness(found) <= 2 ? found : std::string_view();
+  return {};
 }
 
 }  // namespace
 
-const char* UriParameters::misspelt_vfs(const char* file_name) {
-  for (int i = 0; const char* key = sqlite3_uri_key(file_name, i); i++) {
-    if (std::string_view(key) == "vfs" || distance(lower_case(trimmed(key)), "vfs") > 2) continue;
-    if (lower_case(trimmed(sqlite3_uri_parameter(file_name, key))) == "dqlite") return key;
-  }
-  return nullptr;
+bool is_essential_parameter(std::string_view name) {
+  return std::ranges::count(kEssentialNames, name) != 0;
 }
 
 // SQLite keeps names and values one after the other. `sqlite3_uri_parameter` finds only the first value of a
@@ -85,29 +63,38 @@ UriParameters::UriParameters(const char* file_name) {
     const bool is_repeated = std::find(seen.begin(), seen.end(), key) != seen.end();
     const char* value = is_repeated ? key + std::strlen(key) + 1 : sqlite3_uri_parameter(file_name, key);
     seen.emplace_back(key);
-    const std::string name = lower_case(trimmed(key));
-    parameters_.push_back({name, trimmed(value == nullptr ? "" : value), name == key});
+    const std::string name = lower_case(std::string(trimmed(key)));
+    parameters_.push_back({name, clean_value(value == nullptr ? "" : value), name == key});
   }
 }
 
-void UriParameters::add(const std::vector<EnvironmentVariable>& variables) {
-  for (const EnvironmentVariable& variable : variables) {
+std::vector<std::string> UriParameters::add(const Settings& variables) {
+  std::vector<std::string> added;
+  for (const auto& [name, value] : variables) {
     // Only a similar name is noticed, below: many programs have variables that begin with DQLITE_.
-    if (find(variable.parameter)) continue;
-    parameters_.push_back({variable.parameter, trimmed(variable.value), true, true});
+    if (find(name)) continue;
+    parameters_.push_back({name, value, true, true});
+    added.push_back(name);
   }
+  return added;
 }
 
-void UriParameters::keep_exact_names() {
-  std::erase_if(parameters_, [](const Parameter& parameter) { return !parameter.is_exact; });
-}
-
-std::string UriParameters::place_of(std::string_view name) const {
+std::vector<std::string> UriParameters::inexact_names() const {
+  std::vector<std::string> names;
   for (const Parameter& parameter : parameters_) {
-    if (parameter.name == name && parameter.is_variable)
-      return " in the environment (" + variable_of(name) + ")";
+    if (!parameter.is_exact) names.push_back(parameter.name);
   }
-  return " in the URI";
+  return names;
+}
+
+void UriParameters::drop_inexact(std::string_view name) {
+  std::erase_if(parameters_, [name](const Parameter& each) { return each.name == name && !each.is_exact; });
+}
+
+UriParameters UriParameters::only(std::string_view name) const {
+  UriParameters copy = *this;
+  std::erase_if(copy.parameters_, [name](const Parameter& each) { return each.name != name; });
+  return copy;
 }
 
 // A name in lower case comes before others, and so does its value: existing URIs rely on that.
@@ -125,7 +112,7 @@ Result<std::optional<std::string>> UriParameters::text(std::string_view name) co
   std::optional<std::string> value = find(name);
   if (!value || !value->empty()) return value;
   return Status(Code::kInvalid,
-                std::string(name) + "=" + place_of(name) + " is empty: give it a value, or leave it out");
+                std::string(name) + "= in the URI is empty: give it a value, or leave it out");
 }
 
 Result<std::optional<int>> UriParameters::measure(std::string_view name, int lowest, int highest,
@@ -137,16 +124,16 @@ Result<std::optional<int>> UriParameters::measure(std::string_view name, int low
   const char* const typed_end = typed.data() + typed.size();
   int64_t value = 0;
   const auto [end, error] = std::from_chars(typed.data(), typed_end, value);
-  const std::string unit = lower_case(trimmed({end, typed_end}));
+  const std::string unit = lower_case(std::string(trimmed({end, typed_end})));
   const auto known =
       std::find_if(units.begin(), units.end(), [&unit](const Unit& each) { return each.name == unit; });
   if (error == std::errc() && known != units.end() && value >= 0 && value <= highest) {
     value *= known->factor;
     if (value >= lowest && value <= highest) return std::optional<int>(static_cast<int>(value));
   }
-  return Status(Code::kInvalid, std::string(name) + "=" + typed + place_of(name) +
-                                    ": expected a whole number from " + std::to_string(lowest) + " to " +
-                                    std::to_string(highest) + examples);
+  return Status(Code::kInvalid, std::string(name) + "=" + typed +
+                                    " in the URI: expected a whole number from " + std::to_string(lowest) +
+                                    " to " + std::to_string(highest) + examples);
 }
 
 Result<std::optional<int>> UriParameters::number(std::string_view name, int lowest, int highest) const {
@@ -159,7 +146,7 @@ Result<std::optional<bool>> UriParameters::boolean(std::string_view name) const 
   if (!*text) return std::optional<bool>();
   const std::string word = lower_case(**text);
   if (means_on(word) || means_off(word)) return std::optional(means_on(word));
-  return Status(Code::kInvalid, std::string(name) + "=" + **text + place_of(name) + ": expected 1 or 0");
+  return Status(Code::kInvalid, std::string(name) + "=" + **text + " in the URI: expected 1 or 0");
 }
 
 Result<std::optional<int>> UriParameters::duration_ms(std::string_view name, int lowest, int highest) const {
@@ -174,28 +161,50 @@ Result<std::optional<int>> UriParameters::size_mb(std::string_view name, int low
   return measure(name, lowest, highest, kMegabytes, " (MB), or with a unit: 500MB, 2GB");
 }
 
-std::string UriParameters::doubt() const {
+ParameterMistake UriParameters::doubt() const {
+  ParameterMistake first;
   for (const Parameter& parameter : parameters_) {
-    std::string doubt = doubt_of(parameter);
-    if (!doubt.empty()) return doubt;
+    ParameterMistake mistake = doubt_of(parameter);
+    if (mistake.is_severe) return mistake;
+    if (first.message.empty()) first = std::move(mistake);
   }
-  return "";
+  return first;
 }
 
-std::string UriParameters::doubt_of(const Parameter& parameter) const {
+ParameterMistake UriParameters::doubt_of(const Parameter& parameter) const {
   const std::string& name = parameter.name;
+  const std::string typed = name + "=" + parameter.value;
+  const std::string_view swallowed =
+      is_known(name) || parameter.is_variable ? "" : swallowed_parameter(typed);
+  if (!swallowed.empty() && !find(swallowed) && without_entity(name) != swallowed)
+    return {"'" + typed + "' is read as one parameter: write & before " + std::string(swallowed) + "=", true};
   if (!is_known(name)) {
-    const std::string_view meant = nearest(name);
-    if (meant.empty()) return "";
-    if (parameter.is_variable) {
-      return "the environment has " + variable_of(name) + ": is " + variable_of(meant) + " meant?";
-    }
-    return "'" + name + "=' is no parameter: is '" + std::string(meant) + "=' meant?";
+    const std::string_view meant = nearest_parameter(name);
+    if (meant.empty()) return {};
+    return {parameter.is_variable
+                ? "the environment has " + variable_of(name) + ": is " + variable_of(meant) + " meant?"
+                : "'" + name + "=' is no parameter: is '" + std::string(meant) + "=' meant?",
+            is_severe_typo(name, meant, parameter.value)};
   }
   const std::string first = *find(name);
-  if (parameter.value == first) return "";
-  return name + "= stands there twice, as '" + first + "' and as '" + parameter.value +
-         "': keep the right one";
+  if (parameter.value == first) return {};
+  return {
+      name + "= stands there twice, as '" + first + "' and as '" + parameter.value + "': keep the right one",
+      is_essential_parameter(name)};
+}
+
+std::string UriParameters::sign_of_lost_vfs() const {
+  for (const Parameter& parameter : parameters_) {
+    const std::string_view name = without_entity(parameter.name);
+    const std::string typed = parameter.name + "=" + parameter.value;
+    const std::string word = lower_case(typed);
+    const bool is_misspelt = edit_distance(name, "vfs") <= 2 && lower_case(parameter.value) == "dqlite";
+    const bool is_inside = word.find("vfs=dqlite") != std::string::npos || word.starts_with("vfs:dqlite");
+    if (is_misspelt || is_inside) return "SQLite does not find vfs=dqlite in its URI";
+    if (name == "listen" || name == "join")
+      return "its URI has " + std::string(name) + "=, but not vfs=dqlite";
+  }
+  return "";
 }
 
 }  // namespace dqlite::vfs

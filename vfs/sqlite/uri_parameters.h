@@ -1,7 +1,7 @@
 // The parameters in the URI of a database file, as people type them:
 // `file:n1/app.db?vfs=dqlite&listen=db1&timeout=5s`.
 //
-// Names may be in any letter case, and spaces around names and values are dropped. SQLite and the drivers of
+// Names may be in any letter case, and spaces and quotes around values are dropped. SQLite and the drivers of
 // many languages read the same URI and ignore what they do not know. So nobody else reports a typo such as
 // `jion=`; `doubt` does. Values may have units. A wrong value is kInvalid, with a sentence that names the
 // parameter and what was expected. Any thread.
@@ -15,9 +15,19 @@
 #include <vector>
 
 #include "codec/base/status.h"
-#include "vfs/sqlite/environment.h"
+#include "vfs/sqlite/settings.h"
 
 namespace dqlite::vfs {
+
+// Something in a URI or in the environment that was probably meant differently.
+struct ParameterMistake {
+  std::string message;  // empty if there is none
+  bool is_severe =
+      false;  // it concerns `listen`, `join` or `tls`, without which a new node would be misconfigured
+};
+
+// True for `listen`, `join` and `tls`.
+bool is_essential_parameter(std::string_view name);
 
 class UriParameters {
  public:
@@ -29,12 +39,14 @@ class UriParameters {
   // `file_name`: as xOpen gets it from SQLite.
   explicit UriParameters(const char* file_name);
 
-  // Adds what the environment says of parameters that the URI does not have.
-  void add(const std::vector<EnvironmentVariable>& variables);
-  // Drops the parameters whose names are not spelt as in the manual.
-  void keep_exact_names();
-  // Says where a value comes from, for an error: " in the URI".
-  [[nodiscard]] std::string place_of(std::string_view name) const;
+  // Adds what the environment says of parameters that the URI does not have. Returns their names.
+  std::vector<std::string> add(const Settings& variables);
+  // Returns the names that are not spelt as in the manual, in lower case.
+  [[nodiscard]] std::vector<std::string> inexact_names() const;
+  // Drops the parameters of this name that are not spelt as in the manual.
+  void drop_inexact(std::string_view name);
+  // Returns a copy with the parameters of this name alone.
+  [[nodiscard]] UriParameters only(std::string_view name) const;
 
   // Returns the value; nothing if the URI does not have the parameter, and kInvalid if it is empty. The next
   // functions do so, too.
@@ -51,12 +63,12 @@ class UriParameters {
   // Returns the value as it was typed, even if it is empty.
   [[nodiscard]] std::optional<std::string> find(std::string_view name) const;
 
-  // Describes what looks like a mistake: a name that differs in at most two letters from one that this VFS
-  // knows, or a known name that occurs twice with different values. Empty if there is none.
-  [[nodiscard]] std::string doubt() const;
-  // Returns the name, as it was typed, of a parameter that was meant as `vfs=dqlite`; null if there is none.
-  // SQLite ignores it, and opens a plain file.
-  [[nodiscard]] static const char* misspelt_vfs(const char* file_name);
+  // Finds a name that differs in at most two letters from one that this VFS knows, a known name that occurs
+  // twice with different values, or a wrong separator. Returns a severe mistake before any other.
+  [[nodiscard]] ParameterMistake doubt() const;
+  // Says what shows that the URI was meant to have `vfs=dqlite`, although SQLite has not found that there and
+  // opens a plain file. Empty if nothing does.
+  [[nodiscard]] std::string sign_of_lost_vfs() const;
 
  private:
   struct Parameter {
@@ -66,7 +78,7 @@ class UriParameters {
     bool is_variable = false;  // of the environment
   };
 
-  [[nodiscard]] std::string doubt_of(const Parameter& parameter) const;
+  [[nodiscard]] ParameterMistake doubt_of(const Parameter& parameter) const;
   [[nodiscard]] Result<std::optional<int>> measure(std::string_view name, int lowest, int highest,
                                                    std::span<const Unit> units, const char* examples) const;
 

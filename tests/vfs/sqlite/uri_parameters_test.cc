@@ -40,7 +40,13 @@ std::string bytes(const char* typed) {
   return result(FileName({"page_size", typed}).parameters().size_bytes("page_size", 512, 65536));
 }
 std::string doubt(std::vector<const char*> names_and_values) {
-  return FileName(std::move(names_and_values)).parameters().doubt();
+  return FileName(std::move(names_and_values)).parameters().doubt().message;
+}
+bool is_severe(std::vector<const char*> names_and_values) {
+  return FileName(std::move(names_and_values)).parameters().doubt().is_severe;
+}
+std::string lost_vfs(std::vector<const char*> names_and_values) {
+  return FileName(std::move(names_and_values)).parameters().sign_of_lost_vfs();
 }
 static std::string result(const Result<std::optional<int>>& read) {
   return read ? std::to_string(read->value()) : read.status().sentence();
@@ -53,7 +59,7 @@ TEST(UriParameters, names_have_no_letter_case_and_no_spaces_around_them) {
   STRCMP_EQUAL("db1", file.parameters().find("listen")->c_str());
   LONGS_EQUAL(5, **file.parameters().number("weight", 0, 9));
   CHECK_FALSE(file.parameters().find("join").has_value());
-  STRCMP_EQUAL("", file.parameters().doubt().c_str());
+  STRCMP_EQUAL("", file.parameters().doubt().message.c_str());
 }
 
 TEST(UriParameters, a_name_as_it_is_written_in_the_manual_comes_first) {
@@ -117,6 +123,29 @@ TEST(UriParameters, the_same_name_with_two_values_is_a_mistake) {
                doubt({"Listen", "db1", "listen", "db2"}).c_str());
   STRCMP_EQUAL("", doubt({"listen", "db1", "Listen", "db1 "}).c_str());
   STRCMP_EQUAL("", doubt({"_pragma", "busy_timeout(1)", "_pragma", "foreign_keys(1)"}).c_str());
+}
+
+TEST(UriParameters, only_a_mistake_in_listen_join_or_tls_is_severe) {
+  const char* const severe[][2] = {{"jion", "db1"},       {"lisen", "9001"},         {"lsitn", "db1:9001"},
+                                   {"amp;join", "db1"},   {"ssl", "true"},           {"tsl", "a.key"},
+                                   {"_fk", "1;join=db1"}, {"uri", "true?listen=db1"}};
+  for (const auto& [name, value] : severe) CHECK_TEXT(is_severe({"role", "web", name, value}), name);
+  CHECK(is_severe({"join", "db1", "join", "db2"}));
+  const char* const harmless[][2] = {{"role", "web"}, {"json", "1"},    {"login", "ann@example.org"},
+                                     {"list", "all"}, {"ssl", "false"}, {"vaters", "5"}};
+  for (const auto& [name, value] : harmless) {
+    CHECK_TEXT(!doubt({name, value}).empty(), name);
+    CHECK_TEXT(!is_severe({name, value}), name);
+  }
+  CHECK_FALSE(is_severe({"weight", "1", "weight", "2"}));
+}
+
+TEST(UriParameters, a_uri_that_has_lost_its_vfs_is_recognized) {
+  const char* const lost[][2] = {{"VFS", "dqlite"},      {"amp;vfs", "dqlite"}, {"_fk", "1;vfs=dqlite"},
+                                 {"b.db?vfs", "dqlite"}, {"vfs=dqlite", ""},    {"vfs:dqlite", ""},
+                                 {"Listen", "db1"},      {"amp;join", "db1"}};
+  for (const auto& [name, value] : lost) CHECK_TEXT(!lost_vfs({name, value}).empty(), name);
+  STRCMP_EQUAL("", lost_vfs({"vfs", "unix", "name", "dqlite", "timeout", "5", "vsf", "other"}).c_str());
 }
 
 // The names are those of SQLite, Go (mattn, modernc, ncruces), Python and SQLAlchemy, JDBC, Prisma, .NET, and
