@@ -26,8 +26,8 @@ Result<bool> was_changed_by_sqlite(Files& files, const KnownFile& known) {
   if (!file) return file.status();
   const Result<FileHeader> header = read_file_header(**file);
   if (!header) return header.status();
-  return header->is_sqlite && header->stamp == header->stamp_twin &&
-         header->stamp != codec::stamp_of(known.record.index);
+  const uint32_t stamp = codec::stamp_of(known.record.index);
+  return header->is_sqlite && header->stamp != stamp && header->stamp_twin != stamp;
 }
 
 Status take_changed_file(Files& files, const std::string& directory, const std::string& node_directory,

@@ -21,7 +21,7 @@ struct KnownFile {
 Result<std::vector<KnownFile>> known_files(Files& files, const std::string& directory,
                                            const std::string& node_directory);
 
-// True if the file has a valid change counter that is not the one of its last checkpoint.
+// True if neither change counter of the file is the one of its last checkpoint. One alone may be corrupt.
 Result<bool> was_changed_by_sqlite(Files& files, const KnownFile& known);
 
 // Makes the file, as it is, the state of its database at (index, term), which must be above every log entry

@@ -49,6 +49,7 @@ const std::string& DatabaseFile::path() const {
 
 Result<uint64_t> DatabaseFile::compute_checksum() {
   State& state = *state_;
+  if (Status status = state.normalize_size(); !status) return status;
   auto info = state.file->info();
   if (!info) return info.status();
   auto sums = state.sum_pages(state.page_size, state.page_count);

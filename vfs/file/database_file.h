@@ -85,6 +85,7 @@ class DatabaseFile {
   [[nodiscard]] const FoundFile& found() const;
 
   // Computes the rolling checksum of a file without a record, for adoption [B8]. Reads the whole file once.
+  // Before that, a stale size in its header is corrected, and trailing bytes are padded to a whole page.
   Result<uint64_t> compute_checksum();
 
   // Writes the first record, of a new database or of an adopted file (then page_count > 0). An adopted file

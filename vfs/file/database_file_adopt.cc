@@ -1,11 +1,40 @@
 // The first checkpoint record of a database file, new or adopted.
+#include <array>
+
 #include "codec/base/clock.h"
+#include "codec/big_endian.h"
 #include "codec/checksum.h"
 #include "codec/page.h"
 #include "vfs/file/database_file_state.h"
 
 namespace dqlite::vfs {
-namespace {}  // namespace
+
+// Makes the file a whole number of pages, and writes that number into a header whose own is not valid. A
+// checkpoint's stamp makes the two change counters equal, and SQLite then believes the header. SQLite reads the
+// same database before and after each of these writes, so they need no journal.
+Status DatabaseFile::State::normalize_size() {
+  if (found.empty) return Status::ok();
+  const Result<FileHeader> before = read_file_header(*file);
+  if (!before) return before.status();
+  if (before->page_count != 0 && before->file_size % found.page_size == 0) return Status::ok();
+  if (Status status = lock->take_exclusive(Clock::now() + kOpenPatience); !status) return status;
+  const auto write_size = [this]() -> Status {
+    // A stock connection in WAL mode may have changed the file until now.
+    if (Status status = read_found(); !status) return status;
+    const Result<FileHeader> header = read_file_header(*file);
+    if (!header) return header.status();
+    if (Status status = set_size(uint64_t{found.page_count} * found.page_size); !status) return status;
+    if (header->page_count == 0) {
+      std::array<uint8_t, 4> count{};
+      codec::put_big_endian(count.data(), found.page_count);
+      if (Status status = file->write(kPageCountOffset, count); !status) return status;
+    }
+    return file->sync();
+  };
+  const Status written = write_size();
+  const Status released = lock->back_to_reserved();
+  return written ? released : written;
+}
 
 // Writes the first record. An adopted file gets the header of a checkpoint before, protected by a journal:
 // until the record is durable it is a plain file like any other, with the content that it had.

@@ -284,8 +284,16 @@ Status DatabaseFile::State::read_found() {
                                 std::to_string(header->write_version) + " and " +
                                 std::to_string(header->read_version) + ", known are 1 and 2"};
   }
-  const uint64_t pages = header->file_size / header->page_size;
-  if (header->file_size % header->page_size != 0 || pages > UINT32_MAX) {
+  const uint64_t whole_pages = header->file_size / header->page_size;
+  if (whole_pages < header->page_count) {
+    return {Code::kRefused, refusal + "it is truncated: it has " + std::to_string(header->file_size) +
+                                " bytes, and its header says " + std::to_string(header->page_count) +
+                                " pages of " + std::to_string(header->page_size) +
+                                "; copy it again, or repair it with sqlite3's .recover"};
+  }
+  // Bytes after the pages that the header counts mean nothing to SQLite. They are kept, as a further page.
+  const uint64_t pages = (header->file_size + header->page_size - 1) / header->page_size;
+  if ((pages != whole_pages && header->page_count == 0) || pages > UINT32_MAX) {
     return {Code::kRefused, refusal + "it has " + std::to_string(header->file_size) +
                                 " bytes, which is no multiple of its page size " +
                                 std::to_string(header->page_size) + "; repair it with sqlite3's .recover"};

@@ -96,6 +96,7 @@ struct DatabaseFile::State {
 
   // The first record (database_file_adopt.cc).
   Status adopt(const CheckpointRecord& first);
+  Status normalize_size();
   Status reopen_if_deleted();
   Status check_adopted(const CheckpointRecord& first);
 

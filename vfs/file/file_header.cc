@@ -34,6 +34,7 @@ Result<FileHeader> read_file_header(DataFile& file) {
   header.read_version = bytes[19];
   header.stamp = codec::get_big_endian(&bytes[24]);
   header.stamp_twin = codec::get_big_endian(&bytes[92]);
+  if (header.stamp == header.stamp_twin) header.page_count = codec::get_big_endian(&bytes[kPageCountOffset]);
   return header;
 }
 

@@ -17,9 +17,13 @@ struct FileHeader {
   uint32_t page_size = 0;     // 0 unless is_sqlite
   uint32_t stamp = 0;         // offset 24: the change counter
   uint32_t stamp_twin = 0;    // offset 92: equal to it in a valid header
+  // Offset 28, or 0 if SQLite ignores that field because the two counters differ. With 0 it takes the size of
+  // the file (fileformat2.html, "In-header database size").
+  uint32_t page_count = 0;
 };
 
 constexpr size_t kFileHeaderSize = 100;
+constexpr size_t kPageCountOffset = 28;
 
 Result<FileHeader> read_file_header(DataFile& file);
 

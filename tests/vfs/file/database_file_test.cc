@@ -256,13 +256,16 @@ TEST(DatabaseFile, a_file_that_is_no_database_is_refused_with_a_sentence) {
   };
   Bytes good = file_of(random_image(2, 1), 1);
   Bytes cut(good.begin(), good.end() - 1);
+  cut[31] = 0;  // the header leaves the number of pages to the size of the file
+  Bytes short_of_header = good;
+  short_of_header[31] = 3;
   Bytes future = good;
   future[19] = 3;
   Bytes odd_size = good;
   odd_size[17] = 7;
   for (const Case& each :
        {Case{Bytes(5000, 'x'), "does not begin with"}, Case{Bytes(20), "does not begin with"},
-        Case{cut, "1023 bytes"}, Case{future, "format versions"}, Case{odd_size, "page size"}}) {
+        Case{cut, "1023 bytes"}, Case{short_of_header, "it is truncated"}, Case{future, "format versions"}, Case{odd_size, "page size"}}) {
     disk = FaultDisk();
     files = std::make_unique<FaultFiles>(disk);
     disk.put(kPath, each.bytes);
