@@ -137,6 +137,8 @@ Result<Index> Core::State::remove_member(NodeId id) {
   if (configuration().find(id) == nullptr) return no_member(id);
   Configuration next = configuration();
   std::erase_if(next.members, [id](const Member& member) { return member.id == id; });
+  // The only member votes in any case, and should not count as chosen by hand when others join.
+  if (next.members.size() == 1) next.members.front().pinned = false;
   return change_configuration(std::move(next));
 }
 

@@ -21,6 +21,7 @@ class RolePolicy {
 
   std::optional<RoleChange> next() const {
     if (!stays_majority(0, 0)) return std::nullopt;
+    if (auto change = demote_second()) return change;
     if (living_voters() < targets_.voters) return more_voters();
     if (auto change = demote_silent()) return change;
     if (living_voters() > targets_.voters) {
@@ -83,6 +84,11 @@ class RolePolicy {
     return worst;
   }
 
+  [[nodiscard]] std::optional<RoleChange> demote_second() const {
+    if (members_.size() != 2 || !has_unwanted_second_voter({members_[0].member, members_[1].member}, targets_))
+      return std::nullopt;
+    return RoleChange{members_[members_[0].is_leader ? 1 : 0].member.id, MemberRole::kStandby};
+  }
   [[nodiscard]] std::optional<RoleChange> more_voters() const {
     const Which ready = [](const MemberHealth& each) {
       return has_role(each, MemberRole::kStandby) && each.answers && each.is_caught_up && !each.member.pinned;
@@ -132,6 +138,12 @@ class RolePolicy {
 };
 
 }  // namespace
+
+bool has_unwanted_second_voter(const std::vector<Member>& members, const RoleTargets& targets) {
+  return members.size() == 2 && targets.voters > 2 && std::ranges::all_of(members, [](const Member& member) {
+    return member.role == MemberRole::kVoter && !member.pinned;
+  });
+}
 
 std::optional<RoleChange> next_role_change(const std::vector<MemberHealth>& members,
                                            const RoleTargets& targets) {

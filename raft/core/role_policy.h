@@ -5,16 +5,18 @@
 // committed. A member is *silent* if it has not answered for the grace period, and *ready* if it answers and
 // has the log. The rules, in their order:
 //   1. no majority of the voters answers: no change
-//   2. fewer voters than wanted, silent ones not counted: the best ready standby becomes a voter. If no
+//   2. there are only two members, both vote, and more voters are wanted: the follower becomes a standby,
+//      unless either role was given by hand. With two voters, the loss of either one stops the cluster [C1]
+//   3. fewer voters than wanted, silent ones not counted: the best ready standby becomes a voter. If no
 //      standby answers, the best spare becomes a standby first. If three are wanted, a second voter comes
-//      only when a third is ready, too: with two voters, the loss of either one stops the cluster [C1]
-//   3. enough voters without the silent ones: a silent one becomes a standby
-//   4. more voters than wanted: the worst one becomes a standby, but never the leader
-//   5. too many standbys: the worst one becomes a spare; too few: the best spare becomes a standby
+//      only when a third is ready, too
+//   4. enough voters without the silent ones: a silent one becomes a standby
+//   5. more voters than wanted: the worst one becomes a standby, but never the leader
+//   6. too many standbys: the worst one becomes a spare; too few: the best spare becomes a standby
 //
 // Best: from the failure domain with the fewest voters, then of the lowest weight, then of the lowest id.
 // Worst: a member that was silent not long ago, then the opposite of best. A role that was given by hand
-// (Member::pinned) stays, except by rule 3. No role changes only because a better member came back, so a
+// (Member::pinned) stays, except by rule 4. No role changes only because a better member came back, so a
 // member that comes and goes causes no change but the first two. Every rule has its rows in
 // tests/raft/core/role_policy_test.cc.
 #pragma once
@@ -50,6 +52,9 @@ struct RoleChange {
   MemberRole role = MemberRole::kVoter;
   bool operator==(const RoleChange&) const = default;
 };
+
+// True if rule 2 applies to these members.
+bool has_unwanted_second_voter(const std::vector<Member>& members, const RoleTargets& targets);
 
 std::optional<RoleChange> next_role_change(const std::vector<MemberHealth>& members,
                                            const RoleTargets& targets);

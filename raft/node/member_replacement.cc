@@ -7,6 +7,7 @@ namespace dqlite::raft {
 namespace {
 
 constexpr uint64_t kLookLastsMs = 3000;
+constexpr uint64_t kJoinerReturnsMs = 5000;
 
 std::string in_seconds(uint64_t ms) {
   return std::to_string(ms / 1000) + " s";
@@ -53,6 +54,7 @@ Status MemberReplacement::make_room(const Member& predecessor, const net::JoinRe
   if (Status refusal = services_.may_go_without(predecessor.id); !refusal) return refusal;
   const std::string name = text(predecessor);  // `predecessor` is gone after the change
   const Result<Index> removed = core_.remove_member(predecessor.id);
+  if (removed) joiner_due_ms_ = now_ms_ + kJoinerReturnsMs;
   return removed ? Status(Code::kBusy, "the place of " + name + " is being cleared for this node")
                  : removed.status();
 }

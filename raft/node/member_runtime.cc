@@ -90,7 +90,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                    propose_as({0, ticket}, std::move(proposal));
                  }),
       membership_handler_(
-          core_, services.network,
+          core_, services.network, services.options.roles,
           [this](const net::MemberReply& reply) { member_client_.handle_reply(core_.self(), reply); }),
       member_client_(core_, services.network, services.loop,
                      [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); }),
@@ -242,7 +242,7 @@ void MemberRuntime::tick() {
   forwarder_.try_waiting();
   member_client_.tick();
   state_queries_.tick();
-  role_manager_.tick();
+  role_manager_.tick(replacement_.expects_joiner());
   replacement_.tick();
   quorum_probe_.tick();
   peer_records_.tick();

@@ -76,6 +76,7 @@ void MembershipHandler::answer_committed() {
       const Result<LogStart> there = core_.log_start_at(each.entry.index);
       const bool is_same = core_.term() == each.term || (there && there->last == each.entry);
       if (is_same) {
+        demote_second_voter();
         succeed(each.asker, each.entry.index);
         return true;
       }
@@ -86,6 +87,14 @@ void MembershipHandler::answer_committed() {
            {Code::kUnknown, "the leader lost its office before the cluster agreed to the change"});
     return true;
   });
+}
+
+// Does before the answer to a removal what the policy would do within a second: the caller may stop the follower
+// next. If the core refuses, the policy tries again.
+void MembershipHandler::demote_second_voter() {
+  const std::vector<Member>& members = core_.configuration().members;
+  if (core_.role() != Role::kLeader || !has_unwanted_second_voter(members, targets_)) return;
+  (void)core_.change_role(members[members[0].id == core_.self() ? 1 : 0].id, MemberRole::kStandby);
 }
 
 // --- transfer ---
@@ -161,6 +170,9 @@ void MembershipHandler::change(const Asker& asker, NodeId id, const MemberChange
   const bool removes = wanted.action == MemberAction::kRemove;
   const bool loses_vote =
       core_.configuration().is_voter(id) && (removes || wanted.role != MemberRole::kVoter);
+  if (removes && id == core_.self()) {
+    if (Status refusal = promote_successor(); !refusal) return refuse(asker, refusal);
+  }
   if (loses_vote) {
     if (Status refusal = check_majority_without(id); !refusal) return refuse(asker, refusal);
     if (!core_.majority_answers_without(id))
@@ -197,6 +209,21 @@ Status MembershipHandler::check_majority_without(NodeId id) const {
   return {Code::kNoQuorum, "without member " + std::to_string(id) + ", " + std::to_string(living) + " of " +
                                std::to_string(voters) + " voters would answer, which is no majority: start " +
                                silent + ", or remove the silent one first"};
+}
+
+// Gives the standby of a cluster of two its vote, so that the leader can leave. The role is pinned, or the
+// policy would take the vote back. Ok if there is no such standby.
+Status MembershipHandler::promote_successor() {
+  const std::vector<Member>& members = core_.configuration().members;
+  if (members.size() != 2) return Status::ok();
+  const Member other = members[members[0].id == core_.self() ? 1 : 0];
+  if (other.role != MemberRole::kStandby || (other.pinned && !other.promote)) return Status::ok();
+  if (!core_.is_in_contact(other.id)) {
+    return {Code::kNoQuorum, "the only voter cannot be removed: " + text(other) +
+                                 ", which would take its place, does not answer; start it"};
+  }
+  const Result<Index> promoted = core_.change_role(other.id, MemberRole::kVoter, true);
+  return promoted ? Status(Code::kBusy, text(other) + " gets a vote first") : promoted.status();
 }
 
 // Hands leadership over before this leader loses its vote, or the transactions under way would be lost with

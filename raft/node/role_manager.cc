@@ -8,7 +8,7 @@ constexpr uint64_t kIntervalMs = 1000;
 
 }  // namespace
 
-void RoleManager::tick() {
+void RoleManager::tick(bool expects_joiner) {
   now_ms_ += static_cast<uint64_t>(options_.tick_ms);
   if (core_.role() != Role::kLeader) return;
   if (term_ != core_.term()) {
@@ -19,6 +19,7 @@ void RoleManager::tick() {
   std::vector<MemberHealth> members;
   for (const PeerStatus& peer : core_.peers()) members.push_back(describe(peer));
   if (now_ms_ < next_ms_) return;
+  if (expects_joiner && has_unwanted_second_voter(core_.configuration().members, options_.roles)) return;
   const std::optional<RoleChange> change = next_role_change(members, options_.roles);
   if (!change) {
     next_ms_ = now_ms_ + std::min(kIntervalMs, options_.roles.grace_ms);

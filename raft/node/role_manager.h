@@ -17,7 +17,9 @@ class RoleManager {
   RoleManager(Core& core, const HandshakePolicy& handshake, const NodeOptions& options)
       : core_(core), handshake_(handshake), options_(options) {}
 
-  void tick();
+  // `expects_joiner`: a member was just removed to make room for a new node. A second voter keeps its
+  // vote then, so that COMMITs stay on two disks while that node catches up.
+  void tick(bool expects_joiner);
   // Time for which a member has not answered this leader; 0 if this node does not lead.
   [[nodiscard]] uint64_t silent_ms(NodeId id) const;
 

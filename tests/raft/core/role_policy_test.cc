@@ -87,6 +87,11 @@ TEST(RolePolicy, the_table) {
       {"with a third that is silent", {leader(1), standby(2), silent(standby(3))}, "nothing"},
       {"with a third", {leader(1), standby(2), standby(3)}, "2 voter"},
       {"with a spare", {leader(1), standby(2), spare(3)}, "3 standby", 0},
+      {"C1: two voters are left", {leader(1), voter(2)}, "2 standby"},
+      {"and the second one leads", {voter(1), leader(2)}, "1 standby"},
+      {"and the follower votes by hand", {leader(1), pinned(voter(2))}, "nothing"},
+      {"and the leader votes by hand", {voter(1), pinned(leader(2))}, "nothing"},
+      {"and the follower is silent", {leader(1), silent(voter(2))}, "nothing"},
       {"three voters", {leader(1), voter(2), voter(3)}, "nothing"},
       {"three and a standby", {leader(1), voter(2), voter(3), standby(4)}, "nothing"},
       {"a place is free", {leader(1), voter(2), standby(4)}, "4 voter"},
@@ -137,6 +142,12 @@ TEST(RolePolicy, the_table) {
     targets.grace_ms = kGrace;
     STRCMP_EQUAL_TEXT(row.expected, said(next_role_change(row.members, targets)).c_str(), row.what);
   }
+}
+
+TEST(RolePolicy, C1_two_voters_stay_if_two_are_wanted_and_four_if_five_are) {
+  CHECK_FALSE(next_role_change({leader(1), voter(2)}, {.voters = 2}));
+  CHECK_FALSE(next_role_change({leader(1), voter(2), voter(3), voter(4)}, {.voters = 5}));
+  STRCMP_EQUAL("2 standby", said(next_role_change({leader(1), voter(2)}, {.voters = 5})).c_str());
 }
 
 TEST(RolePolicy, a_voter_that_comes_and_goes_is_replaced_once) {

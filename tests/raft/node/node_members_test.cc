@@ -133,6 +133,41 @@ TEST(NodeMembers, M8_a_leader_that_removes_itself_hands_over_first) {
   LONGS_EQUAL(2, next.node->status().members.size());
 }
 
+TEST(NodeMembers, C1_after_a_removal_the_follower_of_two_can_be_lost_and_removed) {
+  found_three(a, b, c);
+  done(a, removal_of(id_of(c)));
+  TestNode& leader = leader_of({&a, &b});
+  TestNode& follower = &leader == &a ? b : a;
+  const NodeId lost = id_of(follower);
+  follower.kill();
+  leader.write("without the follower");
+  LONGS_EQUAL(1, leader.voters());
+  LONGS_EQUAL(1, done(leader, removal_of(lost)).member_count);
+  leader.write("alone");
+}
+
+TEST(NodeMembers, C1_leaders_are_removed_until_one_member_is_left) {
+  found_three(a, b, c);
+  done(b, removal_of(id_of(a)));
+  TestNode& second = leader_of({&b, &c});
+  TestNode& last = &second == &b ? c : b;
+  CHECK(eventually([&] { return last.voters() == 1; }));
+  second.write("x");
+  LONGS_EQUAL(1, done(last, removal_of(id_of(second))).member_count);
+  CHECK(is_removed(second));
+  write_somewhere({&last}, "alone");
+  CHECK(last.machine->wait_event("applied x"));
+  CHECK_FALSE(last.node->status().members.front().member.pinned);
+}
+
+TEST(NodeMembers, C1_a_vote_that_was_given_by_hand_stays_after_a_removal) {
+  found_three(a, b, c);
+  done(a, role_of(id_of(b), MemberRole::kVoter));
+  done(a, removal_of(id_of(c)));
+  write_somewhere({&a, &b}, "x");
+  LONGS_EQUAL(2, a.voters());
+}
+
 TEST(NodeMembers, M8_a_leader_gives_its_vote_back) {
   found_three(a, b, c);
   const NodeId id = id_of(a);
