@@ -85,7 +85,8 @@ class RolePolicy {
   }
 
   [[nodiscard]] std::optional<RoleChange> demote_second() const {
-    if (members_.size() != 2 || !has_unwanted_second_voter({members_[0].member, members_[1].member}, targets_))
+    if (members_.size() != 2 ||
+        !has_unwanted_second_voter({members_[0].member, members_[1].member}, targets_))
       return std::nullopt;
     return RoleChange{members_[members_[0].is_leader ? 1 : 0].member.id, MemberRole::kStandby};
   }
@@ -141,8 +142,8 @@ class RolePolicy {
 
 bool has_unwanted_second_voter(const std::vector<Member>& members, const RoleTargets& targets) {
   return members.size() == 2 && targets.voters > 2 && std::ranges::all_of(members, [](const Member& member) {
-    return member.role == MemberRole::kVoter && !member.pinned;
-  });
+           return member.role == MemberRole::kVoter && !member.pinned;
+         });
 }
 
 std::optional<RoleChange> next_role_change(const std::vector<MemberHealth>& members,

@@ -1,5 +1,7 @@
 #include "raft/node/driver.h"
 
+#include <utility>
+
 #include "codec/base/clock.h"
 #include "raft/node.h"
 
@@ -82,8 +84,11 @@ void Driver::on_turn_end() {
   if (member_) member_->turn();
   if (phase_ == Phase::kEnded) return;
   maybe_end_new_cluster();
-  const bool changed =
-      parts_.shared.leader.load() != leader_before || parts_.shared.standing.load() != before;
+  // Whoever sees a change of the voters applied must find it in the status, too.
+  const size_t voters = member_ ? member_->core().configuration().voter_count() : 0;
+  const bool changed = std::exchange(voters_in_details_, voters) != voters ||
+                       parts_.shared.leader.load() != leader_before ||
+                       parts_.shared.standing.load() != before;
   if (changed || details_are_stale_) refresh_details();
 }
 

@@ -199,6 +199,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   Phase phase_ = Phase::kNew;
   Status end_reason_;
   bool details_are_stale_ = true;
+  size_t voters_in_details_ = 0;
   // True if some cluster may count this node as a member because of an earlier request.
   bool join_may_have_effect_ = false;
   // Index of the entry that makes this node a cluster of one, until that is committed; else 0.

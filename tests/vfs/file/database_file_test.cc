@@ -265,7 +265,8 @@ TEST(DatabaseFile, a_file_that_is_no_database_is_refused_with_a_sentence) {
   odd_size[17] = 7;
   for (const Case& each :
        {Case{Bytes(5000, 'x'), "does not begin with"}, Case{Bytes(20), "does not begin with"},
-        Case{cut, "1023 bytes"}, Case{short_of_header, "it is truncated"}, Case{future, "format versions"}, Case{odd_size, "page size"}}) {
+        Case{cut, "1023 bytes"}, Case{short_of_header, "it is truncated"}, Case{future, "format versions"},
+        Case{odd_size, "page size"}}) {
     disk = FaultDisk();
     files = std::make_unique<FaultFiles>(disk);
     disk.put(kPath, each.bytes);
