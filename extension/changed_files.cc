@@ -1,8 +1,10 @@
 #include "extension/changed_files.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "codec/command.h"
+#include "extension/sharing/backoff.h"
 #include "raft/node.h"
 #include "raft/node/force_new_cluster.h"
 #include "raft/node/offline_log.h"
@@ -58,20 +60,48 @@ Result<Files> find_changed(const Files& files) {
   return changed;
 }
 
-}  // namespace
+bool is_member(const raft::IdentityFile& identity) {
+  return identity.identity().node_id != 0 && !identity.identity().removed && !identity.was_copied();
+}
 
-Result<std::string> take_changed_files(const vfs::NodePaths& paths, raft::IdentityFile& identity) {
-  const raft::Identity& self = identity.identity();
-  if (self.node_id == 0 || self.removed || identity.was_copied()) {
-    return refuse("it is no member of a cluster, or a copy of one");
-  }
-  const Result<Files> files = vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory);
-  if (!files) return files.status();
+Result<raft::OfflineLog> read_log(const vfs::NodePaths& paths, const raft::Identity& self,
+                                  const std::function<Status(const raft::Entry&)>& visit) {
   raft::NodeOptions options;
   options.directory = paths.node_directory;
+  return raft::read_offline_log(raft::posix_disk(), options, self, visit);
+}
+
+bool has_other_members(const vfs::NodePaths& paths, const raft::IdentityFile& identity) {
+  if (!is_member(identity) || identity.identity().forces_new_cluster) return false;
   const Result<raft::OfflineLog> log =
-      raft::read_offline_log(raft::posix_disk(), options, self,
-                             [&](const raft::Entry& entry) { return check_entry(*files, entry); });
+      read_log(paths, identity.identity(), [](const raft::Entry&) { return Status::ok(); });
+  return log && !log->is_alone;
+}
+
+Result<OpenedDatabases> replace_changed_files(const vfs::NodePaths& paths) {
+  Result<std::unique_ptr<vfs::DatabaseSet>> databases =
+      vfs::DatabaseSet::open(vfs::posix_files(), paths, vfs::DatabaseSet::IfChanged::kMoveAside);
+  if (!databases) return databases.status();
+  std::string notice;
+  for (vfs::Database* database : (*databases)->databases()) {
+    const vfs::DatabaseFile& file = database->versions().file();
+    if (file.aside_path().empty() && !file.is_lost()) continue;
+    notice += (notice.empty() ? "" : "; ") + file.path();
+    notice += file.aside_path().empty()
+                  ? " was missing or empty when this node started: the cluster's copy replaces it"
+                  : " was changed by another program while this node was down: the cluster's copy replaces it, "
+                    "and the changed file was moved to " +
+                        file.aside_path() + "; delete that when you no longer need it";
+  }
+  return OpenedDatabases{std::move(*databases), notice};
+}
+
+// Returns what was taken over, as a message. kRefused: nothing was, and the message says why.
+Result<std::string> take_changed_files(const vfs::NodePaths& paths, raft::IdentityFile& identity) {
+  if (!is_member(identity)) return refuse("it is no member of a cluster, or a copy of one");
+  const Result<Files> files = vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory);
+  if (!files) return files.status();
+  const Result<raft::OfflineLog> log = read_log(paths, identity.identity(), [&](const raft::Entry& entry) { return check_entry(*files, entry); });
   if (!log) return log.status();
   if (!log->is_alone) return refuse("it is a member of a cluster with others, whose copies would differ");
   const Result<Files> changed = find_changed(*files);
@@ -88,6 +118,30 @@ Result<std::string> take_changed_files(const vfs::NodePaths& paths, raft::Identi
   }
   return "plain SQLite wrote to " + names +
          " while no node ran: this node, which is alone, goes on with what is there";
+}
+
+}  // namespace
+
+Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::IdentityFile& identity,
+                                       bool may_call_sqlite) {
+  Result<std::unique_ptr<vfs::DatabaseSet>> databases = vfs::DatabaseSet::open(vfs::posix_files(), paths);
+  if (databases) return OpenedDatabases{std::move(*databases), ""};
+  const Status refusal = databases.status();
+  if (has_other_members(paths, identity)) return replace_changed_files(paths);
+  if (refusal.code() != Code::kRefused || !may_call_sqlite) return refusal;
+  const Result<std::string> taken = take_changed_files(paths, identity);
+  if (taken.status().code() == Code::kRefused)
+    return Status(refusal.code(), refusal.sentence() + ". " + taken.status().sentence());
+  if (!taken) return refusal;
+  databases = vfs::DatabaseSet::open(vfs::posix_files(), paths);
+  if (!databases) return databases.status();
+  return OpenedDatabases{std::move(*databases), *taken};
+}
+
+void wait_until_fetched(vfs::Database& database, Deadline deadline) {
+  if (!database.versions().file().is_lost()) return;
+  for (Backoff backoff; !database.availability() && backoff.pause(deadline);) {
+  }
 }
 
 }  // namespace dqlite::extension

@@ -217,7 +217,7 @@ Status Database::replace(const CheckpointRecord& record, const DatabaseFile::Pag
   std::lock_guard work(file_work_);
   if (Status placed = keep_place_now(); placed.code() == Code::kRefused)
     return {Code::kBusy, placed.sentence()};
-  if (is_overwritten()) {
+  if (is_overwritten() || versions_.file().is_lost()) {
     if (Status status = versions_.file().begin_replacing(); !status) return status;
   }
   Result<CheckpointCost> cost = versions_.replace(record, source, deadline);
@@ -242,7 +242,7 @@ Status Database::replace_state(const CheckpointRecord& record, const std::vector
   if (Status placed = keep_place_now(); placed.code() == Code::kRefused)
     return {Code::kBusy, placed.sentence()};
   DatabaseFile& file = versions_.file();
-  if (is_overwritten()) {
+  if (is_overwritten() || file.is_lost()) {
     if (Status status = file.begin_replacing(); !status) return status;
   }
   if (record.index != file.record().index) {

@@ -76,6 +76,19 @@ class DatabaseFile {
   static Result<std::unique_ptr<DatabaseFile>> open(Files& files, const std::string& directory,
                                                     const std::string& node_directory, uint64_t database);
 
+  // Opens like `open`, for a node that can get the database from another member. A file that is not the
+  // record's is renamed to `<name>.changed-<n>`, with its -wal, -shm and -journal. If it still has the pages of
+  // the checkpoint, a copy of them takes its place. Otherwise an empty file does: see `is_lost`.
+  static Result<std::unique_ptr<DatabaseFile>> open_or_move_aside(Files& files, const std::string& directory,
+                                                                  const std::string& node_directory,
+                                                                  uint64_t database);
+  // The new path of the file that `open_or_move_aside` renamed; empty if it renamed none.
+  [[nodiscard]] const std::string& aside_path() const;
+  // True if the pages of the record are gone. The record stays, since it names the oldest state that may replace
+  // them. Reads return zeros, and must not be served. After `begin_replacing`, a checkpoint or a repair with all
+  // pages ends this. Any thread.
+  [[nodiscard]] bool is_lost() const;
+
   // Opens a file without a record: takes RESERVED, and finds out what the file holds. `create`: a missing
   // file is created, empty. kRefused, with a sentence: it is no SQLite database, or transactions wait in a
   // -journal or -wal beside it. The content is not changed.

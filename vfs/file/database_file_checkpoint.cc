@@ -132,6 +132,7 @@ Status DatabaseFile::repair(uint32_t page_number, ByteView page) {
 Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
   State& state = *state_;
   if (!state.failure) return state.failure;
+  if (Status status = state.is_lost ? state.end_loss(pages) : Status::ok(); !status) return status;
   const CheckpointRecord& record = state.record;
   for (const PageImage& page : pages) {
     const bool is_it = page.number >= 1 && page.number <= record.page_count &&
@@ -326,6 +327,7 @@ void DatabaseFile::State::moved_to(const CheckpointRecord& next, PageSums sums_a
   slot = other(slot);
   record = next;
   is_replacing = false;
+  is_lost = false;
   found = {next.page_count == 0, next.page_size, next.page_count};
   end_copy(next.page_size, next.page_count, std::move(sums_after));
   // If the removal is lost, the stamp shows that this record is old, and the next checkpoint overwrites it.

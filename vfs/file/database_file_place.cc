@@ -93,7 +93,7 @@ Result<bool> DatabaseFile::State::keep_place() {
 // checkpoint that failed on the way the header has the new stamp beside the old record. No other program did
 // that, and the failure itself is reported elsewhere.
 Status DatabaseFile::State::check_kept() {
-  if (!failure) return Status::ok();
+  if (!failure || is_lost) return Status::ok();
   const Result<FileHeader> header = read_file_header(*file);
   const uint64_t size = uint64_t{record.page_count} * record.page_size;
   if (!header || !is_overwritten(*header, size, codec::stamp_of(record.index))) return Status::ok();
@@ -107,8 +107,8 @@ Status DatabaseFile::State::check_kept() {
 }
 
 // Copies the file as of its checkpoint through the open descriptor. Whoever reads a page later, here or
-// there, compares it with its sum.
-Status DatabaseFile::State::save_copy() {
+// there, compares it with its sum. `restamps`: the copy gets the header of the checkpoint, whatever the file has.
+Status DatabaseFile::State::save_copy(bool restamps) {
   if (!failure) return failure;  // it may hold a mixture
   const std::string unfinished = records->copy_path() + ".new";
   auto copy = files.open(unfinished, true);
@@ -123,6 +123,10 @@ Status DatabaseFile::State::save_copy() {
     if (Status status = (*copy)->write(offset, part.first(*got)); !status) return status;
     if (*got != part.size()) break;  // it was truncated, too: `check_kept` finds that in the copy
     (*copy)->begin_write_back();
+  }
+  if (restamps) {
+    Status stamped = write_page1(**copy, unfinished, codec::stamp_of(record.index), record.page_size);
+    if (!stamped) return stamped;
   }
   if (Status status = (*copy)->sync(); !status) return status;
   copy->reset();

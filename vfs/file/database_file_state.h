@@ -57,6 +57,13 @@ struct DatabaseFile::State {
   // Reads the whole file and returns the sums of its pages.
   Result<PageSums> sum_pages(uint32_t page_size, uint32_t page_count);
 
+  // Replacing a file that was changed while no node ran (database_file_aside.cc).
+  Status open_or_move_aside(uint64_t database);
+  bool is_foreign(const Status& refusal);
+  bool has_pages_of_record();
+  Status move_aside();
+  Status end_loss(const std::vector<PageImage>& pages);
+
   // Checkpoint (database_file_checkpoint.cc).
   Status check_next(const CheckpointRecord& next) const;
   Status check_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages) const;
@@ -84,7 +91,7 @@ struct DatabaseFile::State {
   Result<bool> keep_place();
   Status check_kept();
   Status remove_if_empty();
-  Status save_copy();
+  Status save_copy(bool restamps = false);
   Status put_copy_back();
   [[nodiscard]] Status taken_by_another() const;
   Status finish_return();
@@ -121,6 +128,8 @@ struct DatabaseFile::State {
   std::shared_ptr<DataFile> file;
   std::unique_ptr<FileLock> lock;
   std::atomic<bool> is_released{false};
+  std::atomic<bool> is_lost{false};
+  std::string aside_path;
   std::optional<RecordStore> records;
   CheckpointRecord record;
   RecordSlot slot = RecordSlot::kA;

@@ -32,23 +32,32 @@ Deadline first_of(std::atomic<Deadline>& waiting_since, Deadline now) {
   return waiting_since.compare_exchange_strong(first, now) ? now : first;
 }
 
+Status loss_of(const DatabaseFile& file) {
+  return {Code::kCorrupt, file.path() + " was changed or deleted while this node was down" +
+                              (file.aside_path().empty() ? "" : ", and is now " + file.aside_path()) +
+                              "; if no member has an unchanged file, restore a new cluster from a changed one"};
+}
+
 }  // namespace
 
-Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths paths) {
+Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths paths, IfChanged if_changed) {
+  const auto open_file = if_changed == IfChanged::kRefuse ? DatabaseFile::open : DatabaseFile::open_or_move_aside;
   std::unique_ptr<DatabaseSet> set(new DatabaseSet(files, std::move(paths)));
   if (Status status = SpillFile::sweep(files, set->paths_.node_directory); !status) return status;
   Result<std::vector<uint64_t>> ids = DatabaseFile::list(files, set->paths_.node_directory);
   if (!ids) return ids.status();
   for (uint64_t id : *ids) {
     Result<std::unique_ptr<DatabaseFile>> file =
-        DatabaseFile::open(files, set->paths_.directory, set->paths_.node_directory, id);
+        open_file(files, set->paths_.directory, set->paths_.node_directory, id);
     if (!file) return file.status();
     std::string name = (*file)->record().name;
     if (set->databases_.contains(name)) {
       return Status(Code::kCorrupt,
                     "two checkpoint records in " + set->paths_.node_directory + " speak of " + name);
     }
+    const DatabaseFile& opened = **file;
     set->databases_[name] = std::make_unique<Database>(name, std::move(*file));
+    if (opened.is_lost()) set->databases_[name]->quarantine(loss_of(opened).sentence());
   }
   if (Status status = finish_installation(*set); !status) return status;
   return set;
@@ -59,6 +68,14 @@ void DatabaseSet::attach(Replicator& replicator) {
   committer_ = std::make_unique<Committer>(replicator, write_term_, limits_);
   for (Database* database : databases()) watch(*database);
   checkpointer_ = std::make_unique<Checkpointer>(*this, replicator);
+}
+
+void DatabaseSet::begin_reading() {
+  verifier_.begin_answering();
+  for (Database* database : databases()) {
+    const DatabaseFile& file = database->versions().file();
+    if (file.is_lost()) repairer_.resync(*database, loss_of(file));
+  }
 }
 
 void DatabaseSet::release_files() {

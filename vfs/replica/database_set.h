@@ -52,12 +52,16 @@ struct DatabaseStatus {
 class DatabaseSet {
  public:
   // Opens every database that has a checkpoint record, and completes an installation that a crash
-  // interrupted.
-  static Result<std::unique_ptr<DatabaseSet>> open(Files& files, NodePaths paths);
+  // interrupted. With kMoveAside a database whose file was changed or deleted is quarantined until it has come
+  // from another member (DatabaseFile::open_or_move_aside).
+  enum class IfChanged : uint8_t { kRefuse, kMoveAside };
+  static Result<std::unique_ptr<DatabaseSet>> open(Files& files, NodePaths paths,
+                                                   IfChanged if_changed = IfChanged::kRefuse);
 
   ~DatabaseSet() { stop_reading(); }
-  // Lets other members ask about the copies. Called when the consensus is there to stay.
-  void begin_reading() { verifier_.begin_answering(); }
+  // Lets other members ask about the copies, and asks them for those that are lost. Called when the consensus is
+  // there to stay.
+  void begin_reading();
   // Ends the threads that read and repair copies. Called before the consensus is destroyed, which they ask.
   void stop_reading() {
     repairer_.stop();

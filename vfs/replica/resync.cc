@@ -26,13 +26,19 @@ Status Resync::run() {
     if (attempt == kAttemptsBesideApplier) applying.lock();
     Status status = ask_for_export();
     // A leader may have commits of its own under way. It is in doubt, so another member will take the lead.
-    if (status && databases_.write_term() != 0) return {Code::kBusy, "this node leads"};
+    if (status && was_served() && databases_.write_term() != 0) return {Code::kBusy, "this node leads"};
     if (status && rotten_.empty()) status = find_rotten();
     if (status) status = fetch_missing();
     if (!status) return status;
     if (!applying.owns_lock()) applying.lock();
     if (sums_.state.index >= needed_index()) return install();
   }
+}
+
+// False if the file has been lost since the start of the node, so that no commit of this node can depend on it.
+// Then a leader may replace it, too: the only voter has nobody to hand over to.
+bool Resync::was_served() const {
+  return !database_.versions().file().is_lost();
 }
 
 // Entries that were published here count as well: the other member may be behind.
@@ -140,9 +146,11 @@ Status Resync::install() {
   pages.reserve(fetched_.size());
   for (const auto& [number, image] : fetched_) pages.push_back(image);
   // Commits of this node whose outcome is open may be in the new state, or not.
+  if (was_served()) {
   databases_.committer().drop_all(
       {Code::kUnknown,
        "the copy of " + database_.name() + " was replaced before the entry's fate was known here"});
+  }
   return database_.replace_state(sums_.state, pages, steady_clock::now() + kResyncLockWait);
 }
 

@@ -35,6 +35,7 @@ class Resync {
   Status run();
 
  private:
+  [[nodiscard]] bool was_served() const;
   [[nodiscard]] uint64_t needed_index() const;
   Status ask_for_export();
   Status find_rotten();
