@@ -8,6 +8,7 @@
 #include "extension/interrupt_probe.h"
 #include "extension/key_functions.h"
 #include "extension/sharing/guest_backup.h"
+#include "extension/unwritten_database.h"
 #include "vfs/database/backup.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -95,6 +96,8 @@ Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const st
       connection->node().access(connection->name(), connection->options().timeout_ms);
   if (!access) return access.status();
   if (Status status = wait_to_read(node, *access); !status) return status;
+  if (access->state->committed().mark.page_count == 0 && access->state->availability())
+    return refuse_unwritten(connection->node().directory(), connection->name());
   // A process that has just become the host reads as a guest until its node has caught up.
   RunningNode* running = node.running();
   if (running == nullptr || access->node != &running->access()) {

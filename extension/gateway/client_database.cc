@@ -61,8 +61,10 @@ Failure ClientDatabase::open(const ClientRequest& request) {
   }
   if (Failure failure = check_leader()) return failure;
   const bool only_reads = socket_.rights() == raft::tls::Rights::kReader;
-  const int flags = (only_reads ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE) |
-                    SQLITE_OPEN_URI | SQLITE_OPEN_FULLMUTEX;
+  // A client creates a database by writing to it. Its open and its reads leave no file.
+  if (node_ != nullptr && !only_reads) node_->databases().allow_without_file(std::string(request.text));
+  const int flags = (only_reads ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE) |
+                    (node_ == nullptr ? SQLITE_OPEN_CREATE : 0) | SQLITE_OPEN_URI | SQLITE_OPEN_FULLMUTEX;
   const int rc = sqlite3_open_v2(uri_of(directory_, request.text).c_str(), &handle_, flags, nullptr);
   Failure failure = rc == SQLITE_OK ? set_up() : Failure(failure_of(handle_));
   if (failure) {

@@ -35,6 +35,27 @@ Result<std::unique_ptr<DatabaseFile>> DatabaseFile::open_unrecorded(Files& files
   return std::unique_ptr<DatabaseFile>(new DatabaseFile(std::move(state)));
 }
 
+std::unique_ptr<DatabaseFile> DatabaseFile::without_file(Files& files, const std::string& directory,
+                                                         const std::string& node_directory,
+                                                         const std::string& name) {
+  auto state = std::make_unique<State>(files, directory, node_directory);
+  state->set_paths(name);
+  state->has_file = false;
+  return std::unique_ptr<DatabaseFile>(new DatabaseFile(std::move(state)));
+}
+
+Status DatabaseFile::open_late(bool create) {
+  State& state = *state_;
+  Status opened = state.open_unrecorded(state.path.substr(state.directory.size() + 1), create);
+  if (!opened) state.lock.reset();
+  state.has_file = opened.is_ok();
+  return opened;
+}
+
+bool DatabaseFile::has_file() const {
+  return state_->has_file;
+}
+
 const FoundFile& DatabaseFile::found() const {
   return state_->found;
 }

@@ -97,6 +97,13 @@ class DatabaseFile {
                                                                const std::string& name, bool create);
   [[nodiscard]] const FoundFile& found() const;
 
+  // Returns an empty database that has neither a record nor a file. It can only be read until `open_late` has
+  // succeeded, which does what `open_unrecorded` does. `has_file`: any thread.
+  static std::unique_ptr<DatabaseFile> without_file(Files& files, const std::string& directory,
+                                                    const std::string& node_directory, const std::string& name);
+  Status open_late(bool create);
+  [[nodiscard]] bool has_file() const;
+
   // Computes the rolling checksum of a file without a record, for adoption [B8]. Reads the whole file once.
   // Before that, a stale size in its header is corrected, and trailing bytes are padded to a whole page.
   Result<uint64_t> compute_checksum();

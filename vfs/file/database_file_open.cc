@@ -2,6 +2,7 @@
 // the file.
 #include <algorithm>
 #include <cstring>
+#include <mutex>
 
 #include "codec/base/clock.h"
 #include "codec/checksum.h"
@@ -73,13 +74,21 @@ Status foreign_journal(const std::string& journal_path, const std::string& path)
 
 }  // namespace
 
-Status DatabaseFile::State::open_file(const std::string& name, bool create) {
+void DatabaseFile::State::set_paths(const std::string& name) {
   path = directory + "/" + name;
   journal_path = path + "-journal";
   wal_path = path + "-wal";
+}
+
+Status DatabaseFile::State::open_file(const std::string& name, bool create) {
+  if (path.empty()) set_paths(name);
   auto opened = files.open_database(path, create);
   if (!opened) return opened.status();
-  file = std::move(*opened);
+  {
+    std::unique_lock<std::shared_mutex> guard(reads);
+    file = std::move(*opened);
+  }
+  lock.reset();  // first, since the new lock may be on the same file
   lock = std::make_unique<FileLock>(file);
   return lock->take_reserved(Clock::now() + kOpenPatience);
 }

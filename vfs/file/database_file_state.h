@@ -46,6 +46,7 @@ struct DatabaseFile::State {
   // Opening (database_file_open.cc).
   Status open_recorded(uint64_t database);
   Status open_unrecorded(const std::string& name, bool create);
+  void set_paths(const std::string& name);
   Status open_file(const std::string& name, bool create);
   Status recover(const FoundRecords& records_found);
   Status verify(const StoredRecord& kept, Recovery recovery);
@@ -128,6 +129,7 @@ struct DatabaseFile::State {
   std::shared_ptr<DataFile> file;
   std::unique_ptr<FileLock> lock;
   std::atomic<bool> is_released{false};
+  std::atomic<bool> has_file{true};
   std::atomic<bool> is_lost{false};
   std::string aside_path;
   std::optional<RecordStore> records;

@@ -161,15 +161,30 @@ bool DatabaseSet::knows(const std::string& name) {
 }
 
 Result<Database*> DatabaseSet::open_database(const std::string& name, bool create) {
-  if (Database* known = find_name(name)) return known;
+  if (Database* known = find_name(name); known != nullptr && known->versions().file().has_file()) return known;
   // Opened one at a time: two objects of one file would share its locks, and the first to be destroyed would
   // drop them.
   std::lock_guard opening(opening_);
-  if (Database* known = find_name(name)) return known;
+  if (Database* known = find_name(name)) {
+    DatabaseFile& file = known->versions().file();
+    Status opened = file.has_file() ? Status::ok() : file.open_late(create);
+    if (opened || (!create && opened.code() == Code::kNotFound)) return known;
+    return opened;
+  }
   Result<std::unique_ptr<DatabaseFile>> file =
       DatabaseFile::open_unrecorded(files_, paths_.directory, paths_.node_directory, name, create);
   if (!file) return file.status();
-  auto database = std::make_unique<Database>(name, std::move(*file));
+  return add(name, std::move(*file));
+}
+
+void DatabaseSet::allow_without_file(const std::string& name) {
+  std::lock_guard opening(opening_);
+  if (knows(name) || files_.look(paths_.directory + "/" + name).status().code() != Code::kNotFound) return;
+  add(name, DatabaseFile::without_file(files_, paths_.directory, paths_.node_directory, name));
+}
+
+Database* DatabaseSet::add(const std::string& name, std::unique_ptr<DatabaseFile> file) {
+  auto database = std::make_unique<Database>(name, std::move(file));
   watch(*database);
   std::lock_guard lock(mutex_);
   return databases_.try_emplace(name, std::move(database)).first->second.get();
@@ -490,6 +505,7 @@ uint64_t DatabaseSet::checkpoint_bound() {
 std::vector<DatabaseStatus> DatabaseSet::status() {
   std::vector<DatabaseStatus> all;
   for (Database* database : databases()) {
+    if (!database->versions().file().has_file()) continue;
     DatabaseView view = database->committed();
     all.push_back({database->name(), view.database, view.file->record().index, database->wal_frames(),
                    database->wal_bytes(), view.page_size, view.mark.page_count, view.mark.checksum,

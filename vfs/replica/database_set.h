@@ -90,6 +90,9 @@ class DatabaseSet {
   // file is missing and not to be created, kRefused if it is no file that a node could replicate. If it has
   // content and a cluster exists already, NodeProvider::database_opened refuses it [B8].
   Result<Database*> open_database(const std::string& name, bool create);
+  // Lets `open_database` find an empty database of that name without creating its file, if there is none. The
+  // file is created by the first write, or by an open with `create`.
+  void allow_without_file(const std::string& name);
   [[nodiscard]] bool knows(const std::string& name);
   // Makes the file of `name`, which has content and no record, the first state of a new cluster. It becomes
   // entry (1, 1), which is in no log, so that every new member gets a snapshot [B8]. To be followed by
@@ -188,6 +191,7 @@ class DatabaseSet {
   // True if nobody leads, or if this node does and may not write yet.
   [[nodiscard]] bool may_lead_soon();
   void watch(Database& database);
+  Database* add(const std::string& name, std::unique_ptr<DatabaseFile> file);
   Database* find_name(const std::string& name);
 
   Files& files_;
