@@ -87,11 +87,12 @@ Result<OpenedDatabases> replace_changed_files(const vfs::NodePaths& paths) {
     const vfs::DatabaseFile& file = database->versions().file();
     if (file.aside_path().empty() && !file.is_lost()) continue;
     notice += (notice.empty() ? "" : "; ") + file.path();
-    notice += file.aside_path().empty()
-                  ? " was missing or empty when this node started: the cluster's copy replaces it"
-                  : " was changed by another program while this node was down: the cluster's copy replaces it, "
-                    "and the changed file was moved to " +
-                        file.aside_path() + "; delete that when you no longer need it";
+    notice +=
+        file.aside_path().empty()
+            ? " was missing or empty when this node started: the cluster's copy replaces it"
+            : " was changed by another program while this node was down: the cluster's copy replaces it, "
+              "and the changed file was moved to " +
+                  file.aside_path() + "; delete that when you no longer need it";
   }
   return OpenedDatabases{std::move(*databases), notice};
 }
@@ -101,7 +102,8 @@ Result<std::string> take_changed_files(const vfs::NodePaths& paths, raft::Identi
   if (!is_member(identity)) return refuse("it is no member of a cluster, or a copy of one");
   const Result<Files> files = vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory);
   if (!files) return files.status();
-  const Result<raft::OfflineLog> log = read_log(paths, identity.identity(), [&](const raft::Entry& entry) { return check_entry(*files, entry); });
+  const Result<raft::OfflineLog> log = read_log(
+      paths, identity.identity(), [&](const raft::Entry& entry) { return check_entry(*files, entry); });
   if (!log) return log.status();
   if (!log->is_alone) return refuse("it is a member of a cluster with others, whose copies would differ");
   const Result<Files> changed = find_changed(*files);

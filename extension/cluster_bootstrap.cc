@@ -35,6 +35,9 @@ Status ClusterBootstrap::found_by_force(Deadline deadline) {
   std::lock_guard lock(mutex_);
   // A checkpoint record in a new node is left of an adoption that was cut off before the cluster was founded.
   bool adopted = node_.standing() == Standing::kNew && !empty_founded_ && has_records();
+  if (!adopted && node_.standing() == Standing::kNew && joining_ == 0) {
+    if (Status stored = gate_.expect_founding(); !stored) return stored.in("founding a cluster");
+  }
   if (adopted) {
     databases_.applied(1, 1);
   } else {
@@ -59,6 +62,7 @@ Status ClusterBootstrap::adopt(vfs::Database& database, Deadline deadline) {
                 path + " .dump) into a replicated database"};
   }
   if (Status unclaimed = check_unclaimed(true, deadline); !unclaimed) return unclaimed;
+  if (Status stored = gate_.expect_founding(); !stored) return stored.in("taking over " + name);
   if (Status status = databases_.adopt(name); !status) return status.in("taking over " + name);
   databases_.applied(1, 1);
   return node_.bootstrap(true, deadline);
@@ -82,7 +86,7 @@ Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
     if (Status status = raft::net::check_reachable_from(target.text(), listen_, checked); !status)
       return status;
   }
-  if (Status status = begin_join(); !status) return status;
+  if (Status status = begin_join(targets->size()); !status) return status;
   Status joined = node_.join(address, deadline);
   if (joined) joined = await_leader(deadline);
   std::lock_guard lock(mutex_);
@@ -104,16 +108,22 @@ Status ClusterBootstrap::await_leader(Deadline deadline) {
 }
 
 Status ClusterBootstrap::found_without_missing(Deadline deadline) {
-  return node_.standing() == Standing::kNew ? found_by_force(deadline)
-                                            : node_.found_without_missing(deadline);
+  if (gate_.is_closed()) return gate_.open();
+  const Status founded =
+      node_.standing() == Standing::kNew ? found_by_force(deadline) : node_.found_without_missing(deadline);
+  return founded ? gate_.open() : founded;
 }
 
-Status ClusterBootstrap::begin_join() {
+Status ClusterBootstrap::begin_join(size_t addresses) {
   std::lock_guard lock(mutex_);
   if (node_.standing() == Standing::kNew && databases_.has_data()) {
     return {Code::kRefused, "the databases in " + databases_.paths().directory +
                                 " hold data of their own, which a join would lose: "
                                 "join with a node in an empty directory"};
+  }
+  if (node_.standing() <= Standing::kJoining) {
+    if (Status stored = gate_.expect_join(addresses); !stored)
+      return stored.in("storing the target of the join");
   }
   joining_++;
   return Status::ok();

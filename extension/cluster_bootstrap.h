@@ -10,6 +10,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
+#include "extension/founding_gate.h"
 #include "raft/node.h"
 #include "vfs/replica/database_set.h"
 
@@ -17,9 +18,9 @@ namespace dqlite::extension {
 
 class ClusterBootstrap {
  public:
-  // `node` and `databases` must outlive this object. `listen` is the node's address, or empty.
-  ClusterBootstrap(raft::Node& node, vfs::DatabaseSet& databases, std::string listen)
-      : node_(node), databases_(databases), listen_(std::move(listen)) {}
+  // `node`, `databases` and `gate` must outlive this object. `listen` is the node's address, or empty.
+  ClusterBootstrap(raft::Node& node, vfs::DatabaseSet& databases, FoundingGate& gate, std::string listen)
+      : node_(node), databases_(databases), gate_(gate), listen_(std::move(listen)) {}
 
   // Founds a cluster of one, whose first state is what the databases hold, and returns when this node may
   // write. Ok if it is a member already. kNotLeader: another cluster has a member at this address
@@ -32,18 +33,20 @@ class ClusterBootstrap {
   // found a cluster together (raft::Node::join). A new member that knows of no leader waits for one.
   Status join(const std::string& typed, Deadline deadline);
   // Founds a cluster although machines of the address list do not answer, or another cluster has a member at
-  // this address. Only a user may ask for this.
+  // this address; or lets a founder commit without them. Only a user may ask for this.
   Status found_without_missing(Deadline deadline);
+  [[nodiscard]] FoundingGate& gate() { return gate_; }
 
  private:
   [[nodiscard]] bool has_records();
   Status check_unclaimed(bool has_data, Deadline& deadline);
   Status found_by_force(Deadline deadline);
-  Status begin_join();
+  Status begin_join(size_t addresses);
   Status await_leader(Deadline deadline);
 
   raft::Node& node_;
   vfs::DatabaseSet& databases_;
+  FoundingGate& gate_;
   const std::string listen_;
   std::mutex mutex_;            // serialises decisions; guards what follows
   bool empty_founded_ = false;  // an empty cluster was begun, and may complete after a time-out

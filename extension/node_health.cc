@@ -14,6 +14,7 @@ HealthFacts health_facts(RunningNode& node) {
   facts.status = node.node().status();
   facts.is_caught_up = node.node().is_caught_up();
   facts.is_meant_to_join = node.is_meant_to_join();
+  facts.problems.push_back(node.cluster_bootstrap().gate().obstacle());
   facts.warnings.push_back(node.security().warning());
   facts.warnings.push_back(node.doubt());
   facts.warnings.push_back(node.notice());

@@ -205,8 +205,9 @@ std::string NodeReplicator::leader_address() {
 
 std::string NodeReplicator::why_no_leader() {
   raft::Node* opened = node();
-  return opened == nullptr ? vfs::kNoLeader
-                           : with_refusal({Code::kNoQuorum, vfs::kNoLeader}, *opened).sentence();
+  if (opened == nullptr) return vfs::kNoLeader;
+  if (std::string obstacle = cluster_bootstrap_->gate().obstacle(); !obstacle.empty()) return obstacle;
+  return with_refusal({Code::kNoQuorum, vfs::kNoLeader}, *opened).sentence();
 }
 
 }  // namespace dqlite::extension

@@ -40,15 +40,16 @@ Status ReplicatedDatabases::apply(const raft::Entry& entry, std::optional<raft::
     if (!status) return status;
   }
   databases_.applied(entry.index, entry.term);
+  if (entry.kind == raft::EntryKind::kConfiguration) gate_.members_changed();
   return Status::ok();
 }
 
 void ReplicatedDatabases::leadership_gained(raft::Term term) {
-  databases_.leadership_gained(term);
+  gate_.leadership_gained(term);
 }
 
 void ReplicatedDatabases::leadership_lost() {
-  databases_.leadership_lost();
+  gate_.leadership_lost();
 }
 
 void ReplicatedDatabases::proposal_dropped(raft::ProposalId id, const Status& reason) {
@@ -58,6 +59,7 @@ void ReplicatedDatabases::proposal_dropped(raft::ProposalId id, const Status& re
 void ReplicatedDatabases::poisoned(const Status& reason) {
   base::queue_log("the node of " + databases_.paths().directory + " stopped: " + reason.sentence(),
                   expects_end_ ? base::Level::kInfo : base::Level::kError);
+  gate_.leadership_lost();
   databases_.failed(reason);
 }
 

@@ -1,13 +1,15 @@
 // The adapter through which the consensus changes the databases of a node: raft::StateMachine on top of
 // vfs::DatabaseSet.
 //
-// It only translates, since both interfaces state the same order of events. Called by the node's applier, and
+// It only translates, since both interfaces state the same order of events. Changes of leadership go
+// through the FoundingGate. Called by the node's applier, and
 // for snapshots by its reader thread. A failure of `apply` stops the node (see raft/state_machine.h).
 #pragma once
 
 #include <atomic>
 #include <memory>
 
+#include "extension/founding_gate.h"
 #include "raft/state_machine.h"
 #include "vfs/replica/database_set.h"
 
@@ -15,7 +17,7 @@ namespace dqlite::extension {
 
 class ReplicatedDatabases : public raft::StateMachine {
  public:
-  explicit ReplicatedDatabases(vfs::DatabaseSet& databases) : databases_(databases) {}
+  ReplicatedDatabases(vfs::DatabaseSet& databases, FoundingGate& gate) : databases_(databases), gate_(gate) {}
 
   // Says that the node is being ended on purpose, so that the log does not call that an error.
   void expect_end() { expects_end_ = true; }
@@ -34,6 +36,7 @@ class ReplicatedDatabases : public raft::StateMachine {
 
  private:
   vfs::DatabaseSet& databases_;
+  FoundingGate& gate_;
   std::atomic<bool> expects_end_{false};
 };
 

@@ -171,8 +171,9 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   limits.clients = parameters.clients.value_or(limits.clients);
   limits.idle_ms = parameters.idle_ms.value_or(limits.idle_ms);
   gateway_ = std::make_unique<Gateway>(limits);
-  if (Status status = start_consensus(std::move(file)); !status) return status;
+  if (Status status = start_consensus(std::move(file), *remembered, parameters.join); !status) return status;
   if (Status status = remembered->save(); !status) return status;
+  founding_gate_->begin(*node_);
   note_start();
   start_lending(limits.idle_ms);
   if (Status status = open_door(); !status) return status;
@@ -260,26 +261,20 @@ Status RunningNode::remember_parameters(raft::IdentityFile& file, const vfs::Ope
   return file.save(wanted);
 }
 
-Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
-  Result<std::unique_ptr<vfs::DatabaseSet>> databases =
-      vfs::DatabaseSet::open(vfs::posix_files(), {directory_, node_directory()});
-  if (databases.status().code() == Code::kRefused && how_ != Start::kTakeOver) {
-    Status refusal = databases.status();
-    const Result<std::string> taken = take_changed_files({directory_, node_directory()}, *file);
-    if (taken.status().code() == Code::kRefused) {
-      return Status(refusal.code(), refusal.sentence() + ". " + taken.status().sentence());
-    }
-    if (!taken) return refusal;
-    base::queue_log(*taken);
-    notice_ = *taken;
-    databases = vfs::DatabaseSet::open(vfs::posix_files(), {directory_, node_directory()});
-  }
-  if (!databases) return databases.status();
-  databases_ = std::move(*databases);
+Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
+                                    RememberedParameters& remembered,
+                                    const std::optional<std::string>& join) {
+  Result<OpenedDatabases> opened =
+      open_databases({directory_, node_directory()}, *file, how_ != Start::kTakeOver);
+  if (!opened) return opened.status();
+  notice_ = opened->notice;
+  if (!notice_.empty()) base::queue_log(notice_);
+  databases_ = std::move(opened->databases);
   databases_->attach(replicator_);
   inherits_guests_ = how_ == Start::kTakeOver || has_guests(node_directory());
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
-  machine_ = std::make_unique<ReplicatedDatabases>(*databases_);
+  founding_gate_ = std::make_unique<FoundingGate>(*databases_, remembered, file->identity().voters, join);
+  machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
   raft::NodeOptions options;
   options.directory = node_directory();
   options.listen = listen_;
@@ -311,7 +306,7 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
         "the new id " +
         now.text());
   }
-  cluster_bootstrap_ = std::make_unique<ClusterBootstrap>(*node_, *databases_, listen_);
+  cluster_bootstrap_ = std::make_unique<ClusterBootstrap>(*node_, *databases_, *founding_gate_, listen_);
   replicator_.connect(*node_, *cluster_bootstrap_);
   databases_->begin_reading();
   // An adoption was cut off after the checkpoint record was written, and before the cluster was founded.
@@ -373,6 +368,7 @@ Status RunningNode::database_opened(vfs::Database& database, const vfs::OpenPara
   }
   if (has_foreign_data) return cluster_bootstrap_->adopt(database, deadline());
   if (parameters.join && !joins) node_->look_for_members_at(*parameters.join);
+  wait_until_fetched(database, deadline());
   if (!joins) return Status::ok();
   Status joined = cluster_bootstrap_->join(*parameters.join, deadline());
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
@@ -387,7 +383,9 @@ Result<std::string> RunningNode::recover(bool force, Deadline deadline) {
     Status saved = databases_->checkpoint_locally(deadline);
     if (!saved) return saved.in("moving what was read into the database files, before anything is given up");
   }
-  return node_->recover(force, deadline);
+  Result<std::string> text = node_->recover(force, deadline);
+  const Status opened = force && text ? founding_gate_->open() : Status::ok();
+  return opened ? text : opened;
 }
 
 void RunningNode::stop(Deadline deadline) {

@@ -92,7 +92,8 @@ class RunningNode {
 
   Status start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters);
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
-  Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
+  Status start_consensus(std::unique_ptr<raft::IdentityFile> file, RememberedParameters& remembered,
+                         const std::optional<std::string>& join);
   void start_lending(int idle_ms);
   Status open_door();
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
@@ -126,6 +127,7 @@ class RunningNode {
   http::Server http_{[this](const http::Request& request) { return endpoints_.answer(request); }};
   NodeReplicator replicator_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
+  std::unique_ptr<FoundingGate> founding_gate_;
   std::unique_ptr<ReplicatedDatabases> machine_;
   std::unique_ptr<Gateway> gateway_;  // node_ hands clients over; served once the objects below exist
   std::unique_ptr<raft::Node> node_;

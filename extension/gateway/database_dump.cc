@@ -69,7 +69,8 @@ Failure send_dump(RunningNode& node, ClientSocket& socket, std::string_view name
   if (Status there = database == nullptr ? Status::ok() : node.databases().has_state(*database); !there)
     return failure_of(there);
   if (database == nullptr || (database->committed().mark.page_count == 0 && database->availability())) {
-    return codec::ClientFailure{kUnknownDatabase, refuse_unwritten(node.directory(), std::string(name)).sentence()};
+    return codec::ClientFailure{kUnknownDatabase,
+                                refuse_unwritten(node.directory(), std::string(name)).sentence()};
   }
   const std::string path =
       node.databases().paths().node_directory + "/" + kDumpPrefix + std::to_string(count.fetch_add(1));

@@ -78,7 +78,8 @@ Result<uint64_t> fetch_backup(const std::string& place, const raft::tls::Securit
   const Result<uint64_t> size = answer.number();
   if (!size) return size.status();
   // A node of an older version sends such a database.
-  if (*size == 0) return Status(Code::kNotFound, place + ": that node has no database of this name that was ever written");
+  if (*size == 0)
+    return Status(Code::kNotFound, place + ": that node has no database of this name that was ever written");
   for (uint64_t offset = 0; offset < *size;) {
     const Result<ByteView> part = answer.content(*size - offset);
     if (!part) return part.status();

@@ -11,6 +11,7 @@ from processes import free_port, wait_until
 
 NO_QUORUM = 5 | 40 << 8
 NOT_LEADER = 8 | 40 << 8
+VOTERS = "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'"
 
 NODE = """
 import json
@@ -100,6 +101,70 @@ class FoundingTest(DiskTest):
             self.write(machines, "CREATE TABLE IF NOT EXISTS t(x)")
             for machine in machines:
                 machine.lose_disk()
+
+    def test_the_first_commit_of_each_machine_finds_all_voters(self):
+        machines = self.machines(extra="timeout=60s")
+        for number, machine in enumerate(machines):
+            machine.start()
+            machine.process.stdin.write(f"PRAGMA busy_timeout = 60000\nCREATE TABLE t{number}(x)\n{VOTERS}\n")
+            machine.process.stdin.flush()
+        for machine in machines:
+            machine.wait_open()
+            self.assertEqual([[[60000]], [], [[3]]], [json.loads(machine.process.stdout.readline()).get("rows") for _ in range(3)])
+
+    def adopted(self):
+        """Returns three machines with a list. The first one has adopted a file, and runs."""
+        machines = self.machines(extra="timeout=300")
+        (self.directory / "n1").mkdir()
+        self.stock("n1/app.db", "CREATE TABLE t(x)")
+        self.program("connect(sys.argv[1])", f"file:n1/app.db?vfs=dqlite&listen={machines[0].address}")
+        self.start_all(machines[:1])
+        return machines
+
+    def check_waits_for_voters(self, machine):
+        def is_refused_for_that():
+            refused = machine.ask("INSERT INTO t VALUES('too early')")
+            self.assertEqual(sqlite3.SQLITE_BUSY, refused.get("code", 0) & 0xff, refused)
+            return "until 3 members vote" in (refused["why"] or "")
+        machine.ask("PRAGMA busy_timeout = 200")
+        wait_until(is_refused_for_that, "the reason")
+
+    def test_after_an_adoption_no_process_commits_before_all_vote(self):
+        first, second, third = machines = self.adopted()
+        self.check_waits_for_voters(first)
+        self.assertIn("dqlite_found()", first.status("warning"))
+        first.kill()
+        first.parameters = "timeout=300"  # the list is remembered
+        guest = Machine(self, first.name, first.address, first.parameters)
+        for machine in (first, guest, second):
+            self.start_all([machine])
+            wait_until(lambda: machine.value("SELECT count(*) FROM t") == 0, "the data")
+            self.check_waits_for_voters(machine)
+        self.start_all([third])
+        self.write([first], "INSERT INTO t VALUES('in time')")
+        self.assertEqual(3, first.value(VOTERS))
+        # With fewer members later it goes on, also after a restart with the list.
+        wait_until(lambda: first.value(f"SELECT dqlite_remove('{third.address}')") == 2, "the removal")
+        first.parameters = second.parameters
+        for machine in (guest, *machines):
+            machine.kill()
+        self.start_all([first, second])
+        self.write([first], "INSERT INTO t VALUES('with two')")
+
+    def test_a_founder_commits_without_the_others_by_a_users_word(self):
+        first = self.adopted()[0]
+        self.check_waits_for_voters(first)
+        self.assertEqual(first.address, first.value("SELECT dqlite_found()"))
+        self.write([first], "INSERT INTO t VALUES('alone')")
+        first.kill()
+        self.start_all([first])
+        self.write([first], "INSERT INTO t VALUES('after a restart')")
+
+    def test_a_list_of_two_calls_for_one_voter(self):
+        machines = self.machines(2)
+        self.start_all(machines)
+        self.write(machines, "CREATE TABLE IF NOT EXISTS t(x)")
+        self.assertEqual(1, machines[0].value(VOTERS))
 
     def test_a_machine_that_is_missing_is_named_and_can_be_left_out(self):
         first, second, late = machines = self.machines()

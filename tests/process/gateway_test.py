@@ -51,6 +51,29 @@ class GatewayTest(OneNode):
         self.run_sql("INSERT INTO t(x) VALUES('from inside');")
         self.assertEqual([[1, "from outside"], [2, "from inside"]], client.query("SELECT * FROM t"))
 
+    def test_a_database_is_created_by_its_first_write_and_by_no_read(self):
+        def files():
+            return [path.name for path in self.directory.glob("n1/new.db*")]
+        client = self.client("new.db")
+        self.assertEqual([[0]], client.query("SELECT count(*) FROM sqlite_schema"))
+        self.assertEqual(['{"n":1}'], self.run_sql(
+            f"SELECT * FROM dqlite_query('{self.address}/new.db', 'SELECT count(*) AS n FROM dqlite_verify');"))
+        refusal = "no database 'new.db' that was ever written; it has app.db"
+        self.assertIn(refusal, self.assert_fails(1002, self.client(None).ask, DUMP, text("new.db")))
+        self.assertIn(refusal, self.run_sql(f"SELECT dqlite_backup('copy.db', '{self.address}/new.db');")[0])
+        self.assertEqual([], files())
+        self.assertNotIn("new.db", "".join(self.run_sql("SELECT * FROM dqlite_status;")))
+        client.execute("CREATE TABLE n AS SELECT 'written' AS x")
+        self.assertEqual(["new.db"], files())
+        self.run_sql(f"SELECT dqlite_backup('copy.db', '{self.address}/new.db');")
+        self.assertEqual(["written"], self.stock("copy.db", "SELECT x FROM n"))
+
+    def test_an_application_opens_a_database_that_a_client_has_only_read(self):
+        client = self.client("new.db")
+        self.assertEqual([[0]], client.query("SELECT count(*) FROM sqlite_schema"))
+        self.program("connect('file:n1/new.db?vfs=dqlite').execute('CREATE TABLE n AS SELECT 7 AS x')")  # a guest
+        self.assertEqual([[7]], client.query("SELECT x FROM n"))
+
     def test_the_first_word_is_the_protocol(self):
         self.assertEqual((WELCOME, number(15000)), self.client(None).ask(CLIENT, number(0)))
         kind, body = self.client(None).ask(LEADER, number(0))

@@ -100,7 +100,8 @@ class DatabaseFile {
   // Returns an empty database that has neither a record nor a file. It can only be read until `open_late` has
   // succeeded, which does what `open_unrecorded` does. `has_file`: any thread.
   static std::unique_ptr<DatabaseFile> without_file(Files& files, const std::string& directory,
-                                                    const std::string& node_directory, const std::string& name);
+                                                    const std::string& node_directory,
+                                                    const std::string& name);
   Status open_late(bool create);
   [[nodiscard]] bool has_file() const;
 

@@ -69,7 +69,8 @@ Status DatabaseFile::State::open_or_move_aside(uint64_t database) {
 // opened, or if another program is writing to it.
 bool DatabaseFile::State::is_foreign(const Status& refusal) {
   if (file == nullptr) return files.look(path).status().code() == Code::kNotFound;
-  if (refusal.code() != Code::kBusy) return refusal.code() == Code::kRefused || refusal.code() == Code::kCorrupt;
+  if (refusal.code() != Code::kBusy)
+    return refusal.code() == Code::kRefused || refusal.code() == Code::kCorrupt;
   // A connection in WAL mode holds SHARED as long as it is open.
   const Result<FileHeader> header = read_file_header(*file);
   return header && header->write_version == kWalFormatVersion && lock->take_reserved(Clock::now()).is_ok();

@@ -33,15 +33,17 @@ Deadline first_of(std::atomic<Deadline>& waiting_since, Deadline now) {
 }
 
 Status loss_of(const DatabaseFile& file) {
-  return {Code::kCorrupt, file.path() + " was changed or deleted while this node was down" +
-                              (file.aside_path().empty() ? "" : ", and is now " + file.aside_path()) +
-                              "; if no member has an unchanged file, restore a new cluster from a changed one"};
+  return {Code::kCorrupt,
+          file.path() + " was changed or deleted while this node was down" +
+              (file.aside_path().empty() ? "" : ", and is now " + file.aside_path()) +
+              "; if no member has an unchanged file, restore a new cluster from a changed one"};
 }
 
 }  // namespace
 
 Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths paths, IfChanged if_changed) {
-  const auto open_file = if_changed == IfChanged::kRefuse ? DatabaseFile::open : DatabaseFile::open_or_move_aside;
+  const auto open_file =
+      if_changed == IfChanged::kRefuse ? DatabaseFile::open : DatabaseFile::open_or_move_aside;
   std::unique_ptr<DatabaseSet> set(new DatabaseSet(files, std::move(paths)));
   if (Status status = SpillFile::sweep(files, set->paths_.node_directory); !status) return status;
   Result<std::vector<uint64_t>> ids = DatabaseFile::list(files, set->paths_.node_directory);
@@ -161,7 +163,8 @@ bool DatabaseSet::knows(const std::string& name) {
 }
 
 Result<Database*> DatabaseSet::open_database(const std::string& name, bool create) {
-  if (Database* known = find_name(name); known != nullptr && known->versions().file().has_file()) return known;
+  if (Database* known = find_name(name); known != nullptr && known->versions().file().has_file())
+    return known;
   // Opened one at a time: two objects of one file would share its locks, and the first to be destroyed would
   // drop them.
   std::lock_guard opening(opening_);

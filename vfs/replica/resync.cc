@@ -147,9 +147,9 @@ Status Resync::install() {
   for (const auto& [number, image] : fetched_) pages.push_back(image);
   // Commits of this node whose outcome is open may be in the new state, or not.
   if (was_served()) {
-  databases_.committer().drop_all(
-      {Code::kUnknown,
-       "the copy of " + database_.name() + " was replaced before the entry's fate was known here"});
+    databases_.committer().drop_all(
+        {Code::kUnknown,
+         "the copy of " + database_.name() + " was replaced before the entry's fate was known here"});
   }
   return database_.replace_state(sums_.state, pages, steady_clock::now() + kResyncLockWait);
 }

@@ -124,11 +124,14 @@ Status StandIn::become_writable(LentTurn& lent, const sharing::Take& request) {
     return node.is_writable(borrows) || (request.is_again != 0 && node.can_write(borrows));
   };
   if (may_write()) return Status::ok();
-  if (origin_ == Origin::kMember) return turn_is_void();
+  if (origin_ == Origin::kMember) {
+    const bool leads = databases_.replicator().standing() == Standing::kLeader && !node.leads_here();
+    return leads ? Status(Code::kBusy, databases_.replicator().why_no_leader()) : turn_is_void();
+  }
   lent.writer.release(&lent);
   const NodeAccess::Patience patience = [&] {
     node.await_leader(Clock::now() + kStepInLine);
-    return keep_in_touch(kNoLeader);
+    return keep_in_touch(databases_.replicator().why_no_leader());
   };
   databases_.wait_for_leader(std::chrono::milliseconds(request.timeout_ms), patience);
   return may_write() ? Status::ok() : node.become_writable(true, static_cast<int>(request.timeout_ms), {});
