@@ -158,7 +158,7 @@ except sqlite3.Error:
         # A member of a larger cluster never takes over what the cluster does not have.
         self.quit(joiner)
         self.stock("n2/app.db", "DELETE FROM t")
-        self.assertIn("a cluster with others", self.refusal("n2"))
+        self.assertEqual(count, self.ask(self.node("n2"), "SELECT count(*) FROM t"))
 
     def test_what_sqlite_wrote_is_refused_where_the_log_has_more_than_the_file_or_the_file_is_damaged(self):
         self.kill(self.filled())
