@@ -86,18 +86,26 @@ std::shared_ptr<Mapping> GuestDatabase::mapping(int timeout_ms) {
     const Deadline deadline = Clock::now() + std::max(std::chrono::milliseconds(timeout_ms), kFollowTime);
     if (!renew(known, deadline) && Clock::now() >= deadline) silent_at_ = signs;
   }
+  std::shared_ptr<Mapping> shown = move_on();
+  if (!shown->needs_host() || shown == newest()) return shown;
+  (void)wait_caught_up(newest(), timeout_ms);
   return move_on();
 }
 
 bool GuestDatabase::waited_in_vain(int timeout_ms) {
   const std::shared_ptr<Mapping> known = newest();
   if (!known->may_be_behind) return false;
-  const Status status =
+  const Status status = wait_caught_up(known, timeout_ms);
+  return !status && status.code() != Code::kBusy;
+}
+
+Status GuestDatabase::wait_caught_up(const std::shared_ptr<Mapping>& known, int timeout_ms) {
+  Status status =
       node_.wait(sharing::Wait::kCaughtUp, "", Clock::now() + std::chrono::milliseconds(timeout_ms));
   if (status && known->is_current()) known->is_caught_up = true;
   // A host that does not answer is waited for once.
   if (known->is_caught_up || status.code() == Code::kTimeout) known->may_be_behind = false;
-  return !status && status.code() != Code::kBusy;
+  return status;
 }
 
 bool GuestDatabase::follow(const std::shared_ptr<ReadLink>& link) {

@@ -48,6 +48,7 @@ class GuestDatabase final : public WriteAccess {
   std::shared_ptr<Mapping> newest();
   Status renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline);
   std::shared_ptr<Mapping> move_on();
+  Status wait_caught_up(const std::shared_ptr<Mapping>& known, int timeout_ms);
 
   GuestNode& node_;
   const std::string name_;

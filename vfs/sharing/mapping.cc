@@ -42,7 +42,7 @@ Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_p
   if (descriptors.size() != 2)
     return Status(Code::kFull, "no file descriptor is left for " + name + ": close some, or raise ulimit -n");
   Result<SharedMemory> memory =
-      SharedMemory::map(descriptors[0], sizeof(Published), Published::kWritableBytes);
+      SharedMemory::map(descriptors[0], Published::kHeadBytes, Published::kWritableBytes);
   if (!memory) return memory.status();
   Result<SharedMemory> slots = SharedMemory::map(descriptors[1], sizeof(ReaderSlots));
   if (!slots) return slots.status();
@@ -168,7 +168,7 @@ Result<PageImage> Mapping::ask_frame(const ReaderSlot& slot, const sharing::Read
 
 Result<PageImage> Mapping::frame(const ReaderSlot& slot, uint64_t sequence, uint32_t page_size,
                                  int timeout_ms) {
-  if (published_.has_content[sequence % Published::kFrames]) {
+  if (published_.has_content[sequence % Published::kFrames] && memory_.size() >= sizeof(Published)) {
     const uint8_t* place = published_.place(sequence, page_size);
     PageImage frame(published_.page_numbers[sequence % Published::kFrames],
                     std::make_shared<const Bytes>(place, place + page_size));
@@ -260,7 +260,7 @@ bool Mapping::discard() {
   if (std::any_of(slots.begin(), slots.end(), [](const ReaderSlot& slot) { return slot.active.load(); }))
     return false;
   pin.swap(pin_);
-  memory_.discard();
+  memory_.discard(Published::kHeadBytes);
   return true;
 }
 

@@ -36,9 +36,12 @@ class Mapping {
   [[nodiscard]] Published& published() const { return published_; }
   [[nodiscard]] const std::shared_ptr<ReadLink>& link() const { return link_; }
   [[nodiscard]] DataFile& file() const { return *file_; }
-  // True if nothing newer can have been committed on this node than is shown here. Cheap.
+  // True if pages must be asked for (Published::kHeadBytes). Such a mapping is of no use without its host.
+  [[nodiscard]] bool needs_host() const { return needs_host_; }
+  // True if nothing newer can have been committed on this node than is shown here. Cheap, unless `needs_host`.
   [[nodiscard]] bool is_current() const {
-    return !is_superseded && published_.is_retired == 0 && link_->life() == host_.peer();
+    return !is_superseded && published_.is_retired == 0 && link_->life() == host_.peer() &&
+           !(needs_host_ && link_->wait_ended(Clock::now()));
   }
   // No other mapping of this process has an epoch near this one [G9].
   [[nodiscard]] uint64_t first_epoch() const { return first_epoch_; }
@@ -87,6 +90,7 @@ class Mapping {
   const SharedMemory slots_;
   Published& published_;
   const uint64_t first_epoch_;
+  const bool needs_host_ = memory_.size() <= sizeof(Published);
   uint64_t number_ = 0;  // at the host
   std::string name_;
   std::shared_ptr<DataFile> file_;

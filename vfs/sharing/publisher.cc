@@ -4,11 +4,14 @@
 #include <cstring>
 #include <new>
 
+#include "codec/base/address_space.h"
+
 namespace dqlite::vfs {
 namespace {
 
 // Room for pages that the file may gain. Those beyond it are read by message.
 constexpr size_t kFileGrowth = 1 << 20;
+constexpr size_t kFileGrowthUnderLimit = 1 << 16;
 // Changes that are published for nobody. That costs about as much as to begin anew for the next guest.
 constexpr uint64_t kMostChangesUnread = 10000;
 
@@ -17,6 +20,28 @@ Result<sharing::Done> frame_answer(const PageImage& frame) {
   if (frame.number == 0) return done;
   if (Status read = frame.read(done.bytes); !read) return read;
   return done;
+}
+
+struct Region {
+  HeldDescriptor descriptor;
+  SharedMemory memory;
+};
+
+Result<Region> make_region(size_t size, const std::string& directory) {
+  Result<HeldDescriptor> descriptor = SharedMemory::create(size, directory);
+  if (!descriptor) return descriptor.status();
+  Result<SharedMemory> memory = SharedMemory::map(*descriptor, Published::kHeadBytes);
+  if (!memory) return memory.status();
+  return Region{std::move(*descriptor), std::move(*memory)};
+}
+
+// Guests must find no PublishedFilePage that the host cannot write. Those of older versions need the whole
+// of Published, which a limit of the file size may forbid.
+Result<Region> make_largest_region(size_t file_pages, const std::string& directory) {
+  const size_t whole = sizeof(Published) + file_pages * sizeof(PublishedFilePage);
+  if (Result<Region> all = make_region(whole, directory); all && all->memory.size() == whole) return all;
+  if (Result<Region> without_pages = make_region(sizeof(Published), directory)) return without_pages;
+  return make_region(Published::kHeadBytes, directory);
 }
 
 Status gone_from(const Database& database) {
@@ -34,13 +59,12 @@ Publisher::Publisher(Database& database, HeldDescriptor descriptor, SharedMemory
 // A checkpoint that runs meanwhile does no harm. Every snapshot of a guest is at or above its target, and so
 // has a frame for each page that it writes.
 Result<std::shared_ptr<Publisher>> Publisher::start(Database& database, const std::string& node_directory) {
-  const size_t pages = 2 * size_t{database.committed().mark.page_count} + kFileGrowth;
-  Result<HeldDescriptor> descriptor =
-      SharedMemory::create(sizeof(Published) + pages * sizeof(PublishedFilePage), node_directory);
-  if (!descriptor) return descriptor.status();
-  Result<SharedMemory> memory = SharedMemory::map(*descriptor, sizeof(Published));
-  if (!memory) return memory.status();
-  auto publisher = std::make_shared<Publisher>(database, std::move(*descriptor), std::move(*memory));
+  const size_t growth = base::address_space_limit() ? kFileGrowthUnderLimit : kFileGrowth;
+  Result<Region> region =
+      make_largest_region(2 * size_t{database.committed().mark.page_count} + growth, node_directory);
+  if (!region) return region.status();
+  auto publisher =
+      std::make_shared<Publisher>(database, std::move(region->descriptor), std::move(region->memory));
   publisher->published_.writable.write_predictor.learn_from(database.write_predictor());
   std::lock_guard lock(publisher->file_mutex_);
   database.observe(publisher);
@@ -90,7 +114,8 @@ void Publisher::add_frames(const MemoryWal& wal) {
   for (uint64_t sequence = known + 1; sequence <= tip; sequence++) {
     const PageImage frame = wal.holds(sequence) ? wal.frame(sequence) : PageImage();
     const SharedPage page = frame.bytes();
-    const bool fits = page != nullptr && page->size() == state_.page_size &&
+    const bool fits = memory_.size() >= sizeof(Published) && page != nullptr &&
+                      page->size() == state_.page_size &&
                       tip - sequence < Published::places(state_.page_size);
     published_.page_numbers[sequence % Published::kFrames].store(frame.number, std::memory_order_relaxed);
     published_.has_content[sequence % Published::kFrames].store(fits, std::memory_order_relaxed);

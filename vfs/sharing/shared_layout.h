@@ -51,6 +51,10 @@ struct Published {
   static constexpr size_t kFrameBytes = 32 << 20;
   static constexpr size_t kWritableBytes = 64 << 10;  // whole pages of memory on every machine
 
+  // The part before `content`, in whole pages of memory. It is all that a side needs which lacks address
+  // space: it shows or reads no content and no PublishedFilePage, and pages travel by message.
+  static constexpr size_t kHeadBytes = 448 << 10;
+
   // What guests write, too. The rest is read-only for them.
   struct Writable {
     std::atomic<uint32_t> is_awaited;  // for SharedMemory::wait: commits and withdrawals
@@ -105,6 +109,7 @@ struct ReaderSlots {
   std::array<ReaderSlot, kSlots> slots;
 };
 
+static_assert(sizeof(Published) - Published::kFrameBytes <= Published::kHeadBytes);
 static_assert(sizeof(PublishedState) == 168 && sizeof(WritePredictor) == 16 << 10, "the layout has changed");
 
 }  // namespace dqlite::vfs

@@ -10,8 +10,10 @@
 #include <cerrno>
 #include <climits>
 #include <cstring>
+#include <optional>
 #include <utility>
 
+#include "codec/base/address_space.h"
 #include "codec/base/reserved_descriptors.h"
 
 namespace dqlite::vfs {
@@ -19,6 +21,15 @@ namespace {
 
 Status no_shared_memory(int error) {
   return {Code::kFull, std::string("no memory can be shared with other processes: ") + std::strerror(error)};
+}
+
+// True if a mapping of `size` bytes leaves an eighth of a limited address space to the application.
+bool has_room_for(size_t size) {
+  const std::optional<size_t> limit = base::address_space_limit();
+  if (!limit) return true;
+  size += *limit / 8;
+  void* probe = ::mmap(nullptr, size, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+  return probe != MAP_FAILED && ::munmap(probe, size) == 0;
 }
 
 }  // namespace
@@ -41,8 +52,9 @@ Result<HeldDescriptor> SharedMemory::create(size_t size, const std::string& dire
 Result<SharedMemory> SharedMemory::map(const HeldDescriptor& descriptor, size_t least, size_t writable) {
   struct stat file {};
   if (::fstat(descriptor.number(), &file) != 0) return no_shared_memory(errno);
-  const auto size = static_cast<size_t>(file.st_size);
+  auto size = static_cast<size_t>(file.st_size);
   if (size < least) return no_shared_memory(EINVAL);
+  if (size > least && !has_room_for(size)) size = least;
   void* address = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor.number(), 0);
   if (address == MAP_FAILED) return no_shared_memory(errno);
   const std::span<uint8_t> bytes(static_cast<uint8_t*>(address), size);
@@ -58,7 +70,11 @@ SharedMemory::~SharedMemory() {
   if (!bytes_.empty()) ::munmap(bytes_.data(), bytes_.size());
 }
 
-void SharedMemory::discard() {
+void SharedMemory::discard(size_t kept) {
+  if (kept < bytes_.size()) {
+    ::munmap(bytes_.data() + kept, bytes_.size() - kept);
+    bytes_ = bytes_.first(kept);
+  }
   // A plain system call: sanitizers take mmap() for a write to memory that other threads read.
   ::syscall(SYS_mmap, bytes_.data(), bytes_.size(), PROT_READ | PROT_WRITE,
             MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, off_t{0});

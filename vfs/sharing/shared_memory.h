@@ -17,13 +17,15 @@ class SharedMemory {
  public:
   // Returns memory of zeros that cannot shrink. Where a sandbox refuses that, a file in `directory`.
   static Result<HeldDescriptor> create(size_t size, const std::string& directory);
-  // Maps all of it, which must be `least` bytes or more. Only the first `writable` can be written.
+  // Maps all of it, or only the first `least` bytes if the process is short of address space. Only the first
+  // `writable` can be written.
   static Result<SharedMemory> map(const HeldDescriptor& descriptor, size_t least, size_t writable = SIZE_MAX);
 
   SharedMemory(SharedMemory&& other) noexcept;
   SharedMemory& operator=(SharedMemory&&) = delete;
   ~SharedMemory();
 
+  [[nodiscard]] size_t size() const { return bytes_.size(); }
   template <typename T>
   [[nodiscard]] T& as() const {
     return *reinterpret_cast<T*>(bytes_.data());
@@ -31,10 +33,11 @@ class SharedMemory {
   // The items that follow a `Head`.
   template <typename Head, typename T>
   [[nodiscard]] std::span<T> after() const {
+    if (bytes_.size() < sizeof(Head)) return {};
     return {reinterpret_cast<T*>(bytes_.data() + sizeof(Head)), (bytes_.size() - sizeof(Head)) / sizeof(T)};
   }
-  // Lets go of the memory, and leaves zeros at its address for threads that still look.
-  void discard();
+  // Lets go of the memory, and leaves `kept` zeros at its address for threads that still look.
+  void discard(size_t kept);
 
   // An event count: the lowest bit of `word` says that somebody waits. A waiter takes a ticket, looks at its
   // condition once more, and sleeps until the first `wake` after the ticket.
