@@ -1,5 +1,6 @@
 #include "raft/node.h"
 
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -28,6 +29,14 @@ void give_way() {
   if (!base::has_syscall_filter()) (void)!::nice(kSteps);  // on Linux, of this thread alone
 }
 
+// Segments have their full size from the start, which a limit of the file size (RLIMIT_FSIZE) must allow.
+NodeOptions within_file_size_limit(NodeOptions options) {
+  rlimit limit{};
+  if (::getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur < options.segment_bytes)
+    options.segment_bytes = limit.rlim_cur / 2;  // leaves room for rounding up
+  return options;
+}
+
 Status timed_out(const std::string& what) {
   return {Code::kTimeout, "the time given was over before " + what};
 }
@@ -54,7 +63,7 @@ class CompletionAnswer final : public PendingAnswer {
 class RealNode final : public Node {
  public:
   RealNode(const NodeOptions& options, std::unique_ptr<IdentityFile> identity, StateMachine& machine)
-      : options_(options),
+      : options_(within_file_size_limit(options)),
         file_(std::move(identity)),
         reader_(std::make_unique<ThreadExecutor>()),
         writer_(std::make_unique<ThreadExecutor>(),

@@ -19,8 +19,10 @@ constexpr int kReserve = 8;
 // always something to fill a gap with.
 std::array<std::atomic<int>, kReserve + 1> places;
 
+// A chroot or a sandbox may have no /dev.
 int open_null() {
-  return ::open("/dev/null", O_RDONLY | O_CLOEXEC);
+  const int null = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
+  return null >= 0 ? null : ::open("/", O_PATH | O_CLOEXEC);
 }
 
 // Returns false if another thread was faster; the caller still has the descriptor then.

@@ -27,6 +27,11 @@ spec:
       containers:
         - name: notes
           image: registry.example/notes
+          securityContext:
+            runAsNonRoot: true
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}
           env:
             - name: POD_NAME
               valueFrom:

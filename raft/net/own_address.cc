@@ -1,8 +1,10 @@
 #include "raft/net/own_address.h"
 
-#include <ifaddrs.h>
 #include <net/if.h>
 #include <netinet/in.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
@@ -41,16 +43,25 @@ std::string own_host_in(const Address& address) {
   return std::all_of(all.begin(), all.end(), is_this_machine) ? address.host : host_of(*own);
 }
 
+// Uses the ioctls of netdevice(7). getifaddrs() needs AF_NETLINK, which hardened services do not have.
 std::vector<InterfaceAddress> network_addresses() {
-  ifaddrs* first = nullptr;
-  if (::getifaddrs(&first) != 0) return {};
-  const std::unique_ptr<ifaddrs, void (*)(ifaddrs*)> owner(first, ::freeifaddrs);
+  constexpr size_t kMostAddresses = 1024;
+  std::vector<ifreq> all(kMostAddresses);
+  ifconf list{};
+  list.ifc_len = static_cast<int>(all.size() * sizeof(ifreq));
+  list.ifc_req = all.data();
+  const int descriptor = ::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  if (descriptor < 0) return {};
+  all.resize(::ioctl(descriptor, SIOCGIFCONF, &list) == 0 ? static_cast<size_t>(list.ifc_len) / sizeof(ifreq)
+                                                          : 0);
+  std::erase_if(all, [descriptor](ifreq copy) {
+    return ::ioctl(descriptor, SIOCGIFFLAGS, &copy) != 0 ||
+           (copy.ifr_flags & (IFF_UP | IFF_LOOPBACK)) != IFF_UP;
+  });
+  ::close(descriptor);
   std::vector<InterfaceAddress> found;
-  for (const ifaddrs* each = first; each != nullptr; each = each->ifa_next) {
-    const bool is_up = (each->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP;
-    if (is_up && each->ifa_addr != nullptr && each->ifa_addr->sa_family == AF_INET)
-      found.push_back({each->ifa_name, numeric_address(*each->ifa_addr).host});
-  }
+  found.reserve(all.size());
+  for (const ifreq& each : all) found.push_back({each.ifr_name, numeric_address(each.ifr_addr).host});
   return found;
 }
 
