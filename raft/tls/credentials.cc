@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <limits>
 
 #include "raft/tls/certificates.h"
 
@@ -110,15 +109,16 @@ Status Credentials::read_file(const std::string& path, Use use) {
     return {Code::kInvalid,
             path + " holds a certificate: name a folder with tls.crt, tls.key and ca.crt, or a cluster key"};
   }
-  certificate_path_ = path;
   const std::vector<Certificate> accepted = copy_of(certificates.back());
   if (certificates.size() > 1) certificates.pop_back();
-  return this->use(file->keys.front(), std::move(certificates), accepted).in(path);
+  authorities_path_ = path;
+  if (Status used = this->use(file->keys.front(), certificates, accepted); !used) return used.in(path);
+  dates_ = ChainDates({path, certificates}, {path, accepted});
+  return Status::ok();
 }
 
 Status Credentials::read_folder(const std::string& path) {
   const std::vector<std::string> files = files_of(path);
-  certificate_path_ = files[0];
   Result<PemFile> own = read_pem_file(files[0], kFolderAdvice);
   if (!own) return own.status();
   if (own->certificates.empty()) return {Code::kInvalid, files[0] + " holds no certificate in PEM"};
@@ -131,7 +131,11 @@ Status Credentials::read_folder(const std::string& path) {
   if (is_own_authority_) authorities = PemFile{{}, copy_of(own->certificates.front())};
   if (!authorities) return authorities.status();
   if (authorities->certificates.empty()) return {Code::kInvalid, files[2] + " holds no certificate in PEM"};
-  return use(key->keys.front(), std::move(own->certificates), authorities->certificates).in(path);
+  if (Status used = use(key->keys.front(), own->certificates, authorities->certificates); !used)
+    return used.in(path);
+  if (!is_own_authority_) authorities_path_ = files[2];
+  dates_ = ChainDates({files[0], own->certificates}, {authorities_path_, authorities->certificates});
+  return Status::ok();
 }
 
 Status Credentials::use_cluster_keys(std::vector<Key> keys) {
@@ -146,11 +150,11 @@ Status Credentials::use_cluster_keys(std::vector<Key> keys) {
   std::vector<Certificate> chain = vouchers_of(cluster_keys_);
   chain.insert(chain.begin(),
                make_holder_certificate(key, "dqlite node", Rights::kNode, cluster_keys_.front()));
-  return use(key, std::move(chain), accepted);
+  return use(key, chain, accepted);
 }
 
 // `chain` begins with the certificate of `key`.
-Status Credentials::use(const Key& key, std::vector<Certificate> chain,
+Status Credentials::use(const Key& key, const std::vector<Certificate>& chain,
                         const std::vector<Certificate>& accepted) {
   context_ = make_context();
   if (!context_ || !is_whole(chain) || !is_whole(accepted)) return openssl_failure("make certificates");
@@ -159,15 +163,11 @@ Status Credentials::use(const Key& key, std::vector<Certificate> chain,
     return {Code::kInvalid, "the private key is not that of the first certificate"};
   bool is_taken =
       SSL_CTX_use_certificate(context(), own) == 1 && SSL_CTX_use_PrivateKey(context(), key.get()) == 1;
-  end_ = std::numeric_limits<time_t>::max();
-  for (const Certificate& each : chain) {
+  for (const Certificate& each : chain)
     is_taken = is_taken && (each.get() == own || SSL_CTX_add1_chain_cert(context(), each.get()) == 1);
-    end_ = std::min(end_, end_of(each.get()));
-  }
   for (const Certificate& each : accepted)
     is_taken = is_taken && X509_STORE_add_cert(SSL_CTX_get_cert_store(context()), each.get()) == 1;
   if (!is_taken) return {Code::kInvalid, "OpenSSL does not take the certificate: " + newest_error()};
-  begin_ = begin_of(own);
   fingerprint_ = shown_key_of(own);
   is_node_ = allows_server(own);
   is_of_cluster_key_ = !cluster_key_of(own).empty();

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
+#include "raft/tls/chain_dates.h"
 #include "raft/tls/openssl.h"
 #include "raft/tls/pem_file.h"
 #include "raft/tls/rights.h"
@@ -49,8 +50,8 @@ class Credentials {
   [[nodiscard]] bool is_of_cluster_key() const { return is_of_cluster_key_; }
   // True for a folder without ca.crt.
   [[nodiscard]] bool is_own_authority() const { return is_own_authority_; }
-  // Says what is wrong with the own certificate's dates, or soon will be; empty if nothing is.
-  [[nodiscard]] std::string warning(time_t now) const;
+  // Says what is wrong with the dates of the own chain, or soon will be; empty if nothing is.
+  [[nodiscard]] std::string warning(time_t now) const { return dates_.warning(now); }
 
   // --- for SecureChannel, within an OpenSslScope ---
   [[nodiscard]] ssl_ctx_st* context() const { return context_.get(); }
@@ -80,21 +81,20 @@ class Credentials {
   Status read_file(const std::string& path, Use use);
   Status read_folder(const std::string& path);
   Status use_cluster_keys(std::vector<Key> keys);
-  Status use(const Key& key, std::vector<Certificate> chain, const std::vector<Certificate>& accepted);
+  Status use(const Key& key, const std::vector<Certificate>& chain, const std::vector<Certificate>& accepted);
   std::optional<Peer> recall(x509_st* certificate, time_t now) const;
   void remember(const Peer& peer, stack_st_X509* verified, time_t now) const;
   Status untrusted(x509_store_ctx_st* verification, const std::string& other, time_t now) const;
 
   Owned<ssl_ctx_st> context_;
   std::vector<Key> cluster_keys_;  // empty for the other two kinds
-  std::string certificate_path_;   // empty for a cluster key
+  std::string authorities_path_;   // empty for a cluster key, and for a folder without ca.crt
+  ChainDates dates_;               // empty for a cluster key
   std::string fingerprint_;
   std::vector<std::string> names_;
   bool is_node_ = false;
   bool is_of_cluster_key_ = false;
   bool is_own_authority_ = false;
-  time_t begin_ = 0;
-  time_t end_ = 0;                          // the earliest in the own chain
   mutable std::mutex mutex_;                // guards accepted_; taken within an OpenSslScope
   mutable std::vector<Accepted> accepted_;  // the oldest first
 };

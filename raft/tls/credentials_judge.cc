@@ -1,21 +1,19 @@
-// Judges certificates: those that others show, and the dates of the own one.
+// Judges the certificates that others show.
 #include <openssl/ssl.h>
 
 #include <algorithm>
 
 #include "raft/tls/certificates.h"
+#include "raft/tls/chain_dates.h"
 #include "raft/tls/credentials.h"
 
 namespace dqlite::raft::tls {
 namespace {
 
-constexpr time_t kClockToleranceSeconds = 3600;
-constexpr time_t kLongestNoticeSeconds = 14 * 86400;
 constexpr time_t kRememberedSeconds = 60;
 constexpr size_t kMostRemembered = 16;
 constexpr int kLongestChain = 8;
 constexpr int kSecurityLevel = 2;  // 112 bits: RSA from 2048 bits on, and no SHA-1
-constexpr const char* kRenewAdvice = ": put a new one there; no restart is needed";
 
 int forgive_slow_clock(int is_good, X509_STORE_CTX* verification) {
   if (is_good == 1 || X509_STORE_CTX_get_error(verification) != X509_V_ERR_CERT_NOT_YET_VALID) return is_good;
@@ -38,9 +36,16 @@ std::string listed(const std::vector<std::string>& names) {
   return all.empty() ? "no DNS name" : printable(all);
 }
 
-std::string begins_later(time_t begin, time_t now) {
-  return " begins on " + date_text(begin) + ", and the clock here says " + date_text(now) +
-         ": one of the two is wrong";
+// Names the certificate of the chain at which the verification has failed.
+std::string name_of_faulty(X509_STORE_CTX* verification, const std::string& other,
+                           const std::string& authorities) {
+  const int depth = X509_STORE_CTX_get_error_depth(verification);
+  if (depth == 0) return "the certificate of " + other;
+  const std::string name =
+      printable(issuer_of(sk_X509_value(X509_STORE_CTX_get0_chain(verification), depth - 1)));
+  const bool is_local = depth >= X509_STORE_CTX_get_num_untrusted(verification);
+  return is_local ? "the authority '" + name + "' in " + authorities
+                  : "the intermediate certificate '" + name + "' of " + other;
 }
 
 // An authority between the root and the certificate may be limited to one usage, too.
@@ -113,11 +118,15 @@ Status Credentials::untrusted(X509_STORE_CTX* verification, const std::string& o
   X509* faulty = X509_STORE_CTX_get_current_cert(verification);
   X509* certificate = X509_STORE_CTX_get0_cert(verification);
   const std::string theirs = "the certificate of " + other;
-  if (error == X509_V_ERR_CERT_HAS_EXPIRED)
-    return {Code::kRefused, theirs + " ended on " + date_text(end_of(faulty)) + kRenewAdvice};
-  if (error == X509_V_ERR_CERT_NOT_YET_VALID)
-    return {Code::kRefused, theirs + begins_later(begin_of(faulty), now)};
+  if (error == X509_V_ERR_CERT_HAS_EXPIRED || error == X509_V_ERR_CERT_NOT_YET_VALID) {
+    const std::string culprit = name_of_faulty(verification, other, authorities_path_);
+    return {Code::kRefused, culprit + (error == X509_V_ERR_CERT_HAS_EXPIRED
+                                           ? " ended on " + date_text(end_of(faulty)) + kRenewAdvice
+                                           : begins_later(begin_of(faulty), now))};
+  }
   const std::string key = cluster_key_of(certificate);
+  if (key.empty() && !is_of_cluster_key_ && is_own_authority_)
+    return {Code::kRefused, theirs + " is not accepted" + kSharedCertificateAdvice};
   if (key.empty() && !is_of_cluster_key_) {
     return {Code::kRefused, theirs + ", signed by '" + printable(issuer_of(certificate)) +
                                 "', is not accepted (" + X509_verify_cert_error_string(error) +
@@ -130,15 +139,6 @@ Status Credentials::untrusted(X509_STORE_CTX* verification, const std::string& o
                            " " + (is_of_cluster_key_ ? fingerprint_ : own_kind);
   return {Code::kRefused, both + (is_node_ ? ": all need the same file, tls= in the URI"
                                            : ": make a new key for it there (dqlite_client_key)")};
-}
-
-std::string Credentials::warning(time_t now) const {
-  if (certificate_path_.empty()) return "";
-  const OpenSslScope scope;
-  const std::string own = "the certificate " + certificate_path_;
-  if (begin_ > now + kClockToleranceSeconds) return own + begins_later(begin_, now);
-  if (now < end_ - std::min(kLongestNoticeSeconds, (end_ - begin_) / 3)) return "";
-  return own + (now > end_ ? " ended on " : " ends on ") + date_text(end_) + kRenewAdvice;
 }
 
 }  // namespace dqlite::raft::tls

@@ -1,11 +1,12 @@
 #include "raft/tls/pem_file.h"
 
 #include <fcntl.h>
-#include <openssl/err.h>
+#include <openssl/evp.h>
 #include <openssl/pem.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -14,6 +15,7 @@
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "codec/bytes.h"
+#include "raft/tls/pem_text.h"
 
 namespace dqlite::raft::tls {
 namespace {
@@ -24,18 +26,6 @@ struct FileText {
   ~FileText() { OPENSSL_cleanse(bytes.data(), bytes.size()); }
   Bytes bytes;
   mode_t mode = 0;
-};
-
-struct PemBlock {
-  ~PemBlock() {
-    OPENSSL_free(name);
-    OPENSSL_free(header);
-    OPENSSL_clear_free(data, static_cast<size_t>(size));
-  }
-  char* name = nullptr;
-  char* header = nullptr;
-  uint8_t* data = nullptr;
-  long size = 0;
 };
 
 struct FileCloser {
@@ -67,43 +57,56 @@ Status read_text(const std::string& path, const std::string& advice, FileText& t
   return Status::ok();
 }
 
-Status damaged(const std::string& path) {
-  return {Code::kInvalid, path + " is cut off or damaged: copy it again"};
+// Returns false if the body is no base64.
+bool decode_base64(std::string_view body, FileText& decoded) {
+  FileText digits;
+  digits.bytes.reserve(body.size());
+  for (const char c : body) {
+    if (c != ' ' && c != '\t' && c != '\n') digits.bytes.push_back(static_cast<uint8_t>(c));
+  }
+  if (digits.bytes.empty()) return false;
+  decoded.bytes.resize(digits.bytes.size());
+  const int size =
+      EVP_DecodeBlock(decoded.bytes.data(), digits.bytes.data(), static_cast<int>(digits.bytes.size()));
+  const auto padding = std::count(digits.bytes.begin(), digits.bytes.end(), '=');
+  if (size <= padding) return false;
+  decoded.bytes.resize(static_cast<size_t>(size - padding));
+  return true;
 }
 
 // Decodes the block itself, since OpenSSL's readers ask for a pass phrase on the host's terminal.
 Status add_block(const std::string& path, const PemBlock& block, PemFile& file) {
-  const std::string_view name = block.name;
-  const uint8_t* data = block.data;
-  if (name == PEM_STRING_X509) {
-    file.certificates.emplace_back(d2i_X509(nullptr, &data, block.size));
-    return file.certificates.back() ? Status::ok() : damaged(path);
+  const std::string_view label = block.label;
+  if (label == PEM_STRING_PKCS7 || label == PEM_STRING_X509_TRUSTED) {
+    return {Code::kInvalid, "cannot use the " + std::string(label) + " block in " + path +
+                                ": convert it with " +
+                                (label == PEM_STRING_PKCS7 ? "openssl pkcs7 -print_certs" : "openssl x509")};
   }
-  if (!name.ends_with(PEM_STRING_PKCS8INF) || name.starts_with("OPENSSH")) return Status::ok();
-  if (name == PEM_STRING_PKCS8 || std::strstr(block.header, "ENCRYPTED") != nullptr) {
+  const bool is_certificate = label == PEM_STRING_X509 || label == PEM_STRING_X509_OLD;
+  const bool is_key = label.ends_with(PEM_STRING_PKCS8INF) && !label.starts_with("OPENSSH");
+  if (!is_certificate && !is_key) return Status::ok();
+  if (label == PEM_STRING_PKCS8 || block.body.find(",ENCRYPTED") != std::string_view::npos) {
     return {Code::kInvalid, "the key in " + path + " needs a pass phrase: write it without, by openssl pkey"};
   }
-  file.keys.emplace_back(d2i_AutoPrivateKey(nullptr, &data, block.size));
-  return file.keys.back() ? Status::ok() : damaged(path);
+  FileText der;
+  if (!decode_base64(block.body, der)) return damaged_pem(path);
+  const uint8_t* data = der.bytes.data();
+  const auto size = static_cast<long>(der.bytes.size());
+  const bool is_read = is_certificate
+                           ? file.certificates.emplace_back(d2i_X509(nullptr, &data, size)) != nullptr
+                           : file.keys.emplace_back(d2i_AutoPrivateKey(nullptr, &data, size)) != nullptr;
+  return is_read ? Status::ok() : damaged_pem(path);
 }
 
-Result<PemFile> parse_pem(const std::string& path, ByteView text) {
+Result<PemFile> parse_pem(const std::string& path, Bytes& text) {
+  const Result<std::vector<PemBlock>> blocks = split_pem(path, text);
+  if (!blocks) return blocks.status();
   PemFile file;
-  if (text.empty()) return file;
   const OpenSslScope scope;
-  const Owned<BIO> source(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
-  if (!source) return openssl_failure("read " + path);
-  while (true) {
-    const ByteView rest = text.last(BIO_ctrl_pending(source.get()));
-    PemBlock block;
-    if (PEM_read_bio(source.get(), &block.name, &block.header, &block.data, &block.size) != 1) {
-      const bool is_cut_in_first_line = !rest.empty() && rest.front() == '-';
-      if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE || is_cut_in_first_line)
-        return damaged(path);
-      return file;
-    }
+  for (const PemBlock& block : *blocks) {
     if (Status added = add_block(path, block, file); !added) return added;
   }
+  return file;
 }
 
 Status encode_pem(const PemFile& content, FileText& text) {

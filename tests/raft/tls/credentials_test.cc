@@ -121,6 +121,51 @@ TEST(Credentials, K14_a_certificate_that_has_ended_or_soon_will) {
   STRCMP_CONTAINS(" ends on ", keys.open("brief")->warning(now + 2 * kDay + kHour).c_str());
 }
 
+TEST(Credentials, an_authority_that_expires_first_is_named_with_its_file) {
+  keys.make_folder("ca", {.usage = "", .begin = -100 * kDay, .end = 20 * kDay, .is_authority = true});
+  make_signed("node");
+  const time_t now = std::time(nullptr);
+  const std::string authority = "the authority 'ca' in " + keys.path("node/ca.crt");
+  const std::string rest = date_of("ca", end_of) + ": put a new one there; no restart is needed";
+  CHECK_EQUAL(std::string(""), keys.open("node")->warning(now));
+  CHECK_EQUAL(authority + " ends on " + rest, keys.open("node")->warning(now + 7 * kDay));
+  CHECK_EQUAL(authority + " ended on " + rest, keys.open("node")->warning(now + 360 * kDay));
+  CHECK_EQUAL(authority + " ended on " + rest, refusals("node", "node", {.now = now + 21 * kDay}).first);
+}
+
+TEST(Credentials, an_intermediate_certificate_that_expires_first_is_named) {
+  make_signed("between", {.usage = "", .begin = -100 * kDay, .end = kDay, .is_authority = true});
+  keys.make_folder("node", {}, "between");
+  const time_t now = std::time(nullptr);
+  const std::string between = "the intermediate certificate 'between' ";
+  STRCMP_CONTAINS((between + "in " + keys.path("node/tls.crt") + " ends on ").c_str(),
+                  keys.open("node")->warning(now).c_str());
+  STRCMP_CONTAINS((between + "of db1:9001 ended on ").c_str(),
+                  refusals("node", "node", {.now = now + 2 * kDay}).first.c_str());
+}
+
+TEST(Credentials, an_expired_authority_that_has_not_signed_the_certificate_is_no_warning) {
+  keys.make_folder("ca", {.usage = "", .begin = -100 * kDay, .end = -kDay, .is_authority = true});
+  const std::string expired = keys.read("ca/tls.crt");
+  keys.make_authority("ca");
+  make_signed("node");
+  keys.write("node/ca.crt", expired + keys.read("ca/tls.crt"));
+  CHECK_EQUAL(std::string(""), keys.open("node")->warning(std::time(nullptr)));
+  CHECK(meet_both_ways("node", "node"));
+}
+
+TEST(Credentials, a_shared_certificate_is_renewed_through_a_ca_crt_with_both) {
+  keys.make_folder("new", {.begin = -100 * kDay, .end = kDay});
+  std::filesystem::rename(keys.path("new"), keys.path("old"));
+  keys.make_folder("new", {});
+  const char* advice = "put the old and the new one into ca.crt on every machine";
+  STRCMP_CONTAINS(advice, keys.open("old")->warning(std::time(nullptr)).c_str());
+  STRCMP_CONTAINS(advice, refusals("old", "new").first.c_str());
+  for (const std::string name : {"old", "new"})
+    keys.write(name + "/ca.crt", keys.read("old/tls.crt") + keys.read("new/tls.crt"));
+  CHECK(meet_both_ways("old", "new"));
+}
+
 TEST(Credentials, a_certificate_that_was_accepted_counts_neither_for_another_nor_after_its_end) {
   make_signed("node");
   make_signed("ending", {.end = kHour});
@@ -239,6 +284,32 @@ TEST(Credentials, a_key_that_went_through_an_editor_is_the_same_key) {
     keys.write("copy", content);
     CHECK_EQUAL(fingerprint, keys.open("copy")->current()->fingerprint());
   }
+}
+
+TEST(Credentials, each_block_is_read_in_the_forms_that_yaml_variables_and_editors_leave) {
+  make_signed("node");
+  const std::string block = keys.read("ca/tls.crt");
+  const auto replacing = [&block](const std::string& line_end, const std::string& after_each = "") {
+    std::string text;
+    for (const char c : block) text += (c == '\n' ? line_end : std::string(1, c)) + after_each;
+    return text;
+  };
+  const auto read = [this](const std::string& text) {
+    keys.write("file", text);
+    return read_pem_file(keys.path("file"), "");
+  };
+  for (const std::string& form :
+       {"    " + replacing("\n    "), "\t" + replacing("\r\n\t"), replacing("\r"), replacing(" "),
+        replacing(""), '"' + replacing("\\n") + '"', "\xFF\xFE" + replacing("\n", std::string(1, '\0'))}) {
+    const Result<PemFile> file = read(block + form + form);
+    CHECK_TEXT(file && file->certificates.size() == 3, form.c_str());
+  }
+  LONGS_EQUAL(1, read("# " + replacing("\n# ") + "\n" + block)->certificates.size());
+  STRCMP_CONTAINS("other text precedes -----BEGIN", read(block + "CA=" + block).status().sentence().c_str());
+  STRCMP_CONTAINS("is cut off or damaged", read(block.substr(40) + block).status().sentence().c_str());
+  STRCMP_CONTAINS(
+      "openssl pkcs7",
+      read(block + "-----BEGIN PKCS7-----\nAAAA\n-----END PKCS7-----\n").status().sentence().c_str());
 }
 
 TEST(Credentials, K16_the_group_may_read_a_key_and_others_may_not) {
