@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <utility>
 #include <vector>
 
 #include "codec/base/node_files.h"
@@ -86,10 +87,21 @@ void maybe_rotate(int descriptor, const std::string& path) {
   ::flock(descriptor, LOCK_UN);  // a forked child may have the descriptor, too
 }
 
-// A program may have closed its standard error, and the number may be that of a socket by now. Only an inherited
-// descriptor stays open in exec().
-int write_to_standard_error(std::span<const EventLine> lines) {
-  return ::fcntl(STDERR_FILENO, F_GETFD) == 0 ? write_lines(STDERR_FILENO, lines) : EBADF;
+// Returns the device and inode of an open file, or zeros.
+std::pair<dev_t, ino_t> identity_of_stream(int descriptor) noexcept {
+  struct stat found {};
+  return ::fstat(descriptor, &found) == 0 ? std::pair(found.st_dev, found.st_ino) : std::pair<dev_t, ino_t>();
+}
+
+const std::array streams_at_load = {identity_of_stream(STDIN_FILENO), identity_of_stream(STDOUT_FILENO),
+                                    identity_of_stream(STDERR_FILENO)};
+
+// A program may have closed a standard stream, and the number may be that of a socket by now. Such a descriptor
+// is close-on-exec, unlike a redirected stream. But Node.js sets that flag on the streams that it inherits.
+int write_to_stream(int descriptor, std::span<const EventLine> lines) {
+  const bool is_stream = ::fcntl(descriptor, F_GETFD) == 0 ||
+                         identity_of_stream(descriptor) == streams_at_load[static_cast<size_t>(descriptor)];
+  return is_stream ? write_lines(descriptor, lines) : EBADF;
 }
 
 bool is_data(const std::string& path) {
@@ -109,6 +121,9 @@ int append_to_file(const std::string& path, std::span<const EventLine> lines) {
   constexpr int kFlags = O_WRONLY | O_APPEND | O_NOCTTY | O_NONBLOCK;  // a pipe without a reader fails
   int descriptor = create_file(path, kFlags, S_IRUSR | S_IWUSR | S_IRGRP);
   if (descriptor < 0 && errno == EEXIST) descriptor = open_file(path, kFlags);
+  // A stream cannot be opened by name if it is a socket, as under systemd, or a pipe of another user.
+  if (descriptor < 0 && path == "/dev/stdout") return write_to_stream(STDOUT_FILENO, lines);
+  if (descriptor < 0 && path == "/dev/stderr") return write_to_stream(STDERR_FILENO, lines);
   if (descriptor < 0) return errno;
   ::fcntl(descriptor, F_SETFL, O_APPEND);
   const int error = close_unless_owned(descriptor, [&] {
@@ -128,7 +143,7 @@ Status write_events(const std::string& destination, std::span<const EventLine> l
     return {Code::kRefused,
             "the log is not written to " + destination + ", which holds data: give log= a file of its own"};
   const int error = is_syslog                 ? send_to_syslog(lines)
-                    : destination == "stderr" ? write_to_standard_error(lines)
+                    : destination == "stderr" ? write_to_stream(STDERR_FILENO, lines)
                                               : append_to_file(destination, lines);
   if (error == 0) return Status::ok();
   return {Code::kIo, "the log cannot be written to " + (is_syslog ? kSyslogSocket : destination) + ": " +

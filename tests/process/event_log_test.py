@@ -2,6 +2,7 @@
 
 import os
 import re
+import socket
 import subprocess
 
 from processes import wait_until
@@ -35,6 +36,21 @@ class EventLogTest(WebTest):
     def test_a_refused_open_says_why_on_standard_error_although_the_program_dies(self):
         program = self.start("connect('file:missing/app.db?vfs=dqlite')", prefix=("env", "DQLITE_LOG=stderr"))
         self.assertRegex(program.stdout.read(), r'Z error "an open was refused" why=".*missing does not exist')
+
+    def test_a_stream_that_is_close_on_exec_or_a_socket_gets_the_log(self):
+        """Node.js sets the flag on its streams, and gives its children sockets."""
+        for log, stream in (("stderr", 2), ("stdout", 1)):
+            ours, theirs = socket.socketpair()
+            with ours, theirs:
+                command = self.command(f"os.set_inheritable({stream}, False)\n" + REFUSED, [f"file:n1/app.db?vfs=dqlite&log={log}&voters=x", 1])
+                subprocess.run(command, cwd=self.directory, check=True, **{log: theirs})
+                theirs.close()
+                self.assertIn(b"an open was refused", ours.recv(4096), log)
+
+    def test_a_file_that_got_the_number_of_standard_error_gets_no_log(self):
+        self.program("connect(':memory:'); os.close(2); assert os.open('data', os.O_CREAT | os.O_WRONLY) == 2\n" + REFUSED,
+                     "file:n1/app.db?vfs=dqlite&log=stderr&voters=x", 1)
+        self.assertEqual("", (self.directory / "data").read_text())
 
     def test_a_line_that_is_repeated_is_counted_and_text_stays_text(self):
         self.program(REFUSED + "connect('file:n1/app.db?vfs=dqlite')", 'file:n1/app.db?vfs=dqlite&log=a.log&voters=x%0A"%1B[2J', 100)
