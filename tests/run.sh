@@ -250,7 +250,7 @@ export DQLITE_SEEDS=600
 # Only the long run has these under the sanitizers; `unit` has them always. They move hundreds of megabytes, repeat one path
 # many times, or have nothing to do with threads.
 slow_for_address="LargeCheckpoint SimSeeds.every_seed_is_safe_and_then_live_and_everything_happens"
-slow_for_thread="LargeCheckpoint MachineCrash BtreePage Differential"
+slow_for_thread="LargeCheckpoint MachineCrash Differential"
 [ "$length" = long ] && slow_for_address='' slow_for_thread=''
 
 step build   quick "build with gcc, warnings are errors"                       build_with build "$WARNINGS"

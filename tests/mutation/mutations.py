@@ -424,8 +424,17 @@ mutation("of two databases one keeps what the other did not take", PARTS,
          "      withdraw(*pending, id);\n      return base_is_lost();", "      return base_is_lost();")
 mutation("a database that was locked in an old term counts as locked", "vfs/access/own_node.cc",
          "    is_void |= part.permit.term != term;\n", "")
-mutation("a snapshot moves beside an older one of another database", "vfs/sqlite/connection_read_first.cc",
-         " || reads_older_state_elsewhere()", "")
+READ_FIRST = "vfs/sqlite/connection_read_first.cc"
+mutation("a snapshot moves beside an older one of another database", READ_FIRST, " || reads_older_state_elsewhere()", "")
+mutation("a transaction on an older snapshot may write page 1", "vfs/pages/allocation.h", "frame.number == 1 ||", "")
+mutation("a transaction stays on its snapshot although the schema has changed", READ_FIRST,
+         "differs_only_in_allocation(page1_as_shown(), **now)", "true")
+mutation("COMMIT validates only the database that has changes", READ_FIRST, "if (sibling->is_writing() &&", "if (sibling == this &&")
+mutation("a COMMIT without changes is not validated", COMMIT, "    rc = validate_without_changes();\n", "")
+mutation("an open statement keeps an older snapshot beyond its COMMIT", READ_FIRST, "if (keeps_snapshot ||", "if ((keeps_snapshot && false) ||")
+mutation("a transaction stays on its snapshot behind a plain database", READ_FIRST,
+         "read_first_.has_conflict || follows_foreign_database()", "read_first_.has_conflict")
+mutation("a transaction on an older snapshot commits its own size", COMMIT, "write_.tip ? base.mark.page_count : write_.sealed", "write_.sealed")
 mutation("a fetched page does not count as read", "vfs/sqlite/connection_fetch.cc", "  shown_.cached_pages.add(page_number);\n", "")
 mutation("an old snapshot fetches pages of a later checkpoint", "vfs/file/file_versions.cc",
          "return version.is_replaced_.load(std::memory_order_relaxed) ? nullptr : page;", "return (void)version, page;")

@@ -58,8 +58,8 @@ class OwnState final : public StateAccess {
   Database::Changes changes_since(const DatabaseView& shown, const PageSet& known) override {
     return database_.changes_since(shown, known);
   }
-  std::optional<DatabaseView> move_to_tip(const Database::Changes& changes) override {
-    return database_.move_to_tip(reader_, changes);
+  std::optional<DatabaseView> move_to_tip(const DatabaseView& tip) override {
+    return database_.move_to_tip(reader_, tip);
   }
   uint64_t wait_frame(uint64_t sequence, Deadline deadline, bool& is_lost) override {
     return database_.wait_frame(reader_, sequence, deadline, is_lost);

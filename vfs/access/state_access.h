@@ -51,7 +51,7 @@ class StateAccess {
   virtual bool is_tip(const CommitMark& mark) = 0;
   virtual Result<SharedPage> tip_page(uint32_t page_number) = 0;
   virtual Database::Changes changes_since(const DatabaseView& shown, const PageSet& known) = 0;
-  virtual std::optional<DatabaseView> move_to_tip(const Database::Changes& changes) = 0;
+  virtual std::optional<DatabaseView> move_to_tip(const DatabaseView& tip) = 0;
   virtual uint64_t wait_frame(uint64_t sequence, Deadline deadline, bool& is_lost) = 0;
   virtual uint64_t fall_back() = 0;
   virtual bool wait_committed(Deadline deadline) = 0;

@@ -168,18 +168,15 @@ class Database {
   uint64_t fall_back(ReadSnapshot& reader);
   DatabaseView tip();
   [[nodiscard]] bool is_tip(const CommitMark& mark);
-  // What others have changed between `shown` and the tip, among the pages that a connection knows. Asked for
-  // by the connection that has the write turn.
+  // What others have changed between `shown` and the tip, among the pages that a connection knows.
   struct Changes {
-    static constexpr size_t kFew = 8;
-    uint64_t epoch = 0;
-    uint64_t until = 0;
-    bool are_many = false;        // too many to list, or not known
-    std::vector<uint32_t> pages;  // of those that are known
+    DatabaseView tip;  // without the file: it is not held for reading
+    bool in_page1 = false;
+    bool in_other_pages = false;  // also true if the changes are not known any more
   };
   Changes changes_since(const DatabaseView& shown, const PageSet& known);
-  // Moves `reader` from an older state to the tip. Nothing: the tip is not the one of `changes` any more.
-  std::optional<DatabaseView> move_to_tip(ReadSnapshot& reader, const Changes& changes);
+  // Moves `reader` from an older state to `tip`. Nothing: that is not the tip any more.
+  std::optional<DatabaseView> move_to_tip(ReadSnapshot& reader, const DatabaseView& tip);
   // Returns the newest frame of a page up to `until`, for a reader that looks for pages by number. An image
   // of page 0: the page is in the file. Nothing: what the reader was shown was withdrawn, or the whole copy
   // replaced.

@@ -50,28 +50,27 @@ uint64_t Database::fall_back(ReadSnapshot& reader) {
   return reader.sequence;
 }
 
+// If the tip grows during the search, changes after `Changes::tip` may be reported too, which is safe.
 Database::Changes Database::changes_since(const DatabaseView& shown, const PageSet& known) {
   constexpr size_t kAtOnce = 1024;  // pages, with the mutex held
   const std::vector<uint32_t>& pages = known.pages();
-  Changes changes;
-  changes.are_many = known.is_all();
-  for (size_t done = 0; done < pages.size() && !changes.are_many;) {
+  Changes changes{.tip = tip(), .in_other_pages = known.is_all()};
+  changes.tip.file.reset();
+  size_t done = 0;
+  do {
     std::lock_guard lock(mutex_);
-    if (done == 0) changes.until = wal_.tip().sequence;
-    changes.epoch = epoch_;
-    if (shown.epoch != epoch_ || wal_.tip().sequence != changes.until) changes.are_many = true;
-    for (const size_t end = std::min(pages.size(), done + kAtOnce); done < end; done++) {
-      if (wal_.last_change(pages[done]) > shown.mark.sequence) changes.pages.push_back(pages[done]);
-    }
-    changes.are_many |= changes.pages.size() > Changes::kFew;
-  }
+    changes.in_page1 = wal_.last_change(1) > shown.mark.sequence;
+    changes.in_other_pages |= shown.epoch != epoch_;
+    for (const size_t end = std::min(pages.size(), done + kAtOnce); done < end; done++)
+      changes.in_other_pages |= pages[done] != 1 && wal_.last_change(pages[done]) > shown.mark.sequence;
+  } while (done < pages.size() && !changes.in_other_pages);
   return changes;
 }
 
 // The tip cannot grow meanwhile, except through another leader, if this node does not lead any more.
-std::optional<DatabaseView> Database::move_to_tip(ReadSnapshot& reader, const Changes& changes) {
+std::optional<DatabaseView> Database::move_to_tip(ReadSnapshot& reader, const DatabaseView& tip) {
   std::lock_guard lock(mutex_);
-  if (changes.epoch != epoch_ || changes.until != wal_.tip().sequence || is_quarantined_) return std::nullopt;
+  if (tip.epoch != epoch_ || tip.mark.sequence != wal_.tip().sequence || is_quarantined_) return std::nullopt;
   DatabaseView now = view(wal_.tip());
   reader.backfill = now.backfill;
   reader.sequence = now.mark.sequence;

@@ -194,32 +194,30 @@ bool SharedState::is_tip(const CommitMark& mark) {
 
 Database::Changes SharedState::changes_since(const DatabaseView& shown, const PageSet& known) {
   const PublishedState state = mapping().state();
-  Database::Changes changes;
-  changes.epoch = mapping().first_epoch() + state.withdrawals;
-  changes.until = state.tip.sequence;
-  std::vector<uint32_t>& pages = changes.pages;
-  changes.are_many = known.is_all() || changes.epoch != shown.epoch || !mapping().is_current() ||
-                     !mapping().ring_page_numbers(shown.mark.sequence, changes.until, pages);
-  std::erase_if(pages, [&](uint32_t page_number) { return !known.has(page_number); });
-  std::sort(pages.begin(), pages.end());
-  pages.erase(std::unique(pages.begin(), pages.end()), pages.end());
-  changes.are_many |= pages.size() > Database::Changes::kFew;
+  Database::Changes changes{.tip = view(state, state.tip)};
+  std::vector<uint32_t> pages;
+  changes.in_other_pages = known.is_all() || changes.tip.epoch != shown.epoch || !mapping().is_current() ||
+                           !mapping().ring_page_numbers(shown.mark.sequence, state.tip.sequence, pages);
+  for (const uint32_t page_number : pages) {
+    changes.in_page1 |= page_number == 1;
+    changes.in_other_pages |= page_number != 1 && known.has(page_number);
+  }
   return changes;
 }
 
 // The old snapshot is held until the new one is.
-std::optional<DatabaseView> SharedState::move_to_tip(const Database::Changes& changes) {
+std::optional<DatabaseView> SharedState::move_to_tip(const DatabaseView& tip) {
   Mapping::Slot next = Mapping::take_slot(slot_.get_deleter().mapping);
   for (;;) {
     const PublishedState state = mapping().state();
-    DatabaseView tip = view(state, state.tip);
-    if (tip.epoch != changes.epoch || tip.mark.sequence != changes.until || !state.is_served ||
+    DatabaseView now = view(state, state.tip);
+    if (now.epoch != tip.epoch || now.mark.sequence != tip.mark.sequence || !state.is_served ||
         !mapping().is_current())
       return std::nullopt;
-    if (!mapping().hold(*next, state, tip.mark.sequence)) continue;
+    if (!mapping().hold(*next, state, now.mark.sequence)) continue;
     slot_ = std::move(next);
     state_number_ = 0;
-    return tip;
+    return now;
   }
 }
 

@@ -44,7 +44,7 @@ class SharedState final : public StateAccess {
   bool is_tip(const CommitMark& mark) override;
   Result<SharedPage> tip_page(uint32_t page_number) override;
   Database::Changes changes_since(const DatabaseView& shown, const PageSet& known) override;
-  std::optional<DatabaseView> move_to_tip(const Database::Changes& changes) override;
+  std::optional<DatabaseView> move_to_tip(const DatabaseView& tip) override;
   uint64_t wait_frame(uint64_t sequence, Deadline deadline, bool& is_lost) override;
   uint64_t fall_back() override;
   bool wait_committed(Deadline deadline) override;

@@ -4,7 +4,7 @@
 // There is no WAL file. Frames come from the database's memory (vfs/pages/memory_wal.h). The wal-index
 // belongs to this connection alone: its header says which state SQLite sees, and moves to a newer one
 // when SQLite takes a read lock (README.md in this folder) or commits. A transaction that has read may also
-// be moved to the tip at its first write.
+// be moved to the tip at its first write (connection_read_first.cc).
 //
 // Calls of a write transaction, in their order:
 //
@@ -201,7 +201,10 @@ class Connection {
     WritePhase phase = WritePhase::kNone;
     WalIndexHeader header_before{};
     Permit permit{};
-    bool was_locked = false;  // stays true after WRITE is released
+    // Set if the transaction writes on an older snapshot: the state on which COMMIT puts its pages.
+    std::optional<DatabaseView> tip{};
+    bool has_conflict = false;  // COMMIT was refused for that reason
+    bool was_locked = false;    // stays true after WRITE is released
     // The outcome is known before COMMIT_PHASETWO: another database's call, or the deletion of the
     // super-journal, has committed this database as well.
     bool is_decided = false;
@@ -288,18 +291,20 @@ class Connection {
   // connection_read_first.cc: transactions that read first and write later
   void wait_for_frame(uint64_t sequence);
   int write_after_reading();
+  void queue_next_attempt();
   int refuse_conflict();
   [[nodiscard]] bool is_as_shown() const;
   [[nodiscard]] bool reads_older_state_elsewhere() const;
-  bool move_to_tip();
-  bool stand_apart(const std::vector<uint32_t>& changed);
-  bool note_size(ByteView before, ByteView now, Apart& apart);
-  Bytes page_as_shown(uint32_t page_number);
+  bool upgrade_snapshot(std::optional<DatabaseView>& tip);
+  bool may_stay_on_snapshot();
+  Bytes page1_as_shown();
+  [[nodiscard]] bool follows_foreign_database() const;
+  [[nodiscard]] bool has_read_changed_pages();
+  int validate_changes();
+  int validate_without_changes();
+  int refuse_commit();
   int read_by_number(uint32_t page_number, size_t within, std::span<uint8_t> out);
   int read_whole_by_number(uint32_t page_number, std::span<uint8_t> page);
-  int write_apart(uint32_t page_number, Bytes& image);
-  int refuse_apart();
-  [[nodiscard]] bool commits_after_plain_database() const;
 
   // connection_wait.cc: waiting for the write turn and for a leader
   void expect_turn();

@@ -38,9 +38,11 @@ bool uses_wal(sqlite3* handle, const char* schema) {
 
 // Returns this database's part of the COMMIT, with the permit.
 CommitPart Connection::commit_part(std::vector<PageImage> frames) {
+  const DatabaseView& base = write_.tip ? *write_.tip : shown_.view;
+  const uint32_t page_count = write_.tip ? base.mark.page_count : write_.sealed_page_count;
   return {writer_,
           {write_.permit.term, std::move(write_.permit.loan)},
-          {nullptr, this, shown_.view, std::move(frames), write_.sealed_page_count}};
+          {nullptr, this, base, std::move(frames), page_count}};
 }
 
 // Moves the snapshot to `mark`, the state that this transaction has made. The wal-index stays as SQLite wrote
@@ -52,6 +54,12 @@ void Connection::committed(const CommitMark& mark) {
   pending_.clear();
   write_.proposed_frames = 0;
   shown_.change = std::max(shown_.change, header.change);
+  if (write_.tip) {
+    // SQLite knows another size than `mark` has. No statement of this handle reads on (`validate_changes`),
+    // but with a shared cache one of another handle may, and gets an error [P15].
+    shown_.is_lost = shown_.has_own_frames = true;
+    return;
+  }
   const std::optional<DatabaseView> now = mark.sequence != 0 ? state_->committed_by(mark) : std::nullopt;
   if (!now) {
     shown_.is_lost = shown_.must_rebuild = true;
@@ -199,7 +207,8 @@ void Connection::commit_transaction() {
   } else if (write_.was_locked && !write_.is_early) {
     // A write transaction without changes needs no log entry. But what it read is true only if this node
     // still leads [A7].
-    rc = confirm_leadership();
+    rc = validate_without_changes();
+    if (rc == SQLITE_OK) rc = confirm_leadership();
   }
   write_.is_decided = true;
   write_.result = rc;

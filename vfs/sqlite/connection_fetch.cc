@@ -6,10 +6,19 @@
 #include <algorithm>
 #include <bit>
 
-#include "codec/btree_page.h"
 #include "vfs/sqlite/connection.h"
 
 namespace dqlite::vfs {
+namespace {
+
+// True for a leaf of a table or an index (fileformat2.html, section 1.6). `page` is not page 1.
+bool is_leaf(ByteView page) {
+  constexpr uint8_t kIndexLeaf = 10;
+  constexpr uint8_t kTableLeaf = 13;
+  return page[0] == kIndexLeaf || page[0] == kTableLeaf;
+}
+
+}  // namespace
 
 // SQLite calls xFetch only if `mmap_size` is not 0 (pager.c, pagerFixMaplimit); the size itself has no effect.
 // The empty statement clears the error of a SQLite without this PRAGMA, which would fail the open.
@@ -26,8 +35,7 @@ const void* Connection::fetch(sqlite3_int64 offset, int amount) {
       static_cast<uint32_t>(offset >> std::countr_zero(static_cast<unsigned>(amount))) + 1;
   if (page_number > shown_.view.file_page_count || shown_.cached_pages.has(page_number)) return nullptr;
   SharedPage page = state_->cached_page(shown_.view, page_number);
-  if (page == nullptr || page->size() != static_cast<size_t>(amount) || !codec::is_leaf(*page))
-    return nullptr;
+  if (page == nullptr || page->size() != static_cast<size_t>(amount) || !is_leaf(*page)) return nullptr;
   shown_.cached_pages.add(page_number);
   return fetched_.emplace_back(std::move(page))->data();
 }

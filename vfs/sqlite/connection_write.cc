@@ -158,7 +158,6 @@ void Connection::begin_writing(Permit permit) {
   turn_.was_refused = false;
   turn_.writes_later = false;
   read_first_.only_committed = false;
-  read_first_.was_refused = false;
   write_ = {.phase = WritePhase::kOpen,
             .header_before = index_.header(),
             .permit = std::move(permit),
@@ -212,19 +211,8 @@ void Connection::abandon() {
   write_.proposed_frames = 0;
   write_.is_early = false;
   write_.phase = WritePhase::kNone;
-  const bool was_refused = std::exchange(read_first_.was_refused, false);
-  if (was_refused) {
-    // If this is a COMMIT, nothing was written here, and COMMIT_PHASETWO is next: it fails for the other
-    // databases' sake.
-    write_.is_decided = true;
-    write_.result = SQLITE_BUSY_SNAPSHOT;
-  }
-  // The next attempt gets the turn before it reads, so it need not move [B1].
-  if (was_refused && read_first_.apart) {
-    if (turn_.did_without) state_->write_predictor().went_without(turn_.opening, true);
-    writer_->turn().step_back(this);
-    turn_.was_refused = true;
-    turn_.refused_statement = nullptr;
+  if (write_.has_conflict) {
+    queue_next_attempt();
   } else {
     writer_->release(this);
   }
@@ -353,9 +341,6 @@ int Connection::write_to_wal(const void* data, int amount, sqlite3_int64 offset)
   const uint32_t page_number = is_again ? pending_[slot].number : write_.open_header.page_number;
   shown_.cached_pages.add(page_number);
   if (page_number == 1) codec::make_canonical_page1(image);
-  // Every COMMIT with changes writes a frame, so it fails here [P12].
-  if (read_first_.was_refused) return SQLITE_BUSY_SNAPSHOT;
-  if (int rc = read_first_.apart ? write_apart(page_number, image) : SQLITE_OK; rc != SQLITE_OK) return rc;
   // The page has changed again after SQLite wrote it early, since its cache was full.
   if (is_again) return result_of_write(pending_.replace(slot, std::move(image)));
   if ((uint64_t{slot} + 1) * page > options_.max_transaction_mb << 20) {
@@ -368,11 +353,11 @@ int Connection::write_to_wal(const void* data, int amount, sqlite3_int64 offset)
   pending_.cut(slot);
   Status status = pending_.append(page_number, std::move(image));
   write_.sealed_page_count = write_.open_header.truncate;
-  if (read_first_.apart && write_.sealed_page_count != 0)
-    write_.sealed_page_count = shown_.view.mark.page_count;
   write_.open_header = {};
   if (!status) return result_of_write(status);
-  return write_.sealed_page_count != 0 ? commit_early_if_needed() : SQLITE_OK;
+  if (write_.sealed_page_count == 0) return SQLITE_OK;
+  const int rc = validate_changes();
+  return rc == SQLITE_OK ? commit_early_if_needed() : rc;
 }
 
 // Turns the outcome of keeping a frame into a result code.

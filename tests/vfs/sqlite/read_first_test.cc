@@ -144,6 +144,8 @@ TEST(ReadFirst, V_A6_a_commit_that_another_database_refuses_shows_nothing_to_an_
       "WITH RECURSIVE k(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM k WHERE i < 40) "
       "INSERT INTO m SELECT i, 0, zeroblob(900) FROM k");
   Sql direct(*node, "second.db");
+  WritePredictor::short_thought_us = 0;  // this kind has written, and reads without the write lock
+  direct.run("BEGIN; SELECT i FROM m WHERE id = 1; UPDATE m SET i = 0; COMMIT");
   other.run("PRAGMA main.cache_size = 0; CREATE TABLE n(id INTEGER PRIMARY KEY, i, x)");
   other.run("INSERT INTO n SELECT * FROM m; PRAGMA cache_size = 0");
   other.run("BEGIN");
