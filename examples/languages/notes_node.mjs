@@ -8,7 +8,7 @@ import { load } from 'sqlite-quorum'
 const text = process.argv[2]
 
 load(new DatabaseSync(':memory:', { allowExtension: true })) // for the whole process
-const database = new DatabaseSync(process.env.DQLITE_DATABASE)
+const database = new DatabaseSync(process.env.DQLITE_DATABASE, { timeout: 5000 }) // Node.js's default is not to wait
 if (text) database.prepare('INSERT INTO note(text) VALUES(?)').run(text)
 for (const note of database.prepare('SELECT id, text FROM note ORDER BY id').all()) {
   console.log(`${note.id}: ${note.text}`)

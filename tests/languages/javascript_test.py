@@ -1,37 +1,14 @@
 """Nodes in Node.js and Bun: the package's load(), then a plain path."""
 
-import platform
 import shutil
 
-from cluster import EXTENSION, REPOSITORY, Cluster
-from launching import LaunchingTest
+from cluster import REPOSITORY, Cluster
+from javascript import JavaScriptHosts
 
 PROGRAMS = REPOSITORY / "examples" / "languages"
-HOSTS = REPOSITORY / "build" / "javascript"  # filled by install_javascript
-PLATFORM = "linux-arm64" if platform.machine() == "aarch64" else "linux-x64"
 
 
-class JavaScriptTest(LaunchingTest):
-    def setUp(self):
-        super().setUp()
-        package = self.directory / "node_modules" / "sqlite-quorum"
-        shutil.copytree(REPOSITORY / "packaging" / "node", package / "packaging" / "node", ignore=shutil.ignore_patterns("built"))
-        shutil.copy(REPOSITORY / "package.json", package)
-        built = package / "packaging" / "node" / "built" / PLATFORM
-        built.mkdir(parents=True)
-        (built / "dqlite.so").symlink_to(EXTENSION)
-
-    def installed(self, name):
-        if not (HOSTS / name / "complete").exists():
-            self.skipTest(f"install_javascript has not installed {name}")
-        return HOSTS / name
-
-    def node(self):
-        return self.installed("node") / "bin" / "node", "--disable-warning=ExperimentalWarning"
-
-    def add_module(self, name):
-        (self.directory / "node_modules" / name).symlink_to(self.installed(name) / "node_modules" / name)
-
+class JavaScriptTest(JavaScriptHosts):
     def check(self, host, program):
         """Runs the program twice. The second run has the addresses from what the node remembers."""
         cluster = Cluster(self.directory, timeout=100)
@@ -49,9 +26,14 @@ class JavaScriptTest(LaunchingTest):
     def test_node_sqlite(self):
         self.check(self.node(), "notes_node.mjs")
 
+    def test_node_js_writes_the_log_to_standard_error(self):
+        done = self.execute(*self.node(), "-e", "const { DatabaseSync } = require('node:sqlite'); "
+                            "require('sqlite-quorum').load(new DatabaseSync(':memory:', { allowExtension: true })); "
+                            "new DatabaseSync('n1/app.db')", DQLITE_DATABASE="n1/app.db", DQLITE_LOG="stderr")
+        self.assertIn("the node has started", done.stderr)
+
     def test_bun(self):
-        bun, = self.installed("bun").glob("node_modules/@oven/*/bin/bun")
-        self.check(["env", "DO_NOT_TRACK=1", bun, "--no-install"], "notes_bun.mjs")
+        self.check(self.bun(), "notes_bun.mjs")
 
     def test_the_module_sqlite3(self):
         self.add_module("sqlite3")

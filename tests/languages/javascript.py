@@ -1,0 +1,36 @@
+"""Node.js and Bun for the tests of this folder, with the package sqlite-quorum in the test's directory."""
+
+import platform
+import shutil
+
+from cluster import EXTENSION, REPOSITORY
+from launching import LaunchingTest
+
+HOSTS = REPOSITORY / "build" / "javascript"  # filled by install_javascript
+PLATFORM = "linux-arm64" if platform.machine() == "aarch64" else "linux-x64"
+
+
+class JavaScriptHosts(LaunchingTest):
+    def setUp(self):
+        super().setUp()
+        package = self.directory / "node_modules" / "sqlite-quorum"
+        shutil.copytree(REPOSITORY / "packaging" / "node", package / "packaging" / "node", ignore=shutil.ignore_patterns("built"))
+        shutil.copy(REPOSITORY / "package.json", package)
+        built = package / "packaging" / "node" / "built" / PLATFORM
+        built.mkdir(parents=True)
+        (built / "dqlite.so").symlink_to(EXTENSION)
+
+    def installed(self, name):
+        if not (HOSTS / name / "complete").exists():
+            self.skipTest(f"install_javascript has not installed {name}")
+        return HOSTS / name
+
+    def node(self):
+        return self.installed("node") / "bin" / "node", "--disable-warning=ExperimentalWarning"
+
+    def add_module(self, name):
+        (self.directory / "node_modules" / name).symlink_to(self.installed(name) / "node_modules" / name)
+
+    def bun(self):
+        bun, = self.installed("bun").glob("node_modules/@oven/*/bin/bun")
+        return "env", "DO_NOT_TRACK=1", bun, "--no-install"

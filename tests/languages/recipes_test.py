@@ -1,0 +1,115 @@
+"""Each recipe of docs/frameworks.md, taken from that page, joins a cluster and writes while another node has the write lock."""
+
+import os
+import re
+import subprocess
+import textwrap
+
+from cluster import EXTENSION, REPOSITORY, Cluster, wait_until
+from javascript import JavaScriptHosts
+from processes import IS_LONG, PYTHON
+
+INSERT = "INSERT INTO note VALUES('from the recipe')"
+WAITING = "SELECT value LIKE '% 1 writer%' FROM dqlite_status WHERE name = 'database';"
+
+
+def recipes(heading):
+    """Returns the blocks of code in a section of the page."""
+    section = (REPOSITORY / "docs" / "frameworks.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    return re.findall(r"^```\w+\n(.*?)^```", section, re.M | re.S)
+
+
+class RecipesTest(JavaScriptHosts):
+    def check(self, name, text, *command):
+        """Saves `text` as `name`, and runs it with `command`."""
+        cluster = Cluster(self.directory, timeout=100)
+        self.addCleanup(cluster.end)
+        cluster.open("n1", f"timeout=60s&listen={cluster.address('n1')}")
+        self.assertEqual([], cluster.run("n1", "CREATE TABLE note(text); BEGIN IMMEDIATE; INSERT INTO note VALUES('from the shell');"))
+        (self.directory / name).write_text(text)
+        database = self.directory / "n2" / "app.db"
+        database.parent.mkdir()
+        database.touch()
+        variables = {"DQLITE_DATABASE": str(database), "DQLITE_URI": f"file:{database}?vfs=dqlite", "DQLITE_TIMEOUT": "60s",
+                     "DQLITE_LISTEN": cluster.address("n2"), "DQLITE_JOIN": cluster.address("n1"), "LD_LIBRARY_PATH": str(EXTENSION.parent)}
+        with subprocess.Popen([*command, name], cwd=self.directory, env={**os.environ, **variables}, text=True,
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as program:
+            try:
+                wait_until(lambda: program.poll() is not None or cluster.run("n1", WAITING) == ["1"], "the recipe to wait", 100)
+                self.assertEqual([], cluster.run("n1", "COMMIT;"))
+                self.assertEqual(("", 0), (program.communicate(timeout=100)[0], program.returncode))
+            finally:
+                program.kill()
+        self.assertEqual(["from the shell", "from the recipe"], cluster.run("n1", "SELECT text FROM note;"))
+
+    def check_php(self, text):
+        self.check("recipe.php", f"<?php {text}", "php", "-d", f"sqlite3.extension_dir={EXTENSION.parent}")
+
+    def test_python(self):
+        recipe, = recipes("Python")
+        self.check("recipe.py", f'import os, sqlite3\n{recipe}database.execute("{INSERT}")\ndatabase.commit()', PYTHON)
+
+    def test_django(self):
+        settings, wsgi = recipes("Django")
+        self.check("recipe.py", f"import django.conf, os, sqlite3\n{settings}django.conf.settings.configure(DATABASES=DATABASES)\n"
+                                f'{wsgi}connection.cursor().execute("{INSERT}")', PYTHON)
+
+    def test_sqlalchemy(self):
+        recipe, = recipes("SQLAlchemy and Flask")
+        self.check("recipe.py", f'import os, sqlalchemy, sqlite3\n{recipe}with engine.begin() as each: each.exec_driver_sql("{INSERT}")', PYTHON)
+
+    def test_php(self):
+        self.check_php(f'{recipes("PHP and Laravel")[0]}$database->exec("{INSERT}");')
+
+    def test_doctrine(self):
+        pdo, doctrine = recipes("PHP and Laravel")
+        self.check_php(f"require 'Doctrine/DBAL/autoload.php'; use Doctrine\\DBAL\\DriverManager; {pdo.splitlines()[0]}"
+                       f'{doctrine}$doctrine->executeStatement("{INSERT}");')
+
+    def test_laravel(self):
+        if not IS_LONG:
+            self.skipTest("Laravel is installed with DQLITE_LONG=1")
+        self.check_php(f"""require 'Illuminate/Database/autoload.php'; {recipes("PHP and Laravel")[0].splitlines()[0]}
+            $manager = new Illuminate\\Database\\Capsule\\Manager;
+            $manager->addConnection(['driver' => 'sqlite', 'database' => env('DQLITE_DATABASE')]);
+            $manager->getConnection()->insert("{INSERT}");""")
+
+    def test_ruby(self):
+        recipe, = recipes("Ruby")
+        self.check("recipe.rb", f"require 'sqlite3'\n{recipe}database.execute(\"{INSERT}\")", "ruby")
+
+    def test_rails(self):
+        """Active Record runs without the rest of Rails, so the test calls the block of after_initialize."""
+        configuration, initializer = recipes("Rails")
+        (self.directory / "database.yml").write_text(configuration)
+        self.check("recipe.rb", textwrap.dedent("""
+            %w[active_record erb yaml].each { |name| require name }
+            ActiveRecord::Base.establish_connection(YAML.load(ERB.new(File.read('database.yml')).result)['production'])
+            """) + initializer.replace("Rails.application.config.after_initialize", "tap") + f'ActiveRecord::Base.connection.execute("{INSERT}")', "ruby")
+
+    def test_perl(self):
+        recipe, = recipes("Perl")
+        self.check("recipe.pl", f'use DBI;\n{recipe}$database->do("{INSERT}") or exit 1;', "perl")
+
+    def test_go(self):
+        recipe, = recipes("Go")
+        self.check("recipe.go", 'package main\nimport ("database/sql"; "os"; "github.com/mattn/go-sqlite3")\n'
+                                f'func main() {{\n{recipe}if _, err := database.Exec("{INSERT}"); err != nil {{ panic(err) }}\n}}',
+                   "go", "run", "-tags", "libsqlite3")
+
+    def test_node_sqlite(self):
+        self.check("recipe.mjs", f'{recipes("Node.js")[0]}database.exec("{INSERT}")', *self.node())
+
+    def test_better_sqlite3(self):
+        self.add_module("better-sqlite3")
+        self.check("recipe.mjs", "import Database from 'better-sqlite3'\nimport { load } from 'sqlite-quorum'\n"
+                                 f'{recipes("Node.js")[1]}database.exec("{INSERT}")', *self.node())
+
+    def test_the_module_sqlite3(self):
+        self.add_module("sqlite3")
+        recipe = recipes("Node.js")[2].replace("\n})", f'\ndatabase.run("{INSERT}")\n}})')
+        self.check("recipe.mjs", f"import sqlite3 from 'sqlite3'\nimport {{ load }} from 'sqlite-quorum'\n{recipe}", *self.node())
+
+    def test_bun(self):
+        recipe, = recipes("Bun")
+        self.check("recipe.mjs", f'{recipe}database.exec("{INSERT}")', *self.bun())
