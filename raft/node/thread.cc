@@ -1,6 +1,8 @@
 #include "raft/node/thread.h"
 
+#include <new>
 #include <system_error>
+#include <thread>
 
 #include "codec/base/clock.h"
 #include "codec/base/patient_memory.h"
@@ -8,24 +10,42 @@
 
 namespace dqlite::raft {
 
+namespace {
+
+// The report needs memory, and a lack of it is the usual cause. An exception that left the thread would abort
+// the application, so the report is retried until there is memory again.
+void report_exception(const char* name, const std::exception& error, const Thread::Failed& failed) {
+  constexpr std::chrono::milliseconds kRetry{100};
+  while (true) {
+    try {
+      return failed(
+          {Code::kIo, std::string("the thread '") + name + "' ended by an exception: " + error.what()});
+    } catch (const std::bad_alloc&) {
+      std::this_thread::sleep_for(kRetry);
+    }
+  }
+}
+
+}  // namespace
+
 Thread::~Thread() {
   if (thread_.joinable()) thread_.join();
 }
 
 Status Thread::start(const char* name, std::function<void()> body, Failed failed) {
   try {
-    thread_ = base::start_thread(name, [name, ended = ended_, run = std::move(body),
-                                        failed = std::move(failed)] {
-      base::wait_for_memory();
-      try {
-        run();
-      } catch (const std::exception& error) {
-        failed({Code::kIo, std::string("the thread '") + name + "' ended by an exception: " + error.what()});
-      }
-      MutexLock lock(ended->mutex);  // last of all: `wait_ended` joins with this lock held
-      ended->is_set = true;
-      ended->changed.notify_all();
-    });
+    thread_ =
+        base::start_thread(name, [name, ended = ended_, run = std::move(body), failed = std::move(failed)] {
+          base::wait_for_memory();
+          try {
+            run();
+          } catch (const std::exception& error) {
+            report_exception(name, error, failed);
+          }
+          MutexLock lock(ended->mutex);  // last of all: `wait_ended` joins with this lock held
+          ended->is_set = true;
+          ended->changed.notify_all();
+        });
   } catch (const std::system_error& error) {
     return {Code::kIo, std::string("the thread '") + name + "' cannot be started: " + error.what()};
   }
