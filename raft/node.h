@@ -56,6 +56,8 @@ struct NodeOptions {
   // Takes a connection to `listen` that does not begin as a node's. Called on the loop thread: must not wait.
   // Unset: such connections are closed.
   std::function<void(net::ClientArrival)> client_arrived{};
+  // True if `client_arrived` answers HTTP. A failed node then keeps its port open for that alone.
+  bool serves_http = false;
   // Called about once a second on the reader thread, which may block for a moment.
   std::function<void()> each_second{};
   // Limit for the number of terms that the first campaign after a start leaves out, at random: see
@@ -95,7 +97,8 @@ struct MemberStatus {
   std::optional<bool> lends{};  // its version lends the write turn; unset: this node has not heard
   std::string url{};
   bool is_refused = false;  // `problem` is about the link to it
-  int64_t silent_ms = 0;    // leader only: `last_contact_ms`, or since it was elected or the member joined
+  // Time for which it has not answered this node: its entries if this node leads, else its pings.
+  int64_t silent_ms = 0;
   // Bytes of the committed log that it lacks. A leader knows that of all members, a follower of itself.
   std::optional<uint64_t> lag_bytes{};
   std::string version{};  // of the library that its newest start runs; empty: unknown here
@@ -126,6 +129,13 @@ struct NodeStatus {
   bool is_on_network = false;      // that is no loopback address
   std::string fault;               // the poisoning sentence, or empty
   std::string warning;             // what is in the way just now (a join that waits, a full disk), or empty
+  // Parts of `warning` that make reads or writes fail: see Node::set_doubt, and a log without space.
+  std::string corruption;
+  std::string log_full;
+  uint64_t behind_ms = 0;        // age of the oldest entry that this node knows of and has not applied
+  uint64_t log_stall_ms = 0;     // time for which the log writer has had work and has finished none
+  uint64_t age_ms = 0;           // time since the loop last refreshed this status
+  bool is_leader_unfit = false;  // the leader says that it has been unable to commit for seconds
   // Members of the newest configuration in this node's log, committed or not.
   std::vector<MemberStatus> members;
 };
@@ -224,6 +234,10 @@ class Node {
   // This node then hands leadership over, and campaigns only if no other member can lead for long. `reason`
   // is shown as a warning [B9].
   virtual void set_doubt(const std::string& reason) = 0;
+  // Called with false while the state machine could not commit the transactions of other members. This node
+  // then leaves it to others to lead, as with `set_doubt`. If it leads all the same, it tells its followers.
+  // Never waits.
+  virtual void set_fit_to_lead(bool is_fit) = 0;
   // Holds until the process ends. Others hear of it when they next connect. Never waits.
   virtual void set_weight(uint64_t weight) = 0;
   // Poisons the node, since the state machine found its state to be wrong for good. Never waits.

@@ -100,6 +100,7 @@ void Transport::Inbound::on_handshake(Connection& connection, Clock::duration ti
 }
 
 void Transport::Inbound::on_first_bytes(Connection& connection, ByteView bytes) {
+  if (transport_.closed_ && !is_http(bytes)) return transport_.forget(id_);
   const tls::Peer* peer = connection.peer();
   if (!transport_.is_encrypted() && bytes.front() == tls::kHandshakeRecord)
     return connection.turn_away(encode(Refusal{{Code::kRefused, "this node has no tls="}}));

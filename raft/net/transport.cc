@@ -31,9 +31,12 @@ Status Transport::listen(const Address& address, const sockaddr_storage& socket_
 }
 
 void Transport::close() {
-  if (closed_) return;
-  closed_ = true;
   listener_.close();
+  close_except_http();
+}
+
+void Transport::close_except_http() {
+  closed_ = true;
   for (auto& [id, inbound] : inbound_) inbound->close();
   for (auto& [peer, link] : links_) link->close();
 }
@@ -247,7 +250,6 @@ void Transport::reply(ConnectionId to, const InquiryReply& reply) {
 }
 
 void Transport::tick() {
-  if (closed_) return;
   forgotten_.clear();
   listener_.tick();
   limits_.begin_tick();

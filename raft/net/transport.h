@@ -58,6 +58,9 @@ class Transport final : public Network, private PeerLinkDelegate {
   Status listen(const Address& address, const sockaddr_storage& socket_address, Address& bound);
   // Stops listening and closes every connection. Nothing is sent or received afterwards.
   void close();
+  // Closes every connection, but goes on listening: a request of HTTP still reaches the delegate, and any other
+  // connection is closed at its first bytes. `tick` must still be called.
+  void close_except_http();
 
   void reply(ConnectionId to, const FoundingReply& reply);
 
@@ -117,7 +120,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   Context& context_;
   TransportDelegate& delegate_;
   Listener listener_{context_, [this](int descriptor) { accept_one(descriptor); }};
-  bool closed_ = false;
+  bool closed_ = false;  // for members and clients; the listener may be open for HTTP
   ConnectionId next_id_ = 1;
   std::map<ConnectionId, std::unique_ptr<Inbound>> inbound_;
   std::vector<std::unique_ptr<Inbound>> forgotten_;  // may still be on the stack, so `tick` frees them

@@ -131,15 +131,20 @@ Bytes encode_empty(FrameType type) {
 }
 
 Bytes encode(const LagReport& report) {
-  Bytes frame = begin_frame(sizeof(report.bytes));
-  Writer(frame).u64(report.bytes);
+  Bytes frame = begin_frame(kSmallBody);
+  Writer writer(frame);
+  writer.u64(report.bytes);
+  writer.u64(report.commit);
+  writer.u8(report.is_leader_unfit ? 1 : 0);
   return seal_frame(FrameType::kPing, std::move(frame));
 }
 
 std::optional<LagReport> decode_lag_report(ByteView body) {
   Reader reader(body);
-  const LagReport report{reader.u64()};
-  return reader.failed() ? std::nullopt : std::optional(report);
+  const uint64_t bytes = reader.u64();
+  if (reader.failed()) return std::nullopt;
+  const LagReport report{bytes, reader.u64(), reader.u8() != 0};
+  return reader.failed() ? LagReport{bytes} : report;
 }
 
 Bytes encode(const Refusal& refusal) {

@@ -65,10 +65,13 @@ struct HelloAck {
   Hello hello;
 };
 
-// How many bytes of the committed log a member lacks, as its leader tells it. It travels as the body of a
-// ping, which older versions ignore. Body: u64 bytes.
+// How far a member is behind, and whether it can write, as its leader tells it. It travels as the body of a
+// ping, which older versions ignore. Body: u64 bytes, u64 commit, u8 is_leader_unfit; version 0.1 sends and reads
+// only the first.
 struct LagReport {
-  uint64_t bytes = 0;
+  uint64_t bytes = 0;  // of the committed log that the member lacks
+  Index commit = 0;    // the leader's commit index
+  bool is_leader_unfit = false;
 };
 Bytes encode(const LagReport& report);
 // Returns nothing for a plain ping.

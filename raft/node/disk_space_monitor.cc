@@ -11,6 +11,7 @@ constexpr int kLasting = 10;
 constexpr uint64_t kReservedShare = 64;
 // Bytes of an entry beyond its payload: record, batch and alignment, generously.
 constexpr size_t kEntryOverhead = 512;
+constexpr size_t kSmallTransactionBytes = 4096;
 
 }  // namespace
 
@@ -21,17 +22,24 @@ DiskSpaceMonitor::DiskSpaceMonitor(std::shared_ptr<Log> log, const LogWriter& wr
 bool DiskSpaceMonitor::tick() {
   if (!log_->is_short_of_space()) {
     short_ticks_ = 0;
+    has_refused_ = false;
     return false;
   }
   return short_ticks_++ % options_.election_ticks == 0;
 }
 
+bool DiskSpaceMonitor::fits(size_t bytes) const {
+  if (!log_->is_short_of_space()) return true;
+  const uint64_t kept = options_.segment_bytes / kReservedShare;
+  return writer_.waiting_bytes() + admitted_bytes_ + bytes + kEntryOverhead + kept <= log_->reserved_bytes();
+}
+
 Status DiskSpaceMonitor::admit(size_t bytes) {
-  admitted_bytes_ += bytes + kEntryOverhead;
-  if (!log_->is_short_of_space()) return Status::ok();
-  const uint64_t wanted = writer_.waiting_bytes() + admitted_bytes_ + options_.segment_bytes / kReservedShare;
-  if (wanted <= log_->reserved_bytes()) return Status::ok();
-  admitted_bytes_ -= bytes + kEntryOverhead;
+  has_refused_ = !fits(bytes);
+  if (!has_refused_) {
+    admitted_bytes_ += bytes + kEntryOverhead;
+    return Status::ok();
+  }
   return {Code::kFull, "no space is left for the log in " + options_.directory + " (" + log_->shortage() +
                            "); make room there, and do it again"};
 }
@@ -40,8 +48,12 @@ bool DiskSpaceMonitor::is_lasting() const {
   return short_ticks_ > kLasting * options_.election_ticks;
 }
 
+bool DiskSpaceMonitor::is_full() const {
+  return log_->is_short_of_space() && (has_refused_ || !fits(kSmallTransactionBytes));
+}
+
 std::string DiskSpaceMonitor::trouble() const {
-  if (!is_lasting()) return {};
+  if (!is_lasting() && !is_full()) return {};
   return "no space is left for the log in " + options_.directory + " (" + log_->shortage() +
          "): what is there can be read; this node leads only if no other can, and takes writes again by itself once "
          "there is room";

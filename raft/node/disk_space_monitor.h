@@ -27,14 +27,19 @@ class DiskSpaceMonitor {
   void turn_over() { admitted_bytes_ = 0; }
   // True if space has been short for so long that another member should lead.
   [[nodiscard]] bool is_lasting() const;
+  // True if space is short, and the last transaction was refused or not even a small one would fit.
+  [[nodiscard]] bool is_full() const;
   [[nodiscard]] std::string trouble() const;  // a sentence, or empty
 
  private:
+  [[nodiscard]] bool fits(size_t bytes) const;
+
   const std::shared_ptr<Log> log_;
   const LogWriter& writer_;
   const NodeOptions& options_;
   size_t admitted_bytes_ = 0;
   int short_ticks_ = 0;
+  bool has_refused_ = false;  // the last transaction, during the present shortage
 };
 
 }  // namespace dqlite::raft

@@ -39,7 +39,7 @@ void Driver::set_address(const std::string& address) {
 // --- events ---
 
 void Driver::on_tick() {
-  if (phase_ == Phase::kEnded) return;
+  if (phase_ == Phase::kEnded) return transport_.tick();  // a failed node may still take requests of HTTP
   details_are_stale_ = true;
   finished_join_client_.reset();
   transport_.tick();
@@ -267,7 +267,11 @@ void Driver::end(Standing standing, const Status& reason) {
     end_reason_ = reason;
   }
   phase_ = Phase::kEnded;
-  transport_.close();
+  if (standing == Standing::kPoisoned && parts_.options.serves_http) {
+    transport_.close_except_http();
+  } else {
+    transport_.close();
+  }
   join_client_.reset();
   finished_join_client_.reset();
   founding_client_.reset();

@@ -25,6 +25,12 @@ constexpr size_t kMaxApplierBacklog = 64 << 20;
 constexpr int kDoubtfulPatience = 20;
 constexpr int kDoubtfulRetry = 60;
 
+// Times in shortest election time-outs: for which the applier may finish nothing, and for which a member may be
+// unfit to lead before it hands over. Shorter ones would move leadership for a large transaction, or for space
+// that the log gives back by itself.
+constexpr int kLongestApplyStall = 10;
+constexpr int kLongestUnfit = 2;
+
 // Delay after which followers are told of a commit that no further entry follows, and after which they apply
 // it.
 constexpr int kLazyMs = 2;
@@ -248,6 +254,7 @@ void MemberRuntime::tick() {
   peer_records_.tick();
   look_for_removal();
   if (space_.tick()) compactor_.ask();
+  watch_progress();
   give_way();
   ticks_++;
   links_.tick();
@@ -440,12 +447,27 @@ bool MemberRuntime::hears_leader() const {
   return false;
 }
 
-// Leaves it to others to lead while this member is in doubt, or has long been short of disk space. Its
+void MemberRuntime::watch_progress() {
+  const SharedNodeState& shared = services_.shared;
+  if (!removed_) silence_.tick(core_.configuration());
+  progress_.tick({.known = std::max(core_.last().index, has_lag_report() ? lag_report_.commit : 0),
+                  .applicable = apply_sent_,
+                  .applied = shared.applied.load(),
+                  .is_writing = !outstanding_.empty(),
+                  .written_token = services_.writer.durable_token()});
+  const bool applier_hangs =
+      std::cmp_greater(progress_.apply_stall_ticks(), kLongestApplyStall * services_.options.election_ticks);
+  const bool is_unfit = !shared.is_fit_to_lead.load() || space_.is_full() || applier_hangs;
+  unfit_ticks_ = is_unfit ? unfit_ticks_ + 1 : 0;
+}
+
+// Leaves it to others to lead while this member is in doubt or unfit, or has long been short of disk space. Its
 // entries are sound, as it cannot spread what it cannot read, so this is only about which member serves best.
 // A cluster whose voters are all in doubt goes on after a while [B9].
 void MemberRuntime::give_way() {
   const bool has_others = core_.configuration().voter_count() > 1;
-  const bool gives_way = (!doubt_.empty() || space_.is_lasting()) && has_others;
+  const bool is_unfit = unfit_ticks_ > kLongestUnfit * services_.options.election_ticks;
+  const bool gives_way = (!doubt_.empty() || is_unfit || space_.is_lasting()) && has_others;
   unled_ticks_ = gives_way && !hears_leader() ? unled_ticks_ + 1 : 0;
   const bool nobody_leads = unled_ticks_ > kDoubtfulPatience * services_.options.election_ticks;
   core_.set_may_campaign(!removed_ && (!gives_way || nobody_leads));

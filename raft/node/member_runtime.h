@@ -25,6 +25,8 @@
 #include "raft/node/membership_handler.h"
 #include "raft/node/peer_links.h"
 #include "raft/node/peer_records.h"
+#include "raft/node/peer_silence.h"
+#include "raft/node/progress_monitor.h"
 #include "raft/node/quorum_probe.h"
 #include "raft/node/role_manager.h"
 #include "raft/node/snapshot_receiver.h"
@@ -143,6 +145,7 @@ class MemberRuntime {
   void process(Output& output);
   void process_configuration();
   void look_for_removal();
+  void watch_progress();
   void give_way();
   [[nodiscard]] bool hears_leader() const;
   [[nodiscard]] bool is_spare() const;
@@ -164,6 +167,7 @@ class MemberRuntime {
   [[nodiscard]] bool has_followers() const;
   void update_shared_state();
   void tell_lags();
+  [[nodiscard]] bool has_lag_report() const;
   [[nodiscard]] std::optional<uint64_t> lag_of(const PeerStatus& peer) const;
   [[nodiscard]] Index report_at() const;
   [[nodiscard]] Standing standing() const;
@@ -186,6 +190,8 @@ class MemberRuntime {
   StateQueries state_queries_;
   DiskSpaceMonitor space_;
   PeerRecords peer_records_;
+  PeerSilence silence_{core_.self(), services_.network, services_.options.election_ticks};
+  ProgressMonitor progress_;
 
   std::deque<Outstanding> outstanding_;  // handed to the log writer
   // Proposals that wait for space in the log, which dropping its prefix may bring. Each may depend on the one
@@ -201,6 +207,7 @@ class MemberRuntime {
   Index held_ = 0;                     // newest entry that the state machine held at the start
   std::string doubt_;                  // reason why the state machine doubts its state
   int unled_ticks_ = 0;                // without a leader, while others should lead
+  int unfit_ticks_ = 0;                // for which this member could not have committed as the leader
   int hands_over_at_ = 0;              // in `ticks_`: next attempt to let another member lead
   bool removed_ = false;               // told by another member, or found in the log
   int ticks_ = 0;
@@ -209,8 +216,8 @@ class MemberRuntime {
   // For the status. The times are in `ticks_`.
   std::optional<int> hand_over_seen_at_;
   std::optional<int> lag_told_at_;
-  uint64_t told_lag_bytes_ = 0;
-  Term counted_term_ = 0;  // of the newest leader
+  net::LagReport lag_report_;  // the newest one
+  Term counted_term_ = 0;      // of the newest leader
   uint64_t leader_changes_ = 0;
   Index noop_ = 0;  // first entry of the term that this node leads
   uint64_t next_read_ = 1;

@@ -13,6 +13,9 @@ namespace {
 
 constexpr int kLagReportTicks = 5;
 constexpr int kLagHoldsTicks = 8 * kLagReportTicks;
+// Time in shortest election time-outs after which an unfit leader tells its followers. It has handed over by
+// then if it can; a shorter time would take all nodes out of a balancer meanwhile.
+constexpr int kUnfitReportedAfter = 6;
 
 }  // namespace
 
@@ -64,16 +67,22 @@ Index MemberRuntime::report_at() const {
 // A follower cannot know its lag by itself: the leader tells it of no commit beyond what it has.
 void MemberRuntime::tell_lags() {
   if (core_.role() != Role::kLeader || ticks_ % kLagReportTicks != 0) return;
+  const bool is_unfit = unfit_ticks_ > kUnfitReportedAfter * services_.options.election_ticks;
   for (const PeerStatus& peer : core_.peers()) {
     if (const std::optional<uint64_t> lag = lag_of(peer))
-      services_.network.send_lag_report(peer.member.id, {*lag});
+      services_.network.send_lag_report(peer.member.id, {*lag, core_.commit_index(), is_unfit});
   }
 }
 
 void MemberRuntime::handle_lag_report(NodeId from, const net::LagReport& report) {
   if (from == 0 || from != core_.leader()) return;
   lag_told_at_ = ticks_;
-  told_lag_bytes_ = report.bytes;
+  lag_report_ = report;
+}
+
+// True if this member follows, and a leader has reported to it lately.
+bool MemberRuntime::has_lag_report() const {
+  return core_.role() != Role::kLeader && lag_told_at_ && ticks_ - *lag_told_at_ <= kLagHoldsTicks;
 }
 
 std::optional<uint64_t> MemberRuntime::lag_of(const PeerStatus& peer) const {
@@ -85,9 +94,9 @@ std::optional<uint64_t> MemberRuntime::lag_of(const PeerStatus& peer) const {
     return peer.match < log_->start().last.index ? kBeyondLog
                                                  : log_->bytes_between(peer.match, core_.commit_index());
   }
-  if (!is_self || !lag_told_at_ || ticks_ - *lag_told_at_ > kLagHoldsTicks) return std::nullopt;
+  if (!is_self || !has_lag_report()) return std::nullopt;
   const uint64_t unapplied = log_->bytes_between(services_.shared.applied.load(), core_.commit_index());
-  return told_lag_bytes_ + std::min(unapplied, kBeyondLog - told_lag_bytes_);
+  return lag_report_.bytes + std::min(unapplied, kBeyondLog - lag_report_.bytes);
 }
 
 std::optional<Status> MemberRuntime::link_to(const std::string& address) const {
@@ -128,12 +137,17 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.log_bytes = log_->size_bytes();
   status.log_bytes_dropped = log_->dropped_bytes();
   status.sync_count = log_->sync_count();
-  status.leaderless_ms =
-      static_cast<uint64_t>(leaderless_ticks_) * static_cast<uint64_t>(services_.options.tick_ms);
+  const auto tick_ms = static_cast<uint64_t>(services_.options.tick_ms);
+  status.leaderless_ms = static_cast<uint64_t>(leaderless_ticks_) * tick_ms;
+  status.behind_ms = progress_.behind_ticks() * tick_ms;
+  status.log_stall_ms = progress_.log_stall_ticks() * tick_ms;
+  status.is_leader_unfit = has_lag_report() && lag_report_.is_leader_unfit;
   status.leader_changes = leader_changes_;
   status.is_handing_over =
       hand_over_seen_at_ && ticks_ - *hand_over_seen_at_ < services_.options.election_ticks;
   status.warning = own_trouble();
+  status.corruption = doubt_;
+  status.log_full = space_.is_full() ? space_.trouble() : "";
   std::tie(status.snapshot_received, status.snapshot_size) = receiver_.progress();
   status.members.clear();
   for (const PeerStatus& peer : core_.peers()) {
@@ -154,7 +168,10 @@ void MemberRuntime::fill(NodeStatus& status) const {
     member.version = services_.handshake.version_of(peer.member);
     member.problem = problem_of(peer.member);
     member.is_refused = !services_.network.link_refusal(peer.member.id);
-    member.silent_ms = member.is_self ? 0 : static_cast<int64_t>(role_manager_.silent_ms(peer.member.id));
+    const uint64_t silent_ms = core_.role() == Role::kLeader
+                                   ? role_manager_.silent_ms(peer.member.id)
+                                   : silence_.silent_ticks(peer.member.id) * tick_ms;
+    member.silent_ms = member.is_self || removed_ ? 0 : static_cast<int64_t>(silent_ms);
     member.lag_bytes = lag_of(peer);
     if (!removed_ || !member.is_self) status.members.push_back(std::move(member));
   }

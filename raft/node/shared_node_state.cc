@@ -58,12 +58,14 @@ std::string SharedNodeState::warning() const {
 void SharedNodeState::set_details(const NodeStatus& details) {
   MutexLock lock(mutex_);
   details_ = details;
+  details_at_ = Clock::now();
 }
 
 NodeStatus SharedNodeState::details() const {
   MutexLock lock(mutex_);
   NodeStatus status = details_;
   status.standing = standing.load();
+  status.age_ms = static_cast<uint64_t>((Clock::now() - details_at_) / std::chrono::milliseconds(1));
   // The standing changes within a turn of the loop, and the details at its end.
   const bool names_another = status.leader != 0 && status.leader != status.identity.node_id;
   if (status.standing == Standing::kFollower && !names_another) status.standing = Standing::kLeaderless;

@@ -25,7 +25,8 @@ class SharedNodeState {
   // the applier writes `applied` and then reads this. So at least one of them sees what the other wrote.
   std::atomic<Index> report_at{0};
   std::atomic<bool> caught_up{false};
-  std::atomic<bool> has_its_role{false};  // a voter, or a member that is not to become one
+  std::atomic<bool> has_its_role{false};   // a voter, or a member that is not to become one
+  std::atomic<bool> is_fit_to_lead{true};  // see Node::set_fit_to_lead
   std::atomic<NodeId> leader{0};
   std::atomic<Term> leader_term{0};  // 0: no leader is known
   std::atomic<uint64_t> messages_sent{0};
@@ -56,6 +57,7 @@ class SharedNodeState {
   Status ended_ DQLITE_GUARDED_BY(mutex_);
   std::string warning_ DQLITE_GUARDED_BY(mutex_);
   NodeStatus details_ DQLITE_GUARDED_BY(mutex_);
+  Deadline details_at_ DQLITE_GUARDED_BY(mutex_) = Clock::now();
 };
 
 }  // namespace dqlite::raft
