@@ -15,12 +15,14 @@ HealthFacts health_facts(RunningNode& node) {
   facts.is_caught_up = node.node().is_caught_up();
   facts.is_meant_to_join = node.is_meant_to_join();
   facts.problems.push_back(node.cluster_bootstrap().gate().obstacle());
+  facts.storage_faults = node.monitor().file_faults();
+  facts.storage_faults.push_back(node.databases().apply_waits_for());
   facts.warnings.push_back(node.security().warning());
   facts.warnings.push_back(node.doubt());
   facts.warnings.push_back(node.notice());
   facts.warnings.push_back(base::event_log_trouble());
   for (vfs::Database* database : node.databases().databases()) {
-    facts.problems.push_back(database->availability().sentence());
+    facts.storage_faults.push_back(database->availability().sentence());
     facts.warnings.push_back(database->long_wait(Clock::now()));
   }
   return facts;

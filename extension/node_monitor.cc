@@ -6,11 +6,15 @@
 #include <utility>
 
 #include "codec/base/event_log.h"
+#include "codec/base/node_files.h"
 #include "extension/node_health.h"
 #include "extension/running_node.h"
 
 namespace dqlite::extension {
 namespace {
+
+// A deleted database file that is written anew within this time is no fault. The reader thread waits meanwhile.
+constexpr std::chrono::milliseconds kRewriteTime{200};
 
 // A trouble that goes on stays the same, although its sentence counts seconds or megabytes.
 std::string without_amounts(const std::string& sentence) {
@@ -31,7 +35,10 @@ std::string without_amounts(const std::string& sentence) {
 void NodeMonitor::look(RunningNode& node) {
   try {
     take_sample(node);
-    if (base::is_logging()) report_troubles(node);
+    check_files(node);
+    const Health health = assess_health(health_facts(node));
+    node.node().set_fit_to_lead(health.is_fit_to_lead);
+    if (base::is_logging()) report_troubles(node, health);
   } catch (const std::exception&) {
     // The next look makes up for it.
   }
@@ -40,6 +47,26 @@ void NodeMonitor::look(RunningNode& node) {
 std::vector<NodeMonitor::Sample> NodeMonitor::history() {
   std::lock_guard lock(mutex_);
   return {history_.begin(), history_.end()};
+}
+
+std::vector<std::string> NodeMonitor::file_faults() {
+  std::lock_guard lock(mutex_);
+  return file_faults_;
+}
+
+void NodeMonitor::check_files(RunningNode& node) {
+  std::vector<std::string> faults;
+  const Deadline deadline = Clock::now() + kRewriteTime;
+  for (vfs::Database* database : node.databases().databases()) {
+    if (const Status placed = database->keep_place(deadline); !placed) faults.push_back(placed.sentence());
+  }
+  // Otherwise only the next write to the log would find that out.
+  if (const std::string& directory = node.databases().paths().node_directory;
+      base::inode_at(directory + "/identity") == 0)
+    faults.push_back(directory +
+                     " was removed or moved while the node runs: put it back, or end the process");
+  std::lock_guard lock(mutex_);
+  file_faults_ = std::move(faults);
 }
 
 void NodeMonitor::take_sample(RunningNode& node) {
@@ -63,7 +90,7 @@ void NodeMonitor::take_sample(RunningNode& node) {
   if (history_.size() > kSamples) history_.pop_front();
 }
 
-void NodeMonitor::report_troubles(RunningNode& node) {
+void NodeMonitor::report_troubles(RunningNode& node, const Health& health) {
   std::set<std::string> troubles;
   const auto report = [&](const char* words, const char* key, const std::string& sentence) {
     if (sentence.empty()) return;
@@ -73,7 +100,6 @@ void NodeMonitor::report_troubles(RunningNode& node) {
       base::log_event(base::Level::kWarning, words, {{key, sentence}, {"node", node.directory()}});
   };
   report("a write turn is held for long", "by", long_writers(node));
-  const Health health = assess_health(health_facts(node));
   for (const std::string& warning : health.warnings) report("the node needs attention", "why", warning);
   troubles_ = std::move(troubles);
 }

@@ -1,7 +1,8 @@
-// Looks at a running node once a second: keeps the figures of the last minutes for its page, and tells the
-// operator's log of troubles that last.
+// Looks at a running node once a second: checks that its files are in place, tells the consensus whether it is
+// fit to lead, keeps the figures of the last minutes for its page, and tells the operator's log of troubles that
+// last.
 //
-// One thread at a time calls `look`; any thread may call `history`.
+// One thread at a time calls `look`; any thread may call the other methods.
 #pragma once
 
 #include <deque>
@@ -12,6 +13,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "extension/health.h"
 
 namespace dqlite::extension {
 
@@ -30,6 +32,8 @@ class NodeMonitor {
   void look(RunningNode& node);
   // The oldest comes first.
   [[nodiscard]] std::vector<Sample> history();
+  // Returns what the last look found wrong with the node's files.
+  [[nodiscard]] std::vector<std::string> file_faults();
 
  private:
   struct Counters {
@@ -41,12 +45,14 @@ class NodeMonitor {
   };
 
   void take_sample(RunningNode& node);
-  void report_troubles(RunningNode& node);
+  void check_files(RunningNode& node);
+  void report_troubles(RunningNode& node, const Health& health);
 
   std::optional<Counters> counters_;  // at the last sample
   std::set<std::string> troubles_;    // those of the last look, without their amounts
-  std::mutex mutex_;                  // guards history_
+  std::mutex mutex_;                  // guards what follows
   std::deque<Sample> history_;
+  std::vector<std::string> file_faults_;
 };
 
 }  // namespace dqlite::extension

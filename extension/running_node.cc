@@ -293,6 +293,8 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
   options.client_arrived = [this](raft::net::ClientArrival arrival) {
     connection_arrived(std::move(arrival));
   };
+  options.serves_http =
+      addresses_.http_at_listen && (!options.security.keyring || options.security.allows_plaintext);
   options.log_leaves_free = [databases = databases_.get()] { return databases->checkpoint_space(); };
   const bool is_new = file->identity().node_id == 0 && file->identity().join_target.empty();
   const raft::ClusterId cluster = file->identity().cluster_id;

@@ -197,6 +197,7 @@ SqlRows describe_without_host(const ConnectionNode& node, const std::string& fau
   if (const int64_t host = node.attachment()->host_pid(); host != 0)
     status_value(rows, "host_process") = host;
   status_value(rows, "fault") = fault;
+  status_value(rows, "warning") = fault;
   return rows;
 }
 

@@ -13,6 +13,10 @@ groups:
         expr: dqlite_state{state="leaderless"} == 1
         for: 30s
         annotations: {summary: "{{ $labels.instance }} knows no leader: start a majority of the voters, and let them reach each other"}
+      - alert: DqliteNotReady
+        expr: dqlite_ready == 0 unless ignoring(state) dqlite_state{state="spare"} == 1
+        for: 2m
+        annotations: {summary: "{{ $labels.instance }} serves no current reads or no writes: its page says why"}
       - alert: DqliteWarning
         expr: dqlite_warnings > 0
         for: 5m

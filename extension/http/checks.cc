@@ -29,6 +29,20 @@ std::optional<uint64_t> parse_bytes(const std::string& text) {
   return std::min(count, (raft::kBeyondLog - 1) >> shift) << shift;
 }
 
+// `obstacle`: why the answer is 503 whatever the lag is, or empty.
+Response check_with_lag(const raft::NodeStatus& status, const std::string& obstacle,
+                        const std::optional<std::string>& lag) {
+  const std::optional<uint64_t> limit = lag ? parse_bytes(*lag) : std::nullopt;
+  if (lag && !limit) return {400, "lag= takes a number of bytes, such as 4096, 512kB or 10MB\n"};
+  if (!obstacle.empty()) return unavailable(obstacle);
+  const raft::MemberStatus* self = own_member(status);
+  if (!limit || self == nullptr) return available(status);
+  if (!self->lag_bytes) return unavailable("the leader has not said how far behind this node is");
+  if (*self->lag_bytes <= *limit) return available(status);
+  if (*self->lag_bytes == raft::kBeyondLog) return unavailable("this node needs a snapshot");
+  return unavailable("this node is " + std::to_string(*self->lag_bytes) + " bytes behind");
+}
+
 }  // namespace
 
 Response unavailable(const std::string& reason) {
@@ -41,22 +55,13 @@ Response check_health(const raft::NodeStatus& status, const Health& health) {
 
 Response check_readiness(const raft::NodeStatus& status, const Health& health,
                          const std::optional<std::string>& lag) {
-  const std::optional<uint64_t> limit = lag ? parse_bytes(*lag) : std::nullopt;
-  if (lag && !limit) return {400, "lag= takes a number of bytes, such as 4096, 512kB or 10MB\n"};
-  if (!health.is_ready) return unavailable(health.summary);
-  const raft::MemberStatus* self = own_member(status);
-  if (!limit || self == nullptr) return available(status);
-  if (!self->lag_bytes) return unavailable("the leader has not said how far behind this node is");
-  if (*self->lag_bytes <= *limit) return available(status);
-  if (*self->lag_bytes == raft::kBeyondLog) return unavailable("this node needs a snapshot");
-  return unavailable("this node is " + std::to_string(*self->lag_bytes) + " bytes behind");
+  return check_with_lag(status, health.is_ready ? "" : health.summary, lag);
 }
 
 Response check_replica(const raft::NodeStatus& status, const Health& health,
                        const std::optional<std::string>& lag) {
-  Response readiness = check_readiness(status, health, lag);
-  if (readiness.code == 400 || status.standing == Standing::kFollower) return readiness;
-  return unavailable(health.summary);
+  const bool serves = status.standing == Standing::kFollower && health.is_current;
+  return check_with_lag(status, serves ? "" : health.summary, lag);
 }
 
 }  // namespace dqlite::extension::http

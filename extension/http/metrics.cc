@@ -21,9 +21,14 @@ void write_node(Exposition& out, RunningNode& node, const raft::NodeStatus& stat
   out.family("build_info", Type::kGauge, "The version of the library.");
   out.sample(1, {{"version", DQLITE_VERSION}});
   out.family("state", Type::kGauge, "1 for the state that this node is in.");
+  // No leader talks to a spare, so it would be leaderless in a healthy cluster.
+  const bool is_live_spare = health.is_live && is_spare(status);
   for (const Standing each : {Standing::kNew, Standing::kJoining, Standing::kLeader, Standing::kFollower,
                               Standing::kLeaderless, Standing::kRemoved, Standing::kPoisoned})
-    out.sample(each == status.standing ? 1 : 0, {{"state", standing_name(each)}});
+    out.sample(each == status.standing && !is_live_spare ? 1 : 0, {{"state", standing_name(each)}});
+  out.sample(is_live_spare ? 1 : 0, {{"state", "spare"}});
+  out.gauge("ready", "1 if this node would serve a read of current data and a write, as /ready says.",
+            health.is_ready ? 1 : 0);
   out.gauge("has_leader", "1 if this node knows a leader.", status.leader != 0 ? 1 : 0);
   out.gauge("term", "The term of Raft.", status.term);
   out.counter("leader_changes", "Leaders that this node has seen since its start.", status.leader_changes);

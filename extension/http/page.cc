@@ -15,8 +15,6 @@ namespace {
 
 using raft::Standing;
 
-constexpr int64_t kDownAfterMs = 2000;
-
 constexpr const char* kPageHead = R"(<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
 <meta http-equiv="refresh" content="5">
@@ -61,22 +59,16 @@ std::string link_or_text(const std::string& url) {
   return is_web ? "<a href=\"" + escaped(url) + "\">" + escaped(url) + "</a>" : escaped(url);
 }
 
-bool is_down(const raft::NodeStatus& status, const raft::MemberStatus& member) {
-  return status.standing == Standing::kLeader && member.member.role != raft::MemberRole::kSpare &&
-         member.silent_ms >= kDownAfterMs;
-}
-
 // Returns plain texts, each with what to do.
 std::vector<std::string> troubles_of(RunningNode& node, const raft::NodeStatus& status,
                                      const Health& health) {
   std::vector<std::string> troubles = health.warnings;
-  if (status.standing == Standing::kLeaderless && status.warning.empty())
-    troubles.emplace_back(
-        "Nothing can be written without a leader: start a majority of the voters, and let them reach each other");
+  if (!health.is_live) return troubles;  // what it knows of the others is outdated
   for (const raft::MemberStatus& member : status.members) {
     if (!member.problem.empty()) {
+      if (member.is_self && health.summary.find(member.problem) != std::string::npos) continue;
       troubles.push_back(member.member.address + ": " + member.problem);
-    } else if (is_down(status, member)) {
+    } else if (is_silent(member)) {
       troubles.push_back(member.member.address +
                          " does not answer: start it or, if it is gone for good, run SELECT dqlite_remove(" +
                          std::to_string(member.member.id) + ")");
@@ -93,11 +85,12 @@ std::vector<std::string> troubles_of(RunningNode& node, const raft::NodeStatus& 
 }
 
 std::string summary_html(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
+  const bool is_well = health.is_ready || (is_spare(status) && health.warnings.empty());
   std::string condition = health.summary;
   if (condition.front() >= 'a' && condition.front() <= 'z')
     condition.front() = static_cast<char>(condition.front() - 'a' + 'A');
-  std::string html = std::string("<p class=\"") + (health.is_ready ? "good" : "bad") + "\">" +
-                     escaped(condition) + ".</p>\n";
+  std::string html =
+      std::string("<p class=\"") + (is_well ? "good" : "bad") + "\">" + escaped(condition) + ".</p>\n";
   for (const std::string& trouble : troubles_of(node, status, health)) {
     if (health.summary.find(trouble) == std::string::npos)
       html += "<p class=\"bad\">" + escaped(trouble) + "</p>\n";
@@ -106,13 +99,15 @@ std::string summary_html(RunningNode& node, const raft::NodeStatus& status, cons
 }
 
 std::string progress_html(const raft::NodeStatus& status, const raft::MemberStatus& member) {
-  if (is_down(status, member))
+  if (status.standing == Standing::kPoisoned)
+    return member.is_self ? "<strong>failed</strong>" : "<small>unknown</small>";
+  if (is_silent(member))
     return "<strong>silent for " + std::to_string(member.silent_ms / 1000) + "&nbsp;s</strong>";
   if (member.is_leader) return "<b>leads</b>";
   if (member.member.role == raft::MemberRole::kSpare) return "has no data";
-  if (!member.lag_bytes)
-    return "<small>" + std::string(status.standing == Standing::kFollower ? "the leader knows" : "unknown") +
-           "</small>";
+  if (member.is_removed) return "removed";
+  if (status.standing == Standing::kRemoved) return "<small>unknown</small>";
+  if (!member.lag_bytes) return member.is_self ? "runs" : "answers";
   if (*member.lag_bytes == raft::kBeyondLog) return "needs a snapshot";
   return *member.lag_bytes == 0 ? "up to date" : size_text(*member.lag_bytes) + " behind";
 }

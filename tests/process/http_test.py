@@ -47,6 +47,10 @@ class ChecksTest(WebTest):
         self.nodes[third if leader == second else second].stop()
         self.wait_for(leader, "/leader", 503)
         self.wait_for(leader, "/ready", 503, "no leader is known")
+        wait_until(lambda: f"{self.addresses[old]} does not answer" in (self.nodes[leader].status("warning") or ""), "the warning", PATIENCE_S)
+        page = self.get(leader, "/")[1]
+        self.assertRegex(page, f"<tr><td>{self.addresses[old]}<.*silent for")
+        self.assertRegex(page, f"<tr><td>{self.addresses[leader]}<.*<td>runs")
         self.assertEqual(200, self.get(leader, "/health")[0])
 
     def test_a_follower_says_how_far_behind_it_is(self):
@@ -60,6 +64,8 @@ class ChecksTest(WebTest):
         self.nodes[follower].go_on()
         self.wait_for(follower, "/replica?lag=10MB", 200)
         self.wait_for(follower, "/replica?lag=1kB", 200)
+        self.wait_for(follower, "/ready?lag=1kB", 200)
+        self.assertEqual(400, self.get(follower, "/ready?lag=soon")[0])
 
     def test_a_spare_is_no_replica_is_not_ready_and_has_no_position(self):
         _, _, spare = self.form_around_one_voter()
@@ -68,6 +74,13 @@ class ChecksTest(WebTest):
             self.wait_for(spare, path, 503)
         wait_until(lambda: self.nodes[spare].status("role") == "spare", "the role", PATIENCE_S)
         self.assertIn("a spare gets no data", self.nodes[spare].fails("sql('SELECT dqlite_position()')")[1])
+        # After a restart it knows no leader, which is no reason for an alarm.
+        self.nodes[spare].end()
+        self.assertEqual("leaderless", self.open(spare).status("state"))
+        metrics = samples(self.get(spare, "/metrics")[1])
+        self.assertEqual(['dqlite_state{state="spare"}'], [name for name in metrics if name.startswith("dqlite_state") and metrics[name]])
+        self.assertEqual(0, metrics["dqlite_warnings"])
+        wait_until(lambda: 'class="bad"' not in self.wait_for(spare, "/", 200), "a page without troubles", PATIENCE_S)
 
 
 class ReportsTest(WebTest):
@@ -137,7 +150,8 @@ class ReportsTest(WebTest):
         page = self.wait_for(leader, "/", 200, "SELECT dqlite_remove(")
         self.assertIn("This node leads.", page)
         self.assertIn(self.addresses[lost], page)
-        self.wait_for(follower, "/", 200, f"This node follows {self.addresses[leader]}.")
+        page = self.wait_for(follower, "/", 200, f"{self.addresses[lost]} does not answer")
+        self.assertIn(f"This node follows {self.addresses[leader]}.", page)
         wait_until(lambda: self.nodes[leader].insert(1) or self.get(leader, "/")[1].count('<path d="M') == 2, "bars in both plots", PATIENCE_S)
 
 

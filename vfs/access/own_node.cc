@@ -48,6 +48,9 @@ Result<Permit> OwnWriter::borrow(Deadline deadline, int timeout_ms, Need need) {
   if (borrower_ == nullptr || databases_.replicator().standing() != Standing::kFollower)
     return Status(Code::kTimeout, "");
   if (Status obstacle = borrower_->links().dialer().obstacle(); !obstacle) return obstacle;
+  // The leader would commit, but whoever replaced the file here expects the rows to go into that one.
+  if (const Status placed = database_.keep_place(); placed.code() == Code::kRefused)
+    return Status(Code::kNotLeader, placed.sentence());
   const auto behind = [this] {
     return Status(Code::kTimeout, "this node can write when it has caught up with the leader in " + name() +
                                       "; if that lasts, see warning in dqlite_status");

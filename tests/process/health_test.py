@@ -1,0 +1,172 @@
+"""A node that cannot serve says so wherever it is asked, a leader hands over, and the others go on writing."""
+
+import html
+import json
+import re
+import shutil
+import subprocess
+import typing
+
+from encrypted import NAMES, make_folder, make_key, put
+from processes import HERE, IS_LONG, free_port, wait_until
+from web import PATIENCE_S, WebTest, fetch, samples
+
+LEADER, FOLLOWER = "leader", "follower"
+NOT_LEADER = 8 | 40 << 8
+WITH_FAULTS = "import ctypes\nfaults = ctypes.CDLL(None)\n"
+
+
+class Condition(typing.NamedTuple):
+    begin: typing.Callable  # takes the test and the name of the node
+    end: typing.Optional[typing.Callable]  # None if the node does not recover
+    cause: str  # pattern of the warning
+    quick: tuple = ()  # the roles that are tested in every run; the long run tests both
+    keys: str = ""  # parameters of the nodes
+    row: str = "1"  # what the other nodes insert meanwhile
+
+
+def switch(name, value=1):
+    return lambda test, node: test.set_fault(node, name, value)
+
+
+def stop_calling(test, node):
+    test.set_fault(node, "cannot_call", 1)
+    test.nodes[node].do(f"faults.end_connections({test.port(node)}, 0)")
+
+
+def stop_answering(test, node):
+    test.set_fault(node, "closed_port", test.port(node))
+    test.nodes[node].do(f"faults.end_connections({test.port(node)}, 1)")
+
+
+def replace_file(test, node):
+    test.stock("other.db", "CREATE TABLE other(x)")
+    (test.directory / "other.db").rename(test.directory / node / "app.db")
+
+
+def remove_file(test, node):
+    (test.directory / node / "app.db").unlink()
+
+
+CONDITIONS = {
+    "disk_is_full": Condition(switch("disk_is_full"), switch("disk_is_full", 0), "No space left", (FOLLOWER,), row="randomblob(1000000)"),
+    "disk_hangs": Condition(switch("disk_hangs"), switch("disk_hangs", 0), "no write to the Raft log has finished"),
+    "disk_fails": Condition(switch("disk_fails"), None, "has failed: .*Input/output error", (LEADER,)),
+    "file_is_replaced": Condition(replace_file, remove_file, "another file lies at", (LEADER,)),
+    "log_is_removed": Condition(lambda test, node: shutil.rmtree(test.directory / node / "dqlite-node", ignore_errors=True), None, "was removed"),
+    "memory_is_full": Condition(switch("memory_is_full"), None, "check the memory"),
+    "calls_fail": Condition(stop_calling, switch("cannot_call", 0), "does not answer", (FOLLOWER,)),
+    "port_is_closed": Condition(stop_answering, switch("closed_port", 0), "no leader is known|cannot be (called|reached)"),
+    "key_is_wrong": Condition(lambda test, node: make_key(test.directory / f"{node}.key"),
+                              lambda test, node: put(test.directory / f"{node}.key", test.key), "all need the same file", keys="tls={}.key"),
+}
+
+
+class HealthTest(WebTest):
+    def setUp(self):
+        super().setUp()
+        self.http = dict(self.addresses)
+
+    def get(self, name, path):
+        return fetch(self.http[name], path)[:2]
+
+    def port(self, name):
+        return int(self.addresses[name].partition(":")[2])
+
+    def set_fault(self, name, variable, value):
+        self.nodes[name].do(f"setattr(ctypes.c_int.in_dll(faults, {variable!r}), 'value', {value})")
+
+    def form_with_faults(self, keys, has_http_port):
+        library = self.directory / "faults.so"
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, HERE / "faults.c"], check=True)
+        if "-tls" in keys:
+            make_folder(self.directory / "ca", days=3650)
+            for name in NAMES:
+                make_folder(self.directory / f"{name}-tls", self.directory / "ca")
+        for name in NAMES:
+            uri = self.uri(name, keys.format(name)) + ("" if name == "n1" else f"&join={self.addresses['n1']}")
+            if has_http_port:
+                self.http[name] = f"127.0.0.1:{free_port()}"
+                uri += f"&http={self.http[name]}"
+            self.nodes[name] = self.enter(uri, prefix=["env", f"LD_PRELOAD={library}"], before=WITH_FAULTS)
+            self.nodes[name].sql("CREATE TABLE IF NOT EXISTS t(x)")
+        wait_until(lambda: self.nodes["n3"].sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == [3], "the voters")
+
+    def writes(self, name, row="1"):
+        self.nodes[name].tell(f"sql('INSERT INTO t VALUES({row})')")
+        return self.nodes[name].outcome()[0] == 0
+
+    def view(self, name, cause):
+        """Returns what each place says about the node. A text is given as whether it names the cause."""
+        metrics = samples(self.get(name, "/metrics")[1])
+        banners = re.findall(r'<p class="(good|bad)">(.*)</p>', html.unescape(self.get(name, "/")[1]))
+        return {"/ready": self.get(name, "/ready")[0],
+                "/leader or /replica": min(self.get(name, path)[0] for path in ("/leader", "/replica")),
+                "page": [kind for kind, _ in banners[:1]] + [any(re.search(cause, text, re.IGNORECASE) for _, text in banners)],
+                "metrics": (metrics.get("dqlite_ready"), bool(metrics.get("dqlite_warnings"))),
+                "warning": bool(re.search(cause, self.nodes[name].status("warning") or "")),
+                "/status": bool(re.search(cause, json.loads(self.get(name, "/status")[1])["status"]["warning"] or ""))}
+
+    def wait_for_view(self, name, cause, expected):
+        seen = {}
+        try:
+            wait_until(lambda: seen.update(self.view(name, cause)) or seen == expected, f"the health of {name}", PATIENCE_S)
+        finally:
+            self.assertEqual(expected, seen, self.nodes[name].status("warning"))
+
+    def wait_until_healthy(self, name, cause):
+        self.wait_for_view(name, cause, {"/ready": 200, "/leader or /replica": 200, "page": ["good", False], "metrics": (1, False),
+                                         "warning": False, "/status": False})
+        wait_until(lambda: self.writes(name), f"a write on {name}", PATIENCE_S)
+
+    def check_condition(self, name, role):
+        condition = CONDITIONS[name]
+        # The node's own port is used wherever the condition leaves it able to answer.
+        self.form_with_faults(condition.keys, bool(condition.keys) or name in ("memory_is_full", "port_is_closed"))
+        leader, follower, _ = self.roles()
+        victim = leader if role == LEADER else follower
+        others = [each for each in NAMES if each != victim]
+        self.wait_until_healthy(victim, condition.cause)
+        condition.begin(self, victim)
+        wait_until(lambda: (self.writes(others[0], condition.row), self.get(victim, "/ready")[0])[1] == 503, "503 from /ready", PATIENCE_S)
+        # Its reads are current while its connections last.
+        replica = 200 if name == "certificate_expires" else 503
+        self.wait_for_view(victim, condition.cause, {"/ready": 503, "/leader or /replica": replica, "page": ["bad", True], "metrics": (0, True),
+                                                     "warning": True, "/status": True})
+        self.assertEqual(503, self.get(victim, "/leader")[0])
+        if name == "disk_fails":
+            self.assertRegex(self.wait_for(victim, "/health", 503), condition.cause)
+        wait_until(lambda: any(self.get(each, "/leader")[0] == 200 for each in others), "another leader", PATIENCE_S)
+        for each in others:
+            wait_until(lambda: self.writes(each), f"a write on {each}", PATIENCE_S)
+            self.wait_for(each, "/ready", 200)
+        if condition.end:
+            condition.end(self, victim)
+            self.wait_until_healthy(victim, condition.cause)
+
+    def test_every_process_of_a_follower_notices_a_replaced_file(self):
+        leader, follower, _ = self.form_around_one_voter()
+        guest = self.enter(self.uri(follower))
+        replace_file(self, follower)
+        self.wait_for(follower, "/ready", 503, "another file lies at")
+        for program in (self.nodes[follower], guest):
+            code, sentence = program.fails("sql('INSERT INTO t VALUES(1)')")
+            self.assertEqual(NOT_LEADER, code)
+            for text in (sentence, program.status("warning")):
+                self.assertIn("another file lies at", text)
+        self.assertIn("another file lies at", self.refusal(self.uri(follower)))
+        self.assertEqual([], self.nodes[leader].rows())
+
+    def test_no_member_is_ready_while_the_only_voter_cannot_commit(self):
+        leader, standby, _ = self.form_around_one_voter()
+        replace_file(self, leader)
+        self.wait_for(standby, "/ready", 503, "cannot commit")
+        self.assertFalse(self.writes(standby))
+        self.wait_for(standby, "/replica", 200)
+        remove_file(self, leader)
+        self.wait_until_healthy(standby, "cannot commit")
+
+
+for _name, _condition in CONDITIONS.items():
+    for _role in (LEADER, FOLLOWER) if IS_LONG else _condition.quick:
+        setattr(HealthTest, f"test_a_{_role}_whose_{_name}", lambda self, name=_name, role=_role: self.check_condition(name, role))
