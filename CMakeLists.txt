@@ -63,7 +63,7 @@ dqlite_module(vfs vfs codec)
 target_include_directories(vfs PUBLIC ${SQLITE_INCLUDE_DIRS})
 
 file(GLOB_RECURSE extension_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/*.cc)
-list(FILTER extension_sources EXCLUDE REGEX "/launcher/")
+list(FILTER extension_sources EXCLUDE REGEX "/extension/launcher/[^/]*$")
 if(DQLITE_SANITIZE)
   list(FILTER extension_sources EXCLUDE REGEX "/(operator_new|small_footprint)\\.cc$")
 endif()
@@ -95,7 +95,8 @@ endif()
 include(GNUInstallDirs)
 
 # dqlite-run and the small library that it has loaded into programs.
-add_library(dqlite_preload MODULE extension/launcher/preload.c extension/launcher/sqlite_library.c)
+file(GLOB preload_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.c)
+add_library(dqlite_preload MODULE ${preload_sources})
 set_target_properties(dqlite_preload PROPERTIES PREFIX "" SUFFIX ".so" OUTPUT_NAME dqlite-preload
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR} UNITY_BUILD OFF)
 # -O2: dlopen() is left by a jump. ISO C does not know what dlsym() returns for functions.
