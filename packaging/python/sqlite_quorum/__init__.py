@@ -18,7 +18,7 @@ import sqlite3
 import sys
 import threading
 import urllib.parse
-from typing import Any, NoReturn, Optional, Sequence, Union
+from typing import Any, Dict, NoReturn, Optional, Sequence, Union
 
 __all__ = ["connect", "load", "path", "uri"]
 
@@ -27,20 +27,22 @@ _HERE = pathlib.Path(__file__).resolve().parent
 _PARAMETERS = ("commit_timeout", "read", "voters", "standbys", "grace", "failure_domain", "weight", "clients", "idle", "page_size",
                "max_transaction", "tls", "plaintext", "advertise", "url", "http", "log")
 _lock = threading.Lock()
-_is_loaded = False
+_loaded_with: Optional[Dict[str, Optional[str]]] = None  # the variables that the library has read
 
 path = str(_HERE / "dqlite.so")
 """The library, for other ways to load it."""
 
 
 def load() -> None:
-    """Loads the library into this process: each connection that is opened from then on can use it. Later calls do nothing.
+    """Loads the library into this process: each connection that is opened from then on can use it.
 
+    A later call does nothing, unless a variable DQLITE_* has changed: then the library reads the environment again.
     This also works in a Python whose sqlite3 module cannot load extensions, as pyenv builds it.
     """
-    global _is_loaded
+    global _loaded_with
     with _lock:
-        if _is_loaded:
+        variables = {name: os.environ.get(name) for name in os.environ if "DQLITE_" in name.upper()}
+        if variables == _loaded_with:
             return
         connection = sqlite3.connect(":memory:")
         try:
@@ -51,7 +53,7 @@ def load() -> None:
                 _load_into_library()
         finally:
             connection.close()
-        _is_loaded = True
+        _loaded_with = variables
 
 
 def _load_into_library() -> None:
