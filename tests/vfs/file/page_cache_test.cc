@@ -73,3 +73,11 @@ TEST(PageCache, a_closed_file_gives_its_memory_back) {
   CHECK_TRUE(holds(2, 7, 70, page_of(2)));
   CHECK_EQUAL(4096U, cache->size_bytes());
 }
+
+// SQLite reads a fetched page in place, and reads beyond its end if its cell pointers are corrupt.
+TEST(PageCache, a_page_has_256_addressable_bytes_behind_it) {
+  for (const uint32_t size : {512U, 4096U, 65536U}) {
+    miss_twice(1, size, 70, page_of(1, size));
+    CHECK(cache->find(1, size, 70)->capacity() >= size + 256);
+  }
+}
