@@ -21,7 +21,9 @@
 #include "vfs/sqlite/environment.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/open_request.h"
+#include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/sqlite_vfs.h"
+#include "vfs/sqlite/stock_settlement.h"
 
 namespace dqlite::extension {
 namespace {
@@ -70,6 +72,16 @@ int refuse_lost_vfs(sqlite3* handle, char** message) {
   return checked ? SQLITE_OK : refuse_connection(message, checked.sentence());
 }
 
+int refuse_other_vfs(sqlite3* handle, char** message) {
+  const char* name = plain_file_of(handle);
+  if (name == nullptr || sqlite3_db_readonly(handle, "main") == 1 || vfs::is_opening_for_settlement())
+    return SQLITE_OK;
+  sqlite3_vfs* used = nullptr;
+  sqlite3_file_control(handle, "main", SQLITE_FCNTL_VFS_POINTER, &used);
+  const Status checked = vfs::check_other_vfs(name, used->zName);
+  return checked ? SQLITE_OK : refuse_connection(message, checked.sentence());
+}
+
 // Drivers load extensions through an open connection, and it is natural to take that of the database.
 int refuse_open_before_load(sqlite3* handle, char** message) {
   const char* name = plain_file_of(handle);
@@ -87,6 +99,7 @@ int connection_opened(sqlite3* handle, char** message, const sqlite3_api_routine
     if (int rc = register_on(handle, message); rc != SQLITE_OK) return rc;
     if (int rc = refuse_mistaken_uri(handle, message); rc != SQLITE_OK) return rc;
     if (int rc = refuse_lost_vfs(handle, message); rc != SQLITE_OK) return rc;
+    if (int rc = refuse_other_vfs(handle, message); rc != SQLITE_OK) return rc;
     vfs::Connection* connection = vfs::connection_of(handle, "main");
     if (connection != nullptr) {
       sqlite3_busy_timeout(handle, connection->options().timeout_ms);

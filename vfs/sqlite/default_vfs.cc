@@ -5,7 +5,10 @@
 #include <new>
 
 #include "vfs/sqlite/environment.h"
+#include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/first_write.h"
 #include "vfs/sqlite/open_request.h"
+#include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::vfs {
@@ -19,13 +22,27 @@ bool is_for_replicating_vfs(const char* name) {
   return environment_names(name) || is_replicated_here(name) || is_mistaken_uri(name);
 }
 
-// All files but main databases are the same to both, and the replicating VFS knows which of them are its own.
+int open_plain(const char* name, sqlite3_file* file, int flags, int* out_flags) {
+  sqlite3_vfs* vfs = plain_vfs();
+  const int code = vfs->xOpen(vfs, name, file, flags, out_flags);
+  if (code == SQLITE_OK) on_first_write(*vfs, file, name, report_plain_write);
+  return code;
+}
+
+// All files but databases and their WALs are the same to both VFSs.
 int open_by_name(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int* out_flags) {
   file->pMethods = nullptr;
   try {
-    const bool is_main = name != nullptr && (flags & SQLITE_OPEN_MAIN_DB) != 0;
-    sqlite3_vfs* vfs = is_main && !is_for_replicating_vfs(name) ? plain_vfs() : replicating_vfs;
-    return vfs->xOpen(vfs, name, file, flags, out_flags);
+    if (name != nullptr && (flags & SQLITE_OPEN_MAIN_DB) != 0 && !is_for_replicating_vfs(name)) {
+      Status allowed = check_plain_uri(name);
+      if (allowed) allowed = check_plain_open(name, (flags & SQLITE_OPEN_READWRITE) != 0);
+      if (allowed) return open_plain(name, file, flags, out_flags);
+      report_error(nullptr, SQLITE_CANTOPEN, allowed.sentence());
+      return SQLITE_CANTOPEN;
+    }
+    if (name != nullptr && (flags & SQLITE_OPEN_WAL) != 0 && !is_replicated_wal(name))
+      return open_plain(name, file, flags, out_flags);
+    return replicating_vfs->xOpen(replicating_vfs, name, file, flags, out_flags);
   } catch (const std::bad_alloc&) {
     return SQLITE_IOERR_NOMEM;
   }
@@ -47,7 +64,7 @@ sqlite3_vfs make_default_vfs() {
   replicating_vfs = sqlite3_vfs_find("dqlite");
   sqlite3_vfs made = *replicating_vfs;
   made.pNext = nullptr;
-  made.szOsFile = std::max(made.szOsFile, plain_vfs()->szOsFile);
+  made.szOsFile = std::max(made.szOsFile, size_for_first_write(*plain_vfs()));
   made.zName = "dqlite-environment";
   made.xOpen = open_by_name;
   made.xFullPathname = resolve_by_name;

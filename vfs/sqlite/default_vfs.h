@@ -2,7 +2,7 @@
 //
 // Where DQLITE_DATABASE is set (vfs/sqlite/environment.h), this VFS becomes the default one of the process.
 // It gives the databases that are named there, and those that a running node has, to the VFS `dqlite`, and
-// all others to the VFS that was the default before. Any thread.
+// all others to the VFS that was the default before, unless vfs/sqlite/plain_files.h objects. Any thread.
 #pragma once
 
 #include "vfs/sqlite/sqlite_api.h"

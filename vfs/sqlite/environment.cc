@@ -79,7 +79,7 @@ Status read_environment() {
   if (names_database) {
     const Result<std::string> path = absolute_database_path(present->typed_database);
     if (!path) return path.status().in("DQLITE_DATABASE");
-    // The program may still make a directory that is missing.
+    // The program may still make a directory that is missing. Until then plain_files.h refuses other databases.
     const Status directory = check_directory_of(without_links(*path));
     if (!directory && directory.code() != Code::kNotFound) return directory.in("DQLITE_DATABASE");
     present->database = *path;
@@ -100,9 +100,14 @@ bool environment_names_databases() {
   return known != nullptr && !known->database.empty();
 }
 
+std::filesystem::path named_database() {
+  return environment_names_databases() ? without_links(known_environment.load()->database)
+                                       : std::filesystem::path();
+}
+
 bool environment_names(const std::string& path) {
   if (!environment_names_databases()) return false;
-  const std::filesystem::path wanted = without_links(known_environment.load()->database);
+  const std::filesystem::path wanted = named_database();
   // The program may take its path from the same env file, with the same carriage return at its end.
   if (wanted.has_filename() && clean_value(wanted.filename().native()) != clean_value(split_path(path).name))
     return false;

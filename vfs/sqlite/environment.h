@@ -9,6 +9,7 @@
 // threads change the environment. Any thread.
 #pragma once
 
+#include <filesystem>
 #include <string>
 
 #include "codec/base/status.h"
@@ -22,6 +23,8 @@ Status read_environment();
 
 // True if DQLITE_DATABASE is set.
 bool environment_names_databases();
+// Returns what it names at present, without links; a directory ends with a slash. Empty if it is not set.
+std::filesystem::path named_database();
 // True if DQLITE_DATABASE names the file `path`. If that file is a link, it is not followed.
 bool environment_names(const std::string& path);
 // Returns the variables that count for the database file `path`.

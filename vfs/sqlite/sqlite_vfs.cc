@@ -6,6 +6,7 @@
 #include <new>
 #include <string>
 #include <system_error>
+#include <utility>
 
 #include "codec/base/fork.h"
 #include "codec/base/patient_memory.h"
@@ -13,6 +14,7 @@
 #include "vfs/sqlite/environment.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/open_request.h"
+#include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/stock_settlement.h"
 #include "vfs/sqlite/uri_parameters.h"
 
@@ -22,7 +24,13 @@ namespace {
 struct ConnectionFile {
   sqlite3_file base;
   Connection* connection;  // a WAL file has that of its main file, and does not own it
+  const char* wal_name;    // of a main file; SQLite opens the WAL with this very pointer
 };
+
+// The `wal_name` of the main file that this thread has locked last; it is compared, never read. SQLite opens a WAL
+// right after it has locked the main file (pager.c, sqlite3PagerSharedLock). Any other pointer may be a copy that
+// another VFS has made, and sqlite3_database_file_object() would crash on that.
+thread_local const char* expected_wal_name = nullptr;
 
 sqlite3_vfs* host_vfs = nullptr;
 NodeProvider* node_provider = nullptr;
@@ -64,6 +72,8 @@ bool reach_node(sqlite3_file* file) {
 // --- the main file ---
 
 int main_close(sqlite3_file* file) {
+  base::have_thread_data();
+  expected_wal_name = nullptr;
   delete &connection(file);
   reinterpret_cast<ConnectionFile*>(file)->connection = nullptr;
   return SQLITE_OK;
@@ -96,8 +106,12 @@ int main_file_size(sqlite3_file* file, sqlite3_int64* size) {
 // The locks of rollback mode do nothing here, except EXCLUSIVE. After SHARED, SQLite asks for the WAL by
 // its name, which the node must know.
 int main_lock(sqlite3_file* file, int level) {
-  if (level < SQLITE_LOCK_EXCLUSIVE) return reach_node(file) ? SQLITE_OK : SQLITE_IOERR_LOCK;
-  return guarded([&] { return connection(file).refuse_exclusive(); });
+  return guarded([&] {
+    if (level >= SQLITE_LOCK_EXCLUSIVE) return connection(file).refuse_exclusive();
+    if (!reach_node(file)) return SQLITE_IOERR_LOCK;
+    if (level == SQLITE_LOCK_SHARED) expected_wal_name = reinterpret_cast<ConnectionFile*>(file)->wal_name;
+    return SQLITE_OK;
+  });
 }
 
 int main_unlock(sqlite3_file*, int) {
@@ -293,28 +307,40 @@ Status open_main(const char* name, int flags, Connection** out) {
 }
 
 int open_replicated(const char* name, sqlite3_file* file, int flags, int* out_flags) {
+  note_replicated_open(name);
   Connection* opened = nullptr;
   Status status = open_main(name, flags, &opened);
   if (!status) return refuse_open(SQLITE_CANTOPEN, status.sentence());
-  *reinterpret_cast<ConnectionFile*>(file) = {{&kMainMethods}, opened};
+  *reinterpret_cast<ConnectionFile*>(file) = {{&kMainMethods}, opened, sqlite3_filename_wal(name)};
   if (out_flags != nullptr) *out_flags = flags;
+  return SQLITE_OK;
+}
+
+// A VFS above this one could change pages, or keep the call that commits a transaction to itself.
+int open_wal(const char* name, sqlite3_file* file) {
+  const bool is_expected = std::exchange(expected_wal_name, nullptr) == name;
+  Connection* owner = is_expected ? connection_of(sqlite3_database_file_object(name)) : nullptr;
+  if (owner == nullptr) {
+    return refuse_open(SQLITE_CANTOPEN, std::string(name) +
+                                            " belongs to a replicated database, which cannot be "
+                                            "used through another VFS: open it with vfs=dqlite");
+  }
+  *reinterpret_cast<ConnectionFile*>(file) = {{&kWalMethods}, owner, nullptr};
   return SQLITE_OK;
 }
 
 int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int* out_flags) {
   file->pMethods = nullptr;
-  if (name != nullptr && (flags & SQLITE_OPEN_WAL) != 0) {
-    if (Connection* owner = connection_of(sqlite3_database_file_object(name))) {
-      *reinterpret_cast<ConnectionFile*>(file) = {{&kWalMethods}, owner};
-      return SQLITE_OK;
-    }
-  }
   return guarded([&] {
+    if (name != nullptr && (flags & SQLITE_OPEN_WAL) != 0 && is_replicated_wal(name))
+      return open_wal(name, file);
     if ((flags & SQLITE_OPEN_SUPER_JOURNAL) != 0) Connection::super_journal_opened(name);
-    if (name == nullptr || (flags & SQLITE_OPEN_MAIN_DB) == 0 || is_passed_on(name)) {
+    if (name == nullptr || (flags & SQLITE_OPEN_MAIN_DB) == 0)
       return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
-    }
-    return open_replicated(name, file, flags, out_flags);
+    if (!is_passed_on(name)) return open_replicated(name, file, flags, out_flags);
+    if (const Status meant = check_plain_uri(name); !meant)
+      return refuse_open(SQLITE_CANTOPEN, meant.sentence());
+    return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
   });
 }
 
@@ -410,6 +436,11 @@ Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool cre
 bool is_replicated_here(const char* path) {
   return belongs_to_database(path, "") ||
          (base::fork_generation != 0 && ConnectionRegistry::has_inherited(split_path(path)));
+}
+
+bool is_replicated_wal(const char* name) {
+  base::have_thread_data();
+  return name == expected_wal_name || belongs_to_database(name, "-wal");
 }
 
 // The databases are opened in their first order, so that the same URI gives the node its parameters. Nothing is

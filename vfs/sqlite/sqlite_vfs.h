@@ -47,6 +47,8 @@ int register_vfs(NodeProvider& provider);
 
 // True if a node of this process has the database file `path`.
 bool is_replicated_here(const char* path);
+// True if `name`, as xOpen gets it, is the WAL of such a file.
+bool is_replicated_wal(const char* name);
 
 // Opens the databases of a handle again if this process has inherited it through fork(). Called before the node
 // of a connection is used outside the VFS. kRefused: a transaction of the parent is open.

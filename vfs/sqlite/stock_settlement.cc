@@ -14,13 +14,17 @@ namespace {
 constexpr uint64_t kEmptyWalBytes = 32;
 constexpr int kPatienceMs = 500;  // how long to wait for programs that have the file open
 
+thread_local bool opens_stock_database = false;
+
 // A connection through the host's VFS. Closing it writes nothing, so what it has not completed stays as it
 // was.
 class StockDatabase {
  public:
   explicit StockDatabase(const std::string& path) : path_(path) {
     constexpr int kFlags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_PRIVATECACHE;
+    opens_stock_database = true;
     result_ = sqlite3_open_v2(path.c_str(), &handle_, kFlags, host_vfs());
+    opens_stock_database = false;
     if (result_ != SQLITE_OK) return;
     sqlite3_busy_timeout(handle_, kPatienceMs);
     sqlite3_db_config(handle_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
@@ -111,6 +115,10 @@ Status settle(const std::string& path) {
 }
 
 }  // namespace
+
+bool is_opening_for_settlement() {
+  return opens_stock_database;
+}
 
 Result<bool> needs_settlement(const std::string& path) {
   Result<bool> has_wal = has_content(path + "-wal");

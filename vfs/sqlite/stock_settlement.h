@@ -14,6 +14,9 @@
 
 namespace dqlite::vfs {
 
+// True while a function of this file opens a database on this thread, on purpose as a plain file.
+bool is_opening_for_settlement();
+
 // True if a WAL or a journal beside the file has content. Does not call SQLite.
 Result<bool> needs_settlement(const std::string& path);
 

@@ -1,0 +1,129 @@
+#include "vfs/sqlite/plain_files.h"
+
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <array>
+#include <atomic>
+#include <climits>
+#include <exception>
+#include <filesystem>
+#include <mutex>
+#include <set>
+#include <string_view>
+
+#include "codec/base/fork.h"
+#include "codec/base/log_queue.h"
+#include "codec/base/node_files.h"
+#include "vfs/sqlite/database_path.h"
+#include "vfs/sqlite/environment.h"
+#include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/sqlite_api.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr const char* kPlainWriteNote = "/plain-write";
+// A program with a file for each customer would fill the log otherwise.
+constexpr size_t kMostReportedFiles = 8;
+
+std::atomic<bool> has_opened_named{false};
+
+struct ReportedFiles {
+  std::mutex mutex;
+  std::set<std::string> paths;
+};
+
+std::string node_directory_beside(const std::filesystem::path& database) {
+  return (database.parent_path() / "dqlite-node").string();
+}
+
+// True if `file` is beside the named file, or below the named directory.
+bool is_near(const std::filesystem::path& file, const std::filesystem::path& named) {
+  return named.has_filename() ? file.parent_path() == named.parent_path()
+                              : file.native().starts_with(named.native());
+}
+
+bool is_first_report(const std::string& path) {
+  static constinit base::ProcessLocal<ReportedFiles> instance;
+  ReportedFiles& reported = instance.get();
+  const std::lock_guard lock(reported.mutex);
+  return reported.paths.size() < kMostReportedFiles && reported.paths.insert(path).second;
+}
+
+// The first note stays. Without a node there is nobody to warn.
+void leave_note(const std::string& node_directory, const std::string& message) {
+  const int note = base::create_file(node_directory + kPlainWriteNote, O_WRONLY, S_IRUSR | S_IWUSR);
+  if (note < 0) return;
+  [[maybe_unused]] const ssize_t written = ::write(note, message.data(), message.size());
+  base::close_file(note);
+}
+
+// The library itself never writes to standard error. dqlite-preload.so defines this function.
+void tell_launcher(const std::string& message) {
+  if (void* report = ::dlsym(RTLD_DEFAULT, "dqlite_run_report"))
+    reinterpret_cast<void (*)(const char*)>(report)(message.c_str());
+  (void)::dlerror();
+}
+
+}  // namespace
+
+void note_replicated_open(const char* path) {
+  if (has_opened_named || !environment_names(path) || has_opened_named.exchange(true)) return;
+  ::unlink((node_directory_beside(path) + kPlainWriteNote).c_str());
+}
+
+Status check_plain_open(const char* path, bool is_writable) {
+  const Status directory = check_directory_of(named_database());
+  if (directory) return directory;
+  const bool has_node = base::inode_at(node_directory_beside(path)) != 0;
+  // A program may remove the directory when it is done with the database, as tests do.
+  if (!has_node && (!is_writable || has_opened_named)) return Status::ok();
+  const std::string refusal =
+      std::string(path) + " would not be replicated, because DQLITE_DATABASE is " + named_database().string();
+  if (!has_node) return directory.in(refusal);
+  return {Code::kRefused, refusal +
+                              ", whose directory does not exist in this process: correct the variable, or "
+                              "change the root directory before the library is loaded"};
+}
+
+Status check_other_vfs(const char* path, const char* vfs_name) {
+  if (!environment_names(path)) return Status::ok();
+  const char* asked = sqlite3_uri_parameter(path, "vfs");
+  if (asked != nullptr && std::string_view(asked) == "unix" && !named_database().has_filename())
+    return Status::ok();
+  return {Code::kRefused, std::string(path) +
+                              " would not be replicated, because the program opens it through the VFS '" +
+                              vfs_name + "': let it use the default VFS, or vfs=dqlite"};
+}
+
+void report_plain_write(const char* path) noexcept {
+  try {
+    std::string file = path;
+    if (file.ends_with("-wal")) file.resize(file.rfind('-'));
+    const std::filesystem::path named = named_database();
+    if ((has_opened_named && !is_near(file, named)) || !is_first_report(file)) return;
+    const std::string message = file +
+                                " is written and not replicated: DQLITE_DATABASE or --database names " +
+                                (named.has_filename() ? "" : "only the files directly in ") + named.string();
+    base::queue_log(message);
+    pass_on_log_lines();
+    tell_launcher(message);
+    if (!has_opened_named) leave_note(node_directory_beside(named), message);
+  } catch (const std::exception&) {
+    // Memory has run out. The write itself may still succeed.
+  }
+}
+
+std::string plain_write_warning(const std::string& node_directory) {
+  const int note = base::open_file(node_directory + kPlainWriteNote, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+  if (note < 0) return "";
+  std::array<char, PATH_MAX> message{};
+  const ssize_t size = ::read(note, message.data(), message.size());
+  base::close_file(note);
+  return size > 0 ? std::string(message.data(), static_cast<size_t>(size)) : "";
+}
+
+}  // namespace dqlite::vfs
