@@ -1,7 +1,7 @@
 // dqlite-run: starts a program, whose databases are then replicated without a change in it; or runs a node alone.
 //
 // It sets the variables of vfs/sqlite/environment.h, lets the dynamic linker load dqlite-preload.so into the program and its
-// children, and becomes the program.
+// children, and becomes the program. With --serve it stays the program's parent instead (supervisor.h).
 #include <unistd.h>
 
 #include <array>
@@ -13,10 +13,13 @@
 #include <string>
 #include <vector>
 
+#include "extension/launcher/descriptors.h"
 #include "extension/launcher/node_process.h"
 #include "extension/launcher/options.h"
 #include "extension/launcher/program_file.h"
+#include "extension/launcher/supervisor.h"
 #include "vfs/sqlite/database_path.h"
+#include "vfs/sqlite/parameter_names.h"
 #include "vfs/sqlite/settings.h"
 
 namespace {
@@ -103,6 +106,25 @@ int become(const std::vector<std::string>& program) {
   return fail(code, program[0] + " cannot be run: " + std::strerror(errno));
 }
 
+// Variables with untidy names get their exact ones, since shells do not pass the others on.
+void export_settings(const launcher::Options& options, const std::string& extension) {
+  const vfs::Settings inherited = vfs::settings_in(environ);
+  for (const std::string_view name : vfs::kParameterNames) {
+    if (const auto found = inherited.find(std::string(name)); found != inherited.end())
+      ::setenv(vfs::variable_of(name).c_str(), found->second.c_str(), 0);
+  }
+  for (const auto& [name, value] : options.variables) ::setenv(name.c_str(), value.c_str(), 1);
+  ::setenv("DQLITE_DATABASE", options.database.c_str(), 1);
+  ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
+}
+
+// Returns in the process that is to become the program.
+Status start_node_beside(const std::string& database, const std::string& extension) {
+  launcher::fill_standard_streams();
+  const Result<int> held = launcher::needs_supervisor() ? launcher::fork_under_supervisor() : -1;
+  return held ? launcher::run_node_beside(database, extension, *held) : held.status();
+}
+
 int run(const std::vector<std::string>& words) {
   const Result<launcher::Options> options =
       launcher::read_options(words, vfs::settings_in(environ)["database"]);
@@ -115,16 +137,14 @@ int run(const std::vector<std::string>& words) {
   if (extension.empty() || preloaded.empty()) {
     return fail(1, "dqlite.so and dqlite-preload.so are not beside this program: install it with them");
   }
-  for (const auto& [name, value] : options->variables) ::setenv(name.c_str(), value.c_str(), 1);
-  ::setenv("DQLITE_DATABASE", options->database.c_str(), 1);
-  ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
+  export_settings(*options, extension);
   if (options->program.empty()) {
     const Status ended = launcher::run_node(options->database, extension);
     return ended ? 0 : fail(1, ended.sentence());
   }
 
   if (options->serves) {
-    if (const Status run = launcher::run_node_beside(options->database, extension); !run)
+    if (const Status run = start_node_beside(options->database, extension); !run)
       return fail(1, run.sentence());
   }
   if (const Status set = preload(preloaded); !set) return fail(1, set.sentence());

@@ -15,8 +15,9 @@
 #include <iostream>
 #include <string_view>
 #include <thread>
-#include <vector>
 
+#include "extension/launcher/descriptors.h"
+#include "vfs/sqlite/database_path.h"
 #include "vfs/sqlite/settings.h"
 
 extern "C" {
@@ -56,7 +57,7 @@ bool found_if_new(void* library, void* handle) {
 }
 
 // Starts the node. A failure goes to `open_failure`, and ends the wait for a signal.
-void open_database(void* library, const std::string& database, bool founds) {
+void open_database(void* library, const std::string& database, bool founds, int opened) {
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   void* handle = nullptr;
   if (open(database.c_str(), &handle) != 0) {
@@ -65,6 +66,7 @@ void open_database(void* library, const std::string& database, bool founds) {
     run_sql(library, handle, "SELECT dqlite_last_error()", open_failure, sizeof open_failure);
   } else {
     std::cerr << "dqlite-run: the node of " + database + " runs\n";
+    if (opened >= 0) ::close(opened);
     // If another process runs the node, this one is next. The signals stay with sigwait().
     char unused[kSentenceBytes];
     run_sql(library, handle, "SELECT dqlite_serve()", unused, sizeof unused);
@@ -83,22 +85,21 @@ void end_with(pid_t program) {
   ::kill(::getpid(), SIGTERM);
 }
 
-// Whoever waits for the end of the program's output, or has passed it a socket, is not kept waiting.
-void give_up_descriptors() {
-  const int nothing = ::open("/dev/null", O_RDWR);
-  ::dup2(nothing, STDIN_FILENO);
-  ::dup2(STDERR_FILENO, STDOUT_FILENO);
-  std::vector<int> inherited;
+// Waits until the node's open has returned, which closes the other end of `opened`. A new node may wait long for the
+// other machines, so after a second it is enough that its files exist.
+void wait_for_open(int opened, const std::filesystem::path& database) {
+  constexpr int kStepMs = 20;
+  constexpr int kLeastSteps = 50;
+  const std::filesystem::path needed = database.has_filename() ? database : database / "dqlite-node";
+  pollfd end{opened, POLLIN, 0};
   std::error_code ignored;
-  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", ignored))
-    inherited.push_back(std::stoi(entry.path().filename()));
-  for (const int descriptor : inherited) {
-    if (descriptor > STDERR_FILENO) ::close(descriptor);
+  for (int step = 0; ::poll(&end, 1, kStepMs) <= 0; step++) {
+    if (step >= kLeastSteps && std::filesystem::exists(needed, ignored)) return;
   }
 }
 
-// `program`: the process with which the node ends, or 0.
-Status serve(const std::string& database, const std::string& extension, pid_t program) {
+// `program`: the process with which the node ends, or 0. `opened`: a descriptor that is closed when the node runs, or -1.
+Status serve(const std::string& database, const std::string& extension, pid_t program, int opened) {
   void* library = ::dlopen("libsqlite3.so.0", RTLD_NOW);
   if (library == nullptr) return {Code::kRefused, "SQLite is not installed here (Debian: libsqlite3-0)"};
   char reason[kSentenceBytes];
@@ -107,7 +108,7 @@ Status serve(const std::string& database, const std::string& extension, pid_t pr
 
   // The open has its own thread: it may wait long for the other machines, and a signal must end that, too.
   const sigset_t ends = block_ending_signals();
-  std::thread(open_database, library, database, program == 0).detach();
+  std::thread(open_database, library, database, program == 0, opened).detach();
   if (program != 0) std::thread(end_with, program).detach();
   int signal = 0;
   sigwait(&ends, &signal);
@@ -118,25 +119,30 @@ Status serve(const std::string& database, const std::string& extension, pid_t pr
 }  // namespace
 
 Status run_node(const std::string& database, const std::string& extension) {
-  return serve(database, extension, 0);
+  return serve(database, extension, 0, -1);
 }
 
-Status run_node_beside(const std::string& database, const std::string& extension) {
+Status run_node_beside(const std::string& database, const std::string& extension, int held) {
   const pid_t program = ::getpid();
+  int opened[2];
+  if (::pipe2(opened, O_CLOEXEC) != 0)
+    return {Code::kFull, "--serve: the system allows no further descriptor"};
   const pid_t between = ::fork();
   if (between == 0) {
     if (const pid_t node = ::fork(); node != 0) ::_exit(node < 0 ? 1 : 0);
     ::setsid();  // Ctrl-C is for the program, which may go on
-    give_up_descriptors();
-    if (const Status ended = serve(database, extension, program); !ended)
+    give_up_descriptors({held, opened[1]});
+    if (const Status ended = serve(database, extension, program, opened[1]); !ended)
       std::cerr << "dqlite-run: " + ended.sentence() + "\n";
-    std::exit(
-        0);  // the first process of a container inherits this one, and may take another code for a worker's
+    // An init process inherits this one, and may take another code for a worker's.
+    std::exit(0);
   }
+  ::close(opened[1]);
   int outcome = 0;
   if (between > 0) ::waitpid(between, &outcome, 0);
-  if (between > 0 && outcome == 0) return Status::ok();
-  return {Code::kFull, "--serve: the system allows no further process"};
+  if (between < 0 || outcome != 0) return {Code::kFull, "--serve: the system allows no further process"};
+  wait_for_open(opened[0], vfs::without_links(database));
+  return Status::ok();
 }
 
 }  // namespace dqlite::launcher

@@ -7,10 +7,12 @@
 
 namespace dqlite::launcher {
 
-// Opens `database` through libsqlite3.so.0 and waits for SIGTERM, SIGINT or SIGHUP. The node ends in order with exit().
+// Starts the node of `database`, a file or a directory, through libsqlite3.so.0 and waits for SIGTERM, SIGINT or
+// SIGHUP. The node shuts down cleanly with exit().
 Status run_node(const std::string& database, const std::string& extension);
-// Starts a process that does the same until this one ends, and does not wait for the node. It founds no cluster,
-// and is no child of this one: the program must not meet a child that it has not made.
-Status run_node_beside(const std::string& database, const std::string& extension);
+// Starts a process that does the same until this one exits, and returns when the database file exists. It founds no
+// cluster, and is no child of this one: the program must not meet a child that it has not made. It keeps the
+// descriptor `held` open, unless that is -1.
+Status run_node_beside(const std::string& database, const std::string& extension, int held);
 
 }  // namespace dqlite::launcher

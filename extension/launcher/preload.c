@@ -11,6 +11,7 @@
 #undef _FORTIFY_SOURCE /* it defines open64() */
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -18,42 +19,41 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "extension/launcher/kept_variables.h"
 #include "extension/launcher/sqlite_library.h"
 
 #define EXPORTED __attribute__((visibility("default")))
 
-enum { kCannotOpen = 14 /* SQLITE_CANTOPEN */, kSentenceBytes = 1024, kMostVariables = 256 };
+enum { kCannotOpen = 14 /* SQLITE_CANTOPEN */, kSentenceBytes = 1024 };
 
 typedef int Open(const char* name, void** handle);
 typedef int OpenV2(const char* name, void** handle, int flags, const char* vfs);
 typedef int Open16(const void* name, void** handle);
+typedef int Close(void* handle);
+typedef const char* FileName(void* handle, const char* schema);
 typedef void* FindVfs(const char* name);
 typedef void* Dlopen(const char* name, int mode);
 typedef int OpenFile(const char* path, int flags, ...);
 
 /* --- what the process began with --- */
 
-static char* first_variables[kMostVariables + 1];
 static const char* extension;
 static const char* watched;
 static OpenFile* open_file_next;
 
-static const char* copy_of(const char* variable) {
-  const char* value = getenv(variable);
-  return value && *value ? strdup(value) : NULL;
-}
-
-/* Servers empty their environment, or write their title over it, before they open a database. */
 __attribute__((constructor)) static void begin(void) {
   if (open_file_next) return;
   open_file_next = (OpenFile*)dlsym(RTLD_NEXT, "open64");
-  if (!getenv("DQLITE_DATABASE")) return;
-  extension = copy_of("DQLITE_EXTENSION");
-  watched = copy_of("DQLITE_WATCHED");
-  int count = 0;
-  for (char** each = environ; *each && count < kMostVariables; each++) {
-    if (strncmp(*each, "DQLITE_", strlen("DQLITE_")) == 0) first_variables[count++] = strdup(*each);
-  }
+  keep_variables();
+  extension = kept_value("DQLITE_EXTENSION");
+  watched = kept_value("DQLITE_WATCHED");
+}
+
+/* True if `path`, which has no links, is the file `database` or lies directly in the directory `database`. */
+static int is_named_by(const char* database, const char* path) {
+  const size_t length = strlen(database);
+  if (strncmp(path, database, length) != 0) return 0;
+  return database[length - 1] == '/' ? !strchr(path + length, '/') : path[length] == 0;
 }
 
 /* --- loading --- */
@@ -74,6 +74,11 @@ static void say(const char* what, const char* reason) {
   pthread_mutex_unlock(&mutex);
 }
 
+/* Called by the extension (vfs/sqlite/plain_files.h). */
+EXPORTED void dqlite_run_report(const char* message) {
+  say("warning", message);
+}
+
 static void* default_vfs_of(void* library) {
   FindVfs* find = (FindVfs*)dlsym(library, "sqlite3_vfs_find");
   return find ? find(NULL) : NULL;
@@ -83,26 +88,16 @@ static int is_loaded_into(void* library) {
   return library == carrier && default_vfs_of(library) != plain_vfs;
 }
 
-/* Returns the environment with the first variables added. It is never freed: other threads may be reading it. */
-static char** with_first_variables(char** variables) {
-  size_t count = 0;
-  while (variables && variables[count]) count++;
-  char** both = malloc(count * sizeof *both + sizeof first_variables);
-  if (!both) return first_variables;
-  for (size_t i = 0; i < count; i++) both[i] = variables[i];
-  memcpy(both + count, first_variables, sizeof first_variables);
-  return both;
-}
-
 static void load_now(void* library) {
-  char reason[kSentenceBytes];
+  char reason[kSentenceBytes] = "out of memory";
   void* vfs = default_vfs_of(library);
   char** variables = environ;
-  static char** completed;
-  completed = getenv("DQLITE_DATABASE") ? NULL : with_first_variables(variables);
-  if (completed) environ = completed;
-  const int is_loaded = load_into_sqlite(library, extension, reason, sizeof reason);
-  if (completed && environ == completed) environ = variables;
+  static char** room; /* never freed: other threads may be reading the environment */
+  room = calloc(room_to_restore(variables), sizeof *room);
+  const int is_restored = room && restore_variables(variables, room).added;
+  if (is_restored) environ = room;
+  const int is_loaded = room && load_into_sqlite(library, extension, reason, sizeof reason);
+  if (is_restored && environ == room) environ = variables;
   if (!is_loaded) {
     refuser = library;
     say("an SQLite replicates nothing", reason);
@@ -153,6 +148,32 @@ static int explain(int code) {
   return code;
 }
 
+/* After chroot() the database has another path: then its name counts, or a node beside it. */
+static int is_meant_to_replicate(const char* path) {
+  const char* database = watched ? watched : kept_value("DQLITE_DATABASE");
+  const char* name = strrchr(database, '/');
+  const char* opened_name = strrchr(path, '/');
+  if (!name || !opened_name) return 0;
+  if (is_named_by(database, path)) return 1;
+  char other[PATH_MAX];
+  snprintf(other, sizeof other, "%.*s/", (int)(name - database), database);
+  if (access(other, F_OK) == 0) return 0;
+  snprintf(other, sizeof other, "%.*s/dqlite-node", (int)(opened_name - path), path);
+  return name[1] == 0 || strcmp(name, opened_name) == 0 || access(other, F_OK) == 0;
+}
+
+/* Takes the result of an open by `function`. If its SQLite did not take the extension, the database is refused. */
+static int finish_open(const void* function, int code, void** handle) {
+  if (code != 0 || !refuser || library_at(function) != refuser) return explain(code);
+  FileName* file_name = (FileName*)dlsym(refuser, "sqlite3_db_filename");
+  const char* path = file_name ? file_name(*handle, "main") : NULL;
+  if (!path || !is_meant_to_replicate(path)) return code;
+  say("a database that would not be replicated is refused", path);
+  ((Close*)dlsym(refuser, "sqlite3_close"))(*handle);
+  /* Programs ask the handle for the error, so they get that of an open which fails. */
+  return ((Open*)dlsym(refuser, "sqlite3_open"))("/dev/null/refused", handle);
+}
+
 static int without_sqlite(void** handle) {
   *handle = NULL;
   return kCannotOpen;
@@ -160,17 +181,17 @@ static int without_sqlite(void** handle) {
 
 EXPORTED int sqlite3_open(const char* name, void** handle) {
   Open* next = (Open*)prepare("sqlite3_open", __builtin_return_address(0));
-  return next ? explain(next(name, handle)) : without_sqlite(handle);
+  return next ? finish_open(next, next(name, handle), handle) : without_sqlite(handle);
 }
 
 EXPORTED int sqlite3_open_v2(const char* name, void** handle, int flags, const char* vfs) {
   OpenV2* next = (OpenV2*)prepare("sqlite3_open_v2", __builtin_return_address(0));
-  return next ? explain(next(name, handle, flags, vfs)) : without_sqlite(handle);
+  return next ? finish_open(next, next(name, handle, flags, vfs), handle) : without_sqlite(handle);
 }
 
 EXPORTED int sqlite3_open16(const void* name, void** handle) {
   Open16* next = (Open16*)prepare("sqlite3_open16", __builtin_return_address(0));
-  return next ? explain(next(name, handle)) : without_sqlite(handle);
+  return next ? finish_open(next, next(name, handle), handle) : without_sqlite(handle);
 }
 
 /* --- the C library's functions --- */
@@ -191,10 +212,7 @@ EXPORTED void* dlopen(const char* name, int mode) {
 /* SQLite opens a database by its path without links, and with these flags. */
 static int is_watched_open(const char* path, int flags) {
   const int of_sqlite = O_RDWR | O_NOFOLLOW | O_CLOEXEC;
-  if (!watched || (flags & ~(O_CREAT | O_LARGEFILE)) != of_sqlite) return 0;
-  const size_t length = strlen(watched);
-  if (strncmp(path, watched, length) != 0) return 0;
-  return watched[length - 1] == '/' ? !strchr(path + length, '/') : path[length] == 0;
+  return watched && (flags & ~(O_CREAT | O_LARGEFILE)) == of_sqlite && is_named_by(watched, path);
 }
 
 EXPORTED int open64(const char* path, int flags, ...) {

@@ -44,9 +44,16 @@ static void* loaded_library(const char* path) {
   return *path ? dlopen(path, RTLD_LAZY | RTLD_NOLOAD) : NULL;
 }
 
-void* library_at(const void* address) {
+int path_of_library_at(const void* address, char* path) {
   struct Search search = {.address = (uintptr_t)address};
-  return address && dl_iterate_phdr(note_match, &search) ? loaded_library(search.path) : NULL;
+  if (!address || !dl_iterate_phdr(note_match, &search)) return 0;
+  memcpy(path, search.path, sizeof search.path);
+  return 1;
+}
+
+void* library_at(const void* address) {
+  char path[PATH_MAX];
+  return path_of_library_at(address, path) ? loaded_library(path) : NULL;
 }
 
 void* find_in_libraries(const char* name, const void* except) {

@@ -7,6 +7,8 @@
 
 /* Returns the loaded library that has this address; null if none has, or the program itself. */
 void* library_at(const void* address);
+/* Writes the path of that library to `path`, which has PATH_MAX bytes. Returns 1 on success. */
+int path_of_library_at(const void* address, char* path);
 /* Returns what the first loaded library defines as `name`, unless that is `except`; null if none does. */
 void* find_in_libraries(const char* name, const void* except);
 /* 1 if a file dqlite.so is loaded, by whomever. */

@@ -66,7 +66,9 @@ class EnvironmentTest(LaunchingTest):
             (self.directory / directory).mkdir()
             path = f"{directory}/my app?.db"
             self.assertEqual("leader\n", self.launched("sqlite3", path, "CREATE TABLE t(x)", STATE, database=path))
-            self.launched("sqlite3", f"{directory}/plain.db", "CREATE TABLE t(x)", database=path)
+            done = self.execute(RUN, "--database", path, "sqlite3", f"{directory}/plain.db", "CREATE TABLE t(x)")
+            self.assertEqual(0, done.returncode)
+            self.assertIn("plain.db is written and not replicated", done.stderr)
 
     def test_the_file_of_a_program_that_was_killed_is_adopted(self):
         self.output(PYTHON, "-c", "import os, sqlite3; plain = sqlite3.connect('n1/app.db')\n"

@@ -65,7 +65,7 @@ class CommandLineTest(LaunchingTest):
 
     def test_it_may_be_installed_at_a_path_with_spaces_and_called_through_a_link(self):
         (self.directory / "link").symlink_to(self.install_at("my tools"))
-        self.assertEqual("new\n", self.output("./link", "--database", "n1/app.db", "sqlite3", "n1/app.db", STATE))
+        self.assertEqual("new\n", self.output("./link", "--database", "n1/app.db", "env", "-i", "sqlite3", "n1/app.db", STATE))
 
     def test_a_path_from_which_nothing_can_be_preloaded_is_refused(self):
         done = self.execute(self.install_at("a:b"), "--database", "n1/app.db", "echo", "started")
@@ -89,8 +89,8 @@ class ProgramsTest(LaunchingTest):
         self.assertEqual("new\n", self.launched("sh", "-c", f'cd n1 && sqlite3 app.db "{STATE}"'))
 
     def test_a_program_may_empty_its_environment(self):
-        said = self.launched(PYTHON, "-uc", f"import os; os.environ.clear(); {PRINT_STATE}; os.system('echo [$DQLITE_DATABASE]')")
-        self.assertEqual("new\n[]\n", said)
+        said = self.launched(PYTHON, "-uc", f"import ctypes, os; os.environ.clear(); {PRINT_STATE}; print(ctypes.CDLL(None).getenv(b'DQLITE_DATABASE'))")
+        self.assertEqual("new\n0\n", said)
 
     def test_other_preloaded_libraries_stay(self):
         said = self.launched("sh", "-c", f'grep -q libsqlite3 /proc/self/maps && sqlite3 n1/app.db "{STATE}"', LD_PRELOAD="libsqlite3.so.0")

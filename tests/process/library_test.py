@@ -26,7 +26,9 @@ class LibraryTest(ScratchTest):
         self.assertEqual(["sqlite3_dqlite_init"], exports(EXTENSION))
 
     def test_the_preloaded_library_exports_only_what_it_intercepts(self):
-        self.assertEqual(set(), set(exports(PRELOAD)) - {"dlopen", "open64", "sqlite3_open", "sqlite3_open16", "sqlite3_open_v2"})
+        opening = "dlopen open64 sqlite3_open sqlite3_open16 sqlite3_open_v2"
+        starting = "execl execle execlp execv execve execveat execvp execvpe fexecve popen posix_spawn posix_spawnp system"
+        self.assertEqual({"dqlite_run_report"}, set(exports(PRELOAD)) - {*opening.split(), *starting.split()})
 
     def test_it_needs_the_c_library_alone(self):
         for file in BINARIES:

@@ -1,0 +1,30 @@
+/* The variables of dqlite-run as the process began with them: DQLITE_*, and the entries of LD_PRELOAD and
+   LD_LIBRARY_PATH that load the preloaded library.
+
+   Servers empty their environment, write their title over it, or give their workers another one. Part of
+   dqlite-preload.so; any thread. */
+#ifndef DQLITE_LAUNCHER_KEPT_VARIABLES_H
+#define DQLITE_LAUNCHER_KEPT_VARIABLES_H
+
+#include <stddef.h>
+
+/* Called once, before the program runs. Keeps nothing without DQLITE_DATABASE and DQLITE_EXTENSION. */
+void keep_variables(void);
+/* Returns the value that a variable DQLITE_* had at that time; null if it was not set or empty. */
+const char* kept_value(const char* name);
+
+/* The next two allocate nothing and take no lock, so they can be called between vfork() and exec(). */
+
+/* Returns how many pointers the `room` of restore_variables() must hold. */
+size_t room_to_restore(char* const* environment);
+
+struct Restored {
+  char* const* environment; /* the one that was given, if nothing was missing */
+  char* const* added;       /* its last entries: those that are new or changed */
+};
+
+/* Returns `environment` with the variables that it lacks. Values that it has stay. If it names another database, it
+   gets only what loads the library; if its DQLITE_DATABASE is empty, nothing. */
+struct Restored restore_variables(char* const* environment, char** room);
+
+#endif

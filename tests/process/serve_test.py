@@ -1,0 +1,55 @@
+"""dqlite-run --serve: the node runs before the program starts, and has shut down when dqlite-run exits."""
+
+import os
+import signal
+import subprocess
+
+from launching import RUN, LaunchingTest
+from processes import PYTHON
+
+CONTAINER = ["unshare", *([] if os.getuid() == 0 else ["--user", "--map-root-user"]), "--pid", "--fork", "--kill-child"]
+WAITS_FOR_SIGNALS = """import signal, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, wanted := {signal.SIGHUP, signal.SIGUSR2, signal.SIGTERM})
+print("ready")
+while (number := signal.sigwait(wanted)) != signal.SIGTERM: print(number)
+sys.exit(5)"""
+
+
+class ServingTest(LaunchingTest):
+    def line(self, *program, database="n1/app.db"):
+        return [RUN, "--database", database, "--serve", "--", *program]
+
+    def begin(self, *command):
+        process = subprocess.Popen(command, cwd=self.directory, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        self.enterContext(process)
+        self.addCleanup(process.kill)
+        return process
+
+    def test_the_node_has_shut_down_when_a_container_ends(self):
+        if self.execute(*CONTAINER, "true").returncode != 0:
+            self.skipTest("process namespaces are not available")
+        for name, init in (("first", []), ("second", ["sh", "-c", '"$@"; exit', "sh"])):
+            (self.directory / name).mkdir()
+            done = self.execute(*CONTAINER, *init, *self.line("sqlite3", f"{name}/app.db", "CREATE TABLE t AS SELECT 7", database=f"{name}/app.db"))
+            self.assertEqual(0, done.returncode, done.stderr)
+            # Only a clean shutdown removes the socket. The checkpoint comes later, and is cut short on a slow disk.
+            self.assertFalse((self.directory / name / "dqlite-node" / "door").exists())
+        self.assertEqual(128 + signal.SIGUSR1, self.execute(*CONTAINER, *self.line("sh", "-c", "kill -USR1 $$")).returncode)
+
+    def test_the_file_exists_when_the_program_starts(self):
+        self.assertEqual(0, self.execute(*self.line("test", "-f", "n1/app.db")).returncode)
+
+    def test_signals_reach_the_program_and_its_status_is_returned(self):
+        process = self.begin(*self.line(PYTHON, "-uc", WAITS_FOR_SIGNALS))
+        self.assertEqual("ready\n", process.stdout.readline())
+        for number in (signal.SIGHUP, signal.SIGUSR2):
+            process.send_signal(number)
+            self.assertEqual(f"{number.value}\n", process.stdout.readline())
+        process.terminate()
+        self.assertEqual(5, process.wait(100))
+        self.assertEqual(-signal.SIGTERM, self.execute(*self.line("sh", "-c", "kill $$")).returncode)
+        self.assertEqual(127, self.execute(*self.line("./missing")).returncode)
+
+    def test_the_program_is_the_process_that_systemd_has_started(self):
+        done = self.execute("sh", "-c", 'SYSTEMD_EXEC_PID=$$ exec "$@"', "sh", *self.line("sh", "-c", "test $$ = $SYSTEMD_EXEC_PID"))
+        self.assertEqual(0, done.returncode)
