@@ -101,7 +101,10 @@ Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const st
   // A process that has just become the host reads as a guest until its node has caught up.
   RunningNode* running = node.running();
   if (running == nullptr || access->node != &running->access()) {
-    return run(handle, [&](const auto& pause) { return write_guest_backup(*access->state, *target, pause); });
+    const std::string original = connection->node().directory() + "/" + connection->name();
+    return run(handle, [&](const auto& pause) {
+      return write_guest_backup(*access->state, original, *target, pause);
+    });
   }
   const Result<vfs::Database*> database = running->databases().open_database(connection->name(), false);
   if (!database) return database.status();

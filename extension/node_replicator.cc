@@ -175,6 +175,17 @@ Result<Bytes> NodeReplicator::ask_others(const Bytes& question, Deadline deadlin
   return failure;
 }
 
+Result<Bytes> NodeReplicator::ask_leader(const Bytes& question, Deadline deadline) {
+  raft::Node* opened = node();
+  if (opened == nullptr) return not_open_yet();
+  const raft::NodeStatus status = opened->status();
+  if (status.leader == 0 || status.leader == status.identity.node_id)
+    return Status(Code::kNoQuorum, vfs::kNoLeader);
+  return opened->inquire(status.leader, std::make_shared<const Bytes>(question), kMemberSilence)
+      ->wait(deadline)
+      .value_or(Status(Code::kTimeout, "the leader did not answer in time"));
+}
+
 bool NodeReplicator::was_silent(raft::NodeId id) {
   std::lock_guard lock(mutex_);
   const auto found = silent_until_.find(id);

@@ -40,6 +40,7 @@ class NodeReplicator : public vfs::Replicator {
   void copy_in_doubt(const std::string& reason) override;
   void copy_differs(const Status& reason) override;
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
+  Result<Bytes> ask_leader(const Bytes& question, Deadline deadline) override;
   std::string fault() override;
   std::string leader_address() override;
   std::string why_no_leader() override;

@@ -7,11 +7,12 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 #include <list>
 #include <mutex>
+#include <optional>
 #include <string_view>
 
+#include "codec/base/posix_io.h"
 #include "codec/base/reserved_descriptors.h"
 
 namespace dqlite::base {
@@ -111,6 +112,46 @@ class Parent {
   struct stat status_ {};
 };
 
+int create_in(const Parent& parent, int flags, mode_t mode) {
+  if (parent.descriptor() < 0) return -1;
+  const int descriptor =
+      open_retrying(parent.descriptor(), parent.name(), flags | O_CREAT | O_EXCL | O_NOFOLLOW, mode);
+  if (descriptor >= 0) settle(descriptor, parent.status(), mode);
+  return descriptor;
+}
+
+// Repeats if `grant_directory` has changed the directory meanwhile, because that may have missed the file.
+void follow_directory(int descriptor, const Parent& parent) {
+  std::optional<Writers> granted;
+  for (std::optional<Writers> writers; (writers = writers_of(parent.descriptor())) && writers != granted;) {
+    grant(descriptor, *writers);
+    granted = writers;
+  }
+}
+
+// Returns false if a file was renamed or removed after it was listed.
+bool grant_entries(int directory, const std::string& path, const Writers& writers) {
+  bool is_complete = true;
+  int error = 0;
+  for (const std::string& name : names_in(path, error)) {
+    int descriptor = open_retrying(directory, name.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_NOFOLLOW, 0);
+    if (descriptor < 0) descriptor = open_retrying(directory, name.c_str(), O_PATH | O_NOFOLLOW, 0);
+    if (descriptor < 0) {
+      is_complete = false;
+      continue;
+    }
+    close_unless_owned(descriptor, [&] {
+      struct stat found {};
+      // A second name may be that of any file of root's.
+      if (::fstat(descriptor, &found) == 0 && (S_ISREG(found.st_mode) || S_ISSOCK(found.st_mode)) &&
+          found.st_nlink == 1)
+        grant(descriptor, writers);
+    });
+    close_into_reserve(descriptor);
+  }
+  return is_complete;
+}
+
 }  // namespace
 
 int open_file(const std::string& path, int flags) {
@@ -119,11 +160,32 @@ int open_file(const std::string& path, int flags) {
 
 int create_file(const std::string& path, int flags, mode_t mode) {
   const Parent parent(path);
-  if (parent.descriptor() < 0) return -1;
-  const int descriptor =
-      open_retrying(parent.descriptor(), parent.name(), flags | O_CREAT | O_EXCL | O_NOFOLLOW, mode);
-  if (descriptor >= 0) settle(descriptor, parent.status(), mode);
+  const int descriptor = create_in(parent, flags, mode);
+  struct stat found {};
+  if (descriptor >= 0 && is_group_directory(parent.status().st_mode) && ::fstat(descriptor, &found) == 0 &&
+      (found.st_mode & S_IRGRP) != 0) {
+    (void)::fchmod(descriptor, (found.st_mode & ALLPERMS) | S_IWGRP);
+  }
   return descriptor;
+}
+
+int create_node_file(const std::string& path, int flags) {
+  const Parent parent(path);
+  const int descriptor = create_in(parent, flags, S_IRUSR | S_IWUSR);
+  if (descriptor >= 0) close_unless_owned(descriptor, [&] { follow_directory(descriptor, parent); });
+  return descriptor;
+}
+
+int create_copy(const std::string& path, int flags, const std::string& original) {
+  struct stat source {};
+  (void)::stat(original.c_str(), &source);
+  const Parent parent(path);
+  const bool inherits_group = ::geteuid() == 0 || (parent.status().st_mode & S_ISGID) != 0;
+  const gid_t group = inherits_group ? parent.status().st_gid : ::getegid();
+  mode_t readers = source.st_mode & (S_IRGRP | S_IROTH);
+  // The bits for others also apply to the original's group if the copy has another, and the reverse.
+  if (readers != (S_IRGRP | S_IROTH) && group != source.st_gid) readers = 0;
+  return create_in(parent, flags, S_IRUSR | S_IWUSR | readers);
 }
 
 void close_file(int descriptor) {
@@ -147,20 +209,32 @@ int make_directory(const std::string& path, mode_t mode) {
   return 0;
 }
 
+// The files come before the directory, so that whoever gets in can use them, and again after it, for those that
+// were created in between.
+void grant_directory(const std::string& path, const Writers& writers) {
+  constexpr int kMostPasses = 5;
+  const int directory = open_file(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+  if (directory < 0) return;
+  close_unless_owned(directory, [&] {
+    (void)grant_entries(directory, path, writers);
+    grant(directory, writers);
+    for (int pass = 0; pass < kMostPasses; pass++) {
+      if (grant_entries(directory, path, writers)) break;
+    }
+  });
+  close_into_reserve(directory);
+}
+
 void settle_socket(const std::string& path) {
   const Parent parent(path);
   const int descriptor = open_retrying(parent.descriptor(), parent.name(), O_PATH | O_NOFOLLOW, 0);
   if (descriptor < 0) return;
   // bind() gives no descriptor of the name, and the directory's owner may have put a link in its place.
-  struct stat found {};
-  if (::fstat(descriptor, &found) == 0 && S_ISSOCK(found.st_mode) && found.st_nlink == 1) {
-    const struct stat& owner = parent.status();
-    if (::geteuid() == 0 && (owner.st_uid != found.st_uid || owner.st_gid != found.st_gid))
-      (void)!::fchownat(descriptor, "", owner.st_uid, owner.st_gid, AT_EMPTY_PATH);
-    char itself[32];
-    std::snprintf(itself, sizeof(itself), "/proc/self/fd/%d", descriptor);
-    (void)::chmod(itself, S_IRUSR | S_IWUSR);
-  }
+  close_unless_owned(descriptor, [&] {
+    struct stat found {};
+    if (::fstat(descriptor, &found) == 0 && S_ISSOCK(found.st_mode) && found.st_nlink == 1)
+      follow_directory(descriptor, parent);
+  });
   close_into_reserve(descriptor);
 }
 

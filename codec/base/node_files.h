@@ -15,13 +15,20 @@
 #include <memory>
 #include <string>
 
+#include "codec/base/file_access.h"
+
 namespace dqlite::base {
 
 // Opens a file that exists.
 int open_file(const std::string& path, int flags);
 // Creates a file. Fails with EEXIST if the name is taken, even by a link that leads nowhere. The umask takes
-// no permission from the owner.
+// no permission from the owner. In a directory that a group shares, the group may write what it may read.
 int create_file(const std::string& path, int flags, mode_t mode);
+// Creates a file like `create_file`, for exactly those who may write its directory, whatever the umask is.
+int create_node_file(const std::string& path, int flags);
+// Creates a file like `create_file`, which only its owner may write, and no more users may read than
+// `original`. If there is no file of that name, only the owner may read it.
+int create_copy(const std::string& path, int flags, const std::string& original);
 void close_file(int descriptor);
 // Returns the result of `make`, which must own the descriptor and close it some day. If `make` throws, the
 // descriptor is closed here.
@@ -38,7 +45,9 @@ auto close_unless_owned(int descriptor, const Make& make) {
 ino_t inode_at(const std::string& path);
 // Returns 0 or -1.
 int make_directory(const std::string& path, mode_t mode);
-// Lets the owner of the directory, and nobody else, connect to a socket that was just bound. Best effort.
+// Gives a directory and the files in it to `writers` (see `grant`). Follows no link. Best effort.
+void grant_directory(const std::string& path, const Writers& writers);
+// Lets those who may write the directory, and nobody else, connect to a socket that was just bound. Best effort.
 void settle_socket(const std::string& path);
 
 // A directory that is open for its sync.

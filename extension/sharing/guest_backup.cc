@@ -23,9 +23,10 @@ class BackupSnapshot {
   BackupSnapshot(const BackupSnapshot&) = delete;
   BackupSnapshot& operator=(const BackupSnapshot&) = delete;
 
-  Result<uint64_t> write(const std::string& path, const std::function<Status()>& pause) {
+  Result<uint64_t> write(const std::string& original, const std::string& path,
+                         const std::function<Status()>& pause) {
     vfs::BackupFile file(vfs::posix_files(), path);
-    Status status = file.begin();
+    Status status = file.begin(original);
     if (status) status = find_frames();
     Bytes page(view_.page_size);
     for (uint32_t done = 0; status && done < view_.mark.page_count; done++) {
@@ -81,11 +82,11 @@ class BackupSnapshot {
 
 }  // namespace
 
-Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& path,
-                                    const std::function<Status()>& pause) {
+Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& original,
+                                    const std::string& path, const std::function<Status()>& pause) {
   for (int attempt = 1;; attempt++) {
     if (Status served = state.availability(); !served) return served;
-    Result<uint64_t> index = BackupSnapshot(state).write(path, pause);
+    Result<uint64_t> index = BackupSnapshot(state).write(original, path, pause);
     if (index.status().code() != Code::kBusy || attempt == kBackupAttempts || !pause()) return index;
   }
 }

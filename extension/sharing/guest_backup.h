@@ -12,8 +12,8 @@
 namespace dqlite::extension {
 
 // Returns the log index of the state that was written. Begins anew, a few times, if its snapshot is lost, as
-// it may be when the host changes; then kBusy.
-Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& path,
-                                    const std::function<Status()>& pause);
+// it may be when the host changes; then kBusy. `original` is the path of the database's file.
+Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& original,
+                                    const std::string& path, const std::function<Status()>& pause);
 
 }  // namespace dqlite::extension

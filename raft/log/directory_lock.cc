@@ -41,7 +41,7 @@ std::string lock_path(const std::string& directory) {
 int open_or_create(const std::string& path) {
   const int descriptor = base::open_file(path, O_RDWR);
   if (descriptor >= 0 || errno != ENOENT) return descriptor;
-  const int created = base::create_file(path, O_RDWR, 0600);
+  const int created = base::create_node_file(path, O_RDWR);
   return created >= 0 || errno != EEXIST ? created : base::open_file(path, O_RDWR);
 }
 

@@ -110,8 +110,7 @@ class PosixFile : public File {
 class PosixDisk : public Disk {
  public:
   Result<std::unique_ptr<File>> open(const std::string& path, bool create) override {
-    // Only the owner needs the log. The database file beside it keeps the mode that the host gave it.
-    const int descriptor = create ? base::create_file(path, O_RDWR, 0600) : base::open_file(path, O_RDWR);
+    const int descriptor = create ? base::create_node_file(path, O_RDWR) : base::open_file(path, O_RDWR);
     if (descriptor < 0) return failed(create ? "creation" : "opening", path, errno);
     if (create) keep_in_place(descriptor);
     return base::close_unless_owned(

@@ -88,6 +88,10 @@ class Replicator {
   // Asks the other members a question of vfs/replica/verification.h, and returns the first answer that is no
   // failure. kRefused: there is no other member.
   virtual Result<Bytes> ask_others(const Bytes& question, Deadline deadline) = 0;
+  // Asks the leader a question of vfs/replica/copy_modes.h. Fails at once if no other member is known to lead.
+  virtual Result<Bytes> ask_leader(const Bytes& /*question*/, Deadline /*deadline*/) {
+    return Status(Code::kNoQuorum, kNoLeader);
+  }
   // Texts for messages: the reason for kFailed, kRemoved or kJoining, if there is more to say than that, and
   // who leads.
   [[nodiscard]] virtual std::string fault() = 0;

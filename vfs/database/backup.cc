@@ -18,7 +18,7 @@ bool is_zero(ByteView page) {
 Result<uint64_t> write_backup(Files& files, Database& database, const std::string& path,
                               const std::function<Status()>& pause) {
   BackupFile file(files, path);
-  if (Status status = file.begin(); !status) return status;
+  if (Status status = file.begin(database.versions().file().path()); !status) return status;
   const StateScan* begun = nullptr;
   StateScan scan(database, [&](uint32_t number, ByteView page, const Status& fault) -> Status {
     if (!fault) return fault;

@@ -29,9 +29,9 @@ BackupFile::~BackupFile() {
   (void)files_.remove(written_to_);
 }
 
-Status BackupFile::begin() {
+Status BackupFile::begin(const std::string& original) {
   if (Status status = check_names(); !status) return status;
-  Result<std::shared_ptr<DataFile>> created = files_.create_new(part_);
+  Result<std::shared_ptr<DataFile>> created = files_.create_copy(part_, original);
   if (!created) return not_written(path_, created.status());
   file_ = std::move(*created);
   written_to_ = part_;

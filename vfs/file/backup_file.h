@@ -21,8 +21,9 @@ class BackupFile {
   BackupFile(const BackupFile&) = delete;
   BackupFile& operator=(const BackupFile&) = delete;
 
-  // Creates <path>.part. kRefused if <path>, a journal or WAL beside it, or the .part is there already.
-  Status begin();
+  // Creates <path>.part. kRefused if <path>, a journal or WAL beside it, or the .part is there already. No
+  // more users may read it than the file `original`; without one, only its owner.
+  Status begin(const std::string& original = "");
   Status write(uint64_t offset, ByteView bytes);
   // Syncs now and then, so that a Raft log on the same disk never waits behind a lot of data.
   Status maybe_sync();

@@ -70,6 +70,12 @@ class Files {
   // Creates a file, or returns kRefused if it exists. kFull also means that descriptors or kernel memory have
   // run out: like disk space, they may be there again later.
   virtual Result<std::shared_ptr<DataFile>> create_new(const std::string& path) = 0;
+  // Like `create_new`, for a file outside the node's directory that no more users may read than `original`. If
+  // that is empty, only the owner may.
+  virtual Result<std::shared_ptr<DataFile>> create_copy(const std::string& path,
+                                                        const std::string& /*original*/) {
+    return create_new(path);
+  }
   virtual Result<bool> exists(const std::string& path) = 0;
   // Describes a file without opening it; kNotFound if there is none.
   virtual Result<FileInfo> look(const std::string& path) = 0;

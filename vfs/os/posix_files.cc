@@ -9,10 +9,12 @@
 #include <cstdio>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <string_view>
 #include <system_error>
 
 #include "codec/base/descriptors.h"
+#include "codec/base/file_access.h"
 #include "codec/base/fork.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
@@ -52,31 +54,61 @@ FileInfo info_from(const struct stat& info) {
   return result;
 }
 
-Status give_owner(const struct stat& from, int descriptor, const std::string& path) {
+// What a file passes on to its journal, and to a file that replaces it.
+struct Ownership {
+  mode_t mode = 0;
+  base::Writers writers;
+};
+
+std::optional<Ownership> ownership_at(const std::string& path) {
+  struct stat info {};
+  const std::optional<base::Writers> writers = base::writers_of(path);
+  if (!writers || ::stat(path.c_str(), &info) != 0) return std::nullopt;
+  return Ownership{info.st_mode & ALLPERMS, *writers};
+}
+
+// If this process may not give the file away, the same users still get to write it.
+Status give_owner(const Ownership& from, int descriptor, const std::string& path) {
+  const base::Writers& writers = from.writers;
   struct stat found {};
   if (::fstat(descriptor, &found) != 0) return failed_call("fstat", path, errno);
-  const bool is_owners = found.st_uid == from.st_uid && found.st_gid == from.st_gid;
   if (!S_ISREG(found.st_mode)) return {Code::kRefused, path + " is no file"};
+  const bool is_owners = found.st_uid == writers.owner && found.st_gid == writers.group;
   // Like SQLite, only root calls chown under a filter: systemd's ~@privileged kills the process for it.
-  const bool may_chown = ::geteuid() == 0 || !base::has_syscall_filter();
-  if (!is_owners && may_chown && ::fchownat(descriptor, "", from.st_uid, from.st_gid, AT_EMPTY_PATH) != 0)
-    return failed_call("chown", path, errno);
-  if ((found.st_mode & 07777) == (from.st_mode & 07777)) return Status::ok();
-  if (::fchmod(descriptor, from.st_mode & 07777) == 0) return Status::ok();
-  if (errno != EBADF) return failed_call("fchmod", path, errno);
-  // fchmod fails with EBADF for an O_PATH descriptor; chmod through /proc works.
-  const std::string itself = "/proc/self/fd/" + std::to_string(descriptor);
-  return ::chmod(itself.c_str(), from.st_mode & 07777) == 0 ? Status::ok()
-                                                            : failed_call("chmod", path, errno);
+  const bool may_chown = ::geteuid() == 0 || (found.st_uid == writers.owner && !base::has_syscall_filter());
+  if (!is_owners && may_chown && ::fchownat(descriptor, "", writers.owner, writers.group, AT_EMPTY_PATH) == 0)
+    found.st_gid = writers.group;
+  const mode_t as_others = (from.mode & ~mode_t{S_IRWXG}) | (from.mode & S_IRWXO) << 3;
+  const mode_t mode = found.st_gid == writers.group ? from.mode : as_others;
+  if ((found.st_mode & ALLPERMS) != mode && base::change_mode(descriptor, mode) != 0)
+    return failed_call("chmod", path, errno);
+  if (base::writers_of(descriptor) != writers) base::grant(descriptor, writers, mode & (S_IRGRP | S_IROTH));
+  return Status::ok();
 }
 
 // Uses an O_PATH descriptor: closing it does not drop the host's POSIX locks on the file [V-C6].
-Status give_owner(const struct stat& from, const std::string& path) {
+Status give_owner(const Ownership& from, const std::string& path) {
   const int descriptor = base::open_file(path, O_PATH | O_NOFOLLOW);
   if (descriptor < 0) return failed_open(path, errno);
-  Status status = give_owner(from, descriptor, path);
+  Status status = base::close_unless_owned(descriptor, [&] { return give_owner(from, descriptor, path); });
   base::close_file(descriptor);
   return status;
+}
+
+int create_database_file(const std::string& path) {
+  return base::create_file(path, O_RDWR, kMode);
+}
+
+// A journal gets the owner and permissions of its database: a program that may read the database but not the
+// journal would take half a checkpoint for the whole.
+int create_other_file(const std::string& path) {
+  constexpr std::string_view kJournal = "-journal";
+  if (!path.ends_with(kJournal)) return base::create_node_file(path, O_RDWR);
+  const std::optional<Ownership> database = ownership_at(path.substr(0, path.size() - kJournal.size()));
+  const int descriptor = base::create_file(path, O_RDWR, S_IRUSR | S_IWUSR);
+  if (descriptor >= 0 && database)
+    (void)base::close_unless_owned(descriptor, [&] { return give_owner(*database, descriptor, path); });
+  return descriptor;
 }
 
 class PosixFile : public DataFile {
@@ -135,8 +167,9 @@ class PosixFile : public DataFile {
 
   Status copy_owner_to(const std::string& path) override {
     struct stat info {};
-    if (::fstat(descriptor(), &info) != 0) return failure("fstat");
-    return give_owner(info, path);
+    const std::optional<base::Writers> writers = base::writers_of(descriptor());
+    if (!writers || ::fstat(descriptor(), &info) != 0) return failure("fstat");
+    return give_owner({info.st_mode & ALLPERMS, *writers}, path);
   }
 
   // Asks for a write lease, which the kernel grants only if nobody else has the file open. If somebody opens
@@ -223,7 +256,8 @@ class PosixFiles : public Files {
       if (auto known = find(info)) return std::shared_ptr<DataFile>(known);
     }
     const base::NoFork no_fork;  // a child with this descriptor would keep its locks alive
-    const int descriptor = create ? open_or_create(path, 0) : base::open_file(path, O_RDWR);
+    const int descriptor =
+        create ? open_or_create(path, 0, create_database_file) : base::open_file(path, O_RDWR);
     if (descriptor < 0) return failed_open(path, errno);
     auto opened = std::make_shared<PosixFile>(path, descriptor, true);
     if (::fstat(descriptor, &info) != 0) {
@@ -237,18 +271,17 @@ class PosixFiles : public Files {
   // Follows no link: otherwise the owner of the directory could make a node that runs as root truncate any
   // file.
   Result<std::shared_ptr<DataFile>> open(const std::string& path, bool create) override {
-    const int descriptor =
-        create ? open_or_create(path, O_NOFOLLOW | O_TRUNC) : base::open_file(path, O_RDWR | O_NOFOLLOW);
-    if (descriptor < 0) return failed_open(path, errno);
-    return base::close_unless_owned(
-        descriptor, [&] { return std::shared_ptr<DataFile>(std::make_shared<PosixFile>(path, descriptor)); });
+    return own(path, create ? open_or_create(path, O_NOFOLLOW | O_TRUNC, create_other_file)
+                            : base::open_file(path, O_RDWR | O_NOFOLLOW));
   }
 
   Result<std::shared_ptr<DataFile>> create_new(const std::string& path) override {
-    const int descriptor = base::create_file(path, O_RDWR, kMode);
-    if (descriptor < 0) return failed_open(path, errno);
-    return base::close_unless_owned(
-        descriptor, [&] { return std::shared_ptr<DataFile>(std::make_shared<PosixFile>(path, descriptor)); });
+    return own(path, base::create_node_file(path, O_RDWR));
+  }
+
+  Result<std::shared_ptr<DataFile>> create_copy(const std::string& path,
+                                                const std::string& original) override {
+    return own(path, base::create_copy(path, O_RDWR, original));
   }
 
   Result<bool> exists(const std::string& path) override {
@@ -289,9 +322,8 @@ class PosixFiles : public Files {
   }
 
   Status copy_owner(const std::string& from, const std::string& to) override {
-    struct stat info {};
-    if (::stat(from.c_str(), &info) != 0) return failed_call("stat", from, errno);
-    return give_owner(info, to);
+    const std::optional<Ownership> ownership = ownership_at(from);
+    return ownership ? give_owner(*ownership, to) : failed_call("stat", from, errno);
   }
 
   Status rename_new(const std::string& from, const std::string& to) override {
@@ -330,30 +362,25 @@ class PosixFiles : public Files {
  private:
   using Key = std::pair<uint64_t, uint64_t>;  // device, inode
 
+  // Takes the result of an open.
+  static Result<std::shared_ptr<DataFile>> own(const std::string& path, int descriptor) {
+    if (descriptor < 0) return failed_open(path, errno);
+    return base::close_unless_owned(
+        descriptor, [&] { return std::shared_ptr<DataFile>(std::make_shared<PosixFile>(path, descriptor)); });
+  }
+
   // `flags`: for the open of an existing file.
-  static int open_or_create(const std::string& path, int flags) {
+  static int open_or_create(const std::string& path, int flags, int (*create)(const std::string&)) {
     // Others may create and remove the file meanwhile, so one attempt is not enough; a link that leads
     // nowhere never goes away, so the attempts are limited.
     constexpr int kAttempts = 10;
     for (int i = 0; i < kAttempts; i++) {
       int descriptor = base::open_file(path, O_RDWR | flags);
       if (descriptor >= 0 || errno != ENOENT) return descriptor;
-      descriptor = base::create_file(path, O_RDWR, kMode);
-      if (descriptor >= 0) return like_its_database(path, descriptor);
-      if (errno != EEXIST) return descriptor;
+      descriptor = create(path);
+      if (descriptor >= 0 || errno != EEXIST) return descriptor;
     }
     return -1;
-  }
-
-  // Gives a new journal the owner and permissions of its database: a program that may read the database but
-  // not the journal would take half a checkpoint for the whole.
-  static int like_its_database(const std::string& path, int descriptor) {
-    constexpr std::string_view kJournal = "-journal";
-    struct stat info {};
-    if (!path.ends_with(kJournal)) return descriptor;
-    const std::string database = path.substr(0, path.size() - kJournal.size());
-    if (::stat(database.c_str(), &info) == 0) (void)give_owner(info, descriptor, path);
-    return descriptor;
   }
 
   void note_name(const std::string& path) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/clock.h"
+#include "codec/base/node_files.h"
 #include "codec/command.h"
 #include "vfs/commit/change_codec.h"
 #include "vfs/pages/spill_file.h"
@@ -60,7 +61,10 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
     const DatabaseFile& opened = **file;
     set->databases_[name] = std::make_unique<Database>(name, std::move(*file));
     if (opened.is_lost()) set->databases_[name]->quarantine(loss_of(opened).sentence());
+    if (opened.is_lost() && opened.aside_path().empty()) set->permissions_.restore(name);
+    set->permissions_.remember(name);
   }
+  if (!ids->empty()) set->permissions_.refresh();
   if (Status status = finish_installation(*set); !status) return status;
   return set;
 }
@@ -168,15 +172,18 @@ Result<Database*> DatabaseSet::open_database(const std::string& name, bool creat
   // Opened one at a time: two objects of one file would share its locks, and the first to be destroyed would
   // drop them.
   std::lock_guard opening(opening_);
+  const bool is_new = base::inode_at(paths_.directory + "/" + name) == 0;
   if (Database* known = find_name(name)) {
     DatabaseFile& file = known->versions().file();
     Status opened = file.has_file() ? Status::ok() : file.open_late(create);
+    if (opened) permissions_.follow(name, is_new);
     if (opened || (!create && opened.code() == Code::kNotFound)) return known;
     return opened;
   }
   Result<std::unique_ptr<DatabaseFile>> file =
       DatabaseFile::open_unrecorded(files_, paths_.directory, paths_.node_directory, name, create);
   if (!file) return file.status();
+  permissions_.follow(name, is_new);
   return add(name, std::move(*file));
 }
 
@@ -271,6 +278,9 @@ Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Po
                                 "content lies in " +
                                 paths_.directory + ": move it away and start again"};
   }
+  const bool is_own_proposal = content.term != 0 && content.term == write_term();
+  if (!is_own_proposal) copy_modes_.restrict_copy(command.name, replicator_);
+  permissions_.follow(command.name, false);
   return (*database)->create(id, command.page_size, content.index, content.term);
 }
 

@@ -27,6 +27,8 @@
 #include "vfs/database/database.h"
 #include "vfs/os/host_threads.h"
 #include "vfs/replica/checkpointer.h"
+#include "vfs/replica/copy_modes.h"
+#include "vfs/replica/node_permissions.h"
 #include "vfs/replica/repairer.h"
 #include "vfs/replica/verifier.h"
 
@@ -81,6 +83,8 @@ class DatabaseSet {
   [[nodiscard]] HostThreads& host_threads() { return host_threads_; }
   [[nodiscard]] Verifier& verifier() { return verifier_; }
   [[nodiscard]] Repairer& repairer() { return repairer_; }
+  [[nodiscard]] NodePermissions& permissions() { return permissions_; }
+  [[nodiscard]] CopyModes& copy_modes() { return copy_modes_; }
   [[nodiscard]] const NodePaths& paths() const { return paths_; }
   [[nodiscard]] Files& files() { return files_; }
   [[nodiscard]] TransactionLimits& limits() { return limits_; }
@@ -196,6 +200,8 @@ class DatabaseSet {
 
   Files& files_;
   const NodePaths paths_;
+  NodePermissions permissions_{paths_.directory, paths_.node_directory};
+  CopyModes copy_modes_{paths_.directory};
   TransactionLimits limits_;
   TransactionStage stage_;
   std::atomic<uint64_t> others_transactions_{0};

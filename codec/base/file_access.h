@@ -1,0 +1,44 @@
+// Reads who may write a file, and gives the same users access to another file.
+//
+// Only root changes an owner or a group, because a seccomp filter may kill any other process for the attempt.
+// What owner, group and mode of a file cannot express is written into its POSIX access control list (ACL). On
+// a file system without ACLs those users get no access. Any thread; calls block on the disk.
+#pragma once
+
+#include <sys/types.h>
+
+#include <optional>
+#include <set>
+#include <string>
+
+namespace dqlite::base {
+
+struct Writers {
+  uid_t owner = 0;          // always counts as a writer, since it may change the mode
+  gid_t group = 0;          // of the file; a writer only if it is in `groups`
+  std::set<uid_t> users{};  // with the owner
+  std::set<gid_t> groups{};
+  bool everyone = false;
+
+  [[nodiscard]] bool is_shared() const { return everyone || !groups.empty() || users.size() > 1; }
+  // True if nobody but root and `other`'s owner is a writer of `other` and not of this.
+  [[nodiscard]] bool includes(const Writers& other) const;
+  bool operator==(const Writers&) const = default;
+};
+
+// Return nothing if the file does not exist. The descriptor may be an O_PATH one, here and below.
+std::optional<Writers> writers_of(const std::string& path);
+std::optional<Writers> writers_of(int descriptor);
+// Returns those who are writers of both.
+Writers common_writers(const Writers& one, const Writers& other);
+
+// Lets `writers` read and write the file, or use the directory. Everybody else gets only the permissions in
+// `others_mode`. Best effort: only the file's owner and root may do this.
+void grant(int descriptor, const Writers& writers, mode_t others_mode = 0);
+// Returns 0 or -1.
+int change_mode(int descriptor, mode_t mode);
+
+// True for the mode of a directory that a group shares: set-group-ID, writable by the group, and not sticky.
+bool is_group_directory(mode_t mode);
+
+}  // namespace dqlite::base

@@ -1,0 +1,100 @@
+#include "vfs/replica/node_permissions.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "codec/base/node_files.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// Uses O_PATH, because closing any other descriptor would drop the application's locks on the file [V-C6].
+void give_writers(const std::string& path, const base::Writers& writers, mode_t kept_bits) {
+  const int descriptor = base::open_file(path, O_PATH | O_NOFOLLOW);
+  if (descriptor < 0) return;
+  base::close_unless_owned(descriptor, [&] {
+    struct stat file {};
+    if (::fstat(descriptor, &file) == 0 && S_ISREG(file.st_mode) && file.st_nlink == 1)
+      base::grant(descriptor, writers, file.st_mode & kept_bits);
+  });
+  base::close_file(descriptor);
+}
+
+bool is_denied(const std::string& path, int wanted) {
+  return ::faccessat(AT_FDCWD, path.c_str(), wanted, AT_EACCESS) != 0 && errno == EACCES;
+}
+
+}  // namespace
+
+void NodePermissions::remember(const std::string& name) {
+  std::lock_guard lock(mutex_);
+  names_.insert(name);
+}
+
+void NodePermissions::follow(const std::string& name, bool is_new) {
+  const std::string path = directory_ + "/" + name;
+  std::lock_guard lock(mutex_);
+  names_.insert(name);
+  if (is_new && of_databases_ && base::writers_of(path) != of_databases_)
+    give_writers(path, *of_databases_, S_IRGRP | S_IROTH);
+  const std::optional<base::Writers> writers = base::writers_of(path);
+  if (!writers) return;
+  of_databases_ = of_databases_ ? base::common_writers(*of_databases_, *writers) : *writers;
+  apply(*of_databases_);
+}
+
+void NodePermissions::restore(const std::string& name) const {
+  if (const std::optional<base::Writers> writers = base::writers_of(node_directory_))
+    give_writers(directory_ + "/" + name, *writers, 0);
+}
+
+void NodePermissions::refresh() {
+  std::lock_guard lock(mutex_);
+  std::optional<base::Writers> common;
+  for (const std::string& name : names_) {
+    if (const std::optional<base::Writers> writers = base::writers_of(directory_ + "/" + name))
+      common = common ? base::common_writers(*common, *writers) : *writers;
+  }
+  if (common) of_databases_ = common;
+  if (of_databases_) return apply(*of_databases_);
+  struct stat directory {};
+  if (::stat(directory_.c_str(), &directory) != 0 || !base::is_group_directory(directory.st_mode)) return;
+  apply({directory.st_uid, directory.st_gid, {directory.st_uid}, {directory.st_gid}});
+}
+
+// The directory is changed only when the databases' writers change, so that an operator's chmod of it lasts.
+void NodePermissions::apply(const base::Writers& writers) {
+  if (applied_ != writers) base::grant_directory(node_directory_, writers);
+  applied_ = writers;
+  const std::optional<base::Writers> found = base::writers_of(node_directory_);
+  std::lock_guard lock(warning_mutex_);
+  warning_.clear();
+  if (!found || writers.includes(*found)) return;
+  warning_ = node_directory_ +
+             " is open to users who may not write every database of the node; give all databases the same "
+             "owner, group and mode, or close that directory with chmod as its owner";
+}
+
+std::string NodePermissions::warning() {
+  std::lock_guard lock(warning_mutex_);
+  return warning_;
+}
+
+Status check_permissions(const std::string& database_path, const std::string& node_directory) {
+  const std::string user = "user " + std::to_string(::geteuid());
+  if (is_denied(database_path, R_OK | W_OK)) {
+    return {Code::kRefused, "permission denied: " + user + " may not write " + database_path +
+                                ", which even a reader must if it takes part in the node; change the file's "
+                                "owner, group or mode, or read it with plain SQLite"};
+  }
+  if (!is_denied(node_directory, R_OK | W_OK | X_OK)) return Status::ok();
+  return {Code::kBusy, "permission denied: " + user + " may not use " + node_directory +
+                           ", which is open only to users who could write every database of the node when it "
+                           "last ran; apply the databases' chown and chmod to it with -R, or open a database "
+                           "once as root"};
+}
+
+}  // namespace dqlite::vfs

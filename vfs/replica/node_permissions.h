@@ -1,0 +1,52 @@
+// Keeps the node's own directory open to exactly those users who may write every database of the node.
+//
+// The Raft log holds pages of all databases, and whoever reaches the socket beside it can write them. So owner,
+// group and mode of the directory and its files follow the database files, as those of SQLite's -wal do. Only
+// the directory's owner and root can change them; `warning` tells if that leaves the directory too open. Any
+// thread; calls block on the disk.
+#pragma once
+
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "codec/base/file_access.h"
+#include "codec/base/status.h"
+
+namespace dqlite::vfs {
+
+class NodePermissions {
+ public:
+  NodePermissions(std::string directory, std::string node_directory)
+      : directory_(std::move(directory)), node_directory_(std::move(node_directory)) {}
+
+  // Counts a database from the next `refresh` on.
+  void remember(const std::string& name);
+  // Counts a database at once. If the node has just created its file, that file gets the writers of the
+  // others, who would otherwise be locked out.
+  void follow(const std::string& name, bool is_new);
+  // Gives a file that replaces a deleted database to the users of the node's directory, and to nobody else.
+  void restore(const std::string& name) const;
+  // Follows changes of the database files. Without any, a directory that a group shares takes their place.
+  void refresh();
+  [[nodiscard]] std::string warning();
+
+ private:
+  void apply(const base::Writers& writers);
+
+  const std::string directory_;
+  const std::string node_directory_;
+  std::mutex mutex_;  // guards the next three; held over disk calls
+  std::set<std::string> names_;
+  std::optional<base::Writers> of_databases_;
+  std::optional<base::Writers> applied_;
+  std::mutex warning_mutex_;  // guards warning_
+  std::string warning_;
+};
+
+// Returns kRefused, with the remedy, if this process may not write the database, and kBusy if it may not use
+// the node's directory: the process that has just created that directory is about to open it to others.
+Status check_permissions(const std::string& database_path, const std::string& node_directory);
+
+}  // namespace dqlite::vfs
