@@ -56,6 +56,9 @@ Status DatabaseFile::State::open_or_move_aside(uint64_t database) {
   lock.reset();
   if (is_copied) return open_recorded(database);
   if (Status status = records->remove(other(slot)); !status) return status;
+  // An open that rolls an interrupted replacement back would believe the page sums, and take zeros for the record.
+  if (Status status = files.remove(records->sums_path()); !status) return status;
+  if (Status status = files.sync_directory(node_directory); !status) return status;
   if (Status status = open_file(record.name, true); !status) return status;
   // Best effort: the foreign file may belong to another user.
   if (!aside_path.empty()) (void)files.copy_owner(aside_path, path);
