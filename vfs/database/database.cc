@@ -57,6 +57,8 @@ Result<SharedPage> Database::newest_page(uint32_t page_number) {
 }
 
 Result<SharedPage> Database::tip_page(uint32_t page_number) {
+  // A follower's transaction is encoded against these pages, and a file that is lost reads as zeros.
+  if (Status served = availability(); !served) return Status(Code::kNotCommitted, served.sentence());
   return page_at(&MemoryWal::tip, page_number);
 }
 

@@ -144,6 +144,9 @@ Result<Permit> StandIn::permit_for(LentTurn& lent, const sharing::Take& request,
     return lent.writer.ask(deadline, static_cast<int>(request.timeout_ms), need_of(request));
   // The borrower may be this node itself, whose offer counts as wanted while this stand-in has the turn.
   lent.writer.stop_borrowing();
+  // The follower asks again until this node has its copy, or another one leads.
+  if (Status served = lent.writer.database().availability(); !served)
+    return Status(Code::kBusy, "the leader cannot commit: " + served.sentence());
   const uint64_t term = databases_.write_term();
   if (!lent.writer.database().wait_drained(deadline))
     return Status(Code::kTimeout, "the leader waits for a majority to confirm earlier transactions");

@@ -68,6 +68,16 @@ TEST(FollowerWrite, G45_pages_that_stand_on_another_content_are_refused) {
   LONGS_EQUAL(1, own.number(kCounter));
 }
 
+TEST(FollowerWrite, A6_a_leader_whose_copy_is_quarantined_commits_nothing_for_a_follower) {
+  Session sql(follower);
+  sql.run("BEGIN; UPDATE counter SET v = v + 1");
+  host.node().database().quarantine("its file is lost");
+  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  sql.run("PRAGMA busy_timeout = 20");
+  LONGS_EQUAL(SQLITE_BUSY, sql.attempt(kRaise) & 0xff);
+  LONGS_EQUAL(1, sql.number(kCounter));
+}
+
 TEST(FollowerWrite, G46_what_a_deposed_leader_has_proposed_is_decided_by_the_next_one) {
   Machine next(cluster);
   Session sql(follower);
