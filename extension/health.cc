@@ -71,8 +71,7 @@ std::string leader_obstacle(const HealthFacts& facts) {
   if (status.standing != Standing::kFollower) return "";
   if (!facts.expired_certificate.empty()) return facts.expired_certificate;
   const std::string leader = "the leader, " + status.leader_address + ", ";
-  if (status.is_leader_unfit)
-    return leader + "cannot commit for other members, and no other voter has taken over: see its warning";
+  if (status.is_leader_unfit) return leader + "cannot commit for other members: its own warning says why";
   const auto member = std::ranges::find_if(status.members, &raft::MemberStatus::is_leader);
   if (member == status.members.end() || member->lends.value_or(true)) return "";
   return leader +
@@ -111,29 +110,36 @@ Health assess_health(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
   Sentences faults;
   add_sentences(faults, facts.storage_faults);
-  const bool is_fit_to_lead = faults.empty() && facts.expired_certificate.empty();
+  const bool is_unfit = !faults.empty() || !facts.expired_certificate.empty();
+  add_sentences(faults, {facts.missing_voters});
   add_sentences(faults, facts.problems);
   Sentences write_faults;
-  Sentences causes;  // of a normal obstacle that has lasted
+  std::string cause;  // of a state that needs attention, in more detail than `normal_obstacle`
   if (takes_part(status)) {
     add_sentences(faults, {status.corruption, status.log_full, delay_of(status), unreachable_leader(status)});
     add_sentences(write_faults, {leader_obstacle(facts)});
     // An expired certificate explains by itself why no member answers.
-    if (facts.expired_certificate.empty()) causes.push_back(missing_leader(status));
+    if (facts.expired_certificate.empty()) cause = missing_leader(status);
   }
-  if (status.standing == Standing::kPoisoned) causes.push_back(condition_of(status));
+  if (status.standing == Standing::kPoisoned) cause = condition_of(status);
 
   Sentences obstacles;
-  add_sentences(obstacles, {normal_obstacle(facts)});
+  add_sentences(obstacles,
+                cause.empty() ? Sentences{normal_obstacle(facts)} : Sentences{cause, status.warning});
   add_sentences(obstacles, faults);
   Health health;
   health.is_live = status.standing != Standing::kPoisoned && status.standing != Standing::kStopped;
   health.is_current = obstacles.empty();
   add_sentences(obstacles, write_faults);
   health.is_ready = obstacles.empty();
-  health.is_fit_to_lead = is_fit_to_lead;
+  if (!facts.missing_voters.empty()) {
+    health.fitness = raft::Fitness::kWaiting;
+  } else if (is_unfit) {
+    health.fitness = raft::Fitness::kUnfit;
+  }
   health.summary = health.is_ready ? condition_of(status) : joined(obstacles);
-  for (const Sentences& sentences : {{status.warning}, causes, faults, write_faults, facts.warnings})
+  add_sentences(health.warnings, {status.warning, cause});
+  for (const Sentences& sentences : {faults, write_faults, facts.warnings})
     add_sentences(health.warnings, sentences);
   add_sentences(health.warnings, {facts.expired_certificate});
   return health;

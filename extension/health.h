@@ -18,6 +18,8 @@ struct HealthFacts {
   bool is_meant_to_join = false;  // the URI has join=
   // Says that this node's certificate has expired. Open connections go on, but no new one can be made.
   std::string expired_certificate;
+  // Says that this node leads a new cluster, and commits nothing until more members vote.
+  std::string missing_voters;
   // Reasons why this node could commit no transaction as the leader, whichever member it came from. They are
   // problems, and a leader hands over.
   std::vector<std::string> storage_faults;
@@ -31,8 +33,8 @@ struct Health {
   bool is_live = false;     // the node has neither failed nor stopped
   bool is_ready = false;    // it would serve a read of current data and a write
   bool is_current = false;  // it would serve the read, whatever becomes of the write
-  // False if the facts of the extension keep it from committing for others: see raft::Node::set_fit_to_lead.
-  bool is_fit_to_lead = false;
+  // Whether it could commit for other members, as far as the consensus cannot tell by itself.
+  raft::Fitness fitness = raft::Fitness::kFit;
   // Why the node is not ready. If it is ready: what it is to its cluster.
   std::string summary;
   // Everything that needs attention at present, without repetitions. It names the cause whenever the node is

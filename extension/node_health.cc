@@ -14,7 +14,8 @@ HealthFacts health_facts(RunningNode& node) {
   facts.status = node.node().status();
   facts.is_caught_up = node.node().is_caught_up();
   facts.is_meant_to_join = node.is_meant_to_join();
-  facts.problems.push_back(node.cluster_bootstrap().gate().obstacle());
+  facts.missing_voters = node.cluster_bootstrap().gate().obstacle();
+  facts.expired_certificate = node.security().expiry();
   facts.storage_faults = node.monitor().file_faults();
   facts.storage_faults.push_back(node.databases().apply_waits_for());
   facts.warnings.push_back(node.security().warning());

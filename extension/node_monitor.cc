@@ -37,7 +37,7 @@ void NodeMonitor::look(RunningNode& node) {
     take_sample(node);
     check_files(node);
     const Health health = assess_health(health_facts(node));
-    node.node().set_fit_to_lead(health.is_fit_to_lead);
+    node.node().set_fitness(health.fitness);
     if (base::is_logging()) report_troubles(node, health);
   } catch (const std::exception&) {
     // The next look makes up for it.

@@ -51,4 +51,11 @@ std::string NodeSecurity::warning() const {
   return security_.keyring ? security_.keyring->warning(std::time(nullptr)) : "";
 }
 
+std::string NodeSecurity::expiry() const {
+  if (!security_.keyring) return "";
+  const time_t now = std::time(nullptr);
+  const std::shared_ptr<const raft::tls::Credentials> credentials = security_.keyring->current();
+  return credentials->has_expired(now) ? credentials->warning(now) : "";
+}
+
 }  // namespace dqlite::extension

@@ -33,6 +33,8 @@ class NodeSecurity {
   // These two are empty without encryption.
   [[nodiscard]] std::string fingerprint() const;
   [[nodiscard]] std::string warning() const;
+  // Returns the part of `warning` which says that the certificate has expired; else empty.
+  [[nodiscard]] std::string expiry() const;
 
  private:
   Status open_keyring(const std::string& path);

@@ -111,7 +111,7 @@ class RealNode final : public Node {
   std::unique_ptr<PendingAnswer> inquire(NodeId member, SharedBytes question,
                                          Clock::duration silence) override;
   void set_doubt(const std::string& reason) override;
-  void set_fit_to_lead(bool is_fit) override { shared_.is_fit_to_lead.store(is_fit); }
+  void set_fitness(Fitness fitness) override { shared_.fitness.store(fitness); }
   void set_weight(uint64_t weight) override {
     driver_.loop().post([this, weight] { driver_.set_weight(weight); });
   }

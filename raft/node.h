@@ -79,6 +79,12 @@ enum class Standing : uint8_t {
   kStopped,
 };
 
+enum class Fitness : uint8_t {
+  kFit,
+  kWaiting,  // commits nothing yet, and must stay the leader
+  kUnfit,    // leaves it to others to lead, as with Node::set_doubt
+};
+
 // The lag of a member that needs a snapshot, since the log does not reach back to what it has.
 constexpr uint64_t kBeyondLog = UINT64_MAX;
 
@@ -234,10 +240,9 @@ class Node {
   // This node then hands leadership over, and campaigns only if no other member can lead for long. `reason`
   // is shown as a warning [B9].
   virtual void set_doubt(const std::string& reason) = 0;
-  // Called with false while the state machine could not commit the transactions of other members. This node
-  // then leaves it to others to lead, as with `set_doubt`. If it leads all the same, it tells its followers.
-  // Never waits.
-  virtual void set_fit_to_lead(bool is_fit) = 0;
+  // Says whether the state machine could commit the transactions of other members. A leader that cannot for
+  // seconds tells its followers. Never waits.
+  virtual void set_fitness(Fitness fitness) = 0;
   // Holds until the process ends. Others hear of it when they next connect. Never waits.
   virtual void set_weight(uint64_t weight) = 0;
   // Poisons the node, since the state machine found its state to be wrong for good. Never waits.

@@ -457,8 +457,10 @@ void MemberRuntime::watch_progress() {
                   .written_token = services_.writer.durable_token()});
   const bool applier_hangs =
       std::cmp_greater(progress_.apply_stall_ticks(), kLongestApplyStall * services_.options.election_ticks);
-  const bool is_unfit = !shared.is_fit_to_lead.load() || space_.is_full() || applier_hangs;
+  const Fitness fitness = shared.fitness.load();
+  const bool is_unfit = fitness == Fitness::kUnfit || space_.is_full() || applier_hangs;
   unfit_ticks_ = is_unfit ? unfit_ticks_ + 1 : 0;
+  blocked_ticks_ = is_unfit || fitness == Fitness::kWaiting ? blocked_ticks_ + 1 : 0;
 }
 
 // Leaves it to others to lead while this member is in doubt or unfit, or has long been short of disk space. Its

@@ -208,6 +208,7 @@ class MemberRuntime {
   std::string doubt_;                  // reason why the state machine doubts its state
   int unled_ticks_ = 0;                // without a leader, while others should lead
   int unfit_ticks_ = 0;                // for which this member could not have committed as the leader
+  int blocked_ticks_ = 0;              // the same, and also while it waits (Fitness::kWaiting)
   int hands_over_at_ = 0;              // in `ticks_`: next attempt to let another member lead
   bool removed_ = false;               // told by another member, or found in the log
   int ticks_ = 0;

@@ -67,7 +67,7 @@ Index MemberRuntime::report_at() const {
 // A follower cannot know its lag by itself: the leader tells it of no commit beyond what it has.
 void MemberRuntime::tell_lags() {
   if (core_.role() != Role::kLeader || ticks_ % kLagReportTicks != 0) return;
-  const bool is_unfit = unfit_ticks_ > kUnfitReportedAfter * services_.options.election_ticks;
+  const bool is_unfit = blocked_ticks_ > kUnfitReportedAfter * services_.options.election_ticks;
   for (const PeerStatus& peer : core_.peers()) {
     if (const std::optional<uint64_t> lag = lag_of(peer))
       services_.network.send_lag_report(peer.member.id, {*lag, core_.commit_index(), is_unfit});

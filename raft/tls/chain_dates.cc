@@ -51,6 +51,10 @@ ChainDates::ChainDates(const File& own, const File& authorities)
   }
 }
 
+bool ChainDates::has_expired(time_t now) const {
+  return std::ranges::any_of(periods_, [now](const Period& each) { return now > each.end; });
+}
+
 std::string ChainDates::warning(time_t now) const {
   if (periods_.empty()) return "";
   const Period* first = nullptr;

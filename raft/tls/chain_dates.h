@@ -25,6 +25,7 @@ class ChainDates {
   // Names the first certificate to expire, and its file, if that is soon or past; otherwise one that is not
   // valid yet. Empty if there is neither.
   [[nodiscard]] std::string warning(time_t now) const;
+  [[nodiscard]] bool has_expired(time_t now) const;
 
  private:
   struct Period {

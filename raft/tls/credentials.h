@@ -52,6 +52,7 @@ class Credentials {
   [[nodiscard]] bool is_own_authority() const { return is_own_authority_; }
   // Says what is wrong with the dates of the own chain, or soon will be; empty if nothing is.
   [[nodiscard]] std::string warning(time_t now) const { return dates_.warning(now); }
+  [[nodiscard]] bool has_expired(time_t now) const { return dates_.has_expired(now); }
 
   // --- for SecureChannel, within an OpenSslScope ---
   [[nodiscard]] ssl_ctx_st* context() const { return context_.get(); }

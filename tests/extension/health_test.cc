@@ -11,6 +11,7 @@ using dqlite::extension::assess_health;
 using dqlite::extension::Health;
 using dqlite::extension::HealthFacts;
 using dqlite::extension::joined;
+using dqlite::raft::Fitness;
 using dqlite::raft::MemberRole;
 using dqlite::raft::Standing;
 namespace http = dqlite::extension::http;
@@ -41,7 +42,7 @@ struct HealthRow {
   void (*change)(HealthFacts&);
   Serves serves;
   const char* warning;  // a part of it; empty if there must be none
-  bool is_fit_to_lead = true;
+  Fitness fitness = Fitness::kFit;
 };
 
 using enum Standing;
@@ -87,10 +88,11 @@ const HealthRow kHealthRows[] = {
   {kFollower, [](HealthFacts& f) { f.status.is_leader_unfit = true; }, kReads, "b:1, cannot commit"},
   {kFollower, [](HealthFacts& f) { f.status.members[1].lends = false; }, kReads, "takes no writes"},
 
-  {kLeader, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kAll, "expired", false},
-  {kFollower, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kReads, "expired", false},
-  {kLeader, [](HealthFacts& f) { f.storage_faults = {"", "replaced"}; }, kNothing, "replaced", false},
-  {kFollower, [](HealthFacts& f) { f.storage_faults = {"replaced"}; }, kNothing, "replaced", false},
+  {kLeader, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kAll, "expired", Fitness::kUnfit},
+  {kFollower, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kReads, "expired", Fitness::kUnfit},
+  {kLeader, [](HealthFacts& f) { f.storage_faults = {"", "replaced"}; }, kNothing, "replaced", Fitness::kUnfit},
+  {kFollower, [](HealthFacts& f) { f.storage_faults = {"replaced"}; }, kNothing, "replaced", Fitness::kUnfit},
+  {kLeader, [](HealthFacts& f) { f.missing_voters = "3 must vote"; }, kNothing, "3 must vote", Fitness::kWaiting},
   {kLeader, [](HealthFacts& f) { f.problems = {"no guests"}; }, kNothing, "no guests"},
   {kLeader, [](HealthFacts& f) { f.warnings = {"a long reader"}; }, kAll, "a long reader"},
   {kLeader, [](HealthFacts& f) { f.storage_faults = f.problems = f.warnings = {""}; }, kAll, ""},
@@ -98,13 +100,14 @@ const HealthRow kHealthRows[] = {
 // clang-format on
 
 // Returns what the checks answer and what else follows from the facts, as a text that a failure shows.
-std::string health_outcome(size_t row, bool health, bool ready, bool replica, bool is_fit,
+std::string health_outcome(size_t row, bool health, bool ready, bool replica, Fitness fitness,
                            const std::string& warning) {
   const auto word = [](bool is_so, const char* name) {
     return std::string(is_so ? " " : " not ") + name + ",";
   };
   return "row " + std::to_string(row) + ":" + word(health, "live") + word(ready, "ready") +
-         word(replica, "replica") + word(is_fit, "fit to lead") + " warning: " + warning;
+         word(replica, "replica") + word(fitness == Fitness::kFit, "fit") +
+         word(fitness == Fitness::kUnfit, "handing over") + " warning: " + warning;
 }
 
 }  // namespace
@@ -121,11 +124,11 @@ TEST(Health, every_row_of_the_table_holds) {
     const bool names_cause = *row.warning != '\0' && warning.find(row.warning) != std::string::npos;
     const std::string expected =
         health_outcome(i, row.serves != kHasEnded, row.serves == kAll,
-                       row.standing == kFollower && row.serves <= kReads, row.is_fit_to_lead, row.warning);
+                       row.standing == kFollower && row.serves <= kReads, row.fitness, row.warning);
     const std::string found = health_outcome(i, http::check_health(facts.status, health).code == 200,
                                              http::check_readiness(facts.status, health, {}).code == 200,
                                              http::check_replica(facts.status, health, {}).code == 200,
-                                             health.is_fit_to_lead, names_cause ? row.warning : warning);
+                                             health.fitness, names_cause ? row.warning : warning);
     CHECK_EQUAL(expected, found);
   }
 }

@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import typing
+import unittest
 
 from encrypted import NAMES, make_folder, make_key, put
 from processes import HERE, IS_LONG, free_port, wait_until
@@ -55,10 +56,11 @@ CONDITIONS = {
     "file_is_replaced": Condition(replace_file, remove_file, "another file lies at", (LEADER,)),
     "log_is_removed": Condition(lambda test, node: shutil.rmtree(test.directory / node / "dqlite-node", ignore_errors=True), None, "was removed"),
     "memory_is_full": Condition(switch("memory_is_full"), None, "check the memory"),
-    "calls_fail": Condition(stop_calling, switch("cannot_call", 0), "does not answer", (FOLLOWER,)),
+    "calls_fail": Condition(stop_calling, switch("cannot_call", 0), "does not answer"),
     "port_is_closed": Condition(stop_answering, switch("closed_port", 0), "no leader is known|cannot be (called|reached)"),
     "key_is_wrong": Condition(lambda test, node: make_key(test.directory / f"{node}.key"),
                               lambda test, node: put(test.directory / f"{node}.key", test.key), "all need the same file", keys="tls={}.key"),
+    "certificate_expires": Condition(switch("days_ahead", 400), switch("days_ahead", 0), r"tls\.crt ended on", keys="tls={}-tls"),
 }
 
 
@@ -165,6 +167,27 @@ class HealthTest(WebTest):
         self.wait_for(standby, "/replica", 200)
         remove_file(self, leader)
         self.wait_until_healthy(standby, "cannot commit")
+
+    @unittest.skipUnless(IS_LONG, "only in the long run")
+    def test_no_member_is_ready_while_a_new_cluster_waits_for_its_voters(self):
+        everybody = "join=" + ",".join(self.addresses.values())
+        self.open("n1").sql("CREATE TABLE t(x)")
+        self.nodes["n1"].end()
+        self.open("n1", everybody)
+        self.open("n2", everybody)
+        self.wait_for("n1", "/ready", 503, "commits nothing until 3 members vote")
+        self.wait_for("n2", "/ready", 503, "cannot commit")
+        self.open("n3", everybody)
+        self.wait_until_healthy("n2", "cannot commit")
+
+    def test_a_node_alone_whose_file_is_overwritten_lives_and_serves_nothing(self):
+        self.open("n1").sql("CREATE TABLE t(x)")
+        self.nodes["n1"].sql("SELECT dqlite_checkpoint()")
+        self.stock("other.db", "CREATE TABLE other(x)")
+        shutil.copyfile(self.directory / "other.db", self.directory / "n1" / "app.db")
+        for path in ("/ready", "/leader"):
+            self.wait_for("n1", path, 503, "another program wrote over")
+        self.assertEqual(200, self.get("n1", "/health")[0])
 
 
 for _name, _condition in CONDITIONS.items():

@@ -427,3 +427,12 @@ TEST(FoundingMessage, both_survive_the_way_and_nothing_shorter_or_unknown_is_rea
     CHECK(!decode_founding_reply(changed));
   }
 }
+
+TEST(Wire, a_lag_report_begins_as_that_of_version_0_1) {
+  const Bytes body = body_of(encode(LagReport{4096, 77, true}));
+  const LagReport whole = decode_lag_report(body).value_or(LagReport{});
+  CHECK(whole.bytes == 4096 && whole.commit == 77 && whole.is_leader_unfit);
+  const LagReport older = decode_lag_report(ByteView(body).first(8)).value_or(LagReport{});
+  CHECK(older.bytes == 4096 && older.commit == 0 && !older.is_leader_unfit);
+  CHECK(!decode_lag_report({}));
+}

@@ -120,3 +120,13 @@ TEST(DiskSpaceMonitor, D12_the_log_leaves_to_a_checkpoint_what_that_needs) {
   left_free = 0;
   CHECK(eventually([this] { return !log->is_short_of_space(); }));
 }
+
+TEST(DiskSpaceMonitor, it_is_full_from_a_refusal_until_something_fits_again) {
+  fill();
+  CHECK_FALSE(space->is_full());
+  CHECK_FALSE(space->admit(1 << 20).is_ok());
+  CHECK_TRUE(space->is_full());
+  STRCMP_CONTAINS("no space is left", space->trouble().c_str());
+  CHECK(space->admit(300).is_ok());
+  CHECK_FALSE(space->is_full());
+}
