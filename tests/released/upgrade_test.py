@@ -16,6 +16,7 @@ from states import HERE
 NAMES = ("n1", "n2", "n3")
 COMMITS = sorted(path.parent.name for path in HERE.glob("*/states.json"))
 FIRST = "ab23dff"  # has no guests, no writes on followers, no lists of machines and no TLS
+NEWEST = "ea8df26"
 
 
 def released(commit):
@@ -70,7 +71,7 @@ class MixedTest(ScratchTest):
         cluster = self.cluster
         self.open("n1", EXTENSION)
         cluster.run("n1", "CREATE TABLE t(x);")
-        for name, commit in (("n2", FIRST), ("n3", COMMITS[-1])):
+        for name, commit in (("n2", FIRST), ("n3", NEWEST)):
             self.open(name, released(commit), "n1")
         cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
         cluster.kill("n1")
@@ -143,6 +144,28 @@ class MixedTest(ScratchTest):
             cluster.quit("n2")
             self.open("n2", library)
             check_versions()
+
+    def test_a_host_and_a_guest_of_neighbouring_versions_share_a_node(self):
+        cluster, run = self.cluster, self.cluster.run
+        self.open("n1", released(NEWEST))
+        run("n1", "CREATE TABLE t(x);")
+        host = "n1"
+        for guest, library in (("new", EXTENSION), ("old", released(NEWEST))):
+            cluster.extensions[guest] = library
+            cluster.start_shell(guest)
+            self.assertEqual([], run(guest, f".open 'file:n1/app.db?vfs=dqlite&timeout=30s'\nINSERT INTO t VALUES('{guest} guest');"))
+            self.assertEqual(["1"], run(guest, "SELECT count(*) FROM dqlite_cluster;"))
+            cluster.kill(host)
+            self.assertEqual([], run(guest, f"INSERT INTO t VALUES('{guest} host');"))
+            host = guest
+        self.assertEqual(["new guest", "new host", "old guest", "old host"], run(host, "SELECT x FROM t;"))
+
+    def test_a_copy_stays_private_if_the_leader_cannot_tell_the_mode_of_the_original(self):
+        self.open("n1", released(NEWEST))
+        self.cluster.run("n1", "CREATE TABLE t AS SELECT 7 AS x;")
+        self.open("n2", EXTENSION, "n1")
+        self.cluster.wait_answer("n2", "SELECT x FROM t;", ["7"])
+        self.assertEqual(0o600, (self.directory / "n2" / "app.db").stat().st_mode & 0o777)
 
     def test_k32_an_older_version_opens_a_directory_that_remembers_a_key(self):
         make_key(self.directory / "cluster.key")
