@@ -8,7 +8,6 @@
 
    dqlite-run sets two variables for this library: DQLITE_EXTENSION, the path of dqlite.so, and DQLITE_WATCHED, the
    path of the database without links. Nothing is loaded without the first, or without DQLITE_DATABASE. */
-#undef _FORTIFY_SOURCE /* it defines open64() */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -215,7 +214,9 @@ static int is_watched_open(const char* path, int flags) {
   return watched && (flags & ~(O_CREAT | O_LARGEFILE)) == of_sqlite && is_named_by(watched, path);
 }
 
-EXPORTED int open64(const char* path, int flags, ...) {
+/* The name in C differs, because _FORTIFY_SOURCE defines open64() inline. */
+EXPORTED int watch_open(const char* path, int flags, ...) __asm__("open64");
+int watch_open(const char* path, int flags, ...) {
   va_list rest;
   va_start(rest, flags);
   const mode_t mode = (flags & O_CREAT) || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(rest, mode_t) : 0;
