@@ -35,6 +35,7 @@ std::string without_amounts(const std::string& sentence) {
 void NodeMonitor::look(RunningNode& node) {
   try {
     take_sample(node);
+    node.databases().permissions().refresh();
     check_files(node);
     const Health health = assess_health(health_facts(node));
     node.node().set_fitness(health.fitness);
