@@ -7,12 +7,16 @@
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
 volatile int disk_is_full, disk_hangs, disk_fails;
 volatile int
     memory_is_full; /* for the threads of the consensus only, so that the test can still ask the node */
+volatile int refused_allocations;
+volatile int
+    skips_pauses; /* those threads do not sleep while they wait for memory, but their clock says so */
 volatile int cannot_call;
 volatile int closed_port; /* connections to this port are closed at once */
 volatile int days_ahead;
@@ -46,10 +50,30 @@ int fdatasync(int descriptor) {
 
 void* __libc_malloc(size_t size);
 
+static int is_loop_thread(void) {
+  char name[16];
+  return prctl(PR_GET_NAME, name) == 0 && strcmp(name, "dqlite-loop") == 0;
+}
+
 void* malloc(size_t size) {
-  char thread[16];
-  if (memory_is_full && prctl(PR_GET_NAME, thread) == 0 && strcmp(thread, "dqlite-loop") == 0) return NULL;
-  return __libc_malloc(size);
+  if (!memory_is_full || !is_loop_thread()) return __libc_malloc(size);
+  refused_allocations++;
+  return NULL;
+}
+
+static __thread long skipped_ms; /* pauses of this thread that took no time */
+
+int nanosleep(const struct timespec* pause, struct timespec* left) {
+  if (!skips_pauses || !memory_is_full || !is_loop_thread())
+    return clock_nanosleep(CLOCK_MONOTONIC, 0, pause, left);
+  skipped_ms += pause->tv_nsec / 1000000;
+  return 0;
+}
+
+int clock_gettime(clockid_t clock, struct timespec* now) {
+  if (skipped_ms == 0 || !memory_is_full) return (int)syscall(SYS_clock_gettime, clock, now);
+  *now = (struct timespec){skipped_ms / 1000 + (1L << 30), skipped_ms % 1000 * 1000000};
+  return 0;
 }
 
 int connect(int descriptor, __CONST_SOCKADDR_ARG address, socklen_t size) {

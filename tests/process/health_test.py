@@ -180,6 +180,17 @@ class HealthTest(WebTest):
         self.open("n3", everybody)
         self.wait_until_healthy("n2", "cannot commit")
 
+    @unittest.skipUnless(IS_LONG, "only in the long run")
+    def test_a_node_that_has_no_memory_for_long_fails_and_its_program_goes_on(self):
+        self.form_with_faults("", has_http_port=True)
+        self.set_fault("n3", "skips_pauses", 1)
+        self.set_fault("n3", "memory_is_full", 1)
+        # The thread gives up after a thousand attempts, and then finds no memory for its report either.
+        wait_until(lambda: self.nodes["n3"].do("ctypes.c_int.in_dll(faults, 'refused_allocations').value") > 10000, "many attempts", PATIENCE_S)
+        self.set_fault("n3", "memory_is_full", 0)
+        self.wait_for("n3", "/health", 503, "bad_alloc")
+        self.assertEqual([], self.nodes["n3"].rows())
+
     def test_a_node_alone_whose_file_is_overwritten_lives_and_serves_nothing(self):
         self.open("n1").sql("CREATE TABLE t(x)")
         self.nodes["n1"].sql("SELECT dqlite_checkpoint()")
