@@ -61,6 +61,9 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   if (!databases) FAIL(databases.status().sentence().c_str());
   databases_ = std::move(*databases);
   databases_->limits() = limits;
+  // Tests pause the cluster for any time, and go on writing. A test of overdue proposals sets its own limit.
+  if (limits.shortest_overdue == TransactionLimits().shortest_overdue)
+    databases_->limits().shortest_overdue = kPatience;
   replicator_ = std::make_unique<FakeReplicator>(*databases_, std::move(log), dropped);
   databases_->checkpointer().set_quiet(kPatience);
   databases_->begin_reading();

@@ -34,6 +34,8 @@ void note_unapplied(const std::string& database) {
 }  // namespace
 
 Result<Permit> OwnWriter::ask(Deadline deadline, int timeout_ms, Need need) {
+  if (databases_.committer().has_overdue(database_) && !database_.wait_drained(deadline))
+    return awaits_majority();
   const uint64_t term = databases_.write_term();
   if (term == 0) return borrow(deadline, timeout_ms, need);
   stop_borrowing();

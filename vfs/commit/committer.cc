@@ -16,6 +16,10 @@ Status base_is_lost() {
           "refused what the transaction stands on: nothing of it was committed; do it again"};
 }
 
+Status awaits_majority() {
+  return {Code::kTimeout, "the leader waits for a majority to confirm earlier transactions"};
+}
+
 uint64_t Committer::next_proposal_id() {
   static std::atomic<uint64_t> next{1};
   return next.fetch_add(1);
@@ -150,6 +154,7 @@ size_t Committer::writers_to_wait_for(const Pending& pending) {
 
 Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
   const uint64_t id = proposal.id;
+  pending->proposed_at = Clock::now();
   try {
     {
       std::lock_guard lock(mutex_);
@@ -158,7 +163,8 @@ Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
       }
       pending_[id] = pending;
     }
-    pending->begins_batch = batch_.propose(std::move(proposal), writers_to_wait_for(*pending), Clock::now());
+    pending->begins_batch =
+        batch_.propose(std::move(proposal), writers_to_wait_for(*pending), pending->proposed_at);
   } catch (...) {
     // Memory ran out before the consensus took the proposal.
     std::lock_guard lock(mutex_);
@@ -166,6 +172,16 @@ Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
     throw;
   }
   return Status::ok();
+}
+
+bool Committer::has_overdue(const Database& database) {
+  const auto is_of_database = [&database](const DatabaseCommit& part) { return part.database == &database; };
+  const Deadline now = Clock::now();
+  std::lock_guard lock(mutex_);
+  const Deadline latest = now - timer_.limit();
+  return std::ranges::any_of(pending_, [&](const auto& each) {
+    return each.second->proposed_at <= latest && std::ranges::any_of(each.second->parts, is_of_database);
+  });
 }
 
 Status Committer::wait(Pending& pending, Deadline deadline) {
@@ -201,6 +217,7 @@ Result<bool> Committer::settle(uint64_t id, uint64_t index, uint64_t term) {
   }
   committed_count_.fetch_add(1);
   lock.lock();
+  timer_.committed(Clock::now() - pending->proposed_at);
   pending_.erase(id);
   sets_.erase(pending->closed_set);
   lock.unlock();

@@ -28,6 +28,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/wakeup.h"
 #include "vfs/commit/change_codec.h"
+#include "vfs/commit/commit_timer.h"
 #include "vfs/commit/proposal_batch.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/commit/transaction_limits.h"
@@ -54,6 +55,8 @@ struct HeldTurn {
 
 // The error of a transaction that cannot be committed any more, whatever it does.
 Status base_is_lost();
+// The answer (kTimeout) to a writer that has to wait until earlier proposals are decided.
+Status awaits_majority();
 
 class Committer {
  public:
@@ -63,7 +66,8 @@ class Committer {
             const TransactionLimits& limits = {})
       : batch_(replicator, [this](uint64_t id) { drop_unsent(id); }),
         write_term_(write_term),
-        limits_(limits) {}
+        limits_(limits),
+        timer_(limits.shortest_overdue) {}
 
   // Returns an id that is unique in this process, also if several nodes run in it.
   static uint64_t next_proposal_id();
@@ -83,6 +87,9 @@ class Committer {
 
   // Holds no proposal back any longer, since the caller is about to wait for one.
   void hurry() { batch_.send(); }
+
+  // True if a proposal for `database` is overdue (vfs/commit/commit_timer.h).
+  [[nodiscard]] bool has_overdue(const Database& database);
 
   // --- the applier thread ---
   // Called when the proposal `id` of this node is committed as the entry (index, term). True: it was a
@@ -127,6 +134,7 @@ class Committer {
     Counted counted;
     uint64_t name = 0;
     std::function<Status()> admit;
+    Deadline proposed_at;
     bool begins_batch = false;
     bool is_of_set = false;  // a fragment or an abort: without effect, whatever becomes of it
     uint64_t aborted_set = 0;
@@ -168,7 +176,8 @@ class Committer {
   const TransactionLimits limits_;
   std::atomic<uint64_t> size_bytes_{0};
   std::atomic<uint64_t> committed_count_{0};
-  std::mutex mutex_;  // guards pending_ and sets_
+  std::mutex mutex_;  // guards what follows
+  CommitTimer timer_;
   std::map<uint64_t, Handle> pending_;
   std::map<uint64_t, OpenSet> sets_;
 };

@@ -82,7 +82,7 @@ sharing::Turn StandIn::deposit(std::unique_ptr<LentTurn> lent) {
 std::unique_ptr<LentTurn> StandIn::wait_for_notice(std::unique_ptr<LentTurn> lent, bool is_early) {
   lent->permit.term = databases_.write_term();
   if (origin_ == Origin::kMember || lent->permit.term == 0 || databases_.precedence().lasts() ||
-      lender_.is_leaving())
+      lender_.is_leaving() || databases_.committer().has_overdue(lent->writer.database()))
     return lent;
   WriteTurn& turn = lent->writer.turn();
   const WriteTurn::Owner owner = lent.get();
@@ -148,8 +148,7 @@ Result<Permit> StandIn::permit_for(LentTurn& lent, const sharing::Take& request,
   if (Status served = lent.writer.database().availability(); !served)
     return Status(Code::kBusy, "the leader cannot commit: " + served.sentence());
   const uint64_t term = databases_.write_term();
-  if (!lent.writer.database().wait_drained(deadline))
-    return Status(Code::kTimeout, "the leader waits for a majority to confirm earlier transactions");
+  if (!lent.writer.database().wait_drained(deadline)) return awaits_majority();
   if (term == 0 || term != databases_.write_term()) return turn_is_void();
   databases_.replicator().tell_commit();
   return Permit{term};

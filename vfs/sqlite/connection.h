@@ -307,7 +307,7 @@ class Connection {
   int read_whole_by_number(uint32_t page_number, std::span<uint8_t> page);
 
   // connection_wait.cc: waiting for the write turn and for a leader
-  void expect_turn();
+  void expect_turn(bool lacked_permit = false);
   static void expect_nothing();
   void forget_expected() const;
   [[nodiscard]] bool has_slept() const;

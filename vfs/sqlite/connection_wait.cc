@@ -34,7 +34,8 @@ struct Expected {
   const Connection* owner = nullptr;  // of the ticket; only compared
   int timeout_ms = 0;
   bool borrows = false;
-  bool has_turn = false;  // of this process: only the permit is missing
+  bool has_turn = false;       // of this process: only the permit is missing
+  bool lacked_permit = false;  // at the last attempt, which had the turn
   // Set for a transaction that reads first, which can do without the turn. The wait ends then, unless it is
   // known that other threads of the host run meanwhile (HostThreads).
   std::optional<Deadline> trial_end = std::nullopt;
@@ -43,7 +44,7 @@ struct Expected {
 };
 thread_local Expected awaited;
 
-// Waits for the turn of another process. Whatever comes of it, the next attempt asks again.
+// Waits for the turn of another process, or for an overdue proposal. Whatever comes of it, the next attempt asks again.
 void await_permit(Deadline end) {
   try {
     if (awaited.node->is_writable(awaited.borrows)) (void)awaited.writer->ask(end, awaited.timeout_ms);
@@ -53,9 +54,11 @@ void await_permit(Deadline end) {
 
 }  // namespace
 
-// Makes xSleep on this thread wait for this database's write turn.
-void Connection::expect_turn() {
+// Makes xSleep on this thread wait for this database's write turn, and then for a permit where that may take
+// time.
+void Connection::expect_turn(bool lacked_permit) {
   awaited = {node_, writer_, this, options_.timeout_ms, borrows_};
+  awaited.lacked_permit = lacked_permit;
 }
 
 // Makes xSleep on this thread an ordinary sleep again.
@@ -96,7 +99,7 @@ bool Connection::sleep(int microseconds) {
   const HostThreads::Waiting waiting(threads);
   const HostThreads::InLine in_line;
   const bool has_turn = turn.await(awaited.owner, end);
-  if (has_turn && !awaited.trial_end && !awaited.node->leads_here()) {
+  if (has_turn && !awaited.trial_end && (awaited.lacked_permit || !awaited.node->leads_here())) {
     turn.hold_on(awaited.owner);
     await_permit(end);
     turn.reserve_again(awaited.owner);
@@ -151,10 +154,13 @@ bool Connection::wait_for_turn() {
   return has_turn;
 }
 
-// Waits for the turn of another process in the same way, with the turn of this one, which is reserved
+// Waits for a permit in the same way, with the turn of this one, which is reserved
 // afterwards. kTimeout at `end`, or when the busy handler gives up.
 Result<Permit> Connection::wait_for_permit(Deadline end) {
-  if (node_->leads_here()) return writer_->ask({}, options_.timeout_ms);
+  if (node_->leads_here()) {
+    Result<Permit> at_once = writer_->ask({}, options_.timeout_ms);
+    if (at_once.status().code() != Code::kTimeout) return at_once;
+  }
   end = std::min(end, short_patience().value_or(end));
   WriteTurn& turn = writer_->turn();
   turn.hold_on(this);

@@ -146,7 +146,7 @@ int Connection::take_turn() {
   // anew. If the turn was taken, only the snapshot was too old: the turn stays reserved, and `sleep` returns
   // at once.
   if (taken) turn.reserve_again(this);
-  expect_turn();
+  expect_turn(taken && !permit);
   turn_.is_prompt = false;
   turn_.was_refused = true;
   turn_.refused_statement = writing_statement();
