@@ -435,6 +435,7 @@ mutation("an open statement keeps an older snapshot beyond its COMMIT", READ_FIR
 mutation("a transaction stays on its snapshot behind a plain database", READ_FIRST,
          "read_first_.has_conflict || follows_foreign_database()", "read_first_.has_conflict")
 mutation("a transaction on an older snapshot commits its own size", COMMIT, "write_.tip ? base.mark.page_count : write_.sealed", "write_.sealed")
+mutation("a writer builds on an overdue proposal", "vfs/access/own_node.cc", "if (databases_.committer().has_overdue(database_) &&", "if (false &&")
 mutation("a fetched page does not count as read", "vfs/sqlite/connection_fetch.cc", "  shown_.cached_pages.add(page_number);\n", "")
 mutation("an old snapshot fetches pages of a later checkpoint", "vfs/file/file_versions.cc",
          "return version.is_replaced_.load(std::memory_order_relaxed) ? nullptr : page;", "return (void)version, page;")

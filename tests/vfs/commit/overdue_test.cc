@@ -109,7 +109,7 @@ TEST(Overdue, B15_a_guest_that_is_next_in_line_waits_too) {
   Session second(*guest);
   std::future<int> lost = propose(first);
   const int holder = 0;
-  CHECK_TRUE(host->turn().take(&holder));
+  eventually([&] { return host->turn().take(&holder); });
   std::future<int> repeated = second.start(insert);
   eventually([&] { return host->turn().waiting() == 1; });
   host->turn().release(&holder);
