@@ -109,6 +109,9 @@ Status ClusterBootstrap::await_leader(Deadline deadline) {
 
 Status ClusterBootstrap::found_without_missing(Deadline deadline) {
   if (gate_.is_closed()) return gate_.open();
+  // The founding goes on after a time-out, and must not end at a closed gate then.
+  if (Status opened = node_.standing() == Standing::kJoining ? gate_.open() : Status::ok(); !opened)
+    return opened;
   const Status founded =
       node_.standing() == Standing::kNew ? found_by_force(deadline) : node_.found_without_missing(deadline);
   return founded ? gate_.open() : founded;
