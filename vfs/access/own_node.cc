@@ -193,6 +193,10 @@ Status OwnNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
 Status OwnNode::commit_anywhere(std::span<CommitPart> parts, const CommitTerms& terms) {
   const auto is_borrowed = [](const CommitPart& part) { return part.permit.loan != nullptr; };
   if (std::none_of(parts.begin(), parts.end(), is_borrowed)) return commit_here(parts, terms);
+  for (const CommitPart& part : parts) {
+    if (!part.change.frames.empty() && database_of(part).id() == 0)
+      databases_.copy_modes().announce_original(part.access->name(), databases_.replicator());
+  }
   if (Status status = borrower_->commit(parts, terms); !status) return status;
   const Deadline applied_by = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
   for (CommitPart& part : parts) {
