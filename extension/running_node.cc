@@ -108,7 +108,7 @@ Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& direct
                       " is not the directory of a node yet, and this open may not make it one: "
                       "open it once for reading and writing");
   }
-  if (!parameters.doubt.empty() && !is_directory(node->node_directory())) return refuse_doubtful(parameters);
+  if (parameters.is_doubt_severe && !is_directory(node->node_directory())) return refuse_doubtful(parameters);
   if (Status status = node->security_.take_from_uri(parameters); !status) return status;
   Result<std::unique_ptr<raft::IdentityFile>> file =
       raft::IdentityFile::open(raft::posix_disk(), node->node_directory());
@@ -146,7 +146,7 @@ Deadline RunningNode::deadline() const {
 }
 
 Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters) {
-  if (!parameters.doubt.empty() && file->identity().belongs_to_nothing()) return refuse_doubtful(parameters);
+  if (parameters.is_doubt_severe && file->identity().belongs_to_nothing()) return refuse_doubtful(parameters);
   note_doubt(parameters);
   inode_ = file->at_this_place().inode;
   bool is_copy = file->was_copied();
