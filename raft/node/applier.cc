@@ -84,14 +84,15 @@ Status Applier::apply_one(const Entry& entry) {
       machine_.apply(entry, is_machines ? std::optional<ProposalId>(own->machine_id) : std::nullopt);
   if (!applied) return applied.in("applying entry " + std::to_string(entry.index));
   applied_ = entry.index;
-  shared_.applied.store(applied_);
-  if (own && own->ticket != 0) events_.ticket_decided(own->ticket, entry.index);
   if (gaining_ && entry.index == gaining_->noop) {
     leads_ = true;
     const Term term = gaining_->term;
     gaining_.reset();
     machine_.leadership_gained(term);
   }
+  // Only now: whoever sees that the no-op is applied, such as the write that founds a cluster, expects to write.
+  shared_.applied.store(applied_);
+  if (own && own->ticket != 0) events_.ticket_decided(own->ticket, entry.index);
   return Status::ok();
 }
 

@@ -59,6 +59,25 @@ TEST(Applier, leadership_is_gained_right_behind_its_noop) {
   CHECK(machine.events() == (Events{"applied old", "gained 3", "applied new"}));
 }
 
+TEST(Applier, the_noop_shows_as_applied_only_after_leadership_is_gained) {
+  struct Observer : FakeMachine {
+    using FakeMachine::FakeMachine;
+    void leadership_gained(Term) override { applied_then = state.applied.load(); }
+    SharedNodeState state;
+    Index applied_then = 0;
+  } observer{file};
+  Applier observed{std::make_unique<ThreadExecutor>(), observer, observer.state, {[] {}, {}, {}}};
+  WORKS(observed.start());
+  observed.begin(nullptr, 0);
+  observed.change_leadership(gained(3, 2));
+  observed.apply({command(1, 1, "old"), noop(2, 3)});
+  observed.close();
+  CHECK(observed.wait_ended(patience()));
+  settle();
+  LONGS_EQUAL(1, observer.applied_then);
+  LONGS_EQUAL(2, observer.state.applied.load());
+}
+
 TEST(Applier, leadership_lost_before_its_noop_was_never_gained) {
   applier.change_leadership(gained(3, 2));
   applier.apply({command(1, 1, "old")});

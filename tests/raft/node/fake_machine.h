@@ -27,7 +27,7 @@ struct Checkpoint {
 Bytes encode(const Checkpoint& checkpoint);
 Checkpoint decode_checkpoint(ByteView bytes);
 
-class FakeMachine final : public StateMachine {
+class FakeMachine : public StateMachine {
  public:
   explicit FakeMachine(Checkpoint& file)
       : file_(file), commands_(file.commands), applied_(file.last), held_(file.last) {}
