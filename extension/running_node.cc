@@ -351,27 +351,34 @@ std::string RunningNode::doubt() {
 
 Result<vfs::OpenedNode> RunningNode::open_database(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(timeout_ms_);
-  Status opened = vfs::open_on_node(*databases_, request, create, timeout_ms, [&](vfs::Database& database) {
-    return database_opened(database, request.parameters);
-  });
+  const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
+  Status opened = request.path.name == vfs::kNodeOnly
+                      ? find_cluster(request.parameters)
+                      : vfs::open_on_node(*databases_, request, create, timeout_ms, prepare);
   if (!opened) return opened;
   return vfs::OpenedNode{access_.get(), timeout_ms};
 }
 
 Status RunningNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
   bool has_foreign_data = database.id() == 0 && !database.versions().file().found().empty;
-  raft::Standing standing = node_->standing();
-  bool joins = parameters.join && (standing == raft::Standing::kNew || standing == raft::Standing::kJoining);
-  if (has_foreign_data && joins) {
+  if (has_foreign_data && parameters.join && node_->standing() <= raft::Standing::kJoining) {
     return {Code::kRefused,
             "join= in the URI, but " + directory_ + "/" + database.name() +
                 " holds data of its own: move it away, and open again; or, to begin a cluster with it, open "
                 "it once without join="};
   }
   if (has_foreign_data) return cluster_bootstrap_->adopt(database, deadline());
-  if (parameters.join && !joins) node_->look_for_members_at(*parameters.join);
+  Status found = find_cluster(parameters);
   wait_until_fetched(database, deadline());
-  if (!joins) return Status::ok();
+  return found;
+}
+
+Status RunningNode::find_cluster(const vfs::OpenParameters& parameters) {
+  if (!parameters.join) return Status::ok();
+  if (node_->standing() > raft::Standing::kJoining) {
+    node_->look_for_members_at(*parameters.join);
+    return Status::ok();
+  }
   Status joined = cluster_bootstrap_->join(*parameters.join, deadline());
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
   base::queue_log(joined.sentence());  // the join goes on in the background

@@ -102,6 +102,8 @@ class RunningNode {
   void release_locks(Deadline deadline);
   void connection_arrived(raft::net::ClientArrival arrival);
   void note_start();
+  // Joins the cluster of `join`, or tells a member where to look for the others.
+  Status find_cluster(const vfs::OpenParameters& parameters);
   void note_doubt(const vfs::OpenParameters& parameters);
   [[nodiscard]] bool is_in_place() const;
   [[nodiscard]] Deadline deadline() const;

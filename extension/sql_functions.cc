@@ -18,6 +18,7 @@
 #include "extension/process_life.h"
 #include "extension/row_table.h"
 #include "extension/sharing/attachment.h"
+#include "extension/start_function.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
@@ -165,6 +166,17 @@ Status client_key(sqlite3_context* context, ConnectionNode& node, Arguments argu
   return fingerprint.status();
 }
 
+void start(sqlite3_context* context, int count, sqlite3_value** values) {
+  try {
+    if (const Status started = start_node(row_of_arguments({values, count})); !started)
+      fail(context, started);
+  } catch (const std::bad_alloc&) {
+    sqlite3_result_error_nomem(context);
+  } catch (const std::exception& error) {
+    sqlite3_result_error(context, error.what(), -1);  // the system has refused a thread
+  }
+}
+
 Status stop(sqlite3_context*, ConnectionNode& node, Arguments) {
   node_registry().stop(node.connection->node(), Clock::now() + kExitTime);
   return Status::ok();
@@ -250,6 +262,8 @@ constexpr Function kFunctions[] = {
     {"dqlite_wait", 1, SQLITE_DIRECTONLY, with_node<interruptible<wait_for_position>>},
     {"dqlite_transaction", 0, SQLITE_DIRECTONLY, with_node<interruptible<name_of_transaction>>},
     {"dqlite_outcome", 1, SQLITE_DIRECTONLY, with_node<interruptible<outcome_of_transaction>>},
+    {"dqlite_start", 1, SQLITE_DIRECTONLY, start},
+    {"dqlite_start", 2, SQLITE_DIRECTONLY, start},
     {"dqlite_serve", 0, SQLITE_DIRECTONLY, with_node<serve_node>},
     {"dqlite_stop", 0, SQLITE_DIRECTONLY, with_node<stop>},
 };

@@ -28,7 +28,8 @@ constexpr LimitedFunction kLimitedFunctions[] = {
     {"dqlite_backup", Caller::kNobody},     {"dqlite_recover", Caller::kNobody},
     {"dqlite_stop", Caller::kNobody},       {"dqlite_serve", Caller::kNobody},
     {"dqlite_exec", Caller::kNobody},       {"dqlite_key", Caller::kNobody},
-    {"dqlite_client_key", Caller::kNobody}, {"load_extension", Caller::kNobody}};
+    {"dqlite_client_key", Caller::kNobody}, {"load_extension", Caller::kNobody},
+    {"dqlite_start", Caller::kNobody}};
 constexpr int kMostLimitedArguments = 3;
 
 // Pragmas that change settings of the whole process.

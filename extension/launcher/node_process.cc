@@ -7,11 +7,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <iostream>
 #include <string_view>
 #include <thread>
@@ -28,6 +30,7 @@ namespace dqlite::launcher {
 namespace {
 
 constexpr size_t kSentenceBytes = 1024;
+constexpr std::string_view kSqliteHeader = "SQLite format 3";
 
 // The outcome of the open is static, since its thread may outlive run_node().
 char open_failure[kSentenceBytes];
@@ -56,20 +59,41 @@ bool found_if_new(void* library, void* handle) {
   return run_sql(library, handle, "BEGIN IMMEDIATE; COMMIT", state, sizeof state) != 0;
 }
 
+// Only a node without a cluster takes an existing database over, when a program first opens it.
+bool has_plain_database(const std::filesystem::path& directory) {
+  std::error_code ignored;
+  return std::ranges::any_of(
+      std::filesystem::directory_iterator(directory, ignored), [&ignored](const auto& entry) {
+        std::string header(kSqliteHeader.size(), ' ');
+        return entry.is_regular_file(ignored) &&
+               std::ifstream(entry.path()).read(header.data(), std::ssize(header)) && header == kSqliteHeader;
+      });
+}
+
+bool start_directory(void* library, void* handle, const std::string& directory, bool founds) {
+  std::string sql = "SELECT dqlite_start('";
+  for (const char c : directory) sql.append(c == '\'' ? 2 : 1, c);
+  sql += founds && !has_plain_database(directory) ? "', 'found')" : "')";
+  char unused[kSentenceBytes];
+  return run_sql(library, handle, sql.c_str(), unused, sizeof unused) != 0;
+}
+
 // Starts the node. A failure goes to `open_failure`, and ends the wait for a signal.
 void open_database(void* library, const std::string& database, bool founds, int opened) {
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
+  const bool is_file = vfs::without_links(database).has_filename();
   void* handle = nullptr;
-  if (open(database.c_str(), &handle) != 0) {
+  if (open(is_file ? database.c_str() : ":memory:", &handle) != 0) {
     ask_last_error(library, open_failure, sizeof open_failure);
-  } else if (founds && !found_if_new(library, handle)) {
+  } else if (is_file ? founds && !found_if_new(library, handle)
+                     : !start_directory(library, handle, database, founds)) {
     run_sql(library, handle, "SELECT dqlite_last_error()", open_failure, sizeof open_failure);
   } else {
     std::cerr << "dqlite-run: the node of " + database + " runs\n";
     if (opened >= 0) ::close(opened);
     // If another process runs the node, this one is next. The signals stay with sigwait().
     char unused[kSentenceBytes];
-    run_sql(library, handle, "SELECT dqlite_serve()", unused, sizeof unused);
+    if (is_file) run_sql(library, handle, "SELECT dqlite_serve()", unused, sizeof unused);
     return;
   }
   has_failed = true;

@@ -50,10 +50,6 @@ Status set_database(const std::string& typed, const char* origin, Options& optio
   if (!absolute) return absolute.status().in(origin);
   const std::filesystem::path path = vfs::without_links(*absolute);
   if (Status usable = vfs::check_directory_of(path); !usable) return usable.in(origin);
-  if ((options.program.empty() || options.serves) && !path.has_filename()) {
-    return {Code::kInvalid, std::string(options.serves ? "with --serve" : "without a program") +
-                                " name one file: --database " + path.string() + "app.db"};
-  }
   options.database = *absolute;
   return Status::ok();
 }

@@ -193,4 +193,5 @@ print(node.execute("SELECT dqlite_serve()").fetchall())
 
     def test_it_is_refused_to_clients_and_within_a_transaction(self):
         self.assertIn("not authorized", self.host.run("SELECT * FROM dqlite_query(NULL, 'SELECT dqlite_serve()');")[0])
+        self.assertIn("not authorized", self.host.run("SELECT * FROM dqlite_query(NULL, 'SELECT dqlite_start(''n1'')');")[0])
         self.assertIn("end the transaction", self.host.run("BEGIN IMMEDIATE; SELECT dqlite_serve();")[0])

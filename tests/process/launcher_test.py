@@ -26,9 +26,7 @@ class CommandLineTest(LaunchingTest):
                                 ("--database :memory: true", "is no plain path"),
                                 ("--database missing/app.db", "missing does not exist: make it first (mkdir -p"),
                                 ("--database missing/ true", "missing does not exist"),
-                                ("--database file/app.db true", "file cannot be used: it is a file"),
-                                ("--database n1/ --serve true", "with --serve name one file"),
-                                ("--database n1/", "without a program name one file")):
+                                ("--database file/app.db true", "file cannot be used: it is a file")):
             done = self.execute(RUN, *words.split())
             self.assertEqual(2, done.returncode, words)
             self.assertIn(sentence, done.stderr)
@@ -167,9 +165,9 @@ for path in ("missing/other.db", "n1/app.db", "n1/app.db"):
 
 
 class NodeAloneTest(LaunchingTest):
-    def node(self, name, *options, prefix=("env", "--default-signal")):
+    def node(self, name, *options, prefix=("env", "--default-signal"), file="app.db"):
         (self.directory / name).mkdir(exist_ok=True)
-        node = subprocess.Popen([*prefix, RUN, "--database", f"{name}/app.db", "--timeout", "1h", *options], cwd=self.directory,
+        node = subprocess.Popen([*prefix, RUN, "--database", f"{name}/{file}", "--timeout", "1h", *options], cwd=self.directory,
                                 stderr=subprocess.PIPE, text=True)
         for cleanup in (node.stderr.close, node.wait, node.kill):
             self.addCleanup(cleanup)
@@ -191,6 +189,25 @@ class NodeAloneTest(LaunchingTest):
             node.send_signal(number)
             self.assertEqual(0, node.wait(100))
         self.assertEqual("3\n", self.launched("sqlite3", "n1/app.db", "SELECT count(*) FROM sqlite_schema"))
+
+    def test_directories_form_a_cluster_and_get_no_file_of_its_own(self):
+        first, second = (f"127.0.0.1:{free_port()}" for _ in range(2))
+        self.assertIn("runs", self.node("it's", "--listen", first, file="").stderr.readline())
+        self.assertIn("runs", self.node("n2", "--listen", second, "--join", first, file="").stderr.readline())
+        self.assertEqual(["dqlite-node"], os.listdir(self.directory / "n2"))
+        self.launched("sqlite3", "n2/app.db", "CREATE TABLE t AS SELECT 4711", database="n2/")
+        self.assertIn("4711", self.ask(first, "SELECT * FROM t"))
+
+    def test_the_node_of_a_directory_adopts_a_database_and_passes_to_the_next_process(self):
+        self.stock("n1/app.db", "CREATE TABLE t AS SELECT 7")
+        address = f"127.0.0.1:{free_port()}"
+        host = self.node("n1", "--listen", address, file="")
+        self.assertIn("runs", host.stderr.readline())
+        self.assertEqual("7\n", self.launched("sqlite3", "n1/app.db", "SELECT * FROM t", database="n1/"))
+        self.assertIn("runs", self.node("n1", file="").stderr.readline())
+        host.kill()
+        host.wait()
+        self.assertIn("7", self.ask(address, "SELECT * FROM t"))
 
     def test_a_signal_that_is_ignored_stays_so(self):
         address = f"127.0.0.1:{free_port()}"

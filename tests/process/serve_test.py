@@ -39,6 +39,10 @@ class ServingTest(LaunchingTest):
     def test_the_file_exists_when_the_program_starts(self):
         self.assertEqual(0, self.execute(*self.line("test", "-f", "n1/app.db")).returncode)
 
+    def test_the_node_of_a_directory_runs_when_the_program_starts(self):
+        sql = "SELECT count(DISTINCT value) FROM dqlite_status WHERE name IN ('process', 'host_process')"
+        self.assertEqual("2\n", self.execute(*self.line("sqlite3", "n1/app.db", sql, database="n1/")).stdout)
+
     def test_signals_reach_the_program_and_its_status_is_returned(self):
         process = self.begin(*self.line(PYTHON, "-uc", WAITS_FOR_SIGNALS))
         self.assertEqual("ready\n", process.stdout.readline())

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "codec/base/status.h"
@@ -44,6 +45,9 @@ struct Path {
 
 // Splits a path at its last slash. Without one, the directory is ".".
 Path split_path(const std::string& path);
+
+// The name in a request that opens the node and no database. It is the node's own folder, so no database has it.
+constexpr std::string_view kNodeOnly = "dqlite-node";
 
 struct OpenRequest {
   Path path;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 #include <filesystem>
+#include <memory>
 #include <new>
 #include <string>
 #include <system_error>
@@ -431,6 +432,19 @@ Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool cre
   if (!database) return database.status();
   const Status placed = (*database)->keep_place(Clock::now() + std::chrono::milliseconds(timeout_ms));
   return placed ? opened(**database) : placed;
+}
+
+Result<OpenedNode> open_node(const std::string& directory) {
+  const std::string path = directory + "/" + std::string(kNodeOnly);
+  const auto free_name = [](const char* name) { sqlite3_free_filename(const_cast<char*>(name)); };
+  const std::unique_ptr<const char, decltype(free_name)> name(
+      sqlite3_create_filename(path.c_str(), "", "", 0, nullptr));
+  if (name == nullptr) throw std::bad_alloc();
+  const Result<OpenRequest> request =
+      read_open_request(name.get(), node_provider->find(directory) != nullptr);
+  if (!request) return request.status();
+  Result<OpenedNode> node = node_provider->open(*request, true);
+  return node ? node : naming_variable(node.status(), *request);
 }
 
 bool is_replicated_here(const char* path) {

@@ -41,6 +41,9 @@ class NodeProvider {
 Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool create, int timeout_ms,
                     const std::function<Status(Database&)>& opened);
 
+// Finds or starts the node of `directory` with the parameters of the environment, and opens no database.
+Result<OpenedNode> open_node(const std::string& directory);
+
 // Registers the VFS, but not as the default one. A second call changes nothing. `provider` lives as long as
 // the process.
 int register_vfs(NodeProvider& provider);
