@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <numeric>
 #include <string>
 #include <system_error>
 #include <vector>
@@ -19,6 +20,10 @@ void give_up_descriptors(std::initializer_list<int> kept) {
   std::error_code ignored;
   for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", ignored))
     inherited.push_back(std::stoi(entry.path().filename()));
+  if (inherited.empty()) {  // there is no /proc
+    inherited.resize(static_cast<size_t>(std::clamp(::sysconf(_SC_OPEN_MAX), 0L, 65536L)));
+    std::iota(inherited.begin(), inherited.end(), 0);
+  }
   for (const int descriptor : inherited) {
     if (descriptor > STDERR_FILENO && std::ranges::count(kept, descriptor) == 0) ::close(descriptor);
   }

@@ -2,6 +2,7 @@
 //
 // It sets the variables of vfs/sqlite/environment.h, lets the dynamic linker load dqlite-preload.so into the program and its
 // children, and becomes the program. With --serve it stays the program's parent instead (supervisor.h).
+#include <sys/auxv.h>
 #include <unistd.h>
 
 #include <array>
@@ -42,10 +43,19 @@ constexpr const char* kHelp =
     "Each URI parameter is an option: --timeout, --voters, --read and others (docs/reference.md). The environment does\n"
     "the same: DQLITE_DATABASE, DQLITE_LISTEN, DQLITE_JOIN ...\n";
 
+// Without /proc it takes the path that the kernel has executed.
+std::filesystem::path own_file() {
+  std::error_code failure;
+  std::filesystem::path file = std::filesystem::read_symlink("/proc/self/exe", failure);
+  // NOLINTNEXTLINE(performance-no-int-to-ptr): getauxval returns the address of the text
+  const auto* executed = reinterpret_cast<const char*>(::getauxval(AT_EXECFN));
+  return failure && executed != nullptr ? std::filesystem::canonical(executed, failure) : file;
+}
+
 // Finds a library beside this program, as in a build or a wheel, or where `cmake --install` puts it.
 std::string find_library(const char* name) {
   std::error_code failure;
-  const std::filesystem::path here = std::filesystem::read_symlink("/proc/self/exe", failure).parent_path();
+  const std::filesystem::path here = own_file().parent_path();
   for (const std::filesystem::path& folder : {here, here / ".." / DQLITE_LIBRARY_FOLDER}) {
     if (std::filesystem::exists(folder / name, failure)) return (folder / name).lexically_normal().string();
   }

@@ -85,6 +85,14 @@ class ConfinedTest(SharingTest, DiskTest):
         self.mount_all(["mount -t tmpfs none /dev", "mount -t tmpfs none /proc"], "no folder can be hidden")
         self.run_main_job([*self.inside, *confined(refused=["memfd_create"])])
 
+    def test_the_launcher_serves_under_that_filter_without_proc_and_dev(self):
+        self.mount_all(["mount -t tmpfs none /dev", "mount -t tmpfs none /proc"], "no folder can be hidden")
+        database = self.directory / "n1/app.db"
+        done = subprocess.run([*self.inside, *confined(**self.rules_of_the_units()), self.extension.with_name("dqlite-run"), "--database", database,
+                               "--listen", f"127.0.0.1:{free_port()}", "--serve", "--", "sqlite3", database,
+                               "CREATE TABLE t(x); SELECT value FROM dqlite_status WHERE name = 'state'"], capture_output=True, text=True, timeout=60)
+        self.assertEqual((0, "leader\n"), (done.returncode, done.stdout), done.stderr)
+
     def test_a_cluster_runs_with_a_limit_of_the_file_size(self):
         self.run_main_job(["prlimit", "--fsize=4000000"])
 
