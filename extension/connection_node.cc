@@ -31,7 +31,7 @@ Attachment* ConnectionNode::attachment() const {
 
 bool ConnectionNode::is_stopped() const {
   const RunningNode* node = running();
-  return node != nullptr ? node->is_stopped() : attachment()->is_stopped();
+  return node != nullptr ? node->has_left() : attachment()->is_stopped();
 }
 
 Result<SqlRows> ConnectionNode::run(const Routine& routine, RoutineCall call) const {

@@ -63,10 +63,23 @@ std::string condition_of(const raft::NodeStatus& status) {
   return "this node has stopped";
 }
 
+std::string why_unreachable(const raft::NodeStatus& status) {
+  const bool lacks_leader =
+      status.standing == raft::Standing::kLeaderless || status.standing == raft::Standing::kJoining;
+  if (!lacks_leader || status.reachability != raft::net::Reachability::kUnreachable) return "";
+  return "this node cannot be reached at " + status.address +
+         " by the other members, although it reaches them: check advertise=, the firewall and the published port, and give may_host=0 to "
+         "processes that are not at that address";
+}
+
 Status with_refusal(Status outcome, const raft::Node& node) {
   const bool has_waited = outcome.code() == Code::kNoQuorum || outcome.code() == Code::kTimeout;
   if (!has_waited || node.standing() != raft::Standing::kLeaderless) return outcome;
-  const std::vector<raft::MemberStatus> members = node.status().members;
+  const raft::NodeStatus status = node.status();
+  if (const std::string why = why_unreachable(status);
+      !why.empty() && outcome.sentence().find(why) == std::string::npos)
+    return {outcome.code(), outcome.sentence() + "; " + why};
+  const std::vector<raft::MemberStatus>& members = status.members;
   const auto refusing = std::ranges::find_if(members, &raft::MemberStatus::is_refused);
   if (refusing == members.end() || outcome.sentence().find(refusing->problem) != std::string::npos)
     return outcome;

@@ -15,7 +15,9 @@ const raft::MemberStatus* own_member(const raft::NodeStatus& status);
 bool is_spare(const raft::NodeStatus& status);
 // Says in a sentence what the node is to its cluster.
 std::string condition_of(const raft::NodeStatus& status);
-// Adds to a failure for lack of a leader that a member runs and refuses this node, as for another key: starting
+// Says that the other members cannot connect to this node, and what to do; empty if nothing shows that.
+std::string why_unreachable(const raft::NodeStatus& status);
+// Adds to a failure for lack of a leader that a member runs and refuses this node or cannot reach it: starting
 // more machines would not help then. Returns any other outcome as it is.
 Status with_refusal(Status outcome, const raft::Node& node);
 // Returns the sentences as one text.

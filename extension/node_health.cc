@@ -18,6 +18,10 @@ HealthFacts health_facts(RunningNode& node) {
   facts.expired_certificate = node.security().expiry();
   facts.storage_faults = node.monitor().file_faults();
   facts.storage_faults.push_back(node.databases().apply_waits_for());
+  facts.problems.push_back(why_unreachable(facts.status));
+  if (const std::string cause = node.lender().refusals().cause(Clock::now()); !cause.empty())
+    facts.storage_faults.push_back(
+        "the host cannot serve other processes of its machine, so raise its limits: " + cause);
   facts.warnings.push_back(node.security().warning());
   facts.warnings.push_back(node.doubt());
   facts.warnings.push_back(node.notice());

@@ -3,9 +3,11 @@
 #include <climits>
 #include <cstdlib>
 #include <cstring>
+#include <list>
 
 #include "codec/base/clock.h"
 #include "codec/base/fork.h"
+#include "codec/base/log_queue.h"
 #include "codec/base/reserved_descriptors.h"
 #include "extension/fork_handlers.h"
 #include "extension/gateway/guest_session.h"
@@ -43,6 +45,7 @@ Status too_few_descriptors() {
 constexpr std::chrono::seconds kPortPatience{1};
 // How long the last guest of a node without a host may take to start it, before its time to end begins.
 constexpr std::chrono::seconds kLastTakeOver{5};
+constexpr std::chrono::seconds kResignationDrain{1};
 
 Status has_no_door(const std::string& node_directory, pid_t holder) {
   return {Code::kBusy,
@@ -84,11 +87,15 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
   Attachment* attachment = find_in(attachments_, *path);
   const bool is_guest = attachment != nullptr && attachment->guest().successor() == nullptr;
   RunningNode* node = find_in(first_, *path);
-  if (is_guest ? attachment->is_stopped() : node->is_stopped()) {
+  if (is_guest ? attachment->is_stopped() : node->has_left()) {
     return Status(Code::kRefused, "the node of " + *path +
                                       " was ended by dqlite_stop(): it starts again with the next process");
   }
   if (is_guest) return attachment->open(request, create);
+  if (request.parameters.may_host == false) {
+    return Status(Code::kRefused, "may_host=0 cannot hold: this process already runs the node of " + *path +
+                                      "; give the parameter at its first open, or set DQLITE_MAY_HOST");
+  }
   Status fits =
       *is_first ? Status::ok() : node->check_parameters(request.parameters, vfs::Origin::kOwnProcess);
   return fits ? node->open_database(request, create) : fits;
@@ -137,6 +144,8 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
       if (!door) continue;
       failure = attach(directory, std::move(*door), request, create);
       if (failure.code() != Code::kUnknown) return failure;
+    } else if (request.parameters.may_host == false) {
+      failure = may_not_host(directory);
     } else if (Clock::now() >= std::min(deadline, begin + kHoldBack) ||
                !has_guests(node_directory, Rank::kUnable)) {
       const Result<RunningNode*> node = start(directory, request.parameters, how);
@@ -161,13 +170,18 @@ Result<RunningNode*> NodeRegistry::start(const std::string& directory, const vfs
   return push_front(first_, std::move(*started));
 }
 
-Status NodeRegistry::attach(const std::string& directory, vfs::HeldDescriptor door,
-                            const vfs::OpenRequest& request, bool create) {
+std::unique_ptr<Attachment> NodeRegistry::new_attachment(const std::string& directory,
+                                                         std::optional<vfs::HeldDescriptor> door) {
   const auto take_over = [this, directory](const vfs::OpenParameters& parameters) {
     return start(directory, parameters, RunningNode::Start::kTakeOver);
   };
   const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), directory + "/dqlite-node");
-  auto attachment = std::make_unique<Attachment>(directory, std::move(door), timeout_ms, take_over);
+  return std::make_unique<Attachment>(directory, std::move(door), timeout_ms, take_over);
+}
+
+Status NodeRegistry::attach(const std::string& directory, vfs::HeldDescriptor door,
+                            const vfs::OpenRequest& request, bool create) {
+  std::unique_ptr<Attachment> attachment = new_attachment(directory, std::move(door));
   Status attached = attachment->attach(request, create);
   if (attached) push_front(attachments_, std::move(attachment));
   return attached;
@@ -190,7 +204,8 @@ vfs::NodeAccess* NodeRegistry::find(const std::string& directory) {
 }
 
 RunningNode* NodeRegistry::node_of(const vfs::NodeAccess& access) {
-  return find_in(first_, access.directory());
+  RunningNode* node = find_in(first_, access.directory());
+  return node != nullptr && node->access().successor() == nullptr ? node : nullptr;
 }
 
 Attachment* NodeRegistry::attachment_of(const vfs::NodeAccess& access) {
@@ -203,6 +218,27 @@ void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
   if (Attachment* attachment = attachment_of(access)) attachment->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
   if (RunningNode* node = node_of(access)) node->stop(deadline);
+}
+
+// The connections are sent to the attachment first, so that the change of hosts finds them as guests.
+void NodeRegistry::resign(RunningNode& node, ResignationCause cause) {
+  const std::lock_guard lock(stopping_);
+  if (node.is_stopped()) return;
+  base::queue_log("this process gives the node of " + node.directory() +
+                  " to another one: " + describe(cause));
+  Attachment* attachment = attachment_of(node.access());
+  if (attachment == nullptr || !attachment->cancel_take_over()) {
+    std::unique_ptr<Attachment> fresh = new_attachment(node.directory(), std::nullopt);
+    fresh->attach_former_host(node, attachment);
+    attachment = push_front(attachments_, std::move(fresh));
+  }
+  attachment->note_resignation(cause);
+  node.access().supersede(attachment->guest());
+  if (node.access().can_write(true)) {
+    std::list<vfs::LentTurn> turns;  // lets the open transactions of this process finish
+    (void)node.lender().hold_turns(turns, Clock::now() + kResignationDrain);
+  }
+  node.stop(Clock::now() + kExitTime);
 }
 
 void NodeRegistry::stop_all(Deadline deadline) {

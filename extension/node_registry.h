@@ -1,5 +1,6 @@
 // All nodes of this process, one for each directory. The first open of a database starts the node of its
-// directory, or attaches to the process that runs it. Either lasts until the process ends.
+// directory, or attaches to the process that runs it. Either lasts until the process ends. A process
+// that has changed between host and guest has several of them, and the newest ones count.
 //
 // The VFS asks for the node of a database (vfs::NodeProvider), SQL functions for that of a connection, and
 // the handlers of exit() and fork() for all of them. Any thread. Nodes and registry are
@@ -10,6 +11,7 @@
 #include <condition_variable>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -33,7 +35,10 @@ class NodeRegistry : public vfs::NodeProvider {
   Attachment* attachment_of(const vfs::NodeAccess& access);
   // Takes this process out of the node, which ends with its last process.
   void stop(const vfs::NodeAccess& access, Deadline deadline);
-  // Does so for all nodes, when the process ends. Each gets an equal share of the time that is left.
+  // Stops `node` for a guest that takes over, and makes this process a guest. Throws, with nothing changed, if
+  // the system refuses a thread.
+  void resign(RunningNode& node, ResignationCause cause);
+  // Does what `stop` does for all nodes, when the process ends. Each gets an equal share of the time that is left.
   void stop_all(Deadline deadline);
   // The newest node, from which `next` leads to all others. Takes no lock.
   [[nodiscard]] RunningNode* first() const { return first_.load(std::memory_order_acquire); }
@@ -45,6 +50,8 @@ class NodeRegistry : public vfs::NodeProvider {
                              RunningNode::Start how);
   Status attach(const std::string& directory, vfs::HeldDescriptor door, const vfs::OpenRequest& request,
                 bool create);
+  std::unique_ptr<Attachment> new_attachment(const std::string& directory,
+                                             std::optional<vfs::HeldDescriptor> door);
   vfs::NodeAccess* find_access(const std::string& canonical_directory);
 
   std::atomic<RunningNode*> first_{nullptr};

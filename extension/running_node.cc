@@ -281,6 +281,7 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
   options.advertise = addresses_.advertise;
   options.url = addresses_.url;
   options.each_second = [this] {
+    if (lends_ && !is_stopped()) review_.look(*this);
     if (lends_ && !is_stopped()) monitor_.look(*this);
   };
   const raft::Identity& identity = file->identity();
@@ -444,9 +445,11 @@ void RunningNode::end_as_last(Deadline deadline) {
 void RunningNode::release_locks(Deadline deadline) {
   const auto release = [this] {
     if (!lender_->close(Deadline::max()) || !node_->leave(Deadline::max())) return;
+    access_->note_release();
     databases_->release_files();
     const base::NoFork no_fork;  // a child closes the descriptor of the lock
     node_->release_directory();
+    review_.end();
   };
   try {
     std::packaged_task<void()> task(release);

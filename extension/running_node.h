@@ -22,6 +22,7 @@
 #include "extension/node_security.h"
 #include "extension/replicated_databases.h"
 #include "extension/sharing/door.h"
+#include "extension/sharing/host_review.h"
 #include "extension/sharing/leader_dialer.h"
 #include "extension/sharing/lender_service.h"
 #include "raft/node.h"
@@ -78,6 +79,8 @@ class RunningNode {
   // database files. Does nothing when called again.
   void stop(Deadline deadline);
   [[nodiscard]] bool is_stopped() const { return stopped_.load(std::memory_order_acquire); }
+  // True if this process has stopped the node, and does not go on as a guest.
+  [[nodiscard]] bool has_left() const { return is_stopped() && access_->successor() == nullptr; }
 
   // Closes the node's descriptors in a forked child. Takes no lock.
   void close_after_fork() {
@@ -125,6 +128,7 @@ class RunningNode {
 
   // Members in the order in which they are created; each uses those above it.
   NodeMonitor monitor_;
+  HostReview review_;
   http::Endpoints endpoints_{*this};
   http::Server http_{[this](const http::Request& request) { return endpoints_.answer(request); }};
   NodeReplicator replicator_;

@@ -21,6 +21,7 @@
 #include "raft/core/role_policy.h"
 #include "raft/log/identity.h"
 #include "raft/net/client_arrival.h"
+#include "raft/net/reachability.h"
 #include "raft/state_machine.h"
 #include "raft/tls/keyring.h"
 
@@ -142,6 +143,7 @@ struct NodeStatus {
   uint64_t log_stall_ms = 0;     // time for which the log writer has had work and has finished none
   uint64_t age_ms = 0;           // time since the loop last refreshed this status
   bool is_leader_unfit = false;  // the leader says that it has been unable to commit for seconds
+  net::Reachability reachability = net::Reachability::kStarting;
   // Members of the newest configuration in this node's log, committed or not.
   std::vector<MemberStatus> members;
 };

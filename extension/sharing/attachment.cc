@@ -34,13 +34,20 @@ constexpr int kMostDoublings = 8;
 
 }  // namespace
 
-Attachment::Attachment(const std::string& directory, vfs::HeldDescriptor door, int timeout_ms,
+Status may_not_host(const std::string& directory) {
+  return {Code::kBusy, "no process runs the node of " + directory +
+                           ", and this one has may_host=0: start a program that opens the database without "
+                           "that parameter"};
+}
+
+Attachment::Attachment(const std::string& directory, std::optional<vfs::HeldDescriptor> door, int timeout_ms,
                        StartNode start_node)
     : paths_{directory, directory + "/dqlite-node"},
       start_node_(std::move(start_node)),
       dialer_(paths_, std::move(door)),
       guest_(vfs::posix_files(), paths_, dialer_),
       timeout_ms_(timeout_ms),
+      volunteer_presence_(paths_.node_directory),
       presence_(paths_.node_directory) {}
 
 // --- opening ---
@@ -48,6 +55,7 @@ Attachment::Attachment(const std::string& directory, vfs::HeldDescriptor door, i
 // A process that is refused does not become a guest: it must never run the node.
 Status Attachment::attach(const vfs::OpenRequest& request, bool create) {
   bool has_host = true;
+  may_host_ = request.parameters.may_host.value_or(true);
   Status opened = ask_host(request, create, open_deadline(request.parameters), [&] {
     has_host = raft::DirectoryLock::holder(paths_.node_directory).has_value();
     return has_host;
@@ -59,7 +67,24 @@ Status Attachment::attach(const vfs::OpenRequest& request, bool create) {
   return Status::ok();
 }
 
+void Attachment::attach_former_host(RunningNode& node, Attachment* earlier) {
+  take_settings(settings_of(node), {});
+  first_life_ = dialer_.peer();
+  guest_.inherit_names(node.access());
+  if (earlier != nullptr) {
+    const std::lock_guard lock(earlier->mutex_);
+    own_parameters_.join = earlier->own_parameters_.join;
+    backoff_ = earlier->backoff_;
+    first_life_ = earlier->first_life_;
+    serving_ = earlier->serving_.load();
+  }
+  for (const vfs::Database* database : node.databases().databases())
+    accepted_.emplace(database->name(), vfs::OpenParameters{});
+  base::start_thread("dqlite-watch", [this] { run(); }).detach();
+}
+
 Result<vfs::OpenedNode> Attachment::open(const vfs::OpenRequest& request, bool create) {
+  if (request.parameters.may_host == false && may_host_.exchange(false)) announce();
   const Deadline deadline = open_deadline(request.parameters);
   for (Backoff backoff; !was_accepted(request);) {
     Status opened = ask_host(request, create, deadline, {});
@@ -80,18 +105,24 @@ Status Attachment::ask_host(const vfs::OpenRequest& request, bool create, Deadli
   const Result<HostSettings> host = open_at_host(guest_, request, create, deadline, goes_on);
   if (!host) return host.status();
   const vfs::OpenParameters& parameters = request.parameters;
-  timeout_ms_ = static_cast<int>(host->timeout_ms);
   std::lock_guard lock(mutex_);
-  if (accepted_.empty()) {
-    // A shell that takes over must not begin to serve clients where the application said clients=0.
-    own_parameters_.clients = parameters.clients.value_or(static_cast<int>(host->clients));
-    own_parameters_.idle_ms = parameters.idle_ms.value_or(static_cast<int>(host->idle_ms));
-    // A URI with the key and without plaintext=1 is that of a restart which ends the plain text.
-    own_parameters_.plaintext = parameters.plaintext.value_or(!parameters.tls && host->plaintext != 0);
-  }
-  if (parameters.join) own_parameters_.join = parameters.join;
+  take_settings(*host, parameters);
   accepted_.emplace(request.path.name, parameters);
   return Status::ok();
+}
+
+// Called with the mutex held, or before another thread knows this object.
+void Attachment::take_settings(const HostSettings& host, const vfs::OpenParameters& parameters) {
+  timeout_ms_ = static_cast<int>(host.timeout_ms);
+  listen_ = host.listen.empty() && parameters.listen ? listen_address(parameters, "") : host.listen;
+  if (accepted_.empty()) {
+    // A shell that takes over must not begin to serve clients where the application said clients=0.
+    own_parameters_.clients = parameters.clients.value_or(static_cast<int>(host.clients));
+    own_parameters_.idle_ms = parameters.idle_ms.value_or(static_cast<int>(host.idle_ms));
+    // A URI with the key and without plaintext=1 is that of a restart which ends the plain text.
+    own_parameters_.plaintext = parameters.plaintext.value_or(!parameters.tls && host.plaintext != 0);
+  }
+  if (parameters.join) own_parameters_.join = parameters.join;
 }
 
 bool Attachment::was_accepted(const vfs::OpenRequest& request) {
@@ -121,7 +152,9 @@ Rank Attachment::announce() {
   Rank rank = Clock::now() < attached_at_ + kYouth ? Rank::kYoung : Rank::kOrdinary;
   if (::getpriority(PRIO_PROCESS, static_cast<id_t>(::getpid())) > 0) rank = Rank::kNice;
   if (serving_ > 0) rank = Rank::kServing;
-  if (!fault().empty()) rank = Rank::kUnable;
+  if (backoff_.is_pausing(Clock::now())) rank = Rank::kNice;
+  if (is_volunteer_) rank = Rank::kServing;
+  if (!may_host_ || !fault().empty()) rank = Rank::kUnable;
   if (is_leaving_ || own_node_ != nullptr) rank = Rank::kAbsent;
   presence_.announce(rank);
   return rank;
@@ -132,7 +165,8 @@ void Attachment::run() {
   while (!is_stopped_) {
     try {
       if (guest_.successor() == nullptr) {
-        own_node_ == nullptr ? watch() : move_in(*own_node_);
+        RunningNode* node = own_node_;
+        node == nullptr ? watch() : move_in(*node);
         continue;
       }
       if (own_node_.load()->is_stopped() || guest_.free_old_lives()) return;
@@ -156,10 +190,26 @@ void Attachment::watch() {
       failures_ = 0;
       dialer_.set_fault("");
     }
+    consider_volunteering();
     if (is_next(announce())) take_over();
     if (own_node_ != nullptr) return;
     if (!guest_.watch_host(Clock::now() + kWatchStep)) backoff.pause(Deadline::max());
   }
+}
+
+// A volunteer keeps its rank until another process has the lock, so the announcement is read before the lock.
+void Attachment::consider_volunteering() {
+  const ResignationCause cause = announced_resignation(paths_.node_directory);
+  if (cause == ResignationCause::kNone && !is_volunteer_) return;
+  if (!raft::DirectoryLock::holder(paths_.node_directory)) return;
+  std::unique_lock lock(mutex_);
+  const bool is_willing = may_host_ && !is_leaving_ && backoff_.allows(cause, Clock::now());
+  const std::string listen = listen_;
+  lock.unlock();
+  is_volunteer_ =
+      is_willing && (is_volunteer_ ? cause != ResignationCause::kNone : might_do_better(cause, listen));
+  announce();
+  volunteer_presence_.announce_volunteer(is_volunteer_);
 }
 
 bool Attachment::is_next(Rank rank) {
@@ -167,6 +217,10 @@ bool Attachment::is_next(Rank rank) {
   if (now < next_attempt_ || raft::DirectoryLock::holder(paths_.node_directory)) return false;
   if (rank == Rank::kAbsent) return is_left_to_this_process();
   if (!free_since_) free_since_ = now;
+  if (!may_host_) {
+    if (now >= *free_since_ + kHoldBack) dialer_.set_fault(may_not_host(directory()).sentence());
+    return false;
+  }
   return now >= *free_since_ + kHoldBack || !has_guests(paths_.node_directory, rank);
 }
 
@@ -185,6 +239,8 @@ void Attachment::take_over() {
     if (reason != fault()) base::queue_log(reason);
     dialer_.set_fault(std::move(reason));
   }
+  is_volunteer_ = false;
+  volunteer_presence_.announce_volunteer(false);
   announce();
   const bool is_too_late = !is_starting_.exchange(false);
   if (is_too_late && node && *node != nullptr) (*node)->stop(Clock::now() + kExitTime);
@@ -218,7 +274,29 @@ void Attachment::move_in(RunningNode& node) {
     // An access maps the new life, which pins the file for reads that are open in the old one [G8].
     (void)guest_.access(name, timeout_ms_);
   }
-  guest_.supersede(node.access());
+  lock.lock();
+  if (own_node_ == &node) guest_.supersede(node.access());
+}
+
+// --- resigning ---
+
+bool Attachment::cancel_take_over() {
+  std::lock_guard lock(mutex_);
+  if (guest_.successor() != nullptr) return false;
+  own_node_ = nullptr;
+  return true;
+}
+
+void Attachment::note_resignation(ResignationCause cause) {
+  std::unique_lock lock(mutex_);
+  backoff_.note_resignation(cause, Clock::now());
+  lock.unlock();
+  announce();
+}
+
+ResignationBackoff Attachment::backoff() {
+  std::lock_guard lock(mutex_);
+  return backoff_;
 }
 
 // --- leaving ---
@@ -227,7 +305,7 @@ void Attachment::move_in(RunningNode& node) {
 // the list. So one of them knows that it is the last.
 bool Attachment::is_left_to_this_process() {
   const std::string& where = paths_.node_directory;
-  return !guest_.is_in_touch() && !has_guests(where, Rank::kUnable) && Door::exists(where) &&
+  return may_host_ && !guest_.is_in_touch() && !has_guests(where, Rank::kUnable) && Door::exists(where) &&
          Door::knock(where).status().code() == Code::kBusy;
 }
 

@@ -4,6 +4,8 @@
 // in this process, unless a guest of a better Rank does. The process is then its own guest until the node has
 // caught up, so that its reads neither pause nor go back; the thread ends with the last older read.
 //
+// A host that resigns gets a new attachment, unless it is still a guest of its own node.
+//
 // The registry never destroys an attachment once `attach` has succeeded. Any thread.
 #pragma once
 
@@ -24,16 +26,27 @@ namespace dqlite::extension {
 
 class RunningNode;
 
+// Returns the error of a process with may_host=0 that finds no host.
+Status may_not_host(const std::string& directory);
+
 class Attachment {
  public:
   // Starts the node in this process. Null: another process has the lock.
   using StartNode = std::function<Result<RunningNode*>(const vfs::OpenParameters&)>;
 
-  // `directory`: a canonical path. `door`: from Door::knock. `timeout_ms`: the node's, as far as it is known.
-  Attachment(const std::string& directory, vfs::HeldDescriptor door, int timeout_ms, StartNode start_node);
+  // `directory`: a canonical path. `door`: from Door::knock, if any. `timeout_ms`: the node's, as far as it is
+  // known.
+  Attachment(const std::string& directory, std::optional<vfs::HeldDescriptor> door, int timeout_ms,
+             StartNode start_node);
 
   // Makes the first open, and this process a guest. kUnknown: the host has ended meanwhile.
   Status attach(const vfs::OpenRequest& request, bool create);
+  // Takes the place of `attach` in a host that resigns. `earlier`: the last attachment of the process, or null.
+  void attach_former_host(RunningNode& node, Attachment* earlier);
+  // Makes this process a plain guest again. False: its connections have moved to its own node already.
+  bool cancel_take_over();
+  void note_resignation(ResignationCause cause);
+  [[nodiscard]] ResignationBackoff backoff();
   // Makes any open. One that asks for nothing new needs no host.
   Result<vfs::OpenedNode> open(const vfs::OpenRequest& request, bool create);
   // Takes this process out of the node. The last guest of a node without a host first takes over, so that the
@@ -59,12 +72,14 @@ class Attachment {
   Status ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
                   const std::function<bool()>& goes_on);
   bool was_accepted(const vfs::OpenRequest& request);
+  void take_settings(const HostSettings& host, const vfs::OpenParameters& parameters);
   Rank announce();
   [[nodiscard]] bool is_left_to_this_process();
 
   // --- the watching thread ---
   void run();
   void watch();
+  void consider_volunteering();
   bool is_next(Rank rank);
   void take_over();
   Result<RunningNode*> try_start();
@@ -79,6 +94,8 @@ class Attachment {
   std::atomic<int> timeout_ms_;
   std::atomic<RunningNode*> own_node_{nullptr};
   std::atomic<int> serving_{0};
+  std::atomic<bool> is_volunteer_{false};
+  std::atomic<bool> may_host_{true};
   std::atomic<bool> is_leaving_{false};
   std::atomic<bool> is_stopped_{false};
   std::atomic<bool> is_starting_{false};
@@ -87,9 +104,12 @@ class Attachment {
   std::optional<Deadline> free_since_;
   Deadline next_attempt_;
   int failures_ = 0;  // since there was a host
+  Presence volunteer_presence_;
 
   std::mutex mutex_;  // guards what follows
   Presence presence_;
+  ResignationBackoff backoff_;
+  std::string listen_;
   vfs::OpenParameters own_parameters_;                        // those that the directory does not remember
   std::multimap<std::string, vfs::OpenParameters> accepted_;  // by name of the database
 };

@@ -136,12 +136,12 @@ void Door::accept_all(vfs::Lender& lender) {
     if (is_closing_ || !socket_.is_ours()) return;
     if (ready == 0) continue;
     base::have_thread_data();
-    if (!accept_guest(socket_.number(), lender) && !turn_away()) ::poll(nullptr, 0, kShortagePauseMs);
+    if (!accept_guest(socket_.number(), lender) && !turn_away(lender)) ::poll(nullptr, 0, kShortagePauseMs);
   }
 }
 
 // Tells one guest that there is no descriptor for it, by one of the reserve [G44]. False: that failed, too.
-bool Door::turn_away() noexcept {
+bool Door::turn_away(vfs::Lender& lender) noexcept {
   if (!base::give_from_reserve()) return false;
   const int guest = ::accept4(socket_.number(), nullptr, nullptr, kDoorFlags);
   if (guest < 0) return false;
@@ -149,6 +149,7 @@ bool Door::turn_away() noexcept {
     const std::string reason = "process " + std::to_string(::getpid()) +
                                ", which runs the node, has no file descriptor left for another process: "
                                "raise its limit (ulimit -n)";
+    lender.refusals().note_refusal(reason, Clock::now());
     Bytes answer;
     codec::sharing::append_frame(answer, codec::sharing::Failure{static_cast<uint32_t>(Code::kBusy), reason});
     pollfd request{guest, POLLIN, 0};  // a guest that cannot send reads no answer

@@ -43,7 +43,7 @@ class Door {
 
  private:
   void accept_all(vfs::Lender& lender);
-  bool turn_away() noexcept;
+  bool turn_away(vfs::Lender& lender) noexcept;
 
   const vfs::HeldDescriptor socket_;
   std::atomic<bool> is_closing_{false};

@@ -28,7 +28,7 @@ bool is_process_stopped(pid_t process) {
 
 }  // namespace
 
-HostDialer::HostDialer(vfs::NodePaths paths, vfs::HeldDescriptor first)
+HostDialer::HostDialer(vfs::NodePaths paths, std::optional<vfs::HeldDescriptor> first)
     : paths_(std::move(paths)),
       directory_inode_(inode_at(paths_.node_directory)),
       life_(paths_.node_directory),

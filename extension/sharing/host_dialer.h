@@ -17,8 +17,8 @@ namespace dqlite::extension {
 
 class HostDialer final : public vfs::Dialer {
  public:
-  // `first`: a socket from Door::knock, for the first link.
-  HostDialer(vfs::NodePaths paths, vfs::HeldDescriptor first);
+  // `first`: a socket from Door::knock, for the first link, if there is one.
+  HostDialer(vfs::NodePaths paths, std::optional<vfs::HeldDescriptor> first);
 
   uint64_t peer() override { return life_.number(); }
   Result<std::unique_ptr<vfs::Link>> dial(Deadline deadline) override;

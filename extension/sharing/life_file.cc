@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 
@@ -16,6 +17,9 @@ namespace dqlite::extension {
 namespace {
 
 constexpr ssize_t kLifeBytes = sizeof(uint64_t);
+// Bytes that are locked after those of the ranks. Other versions read these numbers.
+constexpr off_t kVolunteerByte = 16;
+constexpr off_t kResignationBytes = 32;  // plus the cause
 
 std::string life_path(const std::string& node_directory) {
   return node_directory + "/life";
@@ -29,30 +33,43 @@ Status close_life(int descriptor, bool is_done, const std::string& path) {
   return {base::code_of(error), path + " cannot be used: " + std::strerror(error)};
 }
 
-struct flock rank_bytes(short type, Rank first, off_t count) {
+struct flock life_range(short type, off_t first, off_t count) {
   struct flock range {};
   range.l_type = type;
   range.l_whence = SEEK_SET;
-  range.l_start = static_cast<off_t>(first);
+  range.l_start = first;
   range.l_len = count;
   return range;
 }
 
-void lock_rank(int descriptor, Rank rank, short type) {
-  struct flock range = rank_bytes(type, rank, 1);
-  if (rank != Rank::kAbsent) ::fcntl(descriptor, F_OFD_SETLK, &range);
+void lock_byte(int descriptor, std::optional<off_t> byte, short type) {
+  struct flock range = life_range(type, byte.value_or(0), 1);
+  if (byte) ::fcntl(descriptor, F_OFD_SETLK, &range);
+}
+
+// Returns one byte of the range that is locked.
+std::optional<off_t> locked_byte(const std::string& node_directory, off_t first, off_t count) {
+  const int descriptor = base::open_file(life_path(node_directory), O_RDWR | O_NOFOLLOW);
+  if (descriptor < 0) return std::nullopt;
+  struct flock range = life_range(F_WRLCK, first, count);
+  const bool is_locked = ::fcntl(descriptor, F_OFD_GETLK, &range) == 0 && range.l_type != F_UNLCK;
+  base::close_file(descriptor);
+  return is_locked ? std::optional(std::max(range.l_start, first)) : std::nullopt;
 }
 
 }  // namespace
 
 bool has_guests(const std::string& node_directory, Rank better_than) {
-  if (better_than == Rank::kServing) return false;
-  const int descriptor = base::open_file(life_path(node_directory), O_RDWR | O_NOFOLLOW);
-  if (descriptor < 0) return false;
-  struct flock range = rank_bytes(F_WRLCK, Rank::kServing, static_cast<off_t>(better_than));
-  const bool is_locked = ::fcntl(descriptor, F_OFD_GETLK, &range) == 0 && range.l_type != F_UNLCK;
-  base::close_file(descriptor);
-  return is_locked;
+  return better_than != Rank::kServing && locked_byte(node_directory, 0, static_cast<off_t>(better_than));
+}
+
+ResignationCause announced_resignation(const std::string& node_directory) {
+  const std::optional<off_t> byte = locked_byte(node_directory, kResignationBytes, kResignationCauses);
+  return byte ? static_cast<ResignationCause>(*byte - kResignationBytes) : ResignationCause::kNone;
+}
+
+bool has_volunteer(const std::string& node_directory) {
+  return locked_byte(node_directory, kVolunteerByte, 1).has_value();
 }
 
 // Each life takes a boot. So twice the counter leaves a gap, which tells guests that they may have missed one.
@@ -101,19 +118,32 @@ Status LifeView::refresh() {
 Presence::Presence(const std::string& node_directory) : path_(life_path(node_directory)) {}
 
 void Presence::announce(Rank rank) {
+  hold(rank == Rank::kAbsent ? std::nullopt : std::optional(static_cast<off_t>(rank)));
+}
+
+void Presence::announce(ResignationCause cause) {
+  hold(kResignationBytes + static_cast<off_t>(cause));
+}
+
+void Presence::announce_volunteer(bool is_volunteer) {
+  hold(is_volunteer ? std::optional(kVolunteerByte) : std::nullopt);
+  if (!is_volunteer) file_.reset();
+}
+
+void Presence::hold(std::optional<off_t> byte) {
   struct stat file {};
   if (!file_ || !file_->is_ours() || ::fstat(file_->number(), &file) != 0 || file.st_nlink == 0) {
     const base::NoFork no_fork;
     file_.reset();
-    rank_ = Rank::kAbsent;
-    const int descriptor = rank == rank_ ? -1 : base::open_file(path_, O_RDONLY | O_NOFOLLOW);
+    byte_.reset();
+    const int descriptor = byte ? base::open_file(path_, O_RDONLY | O_NOFOLLOW) : -1;
     if (descriptor < 0) return;
     file_.emplace(descriptor);
   }
-  if (rank == rank_) return;
-  lock_rank(file_->number(), rank, F_RDLCK);
-  lock_rank(file_->number(), rank_, F_UNLCK);
-  rank_ = rank;
+  if (byte == byte_) return;
+  lock_byte(file_->number(), byte, F_RDLCK);
+  lock_byte(file_->number(), byte_, F_UNLCK);
+  byte_ = byte;
 }
 
 }  // namespace dqlite::extension

@@ -4,8 +4,10 @@
 // none misses a commit of a new host. They mean nothing after a reboot, and are never synced.
 //
 // Each guest also read-locks the byte of its Rank. The kernel keeps that list right, whoever is killed and
-// while there is no host.
+// while there is no host. Locks on further bytes carry a resignation (extension/sharing/resignation.h).
 #pragma once
+
+#include <sys/types.h>
 
 #include <atomic>
 #include <chrono>
@@ -15,17 +17,18 @@
 #include <vector>
 
 #include "codec/base/status.h"
+#include "extension/sharing/resignation.h"
 #include "vfs/link/held_descriptor.h"
 
 namespace dqlite::extension {
 
 // The order in which guests take over. Other versions read these numbers.
 enum class Rank : uint8_t {
-  kServing,  // is there for nothing else
+  kServing,  // is there for nothing else, or has volunteered
   kOrdinary,
   kYoung,   // may be gone in a moment
-  kNice,    // would slow the whole cluster down [G36]
-  kUnable,  // has tried in vain
+  kNice,    // would slow the whole cluster down [G36], or has resigned lately
+  kUnable,  // has tried in vain, or must not be the host
   kAbsent,
 };
 
@@ -34,6 +37,10 @@ constexpr std::chrono::milliseconds kHoldBack{500};
 
 // True if the node has a guest of a better rank.
 bool has_guests(const std::string& node_directory, Rank better_than = Rank::kAbsent);
+// Returns why the host wants to resign.
+ResignationCause announced_resignation(const std::string& node_directory);
+// True if a guest offers to take the node from that host.
+bool has_volunteer(const std::string& node_directory);
 
 // These two are for the holder of the directory's lock. `prepare_life` writes a file that is missing or short,
 // with a number above all earlier ones.
@@ -62,17 +69,21 @@ class LifeView {
   std::vector<void*> mapped_;  // threads may still look at the older ones
 };
 
-// A guest's entry in the list. One thread at a time.
+// One entry of a process in the list. Each announcement replaces the one before. One thread at a time.
 class Presence {
  public:
   explicit Presence(const std::string& node_directory);
   // Best effort: a guest that is not listed works, but nobody waits for it.
   void announce(Rank rank);
+  void announce(ResignationCause cause);
+  void announce_volunteer(bool is_volunteer);
 
  private:
+  void hold(std::optional<off_t> byte);
+
   const std::string path_;
   std::optional<vfs::HeldDescriptor> file_;
-  Rank rank_ = Rank::kAbsent;
+  std::optional<off_t> byte_;
 };
 
 }  // namespace dqlite::extension

@@ -67,11 +67,14 @@ Result<Bytes> answer_open(RunningNode& node, ByteView rest) {
   if (status) status = check_settled(node, call.name);
   if (status) status = node.open_database(request, call.create != 0).status();
   if (!status) return status;
+  return codec::sharing::encode_fields(settings_of(node));
+}
+
+HostSettings settings_of(RunningNode& node) {
   const GatewayLimits& limits = node.gateway().limits();
-  const HostSettings settings{static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
-                              static_cast<uint32_t>(limits.idle_ms),
-                              node.security().settings().allows_plaintext ? 1U : 0U};
-  return codec::sharing::encode_fields(settings);
+  return {static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
+          static_cast<uint32_t>(limits.idle_ms), node.security().settings().allows_plaintext ? 1U : 0U,
+          node.listen()};
 }
 
 }  // namespace dqlite::extension

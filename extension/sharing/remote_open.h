@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <string>
 
 #include "vfs/sharing/guest_node.h"
 #include "vfs/sqlite/open_request.h"
@@ -19,8 +20,11 @@ struct HostSettings {
   uint32_t clients = 0;
   uint32_t idle_ms = 0;
   uint32_t plaintext = 0;
-  static void fields(auto& m, auto& each) { each(m.timeout_ms, m.clients, m.idle_ms, m.plaintext); }
+  std::string listen{};  // empty from older versions
+  static void fields(auto& m, auto& each) { each(m.timeout_ms, m.clients, m.idle_ms, m.plaintext, m.listen); }
 };
+
+HostSettings settings_of(RunningNode& node);
 
 // Called in the guest; may be repeated. Waits and fails as vfs::GuestNode::call does.
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,

@@ -45,6 +45,8 @@ class Network {
   [[nodiscard]] virtual bool hears(uint64_t instance, uint64_t boot_nonce) const = 0;
   // True if the link to the peer is up, and something came over it within the last few seconds.
   [[nodiscard]] virtual bool answers(NodeId peer) const = 0;
+  // True if some member answers, and none has a live connection to this node.
+  [[nodiscard]] virtual bool is_outbound_only() const { return false; }
   // Closes the connections of members that `judge` rejects, and sends them its reason as a refusal. Must not
   // be called from inside a delegate's method.
   virtual void refuse_members(const std::function<Status(const Hello&)>& judge) = 0;

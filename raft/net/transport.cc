@@ -107,6 +107,7 @@ Transport::Inbound* Transport::find(ConnectionId id) {
 // A member has one connection to this node, so a new one replaces the older ones. It also shows that the
 // member is there, so this node's link to it need not wait.
 void Transport::greeted(Inbound& inbound) {
+  reachability_.note_greeting();
   const NodeId node = inbound.node_id();
   if (node == 0) return;
   std::vector<ConnectionId> older;
@@ -219,6 +220,16 @@ bool Transport::hears(uint64_t instance, uint64_t boot_nonce) const {
   });
 }
 
+bool Transport::is_outbound_only() const {
+  const uint64_t now = uv_now(context_.loop);
+  const auto is_live_member = [now](const auto& item) {
+    const Inbound& inbound = *item.second;
+    return inbound.node_id() != 0 && inbound.is_open() && now < inbound.arrived_ms() + kHeardMs;
+  };
+  return std::none_of(inbound_.begin(), inbound_.end(), is_live_member) &&
+         std::any_of(links_.begin(), links_.end(), [this](const auto& link) { return answers(link.first); });
+}
+
 void Transport::refuse_members(const std::function<Status(const Hello&)>& judge) {
   std::vector<std::pair<Inbound*, Status>> unwanted;
   for (const auto& [id, inbound] : inbound_) {
@@ -259,6 +270,7 @@ void Transport::tick() {
   for (Inbound* each : inbound) each->tick(now);
   for (const auto& [peer, link] : links_) link->tick(now);
   renew_one_link(now);
+  reachability_.observe(is_outbound_only(), now);
 }
 
 std::vector<std::pair<NodeId, Address>> Transport::lost_peers() const {

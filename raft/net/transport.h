@@ -16,6 +16,7 @@
 #include "raft/net/listener.h"
 #include "raft/net/network.h"
 #include "raft/net/peer_link.h"
+#include "raft/net/reachability.h"
 #include "raft/net/requests.h"
 #include "raft/net/stranger_limits.h"
 
@@ -78,6 +79,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   void send_lag_report(NodeId peer, const LagReport& report) override;
   [[nodiscard]] bool hears(uint64_t instance, uint64_t boot_nonce) const override;
   [[nodiscard]] bool answers(NodeId peer) const override;
+  [[nodiscard]] bool is_outbound_only() const override;
   void refuse_members(const std::function<Status(const Hello&)>& judge) override;
   void reply(ConnectionId to, const JoinReply& reply) override;
   void reply(ConnectionId to, const ForwardReply& reply) override;
@@ -93,6 +95,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   [[nodiscard]] std::string key_of(NodeId peer) const;
 
   void tick();
+  [[nodiscard]] Reachability reachability() const { return reachability_.reachability(); }
   [[nodiscard]] bool has_peers() const { return !links_.empty(); }
   [[nodiscard]] uint64_t messages_sent() const { return messages_sent_; }
 
@@ -128,6 +131,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   std::map<NodeId, uint64_t> partial_noted_ms_;
   uint64_t messages_sent_ = 0;
   StrangerLimits limits_;
+  ReachabilityTracker reachability_;
   std::map<NodeId, std::string> keys_;
   std::string logged_refusal_;
   uint64_t logged_refusal_ms_ = 0;

@@ -101,6 +101,7 @@ void Driver::refresh_details() {
   NodeStatus status;
   status.identity = identity_;
   status.address = address_;
+  status.reachability = transport_.reachability();
   if (member_) member_->fill(status);
   add_keys(status);
   const std::string claimed = warning_of_claims();

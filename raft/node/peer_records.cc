@@ -129,6 +129,8 @@ std::string PeerRecords::trouble() const {
   const Core& core = services_.core;
   const Index missing = core.heard_commit().entry.index;
   if (core.leader() != 0 || missing <= core.last().index) return lost_;
+  // The members that have the entry may be healthy, and only unable to connect to this node.
+  if (services_.network.is_outbound_only()) return lost_;
   return "entry " + std::to_string(missing) + " is known to be committed, and the log of this node ends at " +
          std::to_string(core.last().index) +
          ": it neither leads nor votes for a node without that entry. Bring back a member that has it; if none is left, end "

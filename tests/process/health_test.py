@@ -49,6 +49,16 @@ def remove_file(test, node):
     (test.directory / node / "app.db").unlink()
 
 
+def refuse_guests(test, node):
+    """Shared memory is a file to this limit. A guest that never takes over tries to open the database again and again."""
+    test.nodes[node].do("resource.setrlimit(resource.RLIMIT_FSIZE, (400000, resource.RLIM_INFINITY))")
+    test.start("while True:\n  try: connect(sys.argv[1]); break\n  except sqlite3.Error: time.sleep(0.1)", test.uri(node) + "&may_host=0")
+
+
+def serve_guests(test, node):
+    test.nodes[node].do("resource.setrlimit(resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)")
+
+
 CONDITIONS = {
     "disk_is_full": Condition(switch("disk_is_full"), switch("disk_is_full", 0), "No space left", (FOLLOWER,), row="randomblob(1000000)"),
     "disk_hangs": Condition(switch("disk_hangs"), switch("disk_hangs", 0), "no write to the Raft log has finished"),
@@ -57,7 +67,8 @@ CONDITIONS = {
     "log_is_removed": Condition(lambda test, node: shutil.rmtree(test.directory / node / "dqlite-node", ignore_errors=True), None, "was removed"),
     "memory_is_full": Condition(switch("memory_is_full"), None, "check the memory"),
     "calls_fail": Condition(stop_calling, switch("cannot_call", 0), "does not answer"),
-    "port_is_closed": Condition(stop_answering, switch("closed_port", 0), "no leader is known|cannot be (called|reached)"),
+    "port_is_closed": Condition(stop_answering, switch("closed_port", 0), "this node cannot be reached at"),
+    "guests_are_refused": Condition(refuse_guests, serve_guests, "cannot serve other processes"),
     "key_is_wrong": Condition(lambda test, node: make_key(test.directory / f"{node}.key"),
                               lambda test, node: put(test.directory / f"{node}.key", test.key), "all need the same file", keys="tls={}.key"),
     "certificate_expires": Condition(switch("days_ahead", 400), switch("days_ahead", 0), r"tls\.crt ended on", keys="tls={}-tls"),

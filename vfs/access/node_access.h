@@ -38,9 +38,11 @@ class NodeAccess {
   // Returns an empty list for the frames of a transaction.
   [[nodiscard]] virtual FrameList frame_list() = 0;
   [[nodiscard]] virtual HostThreads& host_threads() = 0;
-  // The node to which connections move at their next snapshot, since this process has become the host; or
-  // null.
+  // The node to which connections move at their next snapshot, since this process has become the host or
+  // has resigned; or null.
   [[nodiscard]] virtual NodeAccess* successor() = 0;
+  // True if another process may have committed what this node does not show, and there is a successor.
+  [[nodiscard]] virtual bool is_retired() { return false; }
 
   // True if nothing has to be borrowed: this process is the host, and its node leads.
   [[nodiscard]] virtual bool leads_here() = 0;

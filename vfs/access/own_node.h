@@ -60,6 +60,10 @@ class OwnNode final : public NodeAccess {
   void borrow_from(Dialer& leader, Clock::duration idle);
   // Called by a host that takes over guests. If it follows, their transactions that were cut off go first.
   void expect_guests();
+  // Called by a host that resigns: its connections move to `guest`.
+  void supersede(NodeAccess& guest) { successor_ = &guest; }
+  // Called before the directory's lock is released.
+  void note_release() { is_released_ = true; }
   // True if this node leads or may borrow, even during a Precedence.
   [[nodiscard]] bool can_write(bool borrows);
   [[nodiscard]] DatabaseSet& databases() { return databases_; }
@@ -71,7 +75,8 @@ class OwnNode final : public NodeAccess {
   bool knows(const std::string& name) override { return databases_.knows(name); }
   FrameList frame_list() override;
   HostThreads& host_threads() override { return databases_.host_threads(); }
-  NodeAccess* successor() override { return nullptr; }
+  NodeAccess* successor() override { return successor_; }
+  bool is_retired() override { return is_released_ && successor_ != nullptr; }
   bool leads_here() override { return databases_.write_term() != 0; }
   bool is_writable(bool borrows) override;
   Status become_writable(bool borrows, int timeout_ms, const Patience& patience) override;
@@ -88,6 +93,8 @@ class OwnNode final : public NodeAccess {
   DatabaseSet& databases_;
   CommitStatistics statistics_;
   std::atomic<Deadline> expects_guests_until_{Deadline::min()};
+  std::atomic<NodeAccess*> successor_{nullptr};
+  std::atomic<bool> is_released_{false};
   std::mutex mutex_;  // guards writers_
   std::map<Database*, OwnWriter> writers_;
   std::unique_ptr<Borrower> borrower_;  // null: a follower refuses writes

@@ -74,6 +74,7 @@ void GuestNode::stop() {
 }
 
 bool GuestNode::knows(const std::string& name) {
+  if (former_ != nullptr && former_->knows(name)) return true;
   std::lock_guard lock(mutex_);
   return databases_.contains(name);
 }

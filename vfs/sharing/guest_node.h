@@ -38,6 +38,9 @@ class GuestNode final : public NodeAccess {
   [[nodiscard]] bool is_in_touch();
   // Called when this process is the host, and its node has caught up: connections move there.
   void supersede(NodeAccess& own);
+  // Makes `knows` true for the databases of `former`, the node that this process has resigned from. Called
+  // before the first connection.
+  void inherit_names(NodeAccess& former) { former_ = &former; }
   // Takes the place of `watch_host` after `supersede`. False: a read of an old life is still open, and keeps
   // the file pinned until a call after its end.
   bool free_old_lives();
@@ -85,6 +88,7 @@ class GuestNode final : public NodeAccess {
   const NodePaths paths_;
   Dialer& host_;
   HostThreads host_threads_;
+  NodeAccess* former_ = nullptr;
   std::atomic<NodeAccess*> successor_{nullptr};
   std::atomic<bool> is_stopped_{false};
   std::atomic<uint64_t> answers_{0};

@@ -62,9 +62,10 @@ void Lender::admit(int descriptor, Bytes first_bytes, Origin origin, base::Socke
           base::start_thread("dqlite-standin", [this, &served, origin] { serve(served, origin); });
       served_.splice(served_.end(), one);
     } catch (const std::system_error& error) {  // [G44]
-      const std::string reason = "the process that runs the node can start no thread for another one: ";
-      (void)served.link->send(sharing::Failure{static_cast<uint32_t>(Code::kBusy), reason + error.what()},
-                              Clock::now());
+      const std::string reason =
+          std::string("the process that runs the node can start no thread for another one: ") + error.what();
+      if (origin == Origin::kGuest) refusals_.note_refusal(reason, Clock::now());
+      (void)served.link->send(sharing::Failure{static_cast<uint32_t>(Code::kBusy), reason}, Clock::now());
     }
   } catch (const std::exception&) {
     // The socket is closed, and the other side tries again.

@@ -14,6 +14,7 @@
 
 #include "vfs/access/own_node.h"
 #include "vfs/link/link.h"
+#include "vfs/sharing/guest_refusals.h"
 #include "vfs/sharing/write_locality.h"
 
 namespace dqlite::vfs {
@@ -69,6 +70,7 @@ class Lender {
   void admit(int descriptor, Bytes first_bytes, Origin origin, base::SocketStream stream = {}) noexcept;
   // Number of other processes that read a database here.
   [[nodiscard]] size_t guest_count();
+  [[nodiscard]] GuestRefusals& refusals() { return refusals_; }
 
   // Lends no more turns, and waits until those that are lent and their COMMITs have ended. Whoever asks from
   // now on waits for the next host or leader.
@@ -111,6 +113,7 @@ class Lender {
   OwnNode& node_;
   LenderService& service_;
   std::atomic<bool> is_leaving_{false};
+  GuestRefusals refusals_;
   std::mutex publishing_;  // guards publishers_; taken before a database's mutex
   std::map<Database*, std::weak_ptr<Publisher>> publishers_;
   std::mutex mutex_;  // guards what follows

@@ -124,13 +124,18 @@ Result<Database*> StandIn::open(const std::string& name) {
 bool StandIn::serve(const sharing::Map& request) {
   const Result<Database*> database = open(request.database);
   if (!database) return refuse(database.status());
+  const auto refuse_for_shortage = [this](const Status& reason) {
+    if (origin_ == Origin::kGuest) lender_.refusals().note_refusal(reason.sentence(), Clock::now());
+    return refuse(reason);
+  };
   const Result<std::shared_ptr<Publisher>> publisher = lender_.publisher(**database);
-  if (!publisher) return refuse(publisher.status());
+  if (!publisher) return refuse_for_shortage(publisher.status());
   const Result<HeldDescriptor> descriptor =
       SharedMemory::create(sizeof(ReaderSlots), databases_.paths().node_directory);
-  if (!descriptor) return refuse(descriptor.status());
+  if (!descriptor) return refuse_for_shortage(descriptor.status());
   Result<SharedMemory> slots = SharedMemory::map(*descriptor, sizeof(ReaderSlots), 0);
-  if (!slots) return refuse(slots.status());
+  if (!slots) return refuse_for_shortage(slots.status());
+  if (origin_ == Origin::kGuest) lender_.refusals().note_success();
   std::erase_if(mappings_, [](const auto& mapping) { return mapping.second->is_retired(); });
   if (last_mapping_++ == 0 && origin_ == Origin::kGuest) lender_.count_guest(1);
   mappings_[last_mapping_] = *publisher;

@@ -249,13 +249,16 @@ int Connection::lock_read() {
   return rc;
 }
 
-// Moves to the node that runs in this process by now. The databases of one transaction stay together.
+// Moves to the node that this process runs by now, or is a guest of. The databases of one transaction stay
+// together, unless their node shows an outdated state.
 void Connection::follow_node() {
   if (is_second_attempt()) return;
   for (const Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (sibling != this && sibling->node_ == node_ && sibling->read_held_) return;
+    if (sibling != this && sibling->node_ == node_ && sibling->read_held_ && !node_->is_retired()) return;
   }
-  Result<DatabaseAccess> access = node_->successor()->access(name(), options_.timeout_ms);
+  NodeAccess* newest = node_->successor();
+  while (newest->successor() != nullptr) newest = newest->successor();
+  Result<DatabaseAccess> access = newest->access(name(), options_.timeout_ms);
   if (!access) return;
   writer_->release(this);
   node_ = access->node;
@@ -279,6 +282,10 @@ int Connection::move_snapshot() {
   write_ = {};
   shown_.is_lost = false;
   if (node_->successor() != nullptr) follow_node();
+  if (node_->is_retired()) {
+    return fail(kSnapshotLost, "this process has given the node of " + node_->directory() +
+                                   " to another one, and cannot use it there yet: read again");
+  }
   turn_.was_wanted = false;
   checkpoint_.follows_commit = false;
   if (int rc = look_without_state(); rc != SQLITE_OK) return rc;

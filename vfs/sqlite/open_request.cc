@@ -31,6 +31,7 @@ Status take(Result<std::optional<Value>> read, std::optional<Value>& out) {
 }
 
 Status read_tls(const UriParameters& uri, OpenParameters& out) {
+  if (Status status = take(uri.boolean("may_host"), out.may_host); !status) return status;
   if (Status status = take(uri.boolean("plaintext"), out.plaintext); !status) return status;
   if (Status status = take(uri.text("tls"), out.tls); !status || !out.tls) return status;
   Result<std::string> path = key_path_of(*out.tls);

@@ -9,7 +9,7 @@
 
 namespace dqlite::vfs {
 
-constexpr std::array<std::string_view, 20> kParameterNames = {"listen",
+constexpr std::array<std::string_view, 21> kParameterNames = {"listen",
                                                               "join",
                                                               "timeout",
                                                               "commit_timeout",
@@ -28,7 +28,8 @@ constexpr std::array<std::string_view, 20> kParameterNames = {"listen",
                                                               "advertise",
                                                               "url",
                                                               "http",
-                                                              "log"};
+                                                              "log",
+                                                              "may_host"};
 
 inline std::string lower_case(std::string text) {
   std::transform(text.begin(), text.end(), text.begin(),

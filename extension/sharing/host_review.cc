@@ -1,0 +1,46 @@
+#include "extension/sharing/host_review.h"
+
+#include <exception>
+#include <string>
+
+#include "codec/base/patient_memory.h"
+#include "codec/base/thread.h"
+#include "extension/node_registry.h"
+
+namespace dqlite::extension {
+
+void HostReview::look(RunningNode& node) noexcept {
+  if (is_resigning_) return;
+  try {
+    const Deadline now = Clock::now();
+    const bool refuses_guests = node.lender().refusals().are_lasting(now);
+    const raft::Standing standing = node.node().standing();
+    const bool has_leader = standing == raft::Standing::kLeader || standing == raft::Standing::kFollower;
+    ResignationCause cause = ResignationCause::kNone;
+    if (refuses_guests || !has_leader) cause = resignation_cause(node.node().status(), refuses_guests);
+    Attachment* attachment = node_registry().attachment_of(node.access());
+    if (attachment != nullptr && !attachment->backoff().allows(cause, now)) cause = ResignationCause::kNone;
+    if (cause == ResignationCause::kNone) return announcement_.reset();
+    const std::string node_directory = node.directory() + "/dqlite-node";
+    if (!announcement_) announcement_.emplace(node_directory);
+    announcement_->announce(cause);
+    if (has_volunteer(node_directory)) resign(node, cause);
+  } catch (const std::exception&) {
+    is_resigning_ = false;  // there was no memory or no thread; the next look tries again
+  }
+}
+
+// Uses another thread, because stopping the node waits for this one.
+void HostReview::resign(RunningNode& node, ResignationCause cause) {
+  is_resigning_ = true;
+  base::start_thread("dqlite-resign", [this, &node, cause] {
+    base::have_thread_data();
+    try {
+      node_registry().resign(node, cause);
+    } catch (const std::exception&) {
+      is_resigning_ = false;
+    }
+  }).detach();
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,29 @@
+// The host's side of extension/sharing/resignation.h: announces why it should not run the node, and resigns
+// when a guest has volunteered.
+//
+// The node's reader thread calls `look` about once a second.
+#pragma once
+
+#include <atomic>
+#include <optional>
+
+#include "extension/sharing/life_file.h"
+
+namespace dqlite::extension {
+
+class RunningNode;
+
+class HostReview {
+ public:
+  void look(RunningNode& node) noexcept;
+  // Withdraws the announcement. Called when the node's threads have ended.
+  void end() { announcement_.reset(); }
+
+ private:
+  void resign(RunningNode& node, ResignationCause cause);
+
+  std::optional<Presence> announcement_;
+  std::atomic<bool> is_resigning_{false};
+};
+
+}  // namespace dqlite::extension
