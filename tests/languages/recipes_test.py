@@ -71,7 +71,7 @@ class RecipesTest(JavaScriptHosts):
             self.skipTest("Laravel is installed with DQLITE_LONG=1")
         self.check_php(f"""require 'Illuminate/Database/autoload.php'; {recipes("PHP and Laravel")[0].splitlines()[0]}
             $manager = new Illuminate\\Database\\Capsule\\Manager;
-            $manager->addConnection(['driver' => 'sqlite', 'database' => env('DQLITE_DATABASE')]);
+            $manager->addConnection(['driver' => 'sqlite', 'database' => getenv('DQLITE_DATABASE')]);
             $manager->getConnection()->insert("{INSERT}");""")
 
     def test_ruby(self):

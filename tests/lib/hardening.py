@@ -22,11 +22,17 @@ def missing_from_link(file: pathlib.Path) -> list[str]:
     return [name for name, is_there in found.items() if not is_there]
 
 
+def has_path(content: bytes, folder: pathlib.Path) -> bool:
+    """The end of a longer path does not count. The pattern begins with the literal text, which makes the search fast."""
+    path = re.escape(bytes(folder))
+    return re.search(path + rb"(?<![\w.]" + path + rb")[/\0]", content) is not None
+
+
 def missing_from_compilation(file: pathlib.Path, folders: Iterable[pathlib.Path]) -> list[str]:
     """Returns the names of the compiler's protections that the file lacks, and the `folders` that it names."""
     imports = readelf("--dyn-syms", file)
     content = file.read_bytes()
     found = {"stack protector": "__stack_chk_fail@" in imports,
              "_FORTIFY_SOURCE": re.search(r"__\w+_chk@", imports),
-             **{f"absence of {folder}": not re.search(rb"(?<![\w.])" + re.escape(bytes(folder)) + rb"[/\0]", content) for folder in folders}}
+             **{f"absence of {folder}": not has_path(content, folder) for folder in folders}}
     return [name for name, is_there in found.items() if not is_there]
