@@ -23,6 +23,7 @@ HealthFacts health_facts(RunningNode& node) {
     facts.storage_faults.push_back(
         "the host cannot serve other processes of its machine, so raise its limits: " + cause);
   facts.warnings.push_back(node.security().warning());
+  facts.warnings.push_back(node.databases().permissions().warning());
   facts.warnings.push_back(node.doubt());
   facts.warnings.push_back(node.notice());
   facts.warnings.push_back(base::event_log_trouble());

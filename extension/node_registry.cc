@@ -8,6 +8,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
+#include "codec/base/node_files.h"
 #include "codec/base/reserved_descriptors.h"
 #include "extension/fork_handlers.h"
 #include "extension/gateway/guest_session.h"
@@ -15,6 +16,7 @@
 #include "extension/sharing/backoff.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
+#include "vfs/replica/node_permissions.h"
 
 namespace dqlite::extension {
 namespace {
@@ -52,6 +54,16 @@ Status has_no_door(const std::string& node_directory, pid_t holder) {
           raft::DirectoryLock::held_by(node_directory, holder).sentence() +
               "; it does not answer here: it is still starting or ending, has an older version of "
               "dqlite, or runs on another machine (a node's directory needs a local file system)"};
+}
+
+// A running node follows a change of its databases' permissions within a second.
+Status await_permissions(const vfs::NodePaths& paths, const std::string& name) {
+  const Deadline deadline = Clock::now() + std::chrono::seconds(2);
+  for (Backoff backoff;;) {
+    Status permitted = vfs::check_permissions(paths.directory + "/" + name, paths.node_directory);
+    if (permitted.code() != Code::kBusy) return permitted;
+    if (!backoff.pause(deadline)) return {Code::kRefused, permitted.sentence()};
+  }
 }
 
 template <typename Item>
@@ -120,8 +132,18 @@ Result<bool> NodeRegistry::enter_once(const std::string& directory, const vfs::O
     const std::string& directory;
   } turn{*this, directory};
 
-  if (Status entered = enter(directory, request, create); !entered) return entered;
-  return true;
+  const vfs::NodePaths paths{directory, directory + "/dqlite-node"};
+  if (Status permitted = await_permissions(paths, request.path.name); !permitted) return permitted;
+  const bool is_new = base::inode_at(paths.node_directory) == 0;
+  Status entered = enter(directory, request, create);
+  if (entered) return true;
+  // A directory that a failed first start leaves behind must not lock other users out.
+  if (is_new && !raft::DirectoryLock::holder(paths.node_directory)) {
+    vfs::NodePermissions permissions(paths.directory, paths.node_directory);
+    permissions.remember(request.path.name);
+    permissions.refresh();
+  }
+  return entered;
 }
 
 // Takes the lock or goes through the door, whichever is possible first [G1]. Neither is while another process

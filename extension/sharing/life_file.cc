@@ -76,7 +76,7 @@ bool has_volunteer(const std::string& node_directory) {
 Status prepare_life(const std::string& node_directory, uint64_t boot_counter) {
   const std::string path = life_path(node_directory);
   int descriptor = base::open_file(path, O_RDWR | O_NOFOLLOW);
-  if (descriptor < 0 && errno == ENOENT) descriptor = base::create_file(path, O_RDWR, 0600);
+  if (descriptor < 0 && errno == ENOENT) descriptor = base::create_node_file(path, O_RDWR);
   const uint64_t first = 2 * boot_counter;
   const bool is_whole = descriptor >= 0 && (::lseek(descriptor, 0, SEEK_END) >= kLifeBytes ||
                                             ::pwrite(descriptor, &first, kLifeBytes, 0) == kLifeBytes);
