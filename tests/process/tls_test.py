@@ -142,7 +142,7 @@ class NodesTest(EncryptedTest):
             self.assertEqual((f"off: whoever reaches {self.addresses['n1']} can join, read and write (tls= ends that)", None),
                              (node.status("encryption"), node.status("key")))
             node.end()
-        self.assertEqual("later=kept\ntls=off\n", parameters.read_text())
+        self.assertEqual("awaited_machines=1\nlater=kept\ntls=off\n", parameters.read_text())
         parameters.write_text("")
         self.assertIn("parameters is damaged", self.refusal(elsewhere))
 
