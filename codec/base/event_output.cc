@@ -93,14 +93,14 @@ std::pair<dev_t, ino_t> identity_of_stream(int descriptor) noexcept {
   return ::fstat(descriptor, &found) == 0 ? std::pair(found.st_dev, found.st_ino) : std::pair<dev_t, ino_t>();
 }
 
-const std::array streams_at_load = {identity_of_stream(STDIN_FILENO), identity_of_stream(STDOUT_FILENO),
-                                    identity_of_stream(STDERR_FILENO)};
+const std::array kStreamsAtLoad = {identity_of_stream(STDIN_FILENO), identity_of_stream(STDOUT_FILENO),
+                                   identity_of_stream(STDERR_FILENO)};
 
 // A program may have closed a standard stream, and the number may be that of a socket by now. Such a descriptor
 // is close-on-exec, unlike a redirected stream. But Node.js sets that flag on the streams that it inherits.
 int write_to_stream(int descriptor, std::span<const EventLine> lines) {
   const bool is_stream = ::fcntl(descriptor, F_GETFD) == 0 ||
-                         identity_of_stream(descriptor) == streams_at_load[static_cast<size_t>(descriptor)];
+                         identity_of_stream(descriptor) == kStreamsAtLoad[static_cast<size_t>(descriptor)];
   return is_stream ? write_lines(descriptor, lines) : EBADF;
 }
 
