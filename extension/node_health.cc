@@ -5,6 +5,7 @@
 #include "codec/base/event_log.h"
 #include "extension/node_condition.h"
 #include "extension/running_node.h"
+#include "vfs/sqlite/plain_files.h"
 
 namespace dqlite::extension {
 
@@ -26,6 +27,7 @@ HealthFacts health_facts(RunningNode& node) {
   facts.warnings.push_back(node.databases().permissions().warning());
   facts.warnings.push_back(node.doubt());
   facts.warnings.push_back(node.notice());
+  facts.warnings.push_back(vfs::plain_write_warning(node.databases()));
   facts.warnings.push_back(base::event_log_trouble());
   for (vfs::Database* database : node.databases().databases()) {
     facts.storage_faults.push_back(database->availability().sentence());

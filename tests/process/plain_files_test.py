@@ -1,10 +1,12 @@
 """A program never ends up on a plain file without being told: the database is replicated, refused, or reported."""
 
+import json
 import os
 import subprocess
+import urllib.request
 
 from launching import RUN, STATE, LaunchingTest
-from processes import EXTENSION, HERE, PYTHON
+from processes import EXTENSION, HERE, PYTHON, free_port
 
 WRITE = "CREATE TABLE t(x); INSERT INTO t VALUES(1)"
 # Prints what becomes of an open of each argument.
@@ -32,6 +34,22 @@ class PlainFilesTest(LaunchingTest):
             _, said = self.run_program("sqlite3", path, f"PRAGMA journal_mode = {mode}; {WRITE}", f".open {path}", "DELETE FROM t", database=database)
             self.assertRegex(said, rf"\Adqlite-run: .*: {path} is written and not replicated.*{database}\n\Z")
             self.assertEqual(["ok", "0"], self.stock(path, "PRAGMA integrity_check; SELECT count(*) FROM t"))
+
+    def test_the_node_warns_of_it_until_the_database_is_opened(self):
+        address = f"127.0.0.1:{free_port()}"
+        node = self.enterContext(subprocess.Popen([RUN, "--database", self.database, "--listen", address, "--timeout", "60s"],
+                                                  stderr=subprocess.PIPE, text=True))
+        self.addCleanup(node.kill)
+        self.assertIn("runs", node.stderr.readline())
+
+        def warning():
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{address}/status") as page:
+                return json.load(page)["status"]["warning"] or ""
+        self.run_program("sqlite3", "n1/app.sqlite3", WRITE)
+        self.assertIn("app.sqlite3 is written and not replicated", warning())
+        self.launched("sqlite3", "n1/app.db", WRITE)
+        self.run_program("sqlite3", "n1/cache.db", WRITE)
+        self.assertNotIn("not replicated", warning())
 
     def test_a_program_that_uses_the_database_may_write_files_elsewhere(self):
         self.launched("sqlite3", "n1/app.db", STATE, ".open cache.db", WRITE)

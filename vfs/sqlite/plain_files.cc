@@ -17,6 +17,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
+#include "vfs/replica/database_set.h"
 #include "vfs/sqlite/database_path.h"
 #include "vfs/sqlite/environment.h"
 #include "vfs/sqlite/error_codes.h"
@@ -117,7 +118,12 @@ void report_plain_write(const char* path) noexcept {
   }
 }
 
-std::string plain_write_warning(const std::string& node_directory) {
+std::string plain_write_warning(DatabaseSet& databases) {
+  // The write that founds a cluster may leave a database of one page.
+  for (Database* database : databases.databases()) {
+    if (database->committed().mark.page_count > 1) return "";
+  }
+  const std::string& node_directory = databases.paths().node_directory;
   const int note = base::open_file(node_directory + kPlainWriteNote, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
   if (note < 0) return "";
   std::array<char, PATH_MAX> message{};

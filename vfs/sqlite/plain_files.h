@@ -11,6 +11,8 @@
 
 namespace dqlite::vfs {
 
+class DatabaseSet;
+
 // Called before a replicated database is opened. If DQLITE_DATABASE names it, the note is removed.
 void note_replicated_open(const char* path);
 
@@ -25,7 +27,8 @@ Status check_other_vfs(const char* path, const char* vfs_name);
 // count only as long as this process has not opened that.
 void report_plain_write(const char* path) noexcept;
 
-// Returns the warning for the note in a node's directory; empty if there is none. Reads a file.
-std::string plain_write_warning(const std::string& node_directory);
+// Returns the warning for the note in a node's directory; empty if there is none, or if one of the node's databases
+// has a table. Reads a file only if none has.
+std::string plain_write_warning(DatabaseSet& databases);
 
 }  // namespace dqlite::vfs
