@@ -79,10 +79,7 @@ target_link_options(dqlite PRIVATE
 if(NOT DQLITE_SANITIZE)
   # gcc's reference to __cxa_pure_virtual is weak, and would be left to the host.
   target_link_options(dqlite PRIVATE -static-libstdc++ -static-libgcc -Wl,--undefined=__cxa_pure_virtual)
-  # extension/small_footprint.cc stands between the library and these.
-  foreach(function malloc calloc realloc aligned_alloc free pthread_create qsort opendir fdopendir closedir)
-    target_link_options(dqlite PRIVATE -Wl,--wrap=${function})
-  endforeach()
+  target_link_options(dqlite PRIVATE -Wl,--wrap=pthread_create)  # see extension/small_footprint.cc
 else()
   target_link_options(dqlite PRIVATE -Wl,--undefined-version -Wl,--unresolved-symbols=ignore-all)
 endif()
