@@ -141,7 +141,7 @@ Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::Identi
 }
 
 void wait_until_fetched(vfs::Database& database, Deadline deadline) {
-  if (!database.versions().file().is_lost()) return;
+  if (!database.versions().file().was_lost()) return;
   for (Backoff backoff; !database.availability() && backoff.pause(deadline);) {
   }
 }

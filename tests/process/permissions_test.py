@@ -190,9 +190,7 @@ class Copies(SharingTest):
         self.assertEqual([0o600] * 2, self.modes("app.db", leader, follower))
         follower.end()
         (self.directory / "n2" / "app.db").unlink()
-        follower = self.idle()
-        follower.tell(f"enter({URI.replace('n1', 'n2')!r})")
-        follower.outcome()  # an open may fail until the pages are repaired, but it has started the node
+        self.assertEqual([7], self.enter(URI.replace("n1", "n2")).sql("SELECT x FROM t"))
         wait_until(lambda: self.stock("n2/app.db", "SELECT x FROM t") == ["7"], "the file to be repaired", PATIENCE)
         self.assertEqual(0o600, mode_of(self.directory / "n2" / "app.db"))
 

@@ -88,6 +88,8 @@ class DatabaseFile {
   // them. Reads return zeros, and must not be served. After `begin_replacing`, a checkpoint or a repair with all
   // pages ends this. Any thread.
   [[nodiscard]] bool is_lost() const;
+  // True if the pages were gone when the file was opened, whether they have come back or not. Any thread.
+  [[nodiscard]] bool was_lost() const;
 
   // Opens a file without a record: takes RESERVED, and finds out what the file holds. `create`: a missing
   // file is created, empty. kRefused, with a sentence: it is no SQLite database, or transactions wait in a

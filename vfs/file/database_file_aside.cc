@@ -39,6 +39,10 @@ bool DatabaseFile::is_lost() const {
   return state_->is_lost;
 }
 
+bool DatabaseFile::was_lost() const {
+  return state_->was_lost;
+}
+
 Status DatabaseFile::State::open_or_move_aside(uint64_t database) {
   Status opened = open_recorded(database);
   if (opened || path.empty() || !is_foreign(opened)) return opened;
@@ -63,7 +67,7 @@ Status DatabaseFile::State::open_or_move_aside(uint64_t database) {
   // Best effort: the foreign file may belong to another user.
   if (!aside_path.empty()) (void)files.copy_owner(aside_path, path);
   found = {record.page_count == 0, record.page_size, record.page_count};
-  is_lost = record.page_count != 0;
+  is_lost = was_lost = record.page_count != 0;
   end_copy(record.page_size, 0, PageSums());
   return files.sync_directory(directory);
 }

@@ -131,6 +131,7 @@ struct DatabaseFile::State {
   std::atomic<bool> is_released{false};
   std::atomic<bool> has_file{true};
   std::atomic<bool> is_lost{false};
+  bool was_lost = false;
   std::string aside_path;
   std::optional<RecordStore> records;
   CheckpointRecord record;
