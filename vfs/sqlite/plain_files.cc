@@ -77,7 +77,7 @@ void note_replicated_open(const char* path) {
 }
 
 Status check_plain_open(const char* path, bool is_writable) {
-  const Status directory = check_directory_of(named_database());
+  Status directory = check_directory_of(named_database());
   if (directory) return directory;
   const bool has_node = base::inode_at(node_directory_beside(path)) != 0;
   // A program may remove the directory when it is done with the database, as tests do.
