@@ -11,7 +11,7 @@ namespace dqlite::extension {
 class RunningNode;
 
 HealthFacts health_facts(RunningNode& node);
-// Says who has had a write turn for more than a second; else empty.
+// Returns who has held a write lock for more than a second, or an empty text.
 std::string long_writers(RunningNode& node);
 
 }  // namespace dqlite::extension

@@ -158,7 +158,7 @@ Status run_node_beside(const std::string& database, const std::string& extension
     give_up_descriptors({held, opened[1]});
     if (const Status ended = serve(database, extension, program, opened[1]); !ended)
       std::cerr << "dqlite-run: " + ended.sentence() + "\n";
-    // An init process inherits this one, and may take another code for a worker's.
+    // Exits with 0 even after a failure, because process 1 reaps this one and may mistake it for its own worker.
     std::exit(0);
   }
   ::close(opened[1]);
