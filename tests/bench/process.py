@@ -102,13 +102,13 @@ def start_node(root, name, parameters="", before=()):
     return start_measure(f"file:{root}/{name}/app.db?vfs=dqlite{parameters}", before=before)
 
 
-def start_cluster(root, names, far=None, parameters=""):
+def start_cluster(root, names, far=None, parameters="", far_nodes=1):
     """Starts a cluster with a table `t`; the first node is the leader. `far` is the network (far.py) in which
-    the last node runs."""
+    the last `far_nodes` nodes run."""
     nodes = []
     first = None
     for name in names:
-        is_far = far and name == names[-1]
+        is_far = far and name in names[-far_nodes:]
         address = f"{(far.there if is_far else far.here) if far else '127.0.0.1'}:{free_port()}"
         join = f"&join={first}" if nodes else ""
         nodes.append(start_node(root, name, f"&listen={address}{join}{parameters}", before=far.enter if is_far else ()))
