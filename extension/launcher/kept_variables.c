@@ -3,6 +3,7 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "extension/launcher/sqlite_library.h"
@@ -95,6 +96,24 @@ static char* write_list(char* const* environment, const struct List* list, char*
   return (value && *value ? stpcpy(stpcpy(text, ":"), value) : text) + 1;
 }
 
+/* Finds the directory of the node that DQLITE_DATABASE names. Returns 0 if there is none. */
+static int find_directory(const char* database, struct stat* directory) {
+  if (stat(database, directory) == 0 && S_ISDIR(directory->st_mode)) return 1;
+  const char* slash = strrchr(database, '/');
+  const size_t length = slash ? (size_t)(slash - database) + 1 : 0;
+  char path[PATH_MAX];
+  if (length + sizeof "." > sizeof path) return 0;
+  memcpy(mempcpy(path, database, length), ".", sizeof ".");
+  return stat(path, directory) == 0;
+}
+
+/* True if both values of DQLITE_DATABASE name the same node, by whatever path. */
+static int is_same_node(const char* one, const char* other) {
+  struct stat first, second;
+  return strcmp(one, other) == 0 || (find_directory(one, &first) && find_directory(other, &second) &&
+                                     first.st_dev == second.st_dev && first.st_ino == second.st_ino);
+}
+
 struct Restored restore_variables(char* const* environment, char** room) {
   const struct Restored unchanged = {environment, NULL};
   const char* own = kept_value("DQLITE_DATABASE");
@@ -109,9 +128,9 @@ struct Restored restore_variables(char* const* environment, char** room) {
     if (!is_replaced) *next++ = *each;
   }
   char** const added = next;
-  const int is_same_database = !named || strcmp(named, own) == 0;
+  const int keeps_node = !named || is_same_node(named, own);
   for (char** each = kept; *each; each++) {
-    if (!value_in(environment, *each) && (is_same_database || has_name(*each, "DQLITE_EXTENSION"))) *next++ = *each;
+    if (!value_in(environment, *each) && (keeps_node || has_name(*each, "DQLITE_EXTENSION"))) *next++ = *each;
   }
   char* text = (char*)(room + pointers_for(environment));
   for (const struct List* list = lists; list != lists + kLists; list++) {

@@ -106,6 +106,14 @@ class KeptVariablesTest(LaunchingTest):
         for function in "execve execv execvp execvpe execl execlp execle fexecve execveat posix_spawn posix_spawnp system popen".split():
             self.assertEqual("1 it's\nwal\nlibm.so.6\n", self.launched("./starting", function, worker, options=("--url", "it's")), function)
 
+    def test_a_child_that_names_the_same_node_by_another_path_keeps_the_variables(self):
+        (self.directory / "current").symlink_to("n1")
+        for path in ("current/app.db", "./n1/app.db", "n1/"):
+            self.assertEqual("a\n", self.launched("env", "-i", f"DQLITE_DATABASE={path}", "sh", "-c", "echo $DQLITE_URL", options=("--url", "a")))
+
+    def test_a_plain_file_may_have_a_parameter_in_its_name(self):
+        self.assertEqual("delete\n", self.launched("sqlite3", "dt=1,join=left.db", "PRAGMA journal_mode"))
+
     def test_a_child_keeps_its_own_values(self):
         show = ("sh", "-c", "echo [$DQLITE_DATABASE] [$DQLITE_URL] ${LD_PRELOAD##*/}")
         for own, expected in (("DQLITE_URL=b", f"[{self.database}] [b] dqlite-preload.so"),

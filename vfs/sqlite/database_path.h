@@ -2,7 +2,6 @@
 #pragma once
 
 #include <algorithm>
-#include <array>
 #include <filesystem>
 #include <string>
 #include <string_view>
@@ -16,9 +15,10 @@ namespace dqlite::vfs {
 // True if the file's name contains the query of a URI for this VFS: `app.db?vfs=dqlite`, `app.db&listen=db1`.
 inline bool has_uri_query(std::string_view path) {
   const std::string name = lower_case(std::string(path.substr(path.rfind('/') + 1)));
-  const size_t query = name.find_first_of("?&;,#% ");
-  return std::ranges::any_of(std::array{"vfs=dqlite", "listen=", "join="},
-                             [&](const char* part) { return name.find(part, query) != std::string::npos; });
+  const auto follows = [&name](const char* separators, const char* part) {
+    return name.find(part, name.find_first_of(separators)) != std::string::npos;
+  };
+  return follows("?&;,:#% ", "vfs=dqlite") || follows("?&;", "listen=") || follows("?&;", "join=");
 }
 
 // Says what `text` is instead of a path; null if it looks like one.
