@@ -90,7 +90,7 @@ void open_database(void* library, const std::string& database, bool founds, int 
     run_sql(library, handle, "SELECT dqlite_last_error()", open_failure, sizeof open_failure);
   } else {
     std::cerr << "dqlite-run: the node of " + database + " runs\n";
-    if (opened >= 0) ::close(opened);
+    if (opened >= 0) (void)!::write(opened, "", 1);
     // If another process runs the node, this one is next. The signals stay with sigwait().
     char unused[kSentenceBytes];
     if (is_file) run_sql(library, handle, "SELECT dqlite_serve()", unused, sizeof unused);
@@ -109,20 +109,21 @@ void end_with(pid_t program) {
   ::kill(::getpid(), SIGTERM);
 }
 
-// Waits until the node's open has returned, which closes the other end of `opened`. A new node may wait long for the
-// other machines, so after a second it is enough that its files exist.
-void wait_for_open(int opened, const std::filesystem::path& database) {
+// Waits until the node's open has returned. Returns false if it has failed: the pipe `opened` then ends without a
+// byte. A new node may wait long for the other machines, so after a second it is enough that its files exist.
+bool wait_for_open(int opened, const std::filesystem::path& database) {
   constexpr int kStepMs = 20;
   constexpr int kLeastSteps = 50;
   const std::filesystem::path needed = database.has_filename() ? database : database / "dqlite-node";
   pollfd end{opened, POLLIN, 0};
   std::error_code ignored;
   for (int step = 0; ::poll(&end, 1, kStepMs) <= 0; step++) {
-    if (step >= kLeastSteps && std::filesystem::exists(needed, ignored)) return;
+    if (step >= kLeastSteps && std::filesystem::exists(needed, ignored)) return true;
   }
+  return (end.revents & POLLIN) != 0;
 }
 
-// `program`: the process with which the node ends, or 0. `opened`: a descriptor that is closed when the node runs, or -1.
+// `program`: the process with which the node ends, or 0. `opened`: a descriptor that gets a byte when the node runs, or -1.
 Status serve(const std::string& database, const std::string& extension, pid_t program, int opened) {
   void* library = ::dlopen("libsqlite3.so.0", RTLD_NOW);
   if (library == nullptr) return {Code::kRefused, "SQLite is not installed here (Debian: libsqlite3-0)"};
@@ -154,8 +155,8 @@ Status run_node_beside(const std::string& database, const std::string& extension
   const pid_t between = ::fork();
   if (between == 0) {
     if (const pid_t node = ::fork(); node != 0) ::_exit(node < 0 ? 1 : 0);
-    ::setsid();  // Ctrl-C is for the program, which may go on
-    give_up_descriptors({held, opened[1]});
+    ::setsid();                                         // Ctrl-C is for the program, which may go on
+    give_up_descriptors({held, opened[0], opened[1]});  // with a reader, a late write raises no SIGPIPE
     if (const Status ended = serve(database, extension, program, opened[1]); !ended)
       std::cerr << "dqlite-run: " + ended.sentence() + "\n";
     // Exits with 0 even after a failure, because process 1 reaps this one and may mistake it for its own worker.
@@ -165,8 +166,8 @@ Status run_node_beside(const std::string& database, const std::string& extension
   int outcome = 0;
   if (between > 0) ::waitpid(between, &outcome, 0);
   if (between < 0 || outcome != 0) return {Code::kFull, "--serve: the system allows no further process"};
-  wait_for_open(opened[0], vfs::without_links(database));
-  return Status::ok();
+  if (wait_for_open(opened[0], vfs::without_links(database))) return Status::ok();
+  return {Code::kRefused, "--serve: the program is not started, because the node could not start"};
 }
 
 }  // namespace dqlite::launcher

@@ -39,6 +39,12 @@ class ServingTest(LaunchingTest):
     def test_the_file_exists_when_the_program_starts(self):
         self.assertEqual(0, self.execute(*self.line("test", "-f", "n1/app.db")).returncode)
 
+    def test_the_program_is_not_started_if_the_node_cannot_start(self):
+        done = self.execute("env", "DQLITE_TLS=missing.key", *self.line("echo", "started"))
+        self.assertEqual("", done.stdout)
+        self.assertNotEqual(0, done.returncode)
+        self.assertIn("missing.key", done.stderr)
+
     def test_the_node_of_a_directory_runs_when_the_program_starts(self):
         sql = "SELECT count(DISTINCT value) FROM dqlite_status WHERE name IN ('process', 'host_process')"
         self.assertEqual("2\n", self.execute(*self.line("sqlite3", "n1/app.db", sql, database="n1/")).stdout)
