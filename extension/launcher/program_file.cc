@@ -70,7 +70,8 @@ bool has_own_sqlite(const std::string& file) {
   if (mapped == MAP_FAILED) return false;
   // SQLite reads the schema as if this statement had made its table. Its shell has most other texts, too.
   const std::string_view content(static_cast<const char*>(mapped), static_cast<size_t>(found.st_size));
-  const bool has = content.find("CREATE TABLE x(type text") != std::string_view::npos;
+  // The text is put together here, or dqlite-run would find it in itself.
+  const bool has = content.find(std::string("CREATE TABLE x(") + "type text") != std::string_view::npos;
   ::munmap(mapped, static_cast<size_t>(found.st_size));
   return has;
 }
