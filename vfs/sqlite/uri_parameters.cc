@@ -32,8 +32,10 @@ bool is_severe_typo(std::string_view name, std::string_view meant, const std::st
   const std::string word = lower_case(value);
   if (!is_essential_parameter(meant) || word.empty() || means_off(word)) return false;
   if (meant == "tls") return true;
-  const bool is_address =
-      word.find_first_of(":.") != std::string::npos && word.find_first_of("@/") == std::string::npos;
+  // An address ends with a port or is numeric. A host name alone looks like any other word.
+  const bool is_address = word.find_first_of(":.") != std::string::npos &&
+                          word.find_first_of("@/") == std::string::npos &&
+                          word.find_last_of("0123456789]") == word.size() - 1;
   return is_address || (edit_distance(without_entity(name), meant) <= 1 && !means_on(word));
 }
 
@@ -174,10 +176,12 @@ ParameterMistake UriParameters::doubt() const {
 ParameterMistake UriParameters::doubt_of(const Parameter& parameter) const {
   const std::string& name = parameter.name;
   const std::string typed = name + "=" + parameter.value;
-  const std::string_view swallowed =
-      is_known(name) || parameter.is_variable ? "" : swallowed_parameter(typed);
-  if (!swallowed.empty() && !find(swallowed) && without_entity(name) != swallowed)
-    return {"'" + typed + "' is read as one parameter: write & before " + std::string(swallowed) + "=", true};
+  const std::string_view swallowed = parameter.is_variable ? "" : swallowed_parameter(typed);
+  if (!swallowed.empty() && !find(swallowed) && without_entity(name) != swallowed) {
+    // A URL may have a query of its own.
+    return {"'" + typed + "' is read as one parameter: write & before " + std::string(swallowed) + "=",
+            name != "url"};
+  }
   if (!is_known(name)) {
     const std::string_view meant = nearest_parameter(name);
     if (meant.empty()) return {};
@@ -201,8 +205,10 @@ std::string UriParameters::sign_of_lost_vfs() const {
     const bool is_misspelt = edit_distance(name, "vfs") <= 2 && lower_case(parameter.value) == "dqlite";
     const bool is_inside = word.find("vfs=dqlite") != std::string::npos || word.starts_with("vfs:dqlite");
     if (is_misspelt || is_inside) return "SQLite does not find vfs=dqlite in its URI";
-    if (name == "listen" || name == "join")
-      return "its URI has " + std::string(name) + "=, but not vfs=dqlite";
+    for (const std::string_view meant : {name, swallowed_parameter(typed)}) {
+      if (meant == "listen" || meant == "join")
+        return "its URI has " + std::string(meant) + "=, but not vfs=dqlite";
+    }
   }
   return "";
 }

@@ -126,13 +126,20 @@ TEST(UriParameters, the_same_name_with_two_values_is_a_mistake) {
 }
 
 TEST(UriParameters, only_a_mistake_in_listen_join_or_tls_is_severe) {
-  const char* const severe[][2] = {{"jion", "db1"},       {"lisen", "9001"},         {"lsitn", "db1:9001"},
-                                   {"amp;join", "db1"},   {"ssl", "true"},           {"tsl", "a.key"},
-                                   {"_fk", "1;join=db1"}, {"uri", "true?listen=db1"}};
+  const char* const severe[][2] = {{"jion", "db1"},
+                                   {"lisen", "9001"},
+                                   {"lsitn", "db1:9001"},
+                                   {"amp;join", "db1"},
+                                   {"ssl", "true"},
+                                   {"tsl", "a.key"},
+                                   {"_fk", "1;join=db1"},
+                                   {"uri", "true?listen=db1"},
+                                   {"log", "stderr?listen=db1"}};
   for (const auto& [name, value] : severe) CHECK_TEXT(is_severe({"role", "web", name, value}), name);
   CHECK(is_severe({"join", "db1", "join", "db2"}));
-  const char* const harmless[][2] = {{"role", "web"}, {"json", "1"},    {"login", "ann@example.org"},
-                                     {"list", "all"}, {"ssl", "false"}, {"vaters", "5"}};
+  const char* const harmless[][2] = {
+      {"role", "web"}, {"json", "1"},      {"login", "ann@example.org"}, {"list", "all"},    {"ssl", "false"},
+      {"vaters", "5"}, {"json", "a.json"}, {"listener", "app.Main"},     {"url", "x?join=1"}};
   for (const auto& [name, value] : harmless) {
     CHECK_TEXT(!doubt({name, value}).empty(), name);
     CHECK_TEXT(!is_severe({name, value}), name);
@@ -143,7 +150,7 @@ TEST(UriParameters, only_a_mistake_in_listen_join_or_tls_is_severe) {
 TEST(UriParameters, a_uri_that_has_lost_its_vfs_is_recognized) {
   const char* const lost[][2] = {{"VFS", "dqlite"},      {"amp;vfs", "dqlite"}, {"_fk", "1;vfs=dqlite"},
                                  {"b.db?vfs", "dqlite"}, {"vfs=dqlite", ""},    {"vfs:dqlite", ""},
-                                 {"Listen", "db1"},      {"amp;join", "db1"}};
+                                 {"Listen", "db1"},      {"amp;join", "db1"},   {"_fk", "1;listen=db1"}};
   for (const auto& [name, value] : lost) CHECK_TEXT(!lost_vfs({name, value}).empty(), name);
   STRCMP_EQUAL("", lost_vfs({"vfs", "unix", "name", "dqlite", "timeout", "5", "vsf", "other"}).c_str());
 }
