@@ -182,8 +182,9 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   }
   base::queue_log(path + " could not be got anew yet: " + resynced.sentence());
   const auto now = std::chrono::steady_clock::now();
-  difference.leads_since =
-      databases_.write_term() == 0 ? Deadline::max() : std::min(difference.leads_since, now);
+  // A leader may fetch a file that was lost before its start, so it need not wait for a successor (Resync).
+  const bool needs_successor = databases_.write_term() != 0 && !database.versions().file().is_lost();
+  difference.leads_since = needs_successor ? std::min(difference.leads_since, now) : Deadline::max();
   const bool is_hopeless = resynced.code() == Code::kRefused || !database.versions().file().failure() ||
                            now - kLeadingPatience >= difference.leads_since;
   if (is_hopeless) {
