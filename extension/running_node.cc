@@ -171,6 +171,7 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   limits.clients = parameters.clients.value_or(limits.clients);
   limits.idle_ms = parameters.idle_ms.value_or(limits.idle_ms);
   gateway_ = std::make_unique<Gateway>(limits);
+  is_meant_to_join_ = parameters.join.has_value();
   if (Status status = start_consensus(std::move(file), *remembered, parameters.join); !status) return status;
   if (Status status = remembered->save(); !status) return status;
   founding_gate_->begin(*node_);
@@ -182,7 +183,6 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   if (how_ == Start::kTakeOver && parameters.join && node_->standing() > raft::Standing::kJoining)
     node_->look_for_members_at(*parameters.join);
   if (!listen_.empty()) gateway_->begin(*this);
-  is_meant_to_join_ = parameters.join.has_value();
   http_.begin();
   return Status::ok();
 }
@@ -443,8 +443,8 @@ void RunningNode::end_as_last(Deadline deadline) {
 // The locks go when nothing of this process can write any more [G29]. A disk call may hang beyond `deadline`,
 // so another thread waits for that.
 void RunningNode::release_locks(Deadline deadline) {
-  const auto release = [this] {
-    if (!lender_->close(Deadline::max()) || !node_->leave(Deadline::max())) return;
+  const auto release = [this](Deadline end) {
+    if (!lender_->close(end) || !node_->leave(end)) return;
     access_->note_release();
     databases_->release_files();
     const base::NoFork no_fork;  // a child closes the descriptor of the lock
@@ -452,12 +452,12 @@ void RunningNode::release_locks(Deadline deadline) {
     review_.end();
   };
   try {
-    std::packaged_task<void()> task(release);
+    std::packaged_task<void()> task([release] { release(Deadline::max()); });
     const std::future<void> released = task.get_future();
     base::start_thread("dqlite-leave", std::move(task)).detach();
     released.wait_until(deadline);
   } catch (const std::system_error&) {
-    // The locks go with the process.
+    release(deadline);  // there is no thread; if the time does not suffice, the locks go with the process
   }
 }
 

@@ -1,4 +1,4 @@
-// Keeps the library's threads small if the process has a limit of address space. Without one it changes nothing.
+// Keeps the library's threads small if the process has a limit of address space.
 //
 // glibc reserves 8 MB of stack for a thread, and an arena of 64 MB at the thread's first malloc. A dozen threads
 // would take all that a limit leaves to the application. The linker sends the library's calls of pthread_create
@@ -20,6 +20,18 @@ namespace {
 constexpr size_t kSmallStackBytes = 512 << 10;
 // With one arena for so many bytes of the limit, arenas take a sixteenth of it at most.
 constexpr size_t kBytesPerArena = size_t{1} << 30;
+
+// A new thread's first use of a thread_local in a loaded library calls malloc, and glibc aborts the process if
+// that fails. One TLS descriptor makes the loader put the library's variables into its static reserve instead,
+// if that has room. On arm64 all accesses use descriptors.
+#ifdef __x86_64__
+extern "C" {
+[[gnu::used]] thread_local bool dqlite_tls_anchor = false;
+}
+[[gnu::constructor]] void ask_for_static_tls() {
+  asm volatile("lea dqlite_tls_anchor@tlsdesc(%%rip), %%rax" ::: "rax");
+}
+#endif
 
 // glibc takes the thread-local variables of the whole program from each stack.
 size_t thread_local_bytes() {

@@ -35,6 +35,7 @@ void HostReview::resign(RunningNode& node, ResignationCause cause) {
   is_resigning_ = true;
   base::start_thread("dqlite-resign", [this, &node, cause] {
     base::have_thread_data();
+    base::wait_for_memory();  // a node that is half stopped would keep the lock of its directory
     try {
       node_registry().resign(node, cause);
     } catch (const std::exception&) {

@@ -15,6 +15,8 @@ namespace {
 constexpr size_t kMostStandIns = 1000;
 // How long writers are held up for a change of leader that nobody asked for.
 constexpr std::chrono::seconds kHandOverTime{1};
+// Short enough for a string that allocates nothing.
+constexpr const char* kGuestOutOfMemory = "out of memory";
 
 // A follower borrows the turn, which the leader lends when its tip is committed.
 bool hold(LentTurn& held, Deadline deadline) {
@@ -69,6 +71,7 @@ void Lender::admit(int descriptor, Bytes first_bytes, Origin origin, base::Socke
     }
   } catch (const std::exception&) {
     // The socket is closed, and the other side tries again.
+    if (origin == Origin::kGuest) refusals_.note_refusal(kGuestOutOfMemory, Clock::now());
   }
 }
 
@@ -78,6 +81,7 @@ void Lender::serve(Served& served, Origin origin) {
     StandIn(*this, *served.link, origin).run();
   } catch (const std::exception&) {
     // Memory has run out. The other side treats the end of the link as it would the end of this process.
+    if (origin == Origin::kGuest) refusals_.note_refusal(kGuestOutOfMemory, Clock::now());
   }
   served.link->shut_down();
   std::lock_guard lock(mutex_);
