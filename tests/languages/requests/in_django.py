@@ -20,6 +20,13 @@ class Page(models.Model):
         db_table = "page"
 
 
+class Event(models.Model):
+    body = models.TextField()
+
+    class Meta:
+        app_label = "requests"
+
+
 class Server:
     def __init__(self, work: Callable[[], None]):
         self.work = work
@@ -34,7 +41,7 @@ class Server:
 
     def append(self) -> None:
         with transaction.atomic():
-            Page.objects.create(body=load.BODY)
+            Event.objects.create(body=load.BODY)
 
     def close(self) -> None:
         connection.close()
@@ -42,5 +49,6 @@ class Server:
 
 with connection.schema_editor() as editor:
     editor.create_model(Page)
+    editor.create_model(Event)
 Page.objects.bulk_create(Page(body=load.BODY) for _ in range(load.ROWS))
 load.serve(Server, OperationalError, sys.argv[1])

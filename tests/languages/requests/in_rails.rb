@@ -20,6 +20,10 @@ ActiveRecord::Schema.define do
     table.integer :hits, default: 0
     table.text :body
   end
+  create_table(:events) { |table| table.text :body }
+end
+
+class Event < ActiveRecord::Base
 end
 
 class Page < ActiveRecord::Base
@@ -53,7 +57,7 @@ def serve(number, rows)
   chance = Random.new(number)
   increments = 0
   refusals = Array.new(REQUESTS) do |request|
-    next until_done { Page.create!(body: BODY) } if rows == 'own' && request % 4 == 3
+    next until_done { Event.create!(body: BODY) } if rows == 'own' && request % 4 == 3
 
     key = rows == 'own' ? 1 + number : chance.rand(1..FEW_ROWS)
     increments += 1
@@ -62,7 +66,7 @@ def serve(number, rows)
   [increments, refusals]
 end
 
-Page.transaction { (THREADS + 1).times { Page.create!(body: BODY) } }
+Page.transaction { THREADS.times { Page.create!(body: BODY) } }
 served = Array.new(THREADS) { |number| Thread.new { serve(number, ARGV[0]) } }.map(&:value)
 refusals = served.flat_map(&:last).select(&:positive?)
 puts JSON.generate(increments: served.sum(&:first), refused: refusals.size, refused_again: refusals.sum - refusals.size)

@@ -20,6 +20,12 @@ class Page(Base):
     body = Column(Text)
 
 
+class Event(Base):
+    __tablename__ = "event"
+    id = Column(Integer, primary_key=True)
+    body = Column(Text)
+
+
 class Server:
     def __init__(self, work: Callable[[], None]):
         self.work = work
@@ -33,7 +39,7 @@ class Server:
 
     def append(self) -> None:
         with Session(self.connection) as session, session.begin():
-            session.add(Page(body=load.BODY))
+            session.add(Event(body=load.BODY))
 
     def close(self) -> None:
         self.connection.close()

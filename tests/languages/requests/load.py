@@ -15,8 +15,8 @@ THREADS = 8
 REQUESTS = 16  # of each thread
 LONGEST_WORK_S = 0.01
 FEW_ROWS = 3
-ROWS = THREADS + 1  # one for each thread, and a last one, beside which the table grows
-BODY = "x" * 3000   # so each row has a page of its own
+ROWS = THREADS     # one for each thread
+BODY = "x" * 3000  # so each row has a page of its own
 
 
 class Server(Protocol):
@@ -32,7 +32,7 @@ def serve(open_server: Callable[[Callable[[], None]], Server], refusal: type[Exc
     refusals met a later attempt.
 
     `open_server` gets what a request does between reading and writing. `refusal` is the type of "database is locked". `rows`:
-    "own", a row for each thread, while every fourth request makes the table grow; or "same", the same few rows for all.
+    "own", a row for each thread, while every fourth request makes another table grow; or "same", the same few rows for all.
     """
     def thread(number: int) -> collections.Counter[str]:
         chance = random.Random(number)
