@@ -71,13 +71,14 @@ TEST(OutOfMemory, V_A5_a_transaction_that_spills_fails_whole_or_succeeds) {
           2);
 }
 
-TEST(OutOfMemory, P11_a_transaction_that_moves_to_the_tip_fails_whole_or_succeeds) {
+TEST(OutOfMemory, P11_a_transaction_that_is_validated_at_commit_fails_whole_or_succeeds) {
   const uint32_t short_thought_us =
       WritePredictor::short_thought_us.exchange(0);  // it reads without the turn
   Sql sql(*node);
   Sql other(*node);
   other.run("CREATE TABLE u(x); INSERT INTO u VALUES(0); CREATE TABLE log(x)");
   const std::string text = "UPDATE u SET x = x + 1; COMMIT";
+  sql.run("BEGIN; SELECT count(*) FROM t; UPDATE u SET x = 0; COMMIT");  // this kind of transaction writes
   bool has_failed = true;
   for (int granted = 0, done = 0; has_failed; granted++) {
     sql.run("BEGIN");
