@@ -28,7 +28,24 @@
           "\n.type " #name ",%function\n" #name ":\n" JUMP "old_" #name AT_PLT "\n.size " #name ",.-" #name "\n");
 #define OLD(name) FROM(name, OLDEST)
 
-#ifdef DQLITE_DL_ALONE /* for a library that defines dlopen() itself, and uses nothing else that has moved */
+/* 2.33: stat and its kin were inline before */
+__asm__(".symver old_xstat,__xstat@" OLDEST "\n.symver old_fxstat,__fxstat@" OLDEST "\n.symver old_lxstat,__lxstat@" OLDEST);
+int old_xstat(int, const char*, struct stat*);
+int old_fxstat(int, int, struct stat*);
+int old_lxstat(int, const char*, struct stat*);
+#if defined(__x86_64__)
+#define STAT_VERSION 1
+#else
+#define STAT_VERSION 0
+#endif
+HIDDEN int stat(const char* path, struct stat* out) { return old_xstat(STAT_VERSION, path, out); }
+HIDDEN int fstat(int descriptor, struct stat* out) { return old_fxstat(STAT_VERSION, descriptor, out); }
+HIDDEN int lstat(const char* path, struct stat* out) { return old_lxstat(STAT_VERSION, path, out); }
+HIDDEN int stat64(const char* path, struct stat64* out) { return old_xstat(STAT_VERSION, path, (struct stat*)out); }
+HIDDEN int fstat64(int descriptor, struct stat64* out) { return old_fxstat(STAT_VERSION, descriptor, (struct stat*)out); }
+HIDDEN int lstat64(const char* path, struct stat64* out) { return old_lxstat(STAT_VERSION, path, (struct stat*)out); }
+
+#ifdef DQLITE_DL_ALONE /* for a library that defines dlopen() itself, and uses nothing else that has moved, but stat() */
 OLD(dlerror) OLD(dlsym)
 #else
 
@@ -49,23 +66,6 @@ OLD(pthread_condattr_setclock) OLD(pthread_setname_np)
 #endif
 
 FROM(pthread_cond_clockwait, "GLIBC_2.30")
-
-/* 2.33: stat and its kin were inline before */
-__asm__(".symver old_xstat,__xstat@" OLDEST "\n.symver old_fxstat,__fxstat@" OLDEST "\n.symver old_lxstat,__lxstat@" OLDEST);
-int old_xstat(int, const char*, struct stat*);
-int old_fxstat(int, int, struct stat*);
-int old_lxstat(int, const char*, struct stat*);
-#if defined(__x86_64__)
-#define STAT_VERSION 1
-#else
-#define STAT_VERSION 0
-#endif
-HIDDEN int stat(const char* path, struct stat* out) { return old_xstat(STAT_VERSION, path, out); }
-HIDDEN int fstat(int descriptor, struct stat* out) { return old_fxstat(STAT_VERSION, descriptor, out); }
-HIDDEN int lstat(const char* path, struct stat* out) { return old_lxstat(STAT_VERSION, path, out); }
-HIDDEN int stat64(const char* path, struct stat64* out) { return old_xstat(STAT_VERSION, path, (struct stat*)out); }
-HIDDEN int fstat64(int descriptor, struct stat64* out) { return old_fxstat(STAT_VERSION, descriptor, (struct stat*)out); }
-HIDDEN int lstat64(const char* path, struct stat64* out) { return old_lxstat(STAT_VERSION, path, (struct stat*)out); }
 
 /* 2.32: "this process has one thread": never sure here */
 HIDDEN char __libc_single_threaded = 0;
