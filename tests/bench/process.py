@@ -92,17 +92,17 @@ def scratch(prefix, directory):
         shutil.rmtree(root, ignore_errors=True)
 
 
-def start_measure(uri, stock=False, before=()):
+def start_measure(uri, stock=False, before=(), library=EXTENSION):
     """Starts `measure`. `before` is a command prefix, such as one that enters a network namespace."""
-    return Process(*before, MEASURE, "-" if stock else EXTENSION.with_suffix(""), uri)
+    return Process(*before, MEASURE, "-" if stock else library.with_suffix(""), uri)
 
 
-def start_node(root, name, parameters="", before=()):
+def start_node(root, name, parameters="", before=(), library=EXTENSION):
     (root / name).mkdir(exist_ok=True)
-    return start_measure(f"file:{root}/{name}/app.db?vfs=dqlite{parameters}", before=before)
+    return start_measure(f"file:{root}/{name}/app.db?vfs=dqlite{parameters}", before=before, library=library)
 
 
-def start_cluster(root, names, far=None, parameters="", far_nodes=1):
+def start_cluster(root, names, far=None, parameters="", far_nodes=1, library=EXTENSION):
     """Starts a cluster with a table `t`; the first node is the leader. `far` is the network (far.py) in which
     the last `far_nodes` nodes run."""
     nodes = []
@@ -111,7 +111,7 @@ def start_cluster(root, names, far=None, parameters="", far_nodes=1):
         is_far = far and name in names[-far_nodes:]
         address = f"{(far.there if is_far else far.here) if far else '127.0.0.1'}:{free_port()}"
         join = f"&join={first}" if nodes else ""
-        nodes.append(start_node(root, name, f"&listen={address}{join}{parameters}", before=far.enter if is_far else ()))
+        nodes.append(start_node(root, name, f"&listen={address}{join}{parameters}", far.enter if is_far else (), library))
         if len(nodes) == 1:
             first = address
             if nodes[0].ask("sql SELECT count(*) FROM sqlite_schema WHERE name = 't'") == "0":

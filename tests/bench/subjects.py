@@ -10,7 +10,7 @@ import signal
 import typing
 import urllib.request
 
-from process import REPOSITORY, TABLE, Process, free_port, start_cluster, start_measure, wait_until
+from process import EXTENSION, REPOSITORY, TABLE, Process, free_port, start_cluster, start_measure, wait_until
 
 PEERS = REPOSITORY / "build" / "peers"
 NODELAY = REPOSITORY / "build" / "nodelay.so"
@@ -99,10 +99,10 @@ class Extension(Subject):
     name = "extension"
     durability = "each commit synced by a majority of three nodes"
 
-    def __init__(self, root, fill=FILL, far=None, parameters=""):
+    def __init__(self, root, fill=FILL, far=None, parameters="", library=EXTENSION):
         root.mkdir(exist_ok=True)
         self.uri = f"file:{root}/n1/app.db?vfs=dqlite"
-        nodes = start_cluster(root, ["n1", "n2", "n3"], far, parameters)
+        nodes = start_cluster(root, ["n1", "n2", "n3"], far, parameters, library=library)
         if fill:
             nodes[0].ask("sql " + fill)
         super().__init__(nodes[0], nodes)
