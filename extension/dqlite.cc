@@ -2,25 +2,25 @@
 //
 // Loading starts no thread and opens no file: the first open with vfs=dqlite does. The library stays until
 // the process ends, since nodes outlive the connection that loaded it. Loading it again, also by SQL's
-// load_extension(), only reads the environment anew (vfs/sqlite/environment.h).
+// load_extension(), only reads the environment anew (vfs/options/environment.h).
 #include <unistd.h>
 
 #include <new>
 #include <string>
 
-#include "extension/cluster_table.h"
-#include "extension/connection_node.h"
-#include "extension/fork_handlers.h"
-#include "extension/gateway/remote_functions.h"
 #include "extension/host_sqlite.h"
-#include "extension/node_registry.h"
-#include "extension/sql_functions.h"
-#include "extension/status_table.h"
-#include "extension/verify_table.h"
+#include "extension/process/fork_handlers.h"
+#include "extension/process/node_registry.h"
+#include "extension/sql/cluster_table.h"
+#include "extension/sql/connection_node.h"
+#include "extension/sql/remote_functions.h"
+#include "extension/sql/sql_functions.h"
+#include "extension/sql/status_table.h"
+#include "extension/sql/verify_table.h"
+#include "vfs/options/environment.h"
+#include "vfs/options/open_request.h"
 #include "vfs/sqlite/default_vfs.h"
-#include "vfs/sqlite/environment.h"
 #include "vfs/sqlite/error_codes.h"
-#include "vfs/sqlite/open_request.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 #include "vfs/sqlite/stock_settlement.h"

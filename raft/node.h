@@ -199,7 +199,7 @@ class Node {
   // over. Returns when the cluster has agreed and this node knows. What may succeed in a moment (another
   // change is under way, or there is no leader) is tried until `deadline`.
   virtual Result<MemberAnswer> change_members(const MemberChange& change, Deadline deadline) = 0;
-  // Makes this member a cluster of one that keeps what it holds (raft/node/force_new_cluster.h), if `force`
+  // Makes this member a cluster of one that keeps what it holds (raft/recovery/force_new_cluster.h), if `force`
   // is set and no majority of its voters answers. It may write on return, unless the text says that it must
   // be started again first. Without `force` nothing is changed. The text says what was done, or would be:
   // what is kept, and what may be lost.

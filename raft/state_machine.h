@@ -1,6 +1,6 @@
 // State machine that the consensus replicates.
 //
-// Implemented by the extension over the databases of a node (extension/replicated_databases.h), and by fakes
+// Implemented by the extension over the databases of a node (extension/node/replicated_databases.h), and by fakes
 // in tests. The node's applier calls the methods, one at a time and in log order, on whichever thread it
 // runs; those for snapshots and those that allow any thread are exceptions. Entries, changes of leadership
 // and fates of proposals arrive in ONE ordered queue [A1 iv].

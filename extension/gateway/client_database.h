@@ -17,7 +17,7 @@
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/client_transaction.h"
 #include "extension/gateway/failure.h"
-#include "extension/running_node.h"
+#include "extension/node/running_node.h"
 
 namespace dqlite::extension {
 

@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "extension/gateway/client_database.h"
-#include "extension/gateway/remote_failure.h"
 #include "extension/gateway/result_stream.h"
 #include "extension/gateway/sql_text.h"
+#include "extension/sql/remote_failure.h"
 #include "vfs/sqlite/connection_registry.h"
 
 namespace dqlite::extension {

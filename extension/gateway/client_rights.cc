@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <iterator>
 
-#include "extension/gateway/query_table.h"
+#include "extension/sql/query_table.h"
 
 namespace dqlite::extension {
 namespace {

@@ -10,7 +10,7 @@
 #pragma once
 
 #include "raft/tls/rights.h"
-#include "vfs/sqlite/sqlite_api.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {
 

@@ -5,8 +5,8 @@
 
 #include "codec/base/clock.h"
 #include "codec/checksum.h"
-#include "extension/gateway/remote_node.h"
-#include "extension/node_routines.h"
+#include "extension/admin/node_routines.h"
+#include "extension/client/remote_node.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {

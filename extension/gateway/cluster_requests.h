@@ -12,7 +12,7 @@
 #include "codec/base/clock.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
-#include "extension/running_node.h"
+#include "extension/node/running_node.h"
 
 namespace dqlite::extension {
 

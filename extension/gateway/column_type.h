@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "codec/tuple.h"
-#include "vfs/sqlite/sqlite_api.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {
 

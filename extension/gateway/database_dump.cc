@@ -8,7 +8,7 @@
 #include <chrono>
 #include <filesystem>
 
-#include "extension/unwritten_database.h"
+#include "extension/sql/unwritten_database.h"
 #include "vfs/database/backup.h"
 
 namespace dqlite::extension {

@@ -8,7 +8,7 @@
 
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
-#include "extension/running_node.h"
+#include "extension/node/running_node.h"
 
 namespace dqlite::extension {
 

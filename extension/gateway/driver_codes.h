@@ -6,7 +6,7 @@
 #pragma once
 
 #include "codec/client_response.h"
-#include "vfs/sqlite/sqlite_api.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {
 

@@ -1,6 +1,6 @@
 #include "extension/gateway/failure.h"
 
-#include "extension/connection_node.h"
+#include "extension/sql/connection_node.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {

@@ -6,7 +6,7 @@
 
 #include "codec/client_response.h"
 #include "extension/gateway/driver_codes.h"
-#include "vfs/sqlite/sqlite_api.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {
 

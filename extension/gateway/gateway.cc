@@ -14,7 +14,7 @@
 #include "codec/base/thread.h"
 #include "extension/gateway/client_session.h"
 #include "extension/gateway/database_dump.h"
-#include "extension/sharing/backoff.h"
+#include "extension/node/backoff.h"
 
 namespace dqlite::extension {
 namespace {

@@ -6,8 +6,8 @@
 #include <initializer_list>
 #include <string_view>
 
+#include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/connection_registry.h"
-#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::extension {
 namespace {

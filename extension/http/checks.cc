@@ -5,8 +5,8 @@
 #include <string_view>
 
 #include "codec/base/utf8.h"
-#include "extension/node_condition.h"
-#include "vfs/sqlite/parameter_names.h"
+#include "extension/node/node_condition.h"
+#include "vfs/options/parameter_names.h"
 
 namespace dqlite::extension::http {
 namespace {

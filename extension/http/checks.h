@@ -4,8 +4,8 @@
 #include <optional>
 #include <string>
 
-#include "extension/health.h"
 #include "extension/http/message.h"
+#include "extension/node/health.h"
 #include "raft/node.h"
 
 namespace dqlite::extension::http {

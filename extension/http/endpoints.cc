@@ -6,8 +6,8 @@
 #include "extension/http/metrics.h"
 #include "extension/http/page.h"
 #include "extension/http/status_json.h"
-#include "extension/node_health.h"
-#include "extension/running_node.h"
+#include "extension/node/node_health.h"
+#include "extension/node/running_node.h"
 
 namespace dqlite::extension::http {
 namespace {

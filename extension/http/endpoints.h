@@ -2,8 +2,8 @@
 #pragma once
 
 #include "codec/base/clock.h"
-#include "extension/health.h"
 #include "extension/http/message.h"
+#include "extension/node/health.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {

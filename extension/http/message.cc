@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "vfs/sqlite/parameter_names.h"
+#include "vfs/options/parameter_names.h"
 
 namespace dqlite::extension::http {
 namespace {

@@ -1,10 +1,10 @@
 #include "extension/http/metrics.h"
 
-#include "extension/cluster_table.h"
 #include "extension/http/exposition.h"
 #include "extension/http/number_text.h"
-#include "extension/node_condition.h"
-#include "extension/running_node.h"
+#include "extension/node/node_condition.h"
+#include "extension/node/running_node.h"
+#include "extension/sql/cluster_table.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension::http {

@@ -3,12 +3,12 @@
 #include <vector>
 
 #include "codec/base/utf8.h"
-#include "extension/cluster_table.h"
 #include "extension/http/number_text.h"
 #include "extension/http/plot.h"
-#include "extension/node_condition.h"
-#include "extension/node_health.h"
-#include "extension/running_node.h"
+#include "extension/node/node_condition.h"
+#include "extension/node/node_health.h"
+#include "extension/node/running_node.h"
+#include "extension/sql/cluster_table.h"
 
 namespace dqlite::extension::http {
 namespace {

@@ -14,7 +14,7 @@
 #include "codec/base/log_queue.h"
 #include "codec/base/patient_memory.h"
 #include "codec/base/thread.h"
-#include "extension/sharing/backoff.h"
+#include "extension/node/backoff.h"
 #include "raft/net/address.h"
 #include "raft/net/listener.h"
 

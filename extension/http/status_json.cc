@@ -1,10 +1,10 @@
 #include "extension/http/status_json.h"
 
 #include "codec/base/utf8.h"
-#include "extension/cluster_table.h"
 #include "extension/http/number_text.h"
-#include "extension/json_text.h"
-#include "extension/status_table.h"
+#include "extension/node/json_text.h"
+#include "extension/sql/cluster_table.h"
+#include "extension/sql/status_table.h"
 
 namespace dqlite::extension::http {
 namespace {

@@ -1,6 +1,6 @@
 // dqlite-run: starts a program, whose databases are then replicated without a change in it; or runs a node alone.
 //
-// It sets the variables of vfs/sqlite/environment.h, lets the dynamic linker load dqlite-preload.so into the program and its
+// It sets the variables of vfs/options/environment.h, lets the dynamic linker load dqlite-preload.so into the program and its
 // children, and becomes the program. With --serve it stays the program's parent instead (supervisor.h).
 #include <sys/auxv.h>
 #include <unistd.h>
@@ -19,9 +19,9 @@
 #include "extension/launcher/options.h"
 #include "extension/launcher/program_file.h"
 #include "extension/launcher/supervisor.h"
-#include "vfs/sqlite/database_path.h"
-#include "vfs/sqlite/parameter_names.h"
-#include "vfs/sqlite/settings.h"
+#include "vfs/options/database_path.h"
+#include "vfs/options/parameter_names.h"
+#include "vfs/options/settings.h"
 
 namespace {
 

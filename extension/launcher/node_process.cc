@@ -19,8 +19,8 @@
 #include <thread>
 
 #include "extension/launcher/descriptors.h"
-#include "vfs/sqlite/database_path.h"
-#include "vfs/sqlite/settings.h"
+#include "vfs/options/database_path.h"
+#include "vfs/options/settings.h"
 
 extern "C" {
 #include "extension/launcher/sqlite_library.h"

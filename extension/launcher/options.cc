@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "vfs/sqlite/database_path.h"
-#include "vfs/sqlite/key_path.h"
-#include "vfs/sqlite/log_destination.h"
-#include "vfs/sqlite/parameter_names.h"
-#include "vfs/sqlite/settings.h"
+#include "vfs/options/database_path.h"
+#include "vfs/options/key_path.h"
+#include "vfs/options/log_destination.h"
+#include "vfs/options/parameter_names.h"
+#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {

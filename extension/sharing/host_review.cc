@@ -5,7 +5,7 @@
 
 #include "codec/base/patient_memory.h"
 #include "codec/base/thread.h"
-#include "extension/node_registry.h"
+#include "extension/process/node_registry.h"
 
 namespace dqlite::extension {
 

@@ -5,14 +5,14 @@
 #include <bit>
 
 #include "codec/sharing.h"
-#include "extension/cluster_table.h"
-#include "extension/gateway/leader_routines.h"
-#include "extension/key_functions.h"
-#include "extension/node_routines.h"
-#include "extension/position_routines.h"
-#include "extension/running_node.h"
-#include "extension/status_table.h"
-#include "extension/verify_table.h"
+#include "extension/admin/leader_routines.h"
+#include "extension/admin/node_routines.h"
+#include "extension/admin/position_routines.h"
+#include "extension/node/running_node.h"
+#include "extension/sql/cluster_table.h"
+#include "extension/sql/key_functions.h"
+#include "extension/sql/status_table.h"
+#include "extension/sql/verify_table.h"
 
 namespace dqlite::extension {
 namespace {

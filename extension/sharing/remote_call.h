@@ -1,4 +1,4 @@
-// Carries a routine (extension/routine.h) from a guest to its host, and the rows back.
+// Carries a routine (extension/admin/routine.h) from a guest to its host, and the rows back.
 //
 //   request: u8 kRoutineRequest | text name | u32 time-out in ms | row
 //   answer:  u32 1 if the next host is to be asked | u32 Code | text sentence | list of rows
@@ -10,7 +10,7 @@
 #include <functional>
 
 #include "codec/bytes.h"
-#include "extension/routine.h"
+#include "extension/admin/routine.h"
 #include "vfs/sharing/guest_node.h"
 
 namespace dqlite::extension {

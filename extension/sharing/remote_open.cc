@@ -2,7 +2,7 @@
 
 #include "codec/command.h"
 #include "codec/sharing.h"
-#include "extension/running_node.h"
+#include "extension/node/running_node.h"
 #include "vfs/sqlite/stock_settlement.h"
 
 namespace dqlite::extension {

@@ -4,8 +4,8 @@
 #include <functional>
 #include <string>
 
+#include "vfs/options/open_request.h"
 #include "vfs/sharing/guest_node.h"
-#include "vfs/sqlite/open_request.h"
 
 namespace dqlite::extension {
 

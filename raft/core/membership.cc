@@ -144,7 +144,7 @@ Result<Index> Core::State::remove_member(NodeId id) {
 
 // The only change that needs no agreement: the majority is lost, so none of the conditions above can be met.
 // It is safe because the result is another cluster, which no member of the old one talks to
-// (raft/node/force_new_cluster.h). Uncommitted entries stay, since the majority may have acknowledged them
+// (raft/recovery/force_new_cluster.h). Uncommitted entries stay, since the majority may have acknowledged them
 // before it was lost [C2]. The term rises, since this member may have voted for another one in the present
 // term.
 Result<Index> Core::State::force_new_cluster(uint64_t instance, const std::string& address) {

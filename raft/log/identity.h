@@ -44,7 +44,7 @@ struct Identity {
   // still in the log.
   std::vector<ClusterId> former_clusters;
   // True if it was decided that this node becomes a cluster of one, and its log does not say so yet
-  // (raft/node/force_new_cluster.h).
+  // (raft/recovery/force_new_cluster.h).
   bool forces_new_cluster = false;
   // The place of the directory when it was created or last accepted. Another inode now means that it was
   // copied or moved. The machine-id only tells whether that was on the same machine: containers and read-only

@@ -1,5 +1,5 @@
 // Messages between new nodes that were given the same list of machines and found a cluster together
-// (raft/node/founding.h). Their frames exist since protocol version 2, and never go to an older node. Pure
+// (raft/bootstrap/founding.h). Their frames exist since protocol version 2, and never go to an older node. Pure
 // functions; any thread may call them.
 #pragma once
 

@@ -6,7 +6,7 @@
 //                 joining ──all machines of its list promised──► founding ──► member
 //   member ──recover, by force──► leaving ──► member, alone
 //
-// The reader does the disk work of these steps (raft/node/member_files.h). Loop thread only, except for the
+// The reader does the disk work of these steps (raft/recovery/member_files.h). Loop thread only, except for the
 // constructor and the section "before the loop runs". A fault of any part ends in `poison`: from then on
 // nothing is sent, stored or acknowledged, the state machine and all waiters are told, and the node's files
 // are left as they are.
@@ -15,16 +15,16 @@
 #include <memory>
 
 #include "codec/base/clock.h"
+#include "raft/bootstrap/address_claims.h"
+#include "raft/bootstrap/founding_client.h"
+#include "raft/bootstrap/join_client.h"
+#include "raft/loop/uv_loop.h"
 #include "raft/net/probe.h"
 #include "raft/net/transport.h"
 #include "raft/node.h"
-#include "raft/node/address_claims.h"
 #include "raft/node/event_reporter.h"
-#include "raft/node/force_new_cluster.h"
-#include "raft/node/founding_client.h"
-#include "raft/node/join_client.h"
 #include "raft/node/member_runtime.h"
-#include "raft/node/uv_loop.h"
+#include "raft/recovery/force_new_cluster.h"
 #include "raft/state_machine.h"
 
 namespace dqlite::raft {

@@ -1,5 +1,5 @@
 // Part of the driver for the address of a lost member: the other members go on greeting it there, and a new
-// node in its place hears that before it founds a cluster (raft/node/address_claims.h).
+// node in its place hears that before it founds a cluster (raft/bootstrap/address_claims.h).
 #include "raft/node/driver.h"
 
 namespace dqlite::raft {

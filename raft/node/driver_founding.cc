@@ -1,8 +1,8 @@
 // Part of the driver for lists of machines: a node without a cluster finds one there, or founds it together
-// with the others (raft/node/founding.h), and members find each other again after all of them have moved.
+// with the others (raft/bootstrap/founding.h), and members find each other again after all of them have moved.
+#include "raft/bootstrap/promise_marker.h"
 #include "raft/net/address_list.h"
 #include "raft/node/driver.h"
-#include "raft/node/promise_marker.h"
 
 namespace dqlite::raft {
 

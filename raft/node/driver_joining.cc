@@ -112,7 +112,7 @@ void Driver::store_removal() {
 }
 
 // Raises this start's number, so that the others take this process for newer than the last one that they know
-// (raft/node/peer_records.h). After a failure they report that one again.
+// (raft/membership/peer_records.h). After a failure they report that one again.
 void Driver::renumber(uint64_t start) {
   parts_.reader.post([this, start] {
     Identity identity = parts_.file.identity();

@@ -1,5 +1,5 @@
 // Part of the driver that makes a running member a cluster of one after its majority was lost
-// (raft/node/force_new_cluster.h).
+// (raft/recovery/force_new_cluster.h).
 #include "raft/node/driver.h"
 
 namespace dqlite::raft {

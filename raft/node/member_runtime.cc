@@ -8,8 +8,8 @@
 
 #include "codec/base/clock.h"
 #include "raft/node.h"
-#include "raft/node/damaged_log.h"
-#include "raft/node/repair_marker.h"
+#include "raft/recovery/damaged_log.h"
+#include "raft/recovery/repair_marker.h"
 
 namespace dqlite::raft {
 

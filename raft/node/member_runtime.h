@@ -10,28 +10,28 @@
 #include <unordered_map>
 
 #include "codec/base/clock.h"
+#include "raft/membership/handshake_policy.h"
+#include "raft/membership/join_handler.h"
+#include "raft/membership/member_client.h"
+#include "raft/membership/membership_handler.h"
+#include "raft/membership/peer_links.h"
+#include "raft/membership/peer_records.h"
+#include "raft/membership/peer_silence.h"
+#include "raft/membership/quorum_probe.h"
+#include "raft/membership/role_manager.h"
 #include "raft/net/requests.h"
 #include "raft/node.h"
-#include "raft/node/applier.h"
-#include "raft/node/compactor.h"
-#include "raft/node/disk_space_monitor.h"
-#include "raft/node/force_new_cluster.h"
-#include "raft/node/forwarder.h"
-#include "raft/node/handshake_policy.h"
-#include "raft/node/join_handler.h"
-#include "raft/node/log_writer.h"
-#include "raft/node/member_client.h"
-#include "raft/node/member_files.h"
-#include "raft/node/membership_handler.h"
-#include "raft/node/peer_links.h"
-#include "raft/node/peer_records.h"
-#include "raft/node/peer_silence.h"
-#include "raft/node/progress_monitor.h"
-#include "raft/node/quorum_probe.h"
-#include "raft/node/role_manager.h"
-#include "raft/node/snapshot_receiver.h"
-#include "raft/node/snapshot_sender.h"
-#include "raft/node/state_queries.h"
+#include "raft/pipeline/applier.h"
+#include "raft/pipeline/compactor.h"
+#include "raft/pipeline/disk_space_monitor.h"
+#include "raft/pipeline/forwarder.h"
+#include "raft/pipeline/log_writer.h"
+#include "raft/pipeline/progress_monitor.h"
+#include "raft/pipeline/snapshot_receiver.h"
+#include "raft/pipeline/snapshot_sender.h"
+#include "raft/pipeline/state_queries.h"
+#include "raft/recovery/force_new_cluster.h"
+#include "raft/recovery/member_files.h"
 #include "raft/state_machine.h"
 
 namespace dqlite::raft {
@@ -92,7 +92,7 @@ class MemberRuntime {
   void read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion);
   void set_doubt(const std::string& reason) { doubt_ = reason; }
 
-  // --- leaving a cluster that has lost its majority (raft/node/force_new_cluster.h) ---
+  // --- leaving a cluster that has lost its majority (raft/recovery/force_new_cluster.h) ---
   // Finds out whether a majority answers. Ok: none does.
   void probe_quorum(QuorumProbe::Done done) { quorum_probe_.begin(std::move(done)); }
   [[nodiscard]] NewClusterPlan new_cluster_plan() const;

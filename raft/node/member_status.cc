@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "raft/membership/known_leader.h"
 #include "raft/node.h"
-#include "raft/node/known_leader.h"
 #include "raft/node/member_runtime.h"
 
 namespace dqlite::raft {

@@ -28,7 +28,7 @@ mutation("who may know of a newer log is not asked", TESTIMONY,
          "[&](const auto& told) { return is_newer(told.second, candidate); }", "[&](const auto&) { return false; }")
 mutation("a restarted follower counts with what it once had", "raft/core/progress.cc",
          "  match = commit_told = match_at_heartbeat = 0;", "  commit_told = match_at_heartbeat = 0;")
-mutation("what was heard to be committed is forgotten with the process", "raft/node/peer_records.cc",
+mutation("what was heard to be committed is forgotten with the process", "raft/membership/peer_records.cc",
          "  if (is_noting_heard_ || !is_missing_here || heard == noted_) return;", "  if (heard.in != UINT64_MAX) return;")
 
 # --- a leader whose process is replaced ---
@@ -36,7 +36,7 @@ RESUME = "raft/core/resume.cc"
 mutation("a restarted leader campaigns before the others were heard", RESUME, " || !is_settled()", "")
 mutation("entries are returned to a version that does not know the message", RESUME, " || takes_nothing_back.contains(to)", "")
 mutation("returned entries may have any term", RESUME, "entry.id() != EntryId{++index, term}", "entry.index != ++index")
-mutation("a node has left while a segment is being prepared", "raft/node.cc", "  if (!driver_.wait_log_closed(deadline)) return false;\n", "")
+mutation("a node has left while a segment is being prepared", "raft/node/node.cc", "  if (!driver_.wait_log_closed(deadline)) return false;\n", "")
 
 # --- elections ---
 ELECTION = "raft/core/election.cc"
@@ -52,7 +52,7 @@ mutation("a member whose disk forgot entries votes", TESTIMONY,
 mutation("a member with a damaged log consents", TESTIMONY, " || (is_mute() && !may_consent)", "")
 mutation("a damaged member counts as repaired by an entry that it had before", ELECTION,
          "value_or(0) < mute_below) return;", "value_or(0) + 1 < mute_below) return;")
-mutation("a damaged member stays in the term it took part in", "raft/node/damaged_log.cc",
+mutation("a damaged member stays in the term it took part in", "raft/recovery/damaged_log.cc",
          "RepairMarker marker{readable->highest_term() + 1,", "RepairMarker marker{readable->highest_term(),")
 mutation("the vote is not stored", ELECTION,
          "    vote = message.from;\n    storage.set_hard_state({term, vote});", "    vote = message.from;")
@@ -263,27 +263,27 @@ mutation("a leader that doubts its copy goes on", "raft/node/member_runtime.cc",
          "\n  membership_handler_.hand_over();", "")
 mutation("where all doubt their copies nobody ever leads", "raft/node/member_runtime.cc",
          "(!gives_way || nobody_leads)", "!gives_way")
-mutation("a question to a member is asked only once", "raft/node/state_queries.cc",
+mutation("a question to a member is asked only once", "raft/pipeline/state_queries.cc",
          "    } else if (!is_given_up && ++ask.ticks % kRepeatTicks == 0) {", "    } else if (ask.ticks < 0) {")
-mutation("the log writer tells that it is done before it is", "raft/node/log_writer.cc",
+mutation("the log writer tells that it is done before it is", "raft/pipeline/log_writer.cc",
          "  Status written = log_->append(batch_);",
          "  durable_token_.store(batch_.back().token, std::memory_order_release);\n  events_.progressed();\n"
          "  Status written = log_->append(batch_);")
-mutation("the log writer goes on after a failure", "raft/node/log_writer.cc",
+mutation("the log writer goes on after a failure", "raft/pipeline/log_writer.cc",
          "    has_failed_ = true;\n    events_.failed(written);\n    return executor_->close();",
          "    events_.failed(written);\n    batch_.clear();\n    continue;")
-mutation("a full disk is taken for a failure", "raft/node/log_writer.cc", "written.code() == Code::kFull && !closing_.load()", "false")
-mutation("another leader's entry is taken for the own proposal", "raft/node/applier.cc",
+mutation("a full disk is taken for a failure", "raft/pipeline/log_writer.cc", "written.code() == Code::kFull && !closing_.load()", "false")
+mutation("another leader's entry is taken for the own proposal", "raft/pipeline/applier.cc",
          "    const bool is_it = id == entry.id();", "    const bool is_it = id.index == entry.index;")
-mutation("what was overwritten certainly has no effect", "raft/node/applier.cc",
+mutation("what was overwritten certainly has no effect", "raft/pipeline/applier.cc",
          "  overwritten_.insert(overwritten_.end(), first, pending_.end());",
          "  for (auto each = first; each != pending_.end(); ++each) drop(each->second, {Code::kNotCommitted, \"gone\"});")
-mutation("what was overwritten waits for its own place in the log", "raft/node/applier.cc", "id.index <= entry.index || id.term < entry.term;",
+mutation("what was overwritten waits for its own place in the log", "raft/pipeline/applier.cc", "id.index <= entry.index || id.term < entry.term;",
          "id.index <= entry.index;")
-mutation("an entry behind a gap is applied", "raft/node/applier.cc", "  if (entry.index != applied_ + 1) {", "  if (false) {")
-mutation("leadership is gained before the term's no-op is applied", "raft/node/applier.cc",
+mutation("an entry behind a gap is applied", "raft/pipeline/applier.cc", "  if (entry.index != applied_ + 1) {", "  if (false) {")
+mutation("leadership is gained before the term's no-op is applied", "raft/pipeline/applier.cc",
          "gaining_ && entry.index == gaining_->noop", "gaining_")
-ROLL_CALL = "raft/node/quorum_probe.cc"
+ROLL_CALL = "raft/membership/quorum_probe.cc"
 mutation("a member goes on alone while a majority answers", ROLL_CALL,
          "if (!others || answering.members.size() < configuration.quorum()) return", "return")
 mutation("a member goes on alone beside a leader that it hears", ROLL_CALL, "    if (!is_heard) continue;", "    if (!is_heard || true) continue;")
@@ -296,7 +296,7 @@ mutation("a member that goes on alone gives up its tail", "raft/core/membership.
          "  become_follower(term + 1, 0);\n",
          "  if (log.last_index() > commit) {\n    log.truncate_from(commit + 1);\n    storage.truncate_from(commit + 1);\n  }\n"
          "  become_follower(term + 1, 0);\n")
-LONE = "raft/node/force_new_cluster.cc"
+LONE = "raft/recovery/force_new_cluster.cc"
 mutation("a log that becomes one member's alone stays in its term", LONE, "held.term}) + 1;", "held.term});")
 mutation("a damaged log that goes on alone is in a term that it was in before", LONE, "(*log)->highest_term() + 1;", "0;",
          "std::max({log.hard_state().term, log.highest_term(), held.term}) + 1;", "log.hard_state().term + 1;")
@@ -307,9 +307,9 @@ mutation("the end of a decision comes before the log says so", LONE,
          "    if (appended) appended = append_configuration(**log, file.identity(), options, machine.newest_held());")
 mutation("the old cluster's id is forgotten with its segments in the log", LONE,
          "  identity.former_clusters.push_back(identity.cluster_id);\n", "")
-mutation("a moved directory that is alone leads", "raft/node/member_files.cc", "!file.was_copied()) return files;", "true) return files;")
+mutation("a moved directory that is alone leads", "raft/recovery/member_files.cc", "!file.was_copied()) return files;", "true) return files;")
 mutation("links to the old cluster stay", "raft/node/member_runtime.cc", "  services_.network.keep_peers({});\n", "")
-GREETER = "raft/node/handshake_policy.cc"
+GREETER = "raft/membership/handshake_policy.cc"
 mutation("a member of another cluster is welcome", GREETER,
          "if (hello.cluster_id == identity_.cluster_id) return Status::ok();", "return Status::ok();")
 mutation("another directory may take a member's id", GREETER, "member != nullptr && member->instance != hello.instance", "member == nullptr && false")
@@ -320,7 +320,7 @@ mutation("what others know of a member's starts is not believed", GREETER,
          "((is_newer || names_it) && (from_leader", "(names_it && (from_leader")
 mutation("where others heard that a member is now is not believed", GREETER, "if (says_where || (", "if ((")
 mutation("a process that another one has replaced goes on", GREETER, "if (!from_leader || !is_newer) continue;", "continue;")
-RECEIVER = "raft/node/snapshot_receiver.cc"
+RECEIVER = "raft/pipeline/snapshot_receiver.cc"
 mutation("a broken piece of a snapshot is stored", RECEIVER,
          "codec::checksum(*chunk.data) == chunk.data_checksum &&", "")
 mutation("a receiver that asks for the beginning keeps what it holds to itself", RECEIVER,
@@ -330,7 +330,7 @@ mutation("a snapshot is installed whatever its checksum", RECEIVER,
 mutation("a piece out of order is stored", RECEIVER, "chunk.offset == stream_->taken && !stream_->whole", "!stream_->whole")
 mutation("a piece of a snapshot counts as held though it is not", RECEIVER, "(*stream_->held)[number] == chunk.data_checksum;", "true;",
          "stream_->held && number < stream_->held->size() &&", "")
-SENDER = "raft/node/snapshot_sender.cc"
+SENDER = "raft/pipeline/snapshot_sender.cc"
 mutation("a deposed leader sends snapshot pieces", SENDER,
          "core_.role() == Role::kLeader && core_.term() == stream.term", "stream.term != 0")
 mutation("a piece is named that the receiver does not hold any more", SENDER,

@@ -1,9 +1,9 @@
-// Simulation of raft/node/founding.h: new machines that were given one list become one cluster. Each seed has
+// Simulation of raft/bootstrap/founding.h: new machines that were given one list become one cluster. Each seed has
 // its own starts, delays, repetitions, partitions, crashes and lost disks.
 //
 // After every event, the disks of all machines, running or not, hold at most one cluster. Once all machines
 // run and reach each other, all are members of it. DQLITE_SEEDS sets how many seeds are tried.
-#include "raft/node/founding.h"
+#include "raft/bootstrap/founding.h"
 
 // clang-format off
 #include <cstdlib>

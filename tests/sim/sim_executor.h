@@ -3,7 +3,7 @@
 #pragma once
 
 #include "codec/base/clock.h"
-#include "raft/node/serial_executor.h"
+#include "raft/loop/serial_executor.h"
 #include "tests/sim/timeline.h"
 
 namespace dqlite::raft::sim {

@@ -37,7 +37,7 @@ SimHost::~SimHost() = default;
 
 // --- becoming a member ---
 
-// Does what raft/node/member_files.cc does for a founder, but without faults: the tests of that file cut it
+// Does what raft/recovery/member_files.cc does for a founder, but without faults: the tests of that file cut it
 // off at every call.
 void SimHost::found(const ClusterId& cluster, bool adopted) {
   identity.cluster_id = cluster;

@@ -10,7 +10,7 @@
 #include <memory>
 #include <optional>
 
-#include "raft/node/member_files.h"
+#include "raft/recovery/member_files.h"
 #include "tests/raft/log/fault_disk.h"
 #include "tests/sim/sim_machine.h"
 #include "tests/sim/sim_network.h"

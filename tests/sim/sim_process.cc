@@ -367,7 +367,7 @@ void SimProcess::handle_join_reply(const net::JoinReply& reply) {
   schedule((is_redirect ? 1 : 100) * kMillisecond, [this, target] { ask_to_join(target); });
 }
 
-// Does what raft/node/member_files.cc does, but without faults: the tests of that file cut it off at every
+// Does what raft/recovery/member_files.cc does, but without faults: the tests of that file cut it off at every
 // call.
 void SimProcess::enter(const net::JoinReply& reply) {
   Identity& identity = host_.identity;

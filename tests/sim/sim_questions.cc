@@ -1,6 +1,6 @@
 // Part of SimProcess: requests of clients and operators, their answers, and what is observed after each turn.
 #include "codec/base/clock.h"
-#include "raft/node/known_leader.h"
+#include "raft/membership/known_leader.h"
 #include "tests/sim/sim_process.h"
 
 namespace dqlite::raft::sim {

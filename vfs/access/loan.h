@@ -14,8 +14,8 @@
 #include <mutex>
 #include <string>
 
-#include "vfs/database/write_turn.h"
 #include "vfs/link/link_pool.h"
+#include "vfs/lock/write_turn.h"
 
 namespace dqlite::vfs {
 

@@ -10,7 +10,7 @@
 #include "codec/base/clock.h"
 #include "vfs/access/state_access.h"
 #include "vfs/access/write_access.h"
-#include "vfs/os/host_threads.h"
+#include "vfs/lock/host_threads.h"
 #include "vfs/pages/frame_list.h"
 
 namespace dqlite::vfs {

@@ -16,7 +16,7 @@
 
 #include "codec/base/clock.h"
 #include "vfs/commit/committer.h"
-#include "vfs/database/write_turn.h"
+#include "vfs/lock/write_turn.h"
 
 namespace dqlite::vfs {
 

@@ -24,9 +24,9 @@
 
 #include "codec/base/mutex.h"
 #include "vfs/database/database_observer.h"
-#include "vfs/database/write_predictor.h"
-#include "vfs/database/write_turn.h"
 #include "vfs/file/file_versions.h"
+#include "vfs/lock/write_predictor.h"
+#include "vfs/lock/write_turn.h"
 #include "vfs/pages/memory_wal.h"
 #include "vfs/pages/page_set.h"
 

@@ -19,7 +19,7 @@
 #include <atomic>
 #include <cstdint>
 
-#include "vfs/database/write_predictor.h"
+#include "vfs/lock/write_predictor.h"
 #include "vfs/pages/memory_wal.h"
 
 namespace dqlite::vfs {

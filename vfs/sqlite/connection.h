@@ -32,10 +32,10 @@
 #include "vfs/access/node_access.h"
 #include "vfs/commit/outcomes.h"
 #include "vfs/database/read_first.h"
+#include "vfs/options/open_request.h"
+#include "vfs/os/sqlite_api.h"
 #include "vfs/pages/frame_list.h"
 #include "vfs/pages/wal_index.h"
-#include "vfs/sqlite/open_request.h"
-#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::vfs {
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "vfs/sqlite/sqlite_api.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {
 

@@ -4,10 +4,10 @@
 #include <atomic>
 #include <new>
 
-#include "vfs/sqlite/environment.h"
+#include "vfs/options/environment.h"
+#include "vfs/options/open_request.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/first_write.h"
-#include "vfs/sqlite/open_request.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 

@@ -1,11 +1,11 @@
 // Makes programs replicate that open a database by its plain path and cannot be told to use a URI.
 //
-// Where DQLITE_DATABASE is set (vfs/sqlite/environment.h), this VFS becomes the default one of the process.
+// Where DQLITE_DATABASE is set (vfs/options/environment.h), this VFS becomes the default one of the process.
 // It gives the databases that are named there, and those that a running node has, to the VFS `dqlite`, and
 // all others to the VFS that was the default before, unless vfs/sqlite/plain_files.h objects. Any thread.
 #pragma once
 
-#include "vfs/sqlite/sqlite_api.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {
 

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "codec/base/status.h"
-#include "vfs/sqlite/sqlite_api.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {
 

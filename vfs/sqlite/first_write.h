@@ -4,7 +4,7 @@
 // thread that SQLite uses the file on.
 #pragma once
 
-#include "vfs/sqlite/sqlite_api.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {
 

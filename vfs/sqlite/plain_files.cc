@@ -17,11 +17,11 @@
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
+#include "vfs/options/database_path.h"
+#include "vfs/options/environment.h"
+#include "vfs/os/sqlite_api.h"
 #include "vfs/replica/database_set.h"
-#include "vfs/sqlite/database_path.h"
-#include "vfs/sqlite/environment.h"
 #include "vfs/sqlite/error_codes.h"
-#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::vfs {
 namespace {

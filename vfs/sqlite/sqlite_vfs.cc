@@ -11,13 +11,13 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/patient_memory.h"
+#include "vfs/options/environment.h"
+#include "vfs/options/open_request.h"
+#include "vfs/options/uri_parameters.h"
 #include "vfs/sqlite/connection_registry.h"
-#include "vfs/sqlite/environment.h"
 #include "vfs/sqlite/error_codes.h"
-#include "vfs/sqlite/open_request.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/stock_settlement.h"
-#include "vfs/sqlite/uri_parameters.h"
 
 namespace dqlite::vfs {
 namespace {

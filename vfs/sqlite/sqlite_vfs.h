@@ -12,10 +12,10 @@
 #include <string>
 
 #include "codec/base/status.h"
+#include "vfs/options/open_request.h"
+#include "vfs/os/sqlite_api.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/sqlite/connection.h"
-#include "vfs/sqlite/open_request.h"
-#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::vfs {
 
@@ -25,7 +25,7 @@ struct OpenedNode {
   int timeout_ms = 5000;
 };
 
-// Finds and starts nodes. The extension implements this (extension/node_registry.h). Any thread.
+// Finds and starts nodes. The extension implements this (extension/process/node_registry.h). Any thread.
 class NodeProvider {
  public:
   virtual ~NodeProvider() = default;

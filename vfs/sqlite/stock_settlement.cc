@@ -5,8 +5,8 @@
 #include "codec/base/fork.h"
 #include "vfs/file/rollback_journal.h"
 #include "vfs/os/files.h"
+#include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/default_vfs.h"
-#include "vfs/sqlite/sqlite_api.h"
 
 namespace dqlite::vfs {
 namespace {

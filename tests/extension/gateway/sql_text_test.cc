@@ -4,7 +4,7 @@
 
 #include <cstring>
 
-#include "vfs/sqlite/sqlite_api.h"
+#include "vfs/os/sqlite_api.h"
 
 using namespace dqlite::extension;
 

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "raft/loop/event_loop.h"
 #include "raft/net/network.h"
-#include "raft/node/event_loop.h"
 
 namespace dqlite::raft {
 

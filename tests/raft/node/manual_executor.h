@@ -2,7 +2,7 @@
 #pragma once
 
 #include "codec/base/clock.h"
-#include "raft/node/serial_executor.h"
+#include "raft/loop/serial_executor.h"
 
 namespace dqlite::raft {
 

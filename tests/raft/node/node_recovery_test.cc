@@ -5,7 +5,7 @@
 #include <fstream>
 #include <iterator>
 
-#include "raft/node/force_new_cluster.h"
+#include "raft/recovery/force_new_cluster.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;

@@ -2,8 +2,8 @@
 #include <future>
 #include <mutex>
 
-#include "raft/node/install_marker.h"
-#include "raft/node/snapshot_sender.h"
+#include "raft/pipeline/snapshot_sender.h"
+#include "raft/recovery/install_marker.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;

@@ -1,0 +1,110 @@
+#include "extension/admin/outcome_search.h"
+
+#include <algorithm>
+
+#include "codec/command.h"
+#include "extension/node/running_node.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr size_t kSearchedBytes = 1 << 20;  // of the log at a time
+constexpr size_t kLongestNameEntry = 16;    // longer commands are not decoded
+// Limit for one question to the cluster, after which an interrupt is noticed.
+constexpr std::chrono::seconds kQuestionTime{1};
+// Time for the closing that follows a bar. None follows if the transaction was under way, or the leader changed.
+constexpr std::chrono::milliseconds kClosingTime{250};
+
+// Tells `outcomes` of an entry as the applier would, but of no other name: so it forgets nothing.
+void replay_name(vfs::Outcomes& outcomes, const raft::Entry& entry, uint64_t name) {
+  if (entry.kind != raft::EntryKind::kCommand || entry.payload == nullptr) return;
+  outcomes.applying(entry.index, entry.term);
+  if (entry.payload->size() > kLongestNameEntry) return;
+  const Result<codec::Command> command = codec::decode(*entry.payload);
+  const auto* abort = command ? std::get_if<codec::TransactionAbort>(&*command) : nullptr;
+  if (abort != nullptr && (abort->set == name || abort->set == vfs::Outcomes::closing_of(name)))
+    outcomes.announced(abort->set, entry.index, entry.term);
+}
+
+}  // namespace
+
+Result<bool> OutcomeSearch::decide() {
+  Status obstacle(Code::kTimeout, "the leader has not decided it in time");
+  for (Deadline ask_at = Clock::now();;) {
+    const uint64_t applied_before = node_.node().status().applied_index;
+    if (Status looked = look(); !looked) return looked;
+    if (fate_ == Fate::kCommitted) {
+      if (Status applied = node_.node().wait_applied(index_, deadline_); !applied) return applied;
+    }
+    if (is_decided()) return fate_ == Fate::kCommitted;
+    if (has_gap_ && is_caught_up_)
+      return Status(Code::kNotFound,
+                    "this node's log does not reach back to the transaction; that of another one may");
+    if (is_over()) return obstacle;
+    if (Clock::now() < ask_at) {
+      const Status next = node_.node().wait_applied(applied_before + 1, std::min(ask_at, deadline_));
+      if (!next && next.code() != Code::kTimeout) return next;
+      continue;
+    }
+    const bool bars = is_caught_up_;
+    const Status asked = ask_cluster();
+    if (failure_class(asked.code()) == FailureClass::kFatal) return asked;
+    if (!asked) obstacle = {Code::kTimeout, asked.sentence()};
+    if (bars || !asked) ask_at = Clock::now() + kClosingTime;
+  }
+}
+
+// Catches up first: a transaction that is committed needs no entry.
+Status OutcomeSearch::ask_cluster() {
+  raft::Node& node = node_.node();
+  const Deadline end = std::min(deadline_, Clock::now() + kQuestionTime);
+  if (!is_caught_up_) {
+    Status barrier = node.read_barrier(end);
+    is_caught_up_ = barrier.is_ok();
+    return barrier;
+  }
+  const codec::Command bar(codec::TransactionAbort{vfs::Outcomes::bar_of(name_)});
+  return node.propose_anywhere(std::make_shared<const Bytes>(codec::encode(bar)), end).status();
+}
+
+void OutcomeSearch::take(const vfs::Outcomes::Finding& found) {
+  if (found.fate <= fate_) return;
+  fate_ = found.fate;
+  index_ = found.index;
+}
+
+// A closing in memory counts only if nothing is missing before it.
+Status OutcomeSearch::look() {
+  vfs::Outcomes& memory = node_.databases().outcomes();
+  vfs::Outcomes::Finding found = memory.look_up(name_, after_);
+  if (!found.is_complete && found.fate != Fate::kCommitted) {
+    if (Status read = read_log(); !read) return read;
+    found = memory.look_up(name_, after_);
+  }
+  if (found.is_complete || found.fate == Fate::kCommitted) take(found);
+  return Status::ok();
+}
+
+// Reads to the end of what is committed. The last entry is read again next time, since it may be the preface.
+Status OutcomeSearch::read_log() {
+  vfs::Outcomes read;
+  for (uint64_t from = after_ + 1; !is_decided();) {
+    const Result<std::vector<raft::Entry>> entries =
+        node_.node().read_committed(from, kSearchedBytes, deadline_);
+    if (entries.status().code() == Code::kNotFound) {
+      has_gap_ = true;
+      from = std::max(from + 1, node_.node().status().log_start + 1);
+    } else if (!entries || entries->empty()) {
+      return entries.status();
+    } else {
+      for (const raft::Entry& entry : *entries) replay_name(read, entry, name_);
+      take(read.look_up(name_, after_));
+      after_ = entries->back().index - 1;
+      from = entries->back().index + 1;
+    }
+    if (is_over()) return {Code::kTimeout, "the log was not searched in time"};
+  }
+  return Status::ok();
+}
+
+}  // namespace dqlite::extension

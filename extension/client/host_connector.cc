@@ -1,0 +1,173 @@
+#include "extension/client/host_connector.h"
+
+#include <netinet/in.h>
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <condition_variable>
+#include <cstring>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <system_error>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "codec/base/socket_stream.h"
+#include "codec/base/thread.h"
+#include "raft/net/address.h"
+
+namespace dqlite::extension {
+namespace {
+
+using std::chrono::milliseconds;
+using Addresses = std::vector<sockaddr_storage>;
+
+constexpr milliseconds kHeadStart{250};  // how long each address is tried alone (RFC 8305, section 5)
+
+// The result of a name lookup. It runs on a thread of its own, since a lookup that hangs cannot be cancelled.
+struct LookUp {
+  std::mutex mutex;
+  std::condition_variable changed;
+  std::optional<Result<Addresses>> found;
+};
+
+Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point deadline, const Pause& pause) {
+  if (sockaddr_storage numeric; raft::net::numeric_socket_address(host, numeric)) return Addresses{numeric};
+  const auto look = std::make_shared<LookUp>();
+  try {
+    base::start_thread("dqlite-resolve", [look, host] {
+      Result<Addresses> found = raft::net::resolve_blocking(host);
+      std::lock_guard lock(look->mutex);
+      look->found = std::move(found);
+      look->changed.notify_all();
+    }).detach();
+  } catch (const std::system_error&) {
+    return raft::net::resolve_blocking(host);  // no thread can be started
+  }
+  while (true) {
+    const Clock::time_point now = Clock::now();
+    {
+      std::unique_lock lock(look->mutex);
+      look->changed.wait_until(lock, std::min(deadline, now + kPauseInterval),
+                               [&] { return look->found.has_value(); });
+      if (look->found) return std::move(*look->found);
+    }
+    if (now >= deadline)
+      return Status(Code::kTimeout, "the host name '" + host.host + "' was not resolved in time");
+    if (Status status = pause ? pause() : Status::ok(); !status) return status;
+  }
+}
+
+// All attempts to connect to one host. The first that succeeds wins.
+class Race {
+ public:
+  Race(std::string name, Addresses addresses) : name_(std::move(name)), addresses_(std::move(addresses)) {}
+  ~Race() {
+    for (const pollfd& runner : runners_) ::close(runner.fd);
+  }
+  Race(const Race&) = delete;
+  Race& operator=(const Race&) = delete;
+
+  Result<int> run(Clock::time_point deadline, const Pause& pause);
+
+ private:
+  void start_next();
+  std::optional<int> winner();
+  void drop(size_t runner, int error);
+
+  const std::string name_;
+  const Addresses addresses_;
+  size_t next_ = 0;
+  Clock::time_point next_at_;
+  std::vector<pollfd> runners_;
+  int last_error_ = 0;
+};
+
+void Race::start_next() {
+  const sockaddr_storage& address = addresses_[next_++];
+  next_at_ = Clock::now() + kHeadStart;
+  const int descriptor = ::socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  if (descriptor < 0) {
+    last_error_ = errno;
+    return;
+  }
+  runners_.push_back({descriptor, POLLOUT, 0});
+  const socklen_t size = address.ss_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
+  const int rc = ::connect(descriptor, reinterpret_cast<const sockaddr*>(&address), size);
+  if (rc != 0 && errno != EINPROGRESS) drop(runners_.size() - 1, errno);
+}
+
+void Race::drop(size_t runner, int error) {
+  last_error_ = error;
+  ::close(runners_[runner].fd);
+  runners_.erase(runners_.begin() + static_cast<ptrdiff_t>(runner));
+}
+
+std::optional<int> Race::winner() {
+  for (size_t i = runners_.size(); i-- > 0;) {
+    if (runners_[i].revents == 0) continue;
+    int error = 0;
+    socklen_t size = sizeof(error);
+    ::getsockopt(runners_[i].fd, SOL_SOCKET, SO_ERROR, &error, &size);
+    if (error == 0) {
+      const int descriptor = runners_[i].fd;
+      runners_.erase(runners_.begin() + static_cast<ptrdiff_t>(i));
+      return descriptor;
+    }
+    drop(i, error);
+  }
+  return std::nullopt;
+}
+
+Result<int> Race::run(Clock::time_point deadline, const Pause& pause) {
+  while (true) {
+    const Clock::time_point now = Clock::now();
+    if (now >= deadline) return Status(Code::kTimeout, name_ + " did not answer in time");
+    if (next_ < addresses_.size() && (runners_.empty() || now >= next_at_)) {
+      start_next();
+      continue;
+    }
+    if (runners_.empty()) {
+      return Status(Code::kNoQuorum, "cannot connect to " + name_ + ": " + std::strerror(last_error_));
+    }
+    Clock::time_point until = std::min(deadline, now + kPauseInterval);
+    if (next_ < addresses_.size()) until = std::min(until, next_at_);
+    const auto wait = std::chrono::ceil<milliseconds>(until - now);
+    if (::poll(runners_.data(), runners_.size(), static_cast<int>(wait.count())) > 0) {
+      if (const std::optional<int> descriptor = winner()) return *descriptor;
+    }
+    if (Status status = pause ? pause() : Status::ok(); !status) return status;
+  }
+}
+
+}  // namespace
+
+Result<int> connect_to(const std::string& address, Clock::time_point deadline, const Pause& pause) {
+  const Result<std::string> whole = raft::net::complete_address(address);
+  if (!whole) return whole.status();
+  const Result<raft::net::Address> host = raft::net::parse_address(*whole);
+  Result<Addresses> addresses = look_up(*host, deadline, pause);
+  if (!addresses) return addresses.status();
+  return connect_to_any(*whole, std::move(*addresses), deadline, pause);
+}
+
+Result<int> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
+                           Clock::time_point deadline, const Pause& pause) {
+  return Race(name, std::move(addresses)).run(deadline, pause);
+}
+
+Status wait_with_pauses(int socket, short events, const std::string& name, Deadline deadline,
+                        const Pause& pause) {
+  while (Clock::now() < deadline) {
+    if (base::wait_for_socket(socket, events, std::min(deadline, Clock::now() + kPauseInterval)))
+      return Status::ok();
+    if (Status status = pause ? pause() : Status::ok(); !status) return status;
+  }
+  return {Code::kTimeout, name + " did not answer in time"};
+}
+
+}  // namespace dqlite::extension

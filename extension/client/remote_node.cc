@@ -1,0 +1,119 @@
+#include "extension/client/remote_node.h"
+
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+
+#include "codec/base/clock.h"
+
+namespace dqlite::extension {
+namespace {
+
+// Answers are read in parts of this size, since the claimed length may be wrong and is not allocated at once.
+constexpr size_t kAnswerPart = 1 << 20;
+
+}  // namespace
+
+Result<RemoteNode> RemoteNode::connect(const std::string& address, const raft::tls::Security& security,
+                                       Clock::duration patience, Pause pause) {
+  Result<OpenedSocket> socket = connect_securely(address, security, Clock::now() + patience, pause);
+  if (!socket) return socket.status();
+  return over(std::move(*socket), address, patience, std::move(pause));
+}
+
+Result<RemoteNode> RemoteNode::over(OpenedSocket socket, const std::string& name, Clock::duration patience,
+                                    Pause pause) {
+  RemoteNode node(std::move(socket), name, patience, std::move(pause));
+  Bytes protocol;
+  codec::Writer(protocol).u64(codec::kClientProtocol);
+  if (Status sent = node.send(protocol); !sent) return sent;
+  return node;
+}
+
+RemoteNode::RemoteNode(RemoteNode&& other) noexcept
+    : descriptor_(std::exchange(other.descriptor_, -1)),
+      stream_(std::move(other.stream_)),
+      process_(other.process_),
+      name_(std::move(other.name_)),
+      patience_(other.patience_),
+      pause_(std::move(other.pause_)) {}
+
+// A child that was forked meanwhile also has the socket, so closing it would not end the connection.
+RemoteNode::~RemoteNode() {
+  if (descriptor_ < 0) return;
+  ::shutdown(own_descriptor(), SHUT_RDWR);
+  ::close(descriptor_);
+}
+
+Status RemoteNode::wait_for(short events) {
+  return wait_with_pauses(descriptor_, events, name_, Clock::now() + patience_, pause_);
+}
+
+// A node that refuses this side's key has taken nothing. If this side withdraws its trust, it may have.
+Status RemoteNode::lost(int error) const {
+  if (!has_answered_ && stream_.failure().code() == Code::kRefused) return stream_.failure();
+  return {Code::kUnknown, "the connection to " + name_ + " was lost: " + stream_.reason_of(error)};
+}
+
+Status RemoteNode::send(ByteView bytes) {
+  Status ready;
+  const int error =
+      stream_.send(own_descriptor(), bytes, [&] { return (ready = wait_for(POLLOUT)).is_ok(); });
+  return error == 0 || !ready ? ready : lost(error);
+}
+
+Status RemoteNode::read(Bytes& out, uint64_t size) {
+  out.clear();
+  while (out.size() < size) {
+    const size_t before = out.size();
+    out.resize(before + std::min<uint64_t>(size - before, kAnswerPart));
+    const ssize_t got = stream_.receive(own_descriptor(), std::span(out).subspan(before), 0);
+    out.resize(before + static_cast<size_t>(std::max<ssize_t>(got, 0)));
+    has_answered_ = has_answered_ || got > 0;
+    if (got > 0) continue;
+    if (got == 0) return {Code::kUnknown, name_ + " closed the connection before it had answered"};
+    if (errno != EAGAIN) return lost(errno);
+    if (Status ready = wait_for(POLLIN); !ready) return ready;
+  }
+  return Status::ok();
+}
+
+Result<ByteView> RemoteNode::receive(codec::ResponseType expected) {
+  const Result<uint64_t> size = receive_head(expected);
+  if (!size) return size.status();
+  if (Status status = read(body_, *size); !status) return status;
+  return ByteView(body_);
+}
+
+// Returns the size of the body that follows.
+Result<uint64_t> RemoteNode::receive_head(codec::ResponseType expected) {
+  if (Status status = read(body_, codec::kMessageHeaderSize); !status) return status;
+  const codec::MessageHeader header = codec::read_message_header(body_);
+  if (header.type == static_cast<uint8_t>(expected)) return header.body_size;
+  if (header.type != static_cast<uint8_t>(codec::ResponseType::kFailure)) {
+    return Status(Code::kCorrupt, name_ + " gave an answer of type " + std::to_string(header.type) +
+                                      ", expected " + std::to_string(static_cast<int>(expected)));
+  }
+  if (Status status = read(body_, header.body_size); !status) return status;
+  const Result<codec::ClientFailure> failure = codec::decode_failure(body_);
+  if (!failure) return failure.status().in(name_);
+  failure_code_ = failure->code;
+  return Status(Code::kRefused, failure->message);
+}
+
+Result<ByteView> RemoteNode::ask(const codec::ClientRequest& request, codec::ResponseType expected) {
+  if (Status status = send(codec::encode(request)); !status) return status;
+  return receive(expected);
+}
+
+Result<uint64_t> RemoteNode::ask_for_parts(const codec::ClientRequest& request,
+                                           codec::ResponseType expected) {
+  if (Status status = send(codec::encode(request)); !status) return status;
+  return receive_head(expected);
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,72 @@
+// A connection to another node, as a client of it: sends one request at a time, and waits for the answer.
+//
+// Speaks the protocol of Canonical's dqlite. Blocking; one thread at a time. The connection is unusable after a failure, except for a FAILURE message,
+// in which the node itself refuses a request.
+#pragma once
+
+#include <unistd.h>
+
+#include <string>
+
+#include "codec/base/clock.h"
+#include "codec/client_response.h"
+#include "extension/client/secure_connector.h"
+
+namespace dqlite::extension {
+
+class RemoteNode {
+ public:
+  // `patience` limits the connection attempt, over all addresses of the host, and then each wait for further
+  // bytes. A whole answer has no time limit, since the node may work on it for long.
+  static Result<RemoteNode> connect(const std::string& address, const raft::tls::Security& security,
+                                    Clock::duration patience, Pause pause = {});
+  // Takes ownership of a socket that is connected already.
+  static Result<RemoteNode> over(OpenedSocket socket, const std::string& name, Clock::duration patience,
+                                 Pause pause = {});
+  RemoteNode(RemoteNode&& other) noexcept;
+  RemoteNode& operator=(RemoteNode&&) = delete;
+  ~RemoteNode();
+
+  void set_patience(Clock::duration patience) { patience_ = patience; }
+  [[nodiscard]] const std::string& name() const { return name_; }
+
+  // Sends a request and returns the body of the answer, which is valid until the next call. A FAILURE message
+  // is returned as kRefused, and `failure_code` has its code.
+  Result<ByteView> ask(const codec::ClientRequest& request, codec::ResponseType expected);
+  // Sends a request whose answer is too long for memory. Returns the length of the body, which
+  // `receive_part` then reads.
+  Result<uint64_t> ask_for_parts(const codec::ClientRequest& request, codec::ResponseType expected);
+  Status receive_part(Bytes& out, uint64_t size) { return read(out, size); }
+  // Receives the next message of an answer that has several.
+  Result<ByteView> receive(codec::ResponseType expected);
+  // Returns the code of the newest FAILURE message; 0 if there was none.
+  [[nodiscard]] uint64_t failure_code() const { return failure_code_; }
+
+ private:
+  RemoteNode(OpenedSocket socket, std::string name, Clock::duration patience, Pause pause)
+      : descriptor_(socket.descriptor),
+        stream_(std::move(socket.stream)),
+        name_(std::move(name)),
+        patience_(patience),
+        pause_(std::move(pause)) {}
+
+  Status send(ByteView bytes);
+  Result<uint64_t> receive_head(codec::ResponseType expected);
+  Status read(Bytes& out, uint64_t size);
+  Status wait_for(short events);
+  [[nodiscard]] Status lost(int error) const;
+  // Negative in a forked child: the connection is its parent's [G18].
+  [[nodiscard]] int own_descriptor() const { return process_ == ::getpid() ? descriptor_ : -1; }
+
+  int descriptor_ = -1;
+  base::SocketStream stream_;
+  pid_t process_ = ::getpid();
+  std::string name_;
+  Clock::duration patience_;
+  Pause pause_;
+  Bytes body_;
+  uint64_t failure_code_ = 0;
+  bool has_answered_ = false;
+};
+
+}  // namespace dqlite::extension

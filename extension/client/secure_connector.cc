@@ -1,0 +1,107 @@
+#include "extension/client/secure_connector.h"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <memory>
+#include <utility>
+
+#include "raft/tls/secure_channel.h"
+
+namespace dqlite::extension {
+namespace {
+
+using raft::tls::SecureChannel;
+
+// One attempt at a connection. Closes its socket unless that is taken.
+class Attempt {
+ public:
+  Attempt(const std::string& address, Deadline deadline, const Pause& pause)
+      : address_(address), deadline_(deadline), pause_(pause) {}
+  ~Attempt() {
+    if (socket_ >= 0) ::close(socket_);
+  }
+  Attempt(const Attempt&) = delete;
+  Attempt& operator=(const Attempt&) = delete;
+
+  Status connect();
+  Status shake_hands(SecureChannel& channel);
+  int take_socket() { return std::exchange(socket_, -1); }
+
+ private:
+  Status send_output(SecureChannel& channel);
+  Status receive_input(SecureChannel& channel);
+  [[nodiscard]] Status lost(const std::string& reason) const {
+    return {Code::kNoQuorum, "cannot connect to " + address_ + ": " + reason};
+  }
+
+  const std::string& address_;
+  const Deadline deadline_;
+  const Pause& pause_;
+  int socket_ = -1;
+};
+
+Status Attempt::connect() {
+  const Result<int> socket = connect_to(address_, deadline_, pause_);
+  if (!socket) return socket.status();
+  socket_ = *socket;
+  const int yes = 1;
+  ::setsockopt(socket_, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
+  return Status::ok();
+}
+
+// After a failure the output is the alert that tells the node why.
+Status Attempt::shake_hands(SecureChannel& channel) {
+  Status status = send_output(channel);
+  while (status && !channel.is_established()) {
+    status = receive_input(channel);
+    const Status sent = send_output(channel);
+    if (status) status = sent;
+  }
+  return status.code() == Code::kIo ? Status(Code::kNoQuorum, status.sentence()) : status;
+}
+
+Status Attempt::send_output(SecureChannel& channel) {
+  Bytes wire;
+  Status status = channel.encrypt({}, wire);
+  Status ready;
+  const int error = base::SocketStream().send(socket_, wire, [&] {
+    ready = wait_with_pauses(socket_, POLLOUT, address_, deadline_, pause_);
+    return ready.is_ok();
+  });
+  if (!status || error == 0) return status;
+  return ready ? lost(std::strerror(error)) : ready;
+}
+
+// A node says nothing before it is asked, so the handshake brings no plain text.
+Status Attempt::receive_input(SecureChannel& channel) {
+  if (Status ready = wait_with_pauses(socket_, POLLIN, address_, deadline_, pause_); !ready) return ready;
+  uint8_t wire[4096];
+  const ssize_t size = ::recv(socket_, wire, sizeof(wire), 0);
+  if (size < 0) return errno == EAGAIN || errno == EINTR ? Status::ok() : lost(std::strerror(errno));
+  Bytes plain;
+  if (size > 0) return channel.decrypt({wire, static_cast<size_t>(size)}, plain);
+  // A proxy whose node is down closes the connection, too. So a later attempt may succeed.
+  const Status refusal = channel.end_of_input();
+  return refusal ? lost("it closed the connection") : Status(Code::kNoQuorum, refusal.sentence());
+}
+
+}  // namespace
+
+Result<OpenedSocket> connect_securely(const std::string& address, const raft::tls::Security& security,
+                                      Deadline deadline, const Pause& pause) {
+  Attempt attempt(address, deadline, pause);
+  if (Status connected = attempt.connect(); !connected) return connected;
+  if (!security.keyring) return OpenedSocket{attempt.take_socket()};
+  auto channel = std::make_unique<SecureChannel>(security.keyring, SecureChannel::Side::kConnector, address);
+  const Status shaken = attempt.shake_hands(*channel);
+  if (shaken) return OpenedSocket{attempt.take_socket(), base::SocketStream(std::move(channel))};
+  if (!channel->other_lacks_tls() || !security.allows_plaintext) return shaken;
+  return connect_securely(address, {}, deadline, pause);
+}
+
+}  // namespace dqlite::extension

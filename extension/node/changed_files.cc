@@ -1,0 +1,149 @@
+#include "extension/node/changed_files.h"
+
+#include <algorithm>
+#include <functional>
+
+#include "codec/command.h"
+#include "extension/node/backoff.h"
+#include "raft/node.h"
+#include "raft/recovery/force_new_cluster.h"
+#include "raft/recovery/offline_log.h"
+#include "vfs/file/changed_file.h"
+#include "vfs/sqlite/stock_settlement.h"
+
+namespace dqlite::extension {
+namespace {
+
+using Files = std::vector<vfs::KnownFile>;
+
+Status refuse(const std::string& why) {
+  return {Code::kRefused, "The node does not go on with what the files hold: " + why};
+}
+
+const vfs::KnownFile* find(const Files& files, uint64_t database) {
+  const auto is_it = [database](const vfs::KnownFile& file) { return file.record.database == database; };
+  const auto found = std::find_if(files.begin(), files.end(), is_it);
+  return found == files.end() ? nullptr : &*found;
+}
+
+// Fails if the entry changed a database in a way that its file does not show yet.
+Status check_entry(const Files& files, const raft::Entry& entry) {
+  if (entry.kind != raft::EntryKind::kCommand || !entry.payload) return Status::ok();
+  const Result<codec::Command> command = codec::decode(*entry.payload);
+  if (!command) return command.status();
+  if (const auto* transaction = std::get_if<codec::Transaction>(&*command)) {
+    for (const codec::DatabaseChange& change : transaction->changes) {
+      const vfs::KnownFile* file = find(files, change.database);
+      if (file != nullptr && file->record.index >= entry.index) continue;
+      return refuse("entry " + std::to_string(entry.index) +
+                    " of its log is a transaction that was not in the file yet when the node ended");
+    }
+  }
+  if (std::holds_alternative<codec::CreateDatabase>(*command) && find(files, entry.index) == nullptr) {
+    return refuse("entry " + std::to_string(entry.index) +
+                  " of its log creates a database that has no file yet");
+  }
+  return Status::ok();
+}
+
+// Completes or undoes what SQLite left in journals and WAL files, and returns the databases that it changed.
+Result<Files> find_changed(const Files& files) {
+  Files changed;
+  for (const vfs::KnownFile& file : files) {
+    if (Status settled = vfs::settle_with_sqlite(file.path); !settled) return settled;
+    const Result<bool> is_changed = vfs::was_changed_by_sqlite(vfs::posix_files(), file);
+    if (!is_changed) return is_changed.status();
+    if (!*is_changed) continue;
+    if (Status whole = vfs::check_with_sqlite(file.path); !whole) return refuse(whole.sentence());
+    changed.push_back(file);
+  }
+  return changed;
+}
+
+bool is_member(const raft::IdentityFile& identity) {
+  return identity.identity().node_id != 0 && !identity.identity().removed && !identity.was_copied();
+}
+
+Result<raft::OfflineLog> read_log(const vfs::NodePaths& paths, const raft::Identity& self,
+                                  const std::function<Status(const raft::Entry&)>& visit) {
+  raft::NodeOptions options;
+  options.directory = paths.node_directory;
+  return raft::read_offline_log(raft::posix_disk(), options, self, visit);
+}
+
+bool has_other_members(const vfs::NodePaths& paths, const raft::IdentityFile& identity) {
+  if (!is_member(identity) || identity.identity().forces_new_cluster) return false;
+  const Result<raft::OfflineLog> log =
+      read_log(paths, identity.identity(), [](const raft::Entry&) { return Status::ok(); });
+  return log && !log->is_alone;
+}
+
+Result<OpenedDatabases> replace_changed_files(const vfs::NodePaths& paths) {
+  Result<std::unique_ptr<vfs::DatabaseSet>> databases =
+      vfs::DatabaseSet::open(vfs::posix_files(), paths, vfs::DatabaseSet::IfChanged::kMoveAside);
+  if (!databases) return databases.status();
+  std::string notice;
+  for (vfs::Database* database : (*databases)->databases()) {
+    const vfs::DatabaseFile& file = database->versions().file();
+    if (file.aside_path().empty() && !file.is_lost()) continue;
+    notice += (notice.empty() ? "" : "; ") + file.path();
+    notice +=
+        file.aside_path().empty()
+            ? " was missing or empty when this node started: the cluster's copy replaces it"
+            : " was changed by another program while this node was down: the cluster's copy replaces it, "
+              "and the changed file was moved to " +
+                  file.aside_path() + "; delete that when you no longer need it";
+  }
+  return OpenedDatabases{std::move(*databases), notice};
+}
+
+// Returns what was taken over, as a message. kRefused: nothing was, and the message says why.
+Result<std::string> take_changed_files(const vfs::NodePaths& paths, raft::IdentityFile& identity) {
+  if (!is_member(identity)) return refuse("it is no member of a cluster, or a copy of one");
+  const Result<Files> files = vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory);
+  if (!files) return files.status();
+  const Result<raft::OfflineLog> log = read_log(
+      paths, identity.identity(), [&](const raft::Entry& entry) { return check_entry(*files, entry); });
+  if (!log) return log.status();
+  if (!log->is_alone) return refuse("it is a member of a cluster with others, whose copies would differ");
+  const Result<Files> changed = find_changed(*files);
+  if (!changed) return changed.status();
+  if (changed->empty()) return refuse("no change counter shows a write by SQLite");
+  if (const Result<raft::Identity> decided = raft::decide_new_cluster(identity); !decided)
+    return decided.status();
+  std::string names;
+  for (const vfs::KnownFile& file : *changed) {
+    Status taken = vfs::take_changed_file(vfs::posix_files(), paths.directory, paths.node_directory, file,
+                                          log->last.index + 1, std::max<raft::Term>(log->last.term, 1));
+    if (!taken) return taken;
+    names += (names.empty() ? "" : ", ") + file.path;
+  }
+  return "plain SQLite wrote to " + names +
+         " while no node ran: this node, which is alone, goes on with what is there";
+}
+
+}  // namespace
+
+Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::IdentityFile& identity,
+                                       bool may_call_sqlite) {
+  Result<std::unique_ptr<vfs::DatabaseSet>> databases = vfs::DatabaseSet::open(vfs::posix_files(), paths);
+  if (databases) return OpenedDatabases{std::move(*databases), ""};
+  const Status refusal = databases.status();
+  if (has_other_members(paths, identity)) return replace_changed_files(paths);
+  if (refusal.code() != Code::kRefused || !may_call_sqlite) return refusal;
+  const Result<std::string> taken = take_changed_files(paths, identity);
+  if (taken.status().code() == Code::kRefused)
+    return Status(refusal.code(), refusal.sentence() + ". " + taken.status().sentence());
+  if (!taken) return refusal;
+  databases = vfs::DatabaseSet::open(vfs::posix_files(), paths);
+  if (!databases) return databases.status();
+  return OpenedDatabases{std::move(*databases), *taken};
+}
+
+void wait_until_fetched(vfs::Database& database, Deadline deadline) {
+  if (!database.versions().file().was_lost()) return;
+  for (Backoff backoff; !database.availability() && backoff.pause(deadline);) {
+  }
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,135 @@
+#include "extension/node/cluster_bootstrap.h"
+
+#include <algorithm>
+
+#include "codec/base/clock.h"
+#include "extension/node/node_condition.h"
+#include "extension/process/process_life.h"
+#include "raft/net/address_list.h"
+#include "raft/net/route.h"
+
+namespace dqlite::extension {
+
+using raft::Standing;
+
+bool ClusterBootstrap::has_records() {
+  std::vector<vfs::Database*> all = databases_.databases();
+  return std::any_of(all.begin(), all.end(), [](vfs::Database* database) { return database->id() != 0; });
+}
+
+// Extends `deadline` by the time that the check takes, so that founding the cluster has all of its own.
+Status ClusterBootstrap::check_unclaimed(bool has_data, Deadline& deadline) {
+  const Deadline begin = Clock::now();
+  Status unclaimed = node_.check_unclaimed(has_data);
+  deadline += Clock::now() - begin;
+  return unclaimed;
+}
+
+Status ClusterBootstrap::found(Deadline deadline) {
+  // A database with a checkpoint record was adopted, and `adopt` has made this check.
+  Status unclaimed = has_records() ? Status::ok() : check_unclaimed(false, deadline);
+  return unclaimed ? found_by_force(deadline) : unclaimed;
+}
+
+Status ClusterBootstrap::found_by_force(Deadline deadline) {
+  std::lock_guard lock(mutex_);
+  // A checkpoint record in a new node is left of an adoption that was cut off before the cluster was founded.
+  bool adopted = node_.standing() == Standing::kNew && !empty_founded_ && has_records();
+  if (!adopted && node_.standing() == Standing::kNew && joining_ == 0) {
+    if (Status stored = gate_.expect_founding(); !stored) return stored.in("founding a cluster");
+  }
+  if (adopted) {
+    databases_.applied(1, 1);
+  } else {
+    empty_founded_ = true;
+  }
+  return node_.bootstrap(adopted, deadline);
+}
+
+Status ClusterBootstrap::adopt(vfs::Database& database, Deadline deadline) {
+  std::lock_guard lock(mutex_);
+  if (database.id() != 0) return Status::ok();  // another thread has adopted it meanwhile
+  const std::string& name = database.name();
+  Standing standing = node_.standing();
+  bool joins = standing == Standing::kJoining || joining_ > 0;
+  if (standing != Standing::kNew || joins || empty_founded_ || has_records()) {
+    std::string path = databases_.paths().directory + "/" + name;
+    return {Code::kRefused,
+            path + " holds data that is not the cluster's, and this node " +
+                (joins ? "is joining a cluster" : "belongs to a cluster already") +
+                ": only a new node takes over an existing file. Move it away, and load its content "
+                "as SQL (sqlite3 " +
+                path + " .dump) into a replicated database"};
+  }
+  if (Status unclaimed = check_unclaimed(true, deadline); !unclaimed) return unclaimed;
+  if (Status stored = gate_.expect_founding(); !stored) return stored.in("taking over " + name);
+  if (Status status = databases_.adopt(name); !status) return status.in("taking over " + name);
+  databases_.applied(1, 1);
+  return node_.bootstrap(true, deadline);
+}
+
+Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
+  const Result<std::vector<raft::net::Address>> targets = raft::net::parse_address_list(typed);
+  if (!targets) return targets.status().in("the address to join");
+  const std::string address = raft::net::text(*targets);
+  if (listen_.empty()) {
+    return {Code::kRefused,
+            "this node has no address at which a cluster could reach it: end this process, and open the "
+            "database with listen=host:port in its URI"};
+  }
+  if (node_.standing() <= Standing::kJoining && (address == listen_ || address == node_.status().address)) {
+    return {Code::kRefused, address + " is this node itself: name a member of the cluster to join"};
+  }
+  const Deadline checked = part_of_time(deadline, 1, 2);
+  for (const raft::net::Address& target : *targets) {
+    if (node_.standing() != Standing::kNew) break;
+    if (Status status = raft::net::check_reachable_from(target.text(), listen_, checked); !status)
+      return status;
+  }
+  if (Status status = begin_join(targets->size()); !status) return status;
+  Status joined = node_.join(address, deadline);
+  if (joined) joined = await_leader(deadline);
+  std::lock_guard lock(mutex_);
+  joining_--;
+  return joined;
+}
+
+// Waits until a new member knows the leader. A spare is never told of one, so it does not wait.
+Status ClusterBootstrap::await_leader(Deadline deadline) {
+  const raft::NodeStatus status = node_.status();
+  if (status.leader != 0 || is_spare(status)) return Status::ok();
+  Status led = node_.wait_leader(deadline);
+  if (led || led.code() != Code::kNoQuorum) return led;
+  const std::string& warning = node_.status().warning;
+  return {
+      Code::kNoQuorum,
+      "this node is a member, but no leader is known: a majority of the cluster's voters must be running and reachable" +
+          (warning.empty() ? "" : "; " + warning)};
+}
+
+Status ClusterBootstrap::found_without_missing(Deadline deadline) {
+  if (gate_.is_closed()) return gate_.open();
+  // The founding goes on after a time-out, and must not end at a closed gate then.
+  if (Status opened = node_.standing() == Standing::kJoining ? gate_.open() : Status::ok(); !opened)
+    return opened;
+  const Status founded =
+      node_.standing() == Standing::kNew ? found_by_force(deadline) : node_.found_without_missing(deadline);
+  return founded ? gate_.open() : founded;
+}
+
+Status ClusterBootstrap::begin_join(size_t addresses) {
+  std::lock_guard lock(mutex_);
+  if (node_.standing() == Standing::kNew && databases_.has_data()) {
+    return {Code::kRefused, "the databases in " + databases_.paths().directory +
+                                " hold data of their own, which a join would lose: "
+                                "join with a node in an empty directory"};
+  }
+  if (node_.standing() <= Standing::kJoining) {
+    if (Status stored = gate_.expect_join(addresses); !stored)
+      return stored.in("storing the target of the join");
+  }
+  joining_++;
+  return Status::ok();
+}
+
+}  // namespace dqlite::extension

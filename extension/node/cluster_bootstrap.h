@@ -1,0 +1,56 @@
+// How a new node becomes a member of a cluster: it founds one, adopts an existing file as the first state of
+// one [B8], or joins one.
+//
+// A new node does this once. One mutex serialises the decisions. Founding and adopting hold it until they are
+// done, disk and network included; a join only registers itself under it, so that nothing is adopted
+// meanwhile. Nothing else takes the mutex. Called on application threads.
+#pragma once
+
+#include <mutex>
+#include <string>
+
+#include "codec/base/clock.h"
+#include "extension/node/founding_gate.h"
+#include "raft/node.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::extension {
+
+class ClusterBootstrap {
+ public:
+  // `node`, `databases` and `gate` must outlive this object. `listen` is the node's address, or empty.
+  ClusterBootstrap(raft::Node& node, vfs::DatabaseSet& databases, FoundingGate& gate, std::string listen)
+      : node_(node), databases_(databases), gate_(gate), listen_(std::move(listen)) {}
+
+  // Founds a cluster of one, whose first state is what the databases hold, and returns when this node may
+  // write. Ok if it is a member already. kNotLeader: another cluster has a member at this address
+  // (raft::Node::check_unclaimed).
+  Status found(Deadline deadline);
+  // Makes the file of `database`, which has content of its own, the first state of a new cluster. Ok if that
+  // is done already; kRefused if this node belongs to a cluster or is joining one.
+  Status adopt(vfs::Database& database, Deadline deadline);
+  // Joins the cluster of the node at the address that the user typed. If that is a list of all machines, they
+  // found a cluster together (raft::Node::join). A new member that knows of no leader waits for one.
+  Status join(const std::string& typed, Deadline deadline);
+  // Founds a cluster although machines of the address list do not answer, or another cluster has a member at
+  // this address; or lets a founder commit without them. Only a user may ask for this.
+  Status found_without_missing(Deadline deadline);
+  [[nodiscard]] FoundingGate& gate() { return gate_; }
+
+ private:
+  [[nodiscard]] bool has_records();
+  Status check_unclaimed(bool has_data, Deadline& deadline);
+  Status found_by_force(Deadline deadline);
+  Status begin_join(size_t addresses);
+  Status await_leader(Deadline deadline);
+
+  raft::Node& node_;
+  vfs::DatabaseSet& databases_;
+  FoundingGate& gate_;
+  const std::string listen_;
+  std::mutex mutex_;            // serialises decisions; guards what follows
+  bool empty_founded_ = false;  // an empty cluster was begun, and may complete after a time-out
+  int joining_ = 0;             // joins in progress
+};
+
+}  // namespace dqlite::extension

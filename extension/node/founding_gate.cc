@@ -1,0 +1,114 @@
+#include "extension/node/founding_gate.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <vector>
+
+#include "raft/net/address_list.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr const char* kAwaitedMachines = "awaited_machines";
+constexpr raft::NodeId kFounderId = 1;
+
+size_t count_voters(const raft::NodeStatus& status) {
+  return static_cast<size_t>(std::ranges::count_if(status.members, [](const raft::MemberStatus& member) {
+    return member.member.role == raft::MemberRole::kVoter;
+  }));
+}
+
+}  // namespace
+
+FoundingGate::FoundingGate(vfs::DatabaseSet& databases, RememberedParameters& remembered, size_t voters,
+                           const std::optional<std::string>& join)
+    : databases_(databases),
+      voters_(voters),
+      machines_(std::strtoul(remembered.value(kAwaitedMachines).c_str(), nullptr, 10)) {
+  if (machines_ == 0 || !join) return;
+  const Result<std::vector<raft::net::Address>> list = raft::net::parse_address_list(*join);
+  if (!list || list->size() < 2) return;
+  machines_ = list->size();
+  remembered.set(kAwaitedMachines, std::to_string(list->size()));
+}
+
+void FoundingGate::begin(const raft::Node& node) {
+  std::lock_guard lock(mutex_);
+  node_ = &node;
+  reconsider();
+}
+
+// A node with one address founds a cluster only if that is the name of a service with `voters` machines.
+Status FoundingGate::expect_join(size_t addresses) {
+  return expect(addresses > 1 ? addresses : voters_);
+}
+
+Status FoundingGate::expect(size_t machines) {
+  std::lock_guard lock(mutex_);
+  if (machines == machines_) return Status::ok();
+  if (Status stored = store(machines); !stored) return stored;
+  machines_ = machines;
+  reconsider();
+  return Status::ok();
+}
+
+Status FoundingGate::store(size_t machines) {
+  Result<RememberedParameters> remembered = RememberedParameters::read(databases_.paths().node_directory);
+  if (!remembered) return remembered.status();
+  remembered->set(kAwaitedMachines, machines == 0 ? "" : std::to_string(machines));
+  return remembered->save();
+}
+
+void FoundingGate::leadership_gained(raft::Term term) {
+  std::lock_guard lock(mutex_);
+  held_term_ = term;
+  reconsider();
+}
+
+void FoundingGate::leadership_lost() {
+  std::lock_guard lock(mutex_);
+  held_term_ = 0;
+  databases_.leadership_lost();
+}
+
+void FoundingGate::members_changed() {
+  std::lock_guard lock(mutex_);
+  reconsider();
+}
+
+// The second of two members gets no vote if more voters are wanted (raft/core/role_policy.h).
+size_t FoundingGate::required_voters() const {
+  const size_t wanted = std::min(machines_.load(), voters_);
+  return wanted == 2 && voters_ > 2 ? 1 : wanted;
+}
+
+// A configuration counts from the moment it is in the log: every later entry needs a majority of its voters.
+void FoundingGate::reconsider() {
+  if (machines_ != 0 && node_ != nullptr) {
+    const raft::NodeStatus status = node_->status();
+    const raft::NodeId id = status.identity.node_id;
+    const size_t enough = machines_ == 1 ? 2 : required_voters();
+    if (id != 0 && (id != kFounderId || count_voters(status) >= enough)) {
+      (void)store(0);  // after a failure the next start finds the same
+      machines_ = 0;
+    }
+  }
+  if (held_term_ == 0 || required_voters() > 1) return;
+  std::lock_guard applying(databases_.applying());  // this may be another thread than the applier
+  databases_.leadership_gained(held_term_.exchange(0));
+}
+
+bool FoundingGate::is_closed() {
+  std::lock_guard lock(mutex_);
+  return required_voters() > 1 && node_->status().identity.node_id == kFounderId;
+}
+
+std::string FoundingGate::obstacle() const {
+  const size_t required = required_voters();
+  if (held_term_ == 0 || required <= 1) return {};
+  return "the new cluster commits nothing until " + std::to_string(required) +
+         " members vote, as join= calls for: start the other machines, or go on without them by SELECT "
+         "dqlite_found() on the leader";
+}
+
+}  // namespace dqlite::extension

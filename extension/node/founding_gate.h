@@ -1,0 +1,64 @@
+// Keeps the founder of a cluster from committing until as many members vote as its list of machines calls for.
+// Before that, the loss of one disk would lose the transaction and the cluster.
+//
+// The databases learn that this node leads only when the gate is open. Until then every writer, whether of this
+// process, a guest, a follower or a client, waits as it does during an election.
+//
+// The gate remembers how many machines it waits for, from before the founding until enough members vote or a user
+// opens it: `awaited_machines` in extension/node/remembered_parameters.h. So it stays closed over a restart, and never
+// closes again when members are removed later. The value is 1 for a founder without a list, which commits at
+// once, and may be started with a list later.
+//
+// Any thread; all but `obstacle` may block on the disk.
+#pragma once
+
+#include <atomic>
+#include <mutex>
+#include <optional>
+#include <string>
+
+#include "extension/node/remembered_parameters.h"
+#include "raft/node.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::extension {
+
+class FoundingGate {
+ public:
+  // `voters` and `join` are the node's parameters. The caller saves `remembered` before `begin`.
+  FoundingGate(vfs::DatabaseSet& databases, RememberedParameters& remembered, size_t voters,
+               const std::optional<std::string>& join);
+
+  // `node` must outlive all later calls.
+  void begin(const raft::Node& node);
+  // Called on a new node before it founds a cluster by itself, and before it joins `addresses` addresses.
+  Status expect_founding() { return expect(1); }
+  Status expect_join(size_t addresses);
+  // Opens the gate for good, since a user asked for that.
+  Status open() { return expect(0); }
+
+  // Events of the consensus, in their order.
+  void leadership_gained(raft::Term term);
+  void leadership_lost();
+  void members_changed();
+
+  // True on a founder that is a member, and waits for voters.
+  [[nodiscard]] bool is_closed();
+  // Returns why this node leads and does not commit; empty if that is not so.
+  [[nodiscard]] std::string obstacle() const;
+
+ private:
+  Status expect(size_t machines);
+  Status store(size_t machines);
+  void reconsider();
+  [[nodiscard]] size_t required_voters() const;
+
+  vfs::DatabaseSet& databases_;
+  const size_t voters_;
+  std::mutex mutex_;  // serialises changes of what follows; taken before DatabaseSet::applying
+  const raft::Node* node_ = nullptr;
+  std::atomic<size_t> machines_{0};       // 0: the gate is open for good
+  std::atomic<raft::Term> held_term_{0};  // a term of this leader that the databases do not know yet
+};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,49 @@
+// Decides how a node is: whether it runs, whether it serves, whether it should lead, and what needs attention.
+//
+// This is the only place that decides. The HTTP checks, the page, the metrics, the event log and `warning` of
+// dqlite_status all show its result. It is a pure function of the facts that extension/node/node_health.h collects.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "raft/node.h"
+
+namespace dqlite::extension {
+
+// Each sentence says what is wrong and what to do. Empty sentences are ignored.
+struct HealthFacts {
+  raft::NodeStatus status;
+  bool is_caught_up = false;      // see raft::Node::is_caught_up
+  bool is_meant_to_join = false;  // the URI has join=
+  // Says that this node's certificate has expired. Open connections go on, but no new one can be made.
+  std::string expired_certificate;
+  // Says that this node leads a new cluster, and commits nothing until more members vote.
+  std::string missing_voters;
+  // Reasons why this node could commit no transaction as the leader, whichever member it came from. They are
+  // problems, and a leader hands over.
+  std::vector<std::string> storage_faults;
+  // Reasons why a read or a write would fail on this node. They make it not ready, and are warnings, too.
+  std::vector<std::string> problems;
+  // Conditions that need attention although the node serves.
+  std::vector<std::string> warnings;
+};
+
+struct Health {
+  bool is_live = false;     // the node has neither failed nor stopped
+  bool is_ready = false;    // it would serve a read of current data and a write
+  bool is_current = false;  // it would serve the read, whatever becomes of the write
+  // Whether it could commit for other members, as far as the consensus cannot tell by itself.
+  raft::Fitness fitness = raft::Fitness::kFit;
+  // Why the node is not ready. If it is ready: what it is to its cluster.
+  std::string summary;
+  // Everything that needs attention at present, without repetitions. It names the cause whenever the node is
+  // not ready, unless that is normal: while it starts, as a spare, and after dqlite_stop().
+  std::vector<std::string> warnings;
+};
+
+Health assess_health(const HealthFacts& facts);
+// True if a member that should answer this node has not done so for seconds.
+bool is_silent(const raft::MemberStatus& member);
+
+}  // namespace dqlite::extension

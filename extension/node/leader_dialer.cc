@@ -1,0 +1,121 @@
+#include "extension/node/leader_dialer.h"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <condition_variable>
+#include <mutex>
+#include <optional>
+
+#include "codec/base/thread.h"
+#include "extension/client/secure_connector.h"
+#include "extension/node/node_condition.h"
+#include "vfs/commit/replicator.h"
+
+namespace dqlite::extension {
+
+struct LoanSocket {
+  vfs::HeldDescriptor descriptor;
+  base::SocketStream stream;
+};
+
+namespace {
+
+constexpr std::chrono::seconds kDialTime{10};
+constexpr std::chrono::milliseconds kLookForLeader{20};
+
+Result<LoanSocket> connect_for_loans(const std::string& address,
+                                     const raft::tls::Security& security) noexcept {
+  try {
+    Result<OpenedSocket> socket = connect_securely(address, security, Clock::now() + kDialTime, {});
+    if (!socket)
+      return Status(Code::kNoQuorum, "the leader cannot be reached: " + socket.status().sentence());
+    tune_for_loans(socket->descriptor);
+    return LoanSocket{vfs::HeldDescriptor(socket->descriptor), std::move(socket->stream)};
+  } catch (const std::exception&) {
+    return Status(Code::kFull, "no memory");
+  }
+}
+
+}  // namespace
+
+// The attempt for the leader of one term. That for an older one is ignored when it ends.
+struct LeaderDialer::Attempts {
+  std::mutex mutex;
+  std::condition_variable ended;
+  uint64_t term = 0;  // 0: none is under way, or waits to be taken
+  std::optional<Result<LoanSocket>> result;
+};
+
+bool is_borrower(ByteView first_bytes) {
+  const size_t known = std::min(first_bytes.size(), codec::sharing::kPreamble.size());
+  return known != 0 &&
+         std::equal(first_bytes.data(), first_bytes.data() + known, codec::sharing::kPreamble.begin());
+}
+
+void tune_for_loans(int socket) {
+  const int yes = 1;
+  const int seconds = 10;
+  ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
+  ::setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &yes, sizeof(yes));
+  ::setsockopt(socket, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof(seconds));
+  ::setsockopt(socket, IPPROTO_TCP, TCP_KEEPINTVL, &seconds, sizeof(seconds));
+}
+
+LeaderDialer::LeaderDialer(raft::Node& node, raft::tls::Security security)
+    : node_(node), security_(std::move(security)), attempts_(std::make_shared<Attempts>()) {}
+
+Status LeaderDialer::obstacle() {
+  const raft::NodeStatus status = node_.status();
+  const auto refusal = [&](const char* why) {
+    return Status(Code::kNotLeader,
+                  "this node does not lead: write on the leader, " + status.leader_address + why);
+  };
+  if (is_spare(status)) return refusal(" (a spare has no data to write on)");
+  for (const raft::MemberStatus& member : status.members) {
+    if (member.is_leader && !member.lends.value_or(true))
+      return refusal(" (its version takes no writes from other nodes)");
+  }
+  return Status::ok();
+}
+
+Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
+  const uint64_t term = peer();
+  const raft::NodeStatus status = node_.status();
+  if (status.standing == raft::Standing::kStopped || status.standing == raft::Standing::kPoisoned)
+    return Status(Code::kPoisoned, "this node has stopped");
+  if (term == 0 || status.leader_address.empty()) return Status(Code::kNoQuorum, silence());
+  std::unique_lock lock(attempts_->mutex);
+  if (attempts_->term != term) {
+    base::start_thread("dqlite-dial", [attempts = attempts_, term, address = status.leader_address,
+                                       security = security_] {
+      Result<LoanSocket> socket = connect_for_loans(address, security);
+      std::lock_guard ended(attempts->mutex);
+      if (attempts->term == term) attempts->result.emplace(std::move(socket));
+      attempts->ended.notify_all();
+    }).detach();
+    attempts_->term = term;
+    attempts_->result.reset();
+  }
+  attempts_->ended.wait_until(lock, std::min(deadline, Clock::now() + kLookForLeader),
+                              [&] { return attempts_->result || attempts_->term != term; });
+  std::optional<Result<LoanSocket>>& result = attempts_->result;
+  if (!result || attempts_->term != term) return Status(Code::kTimeout, silence());
+  Result<LoanSocket> socket = std::move(*result);
+  result.reset();
+  attempts_->term = 0;
+  if (!socket) return socket.status();
+  const codec::sharing::Hello hello{.who = "member " + status.address,
+                                    .cluster = status.identity.cluster_id.text(),
+                                    .member = status.identity.node_id};
+  return std::make_unique<vfs::Link>(std::move(socket->descriptor), hello, std::move(socket->stream));
+}
+
+std::string LeaderDialer::silence() {
+  const std::string leader = node_.status().leader_address;
+  return leader.empty() ? vfs::kNoLeader : "the leader, " + leader + ", does not answer";
+}
+
+}  // namespace dqlite::extension

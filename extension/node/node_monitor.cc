@@ -1,0 +1,108 @@
+#include "extension/node/node_monitor.h"
+
+#include <algorithm>
+#include <exception>
+#include <numeric>
+#include <utility>
+
+#include "codec/base/event_log.h"
+#include "codec/base/node_files.h"
+#include "extension/node/node_health.h"
+#include "extension/node/running_node.h"
+
+namespace dqlite::extension {
+namespace {
+
+// A deleted database file that is written anew within this time is no fault. The reader thread waits meanwhile.
+constexpr std::chrono::milliseconds kRewriteTime{200};
+
+// A trouble that goes on stays the same, although its sentence counts seconds or megabytes.
+std::string without_amounts(const std::string& sentence) {
+  std::string kept;
+  for (size_t at = 0; at < sentence.size();) {
+    const size_t end = std::min(sentence.find_first_not_of("0123456789", at), sentence.size());
+    const std::string_view rest = std::string_view(sentence).substr(end);
+    const bool is_amount = rest.starts_with(" s") || rest.starts_with(" ms") || rest.starts_with(" MB");
+    const size_t from = is_amount ? end : at;
+    kept += sentence.substr(from, end + 1 - from);
+    at = end + 1;
+  }
+  return kept;
+}
+
+}  // namespace
+
+void NodeMonitor::look(RunningNode& node) {
+  try {
+    take_sample(node);
+    node.databases().permissions().refresh();
+    check_files(node);
+    const Health health = assess_health(health_facts(node));
+    node.node().set_fitness(health.fitness);
+    if (base::is_logging()) report_troubles(node, health);
+  } catch (const std::exception&) {
+    // The next look makes up for it.
+  }
+}
+
+std::vector<NodeMonitor::Sample> NodeMonitor::history() {
+  std::lock_guard lock(mutex_);
+  return {history_.begin(), history_.end()};
+}
+
+std::vector<std::string> NodeMonitor::file_faults() {
+  std::lock_guard lock(mutex_);
+  return file_faults_;
+}
+
+void NodeMonitor::check_files(RunningNode& node) {
+  std::vector<std::string> faults;
+  const Deadline deadline = Clock::now() + kRewriteTime;
+  for (vfs::Database* database : node.databases().databases()) {
+    if (const Status placed = database->keep_place(deadline); !placed) faults.push_back(placed.sentence());
+  }
+  // Otherwise only the next write to the log would find that out.
+  if (const std::string& directory = node.databases().paths().node_directory;
+      base::inode_at(directory + "/identity") == 0)
+    faults.push_back(directory +
+                     " was removed or moved while the node runs: put it back, or end the process");
+  std::lock_guard lock(mutex_);
+  file_faults_ = std::move(faults);
+}
+
+void NodeMonitor::take_sample(RunningNode& node) {
+  if (counters_ && Clock::now() < counters_->at + kInterval) return;
+  const vfs::CommitStatistics& statistics = node.access().statistics();
+  const vfs::CommitStatistics::Buckets buckets = statistics.buckets();
+  const Counters now{Clock::now(), node.node().is_caught_up(), node.databases().applied_transactions(),
+                     std::accumulate(buckets.begin(), buckets.end(), uint64_t{0}), statistics.total_us()};
+  const std::optional<Counters> before = std::exchange(counters_, now);
+  if (!before) return;
+  // What a node replays after its start was committed earlier.
+  const uint64_t transactions = before->is_caught_up ? now.transactions - before->transactions : 0;
+  Sample sample{static_cast<double>(transactions) /
+                std::chrono::duration<double>(now.at - before->at).count()};
+  if (now.commits > before->commits) {
+    sample.commit_ms = static_cast<double>(now.commit_us - before->commit_us) / 1000 /
+                       static_cast<double>(now.commits - before->commits);
+  }
+  std::lock_guard lock(mutex_);
+  history_.push_back(sample);
+  if (history_.size() > kSamples) history_.pop_front();
+}
+
+void NodeMonitor::report_troubles(RunningNode& node, const Health& health) {
+  std::set<std::string> troubles;
+  const auto report = [&](const char* words, const char* key, const std::string& sentence) {
+    if (sentence.empty()) return;
+    const std::string kind = words + without_amounts(sentence);
+    troubles.insert(kind);
+    if (!troubles_.contains(kind))
+      base::log_event(base::Level::kWarning, words, {{key, sentence}, {"node", node.directory()}});
+  };
+  report("a write turn is held for long", "by", long_writers(node));
+  for (const std::string& warning : health.warnings) report("the node needs attention", "why", warning);
+  troubles_ = std::move(troubles);
+}
+
+}  // namespace dqlite::extension

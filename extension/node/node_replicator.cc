@@ -1,0 +1,224 @@
+#include "extension/node/node_replicator.h"
+
+#include <algorithm>
+
+#include "codec/base/clock.h"
+#include "codec/command.h"
+#include "extension/node/node_condition.h"
+
+namespace dqlite::extension {
+namespace {
+
+// A member that is silent for kMemberSilence is skipped, and is not asked again for kSilenceRemembered.
+constexpr std::chrono::seconds kMemberSilence{2};
+constexpr std::chrono::seconds kSilenceRemembered{20};
+
+Status not_open_yet() {
+  return {Code::kNoQuorum, "the node is still reading its log"};
+}
+
+// Returns the ids of the other members, those with the latest contact first.
+std::vector<raft::NodeId> others_by_contact(const raft::NodeStatus& status) {
+  std::vector<std::pair<uint64_t, raft::NodeId>> others;
+  for (const raft::MemberStatus& member : status.members) {
+    if (member.is_self) continue;
+    // No contact is -1, which becomes the largest number.
+    others.emplace_back(static_cast<uint64_t>(member.last_contact_ms), member.member.id);
+  }
+  std::sort(others.begin(), others.end());
+  std::vector<raft::NodeId> ids;
+  ids.reserve(others.size());
+  for (const auto& [contact, id] : others) ids.push_back(id);
+  return ids;
+}
+
+}  // namespace
+
+vfs::Standing NodeReplicator::standing() {
+  raft::Node* opened = node();
+  if (opened == nullptr) return vfs::Standing::kLeaderless;
+  switch (opened->standing()) {
+    case raft::Standing::kNew:
+      return vfs::Standing::kNew;
+    case raft::Standing::kJoining:
+      return vfs::Standing::kJoining;
+    case raft::Standing::kLeader:
+      return vfs::Standing::kLeader;
+    case raft::Standing::kFollower:
+      return vfs::Standing::kFollower;
+    case raft::Standing::kLeaderless:
+      return vfs::Standing::kLeaderless;
+    case raft::Standing::kRemoved:
+      return vfs::Standing::kRemoved;
+    case raft::Standing::kPoisoned:
+    case raft::Standing::kStopped:
+      break;
+  }
+  return vfs::Standing::kFailed;
+}
+
+// ClusterBootstrap sees from the databases whether a file was adopted.
+Status NodeReplicator::bootstrap(bool, Deadline deadline) {
+  return node() == nullptr ? not_open_yet() : cluster_bootstrap_->found(deadline);
+}
+
+// Connections and the leader's checkpoint thread propose, and the applier thread aborts what a connection has
+// begun. All of this needs an open node, so no proposal is lost if there is none.
+void NodeReplicator::propose(vfs::ReplicatedProposal proposal) {
+  raft::Node* opened = node();
+  if (opened == nullptr) return;
+  raft::Proposal translated;
+  translated.id = proposal.id;
+  translated.term = proposal.term;
+  for (const vfs::ProposalBase& base : proposal.bases) {
+    translated.bases.push_back({base.database, {base.index, base.term}, base.proposal});
+  }
+  translated.payload = std::move(proposal.payload);
+  translated.preface = std::move(proposal.preface);
+  opened->propose(std::move(translated));
+}
+
+void NodeReplicator::tell_commit() {
+  if (raft::Node* opened = node()) opened->tell_commit();
+}
+
+void NodeReplicator::expect_entry(uint64_t index) {
+  if (raft::Node* opened = node()) opened->expect_entry(index);
+}
+
+Status NodeReplicator::confirm_leadership(uint64_t term, Deadline deadline) {
+  raft::Node* opened = node();
+  return opened == nullptr ? not_open_yet() : opened->confirm_leadership(term, deadline);
+}
+
+Status NodeReplicator::read_barrier(Deadline deadline) {
+  raft::Node* opened = node();
+  return opened == nullptr ? not_open_yet() : with_refusal(opened->read_barrier(deadline), *opened);
+}
+
+uint64_t NodeReplicator::durable_index() {
+  raft::Node* opened = node();
+  return opened == nullptr ? 0 : opened->durable_index();
+}
+
+bool NodeReplicator::is_caught_up() {
+  raft::Node* opened = node();
+  return opened != nullptr && opened->is_caught_up();
+}
+
+// A joining node has no state yet. A member has one when it has applied the entry that made it a member,
+// whose index is its id.
+bool NodeReplicator::awaits_first_state() {
+  raft::Node* opened = node();
+  if (opened == nullptr || has_state_.load(std::memory_order_relaxed)) return false;
+  switch (opened->standing()) {
+    case raft::Standing::kJoining:
+      return true;
+    case raft::Standing::kLeader:
+    case raft::Standing::kFollower:
+    case raft::Standing::kLeaderless:
+      break;
+    default:
+      return false;
+  }
+  const raft::NodeStatus status = opened->status();
+  if (status.applied_index < status.identity.node_id) return true;
+  has_state_.store(true, std::memory_order_relaxed);
+  return false;
+}
+
+Status NodeReplicator::wait_caught_up(Deadline deadline) {
+  raft::Node* opened = node();
+  return opened == nullptr ? not_open_yet() : opened->wait_caught_up(deadline);
+}
+
+Status NodeReplicator::wait_leader(Deadline deadline) {
+  raft::Node* opened = node();
+  return opened == nullptr ? not_open_yet() : opened->wait_leader(deadline);
+}
+
+Result<uint64_t> NodeReplicator::request_checkpoint(Deadline deadline) {
+  raft::Node* opened = node();
+  if (opened == nullptr) return not_open_yet();
+  auto payload = std::make_shared<const Bytes>(codec::encode(codec::Command(codec::Checkpoint{})));
+  return opened->propose_anywhere(std::move(payload), deadline);
+}
+
+void NodeReplicator::checkpoint_done() {
+  if (raft::Node* opened = node()) opened->durable_point_moved();
+}
+
+void NodeReplicator::copy_in_doubt(const std::string& reason) {
+  if (raft::Node* opened = node()) opened->set_doubt(reason);
+}
+
+void NodeReplicator::copy_differs(const Status& reason) {
+  if (raft::Node* opened = node()) opened->fail(reason);
+}
+
+Result<Bytes> NodeReplicator::ask_others(const Bytes& question, Deadline deadline) {
+  Status failure(Code::kRefused, "there is no other member to ask");
+  raft::Node* opened = node();
+  if (opened == nullptr) return not_open_yet();
+  const auto shared = std::make_shared<const Bytes>(question);
+  for (const raft::NodeId id : others_by_contact(opened->status())) {
+    if (was_silent(id)) {
+      failure = {Code::kTimeout, "member " + std::to_string(id) + " did not answer a moment ago"};
+      continue;
+    }
+    const std::optional<Result<Bytes>> answer = opened->inquire(id, shared, kMemberSilence)->wait(deadline);
+    if (!answer) return Status(Code::kTimeout, "the other members did not answer in time");
+    if (*answer) return *answer;
+    failure = answer->status();
+    if (failure.code() == Code::kTimeout) note_silence(id);
+  }
+  return failure;
+}
+
+Result<Bytes> NodeReplicator::ask_leader(const Bytes& question, Deadline deadline) {
+  raft::Node* opened = node();
+  if (opened == nullptr) return not_open_yet();
+  const raft::NodeStatus status = opened->status();
+  if (status.leader == 0 || status.leader == status.identity.node_id)
+    return Status(Code::kNoQuorum, vfs::kNoLeader);
+  return opened->inquire(status.leader, std::make_shared<const Bytes>(question), kMemberSilence)
+      ->wait(deadline)
+      .value_or(Status(Code::kTimeout, "the leader did not answer in time"));
+}
+
+bool NodeReplicator::was_silent(raft::NodeId id) {
+  std::lock_guard lock(mutex_);
+  const auto found = silent_until_.find(id);
+  return found != silent_until_.end() && Clock::now() < found->second;
+}
+
+void NodeReplicator::note_silence(raft::NodeId id) {
+  std::lock_guard lock(mutex_);
+  silent_until_[id] = Clock::now() + kSilenceRemembered;
+}
+
+std::string NodeReplicator::fault() {
+  raft::Node* opened = node();
+  if (opened == nullptr) return not_open_yet().sentence();
+  raft::NodeStatus status = opened->status();
+  if (!status.fault.empty()) return status.fault;
+  if (status.standing == raft::Standing::kRemoved) return status.warning;
+  // A node that joins by a list of machines says which of them are missing.
+  if (status.standing == raft::Standing::kJoining)
+    return status.identity.join_target.find(',') == std::string::npos ? "" : status.warning;
+  return "it was told to end, by dqlite_stop() or by the end of the process";
+}
+
+std::string NodeReplicator::leader_address() {
+  raft::Node* opened = node();
+  return opened == nullptr ? "" : opened->status().leader_address;
+}
+
+std::string NodeReplicator::why_no_leader() {
+  raft::Node* opened = node();
+  if (opened == nullptr) return vfs::kNoLeader;
+  if (std::string obstacle = cluster_bootstrap_->gate().obstacle(); !obstacle.empty()) return obstacle;
+  return with_refusal({Code::kNoQuorum, vfs::kNoLeader}, *opened).sentence();
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,61 @@
+// The adapter through which the databases of a node use the consensus: vfs::Replicator on top of raft::Node.
+//
+// The databases exist before the node, which replays its log into them while it opens. Until `connect` is
+// called no leader is known, and nothing is durable. Any thread.
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <mutex>
+
+#include "codec/base/clock.h"
+#include "extension/node/cluster_bootstrap.h"
+#include "raft/node.h"
+#include "vfs/commit/replicator.h"
+
+namespace dqlite::extension {
+
+class NodeReplicator : public vfs::Replicator {
+ public:
+  // Both objects must outlive all calls of this one.
+  void connect(raft::Node& node, ClusterBootstrap& cluster_bootstrap) {
+    cluster_bootstrap_ = &cluster_bootstrap;
+    node_.store(&node, std::memory_order_release);
+  }
+
+  vfs::Standing standing() override;
+  Status bootstrap(bool adopted, Deadline deadline) override;
+  void propose(vfs::ReplicatedProposal proposal) override;
+  void tell_commit() override;
+  void expect_entry(uint64_t index) override;
+  Status confirm_leadership(uint64_t term, Deadline deadline) override;
+  Status read_barrier(Deadline deadline) override;
+  uint64_t durable_index() override;
+  bool is_caught_up() override;
+  bool awaits_first_state() override;
+  Status wait_caught_up(Deadline deadline) override;
+  Status wait_leader(Deadline deadline) override;
+  Result<uint64_t> request_checkpoint(Deadline deadline) override;
+  void checkpoint_done() override;
+  void copy_in_doubt(const std::string& reason) override;
+  void copy_differs(const Status& reason) override;
+  Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
+  Result<Bytes> ask_leader(const Bytes& question, Deadline deadline) override;
+  std::string fault() override;
+  std::string leader_address() override;
+  std::string why_no_leader() override;
+
+ private:
+  [[nodiscard]] raft::Node* node() const { return node_.load(std::memory_order_acquire); }
+
+  bool was_silent(raft::NodeId id);
+  void note_silence(raft::NodeId id);
+
+  ClusterBootstrap* cluster_bootstrap_ = nullptr;  // written before node_
+  std::atomic<raft::Node*> node_{nullptr};
+  std::atomic<bool> has_state_{false};
+  std::mutex mutex_;  // guards silent_until_
+  std::map<raft::NodeId, Deadline> silent_until_;
+};
+
+}  // namespace dqlite::extension

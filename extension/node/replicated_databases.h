@@ -1,0 +1,43 @@
+// The adapter through which the consensus changes the databases of a node: raft::StateMachine on top of
+// vfs::DatabaseSet.
+//
+// It only translates, since both interfaces state the same order of events. Changes of leadership go
+// through the FoundingGate. Called by the node's applier, and
+// for snapshots by its reader thread. A failure of `apply` stops the node (see raft/state_machine.h).
+#pragma once
+
+#include <atomic>
+#include <memory>
+
+#include "extension/node/founding_gate.h"
+#include "raft/state_machine.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::extension {
+
+class ReplicatedDatabases : public raft::StateMachine {
+ public:
+  ReplicatedDatabases(vfs::DatabaseSet& databases, FoundingGate& gate) : databases_(databases), gate_(gate) {}
+
+  // Says that the node is being ended on purpose, so that the log does not call that an error.
+  void expect_end() { expects_end_ = true; }
+
+  Status apply(const raft::Entry& entry, std::optional<raft::ProposalId> own) override;
+  void leadership_gained(raft::Term term) override;
+  void leadership_lost() override;
+  void proposal_dropped(raft::ProposalId id, const Status& reason) override;
+  void poisoned(const Status& reason) override;
+  raft::EntryId durable_point() override;
+  raft::EntryId newest_held() override;
+  Result<std::unique_ptr<raft::SnapshotSource>> open_snapshot() override;
+  Result<std::unique_ptr<raft::SnapshotSink>> begin_install(raft::EntryId last, uint64_t size_bytes) override;
+  void discard_kept_install() override;
+  void inquire(Bytes question, std::function<void(Result<Bytes>)> answer) override;
+
+ private:
+  vfs::DatabaseSet& databases_;
+  FoundingGate& gate_;
+  std::atomic<bool> expects_end_{false};
+};
+
+}  // namespace dqlite::extension

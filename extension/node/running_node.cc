@@ -1,0 +1,464 @@
+#include "extension/node/running_node.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <future>
+#include <system_error>
+#include <tuple>
+
+#include "codec/base/clock.h"
+#include "codec/base/fork.h"
+#include "codec/base/log_queue.h"
+#include "codec/base/node_files.h"
+#include "codec/base/random.h"
+#include "codec/base/thread.h"
+#include "extension/node/backoff.h"
+#include "extension/node/changed_files.h"
+#include "extension/process/process_life.h"
+#include "extension/sharing/life_file.h"
+
+namespace dqlite::extension {
+namespace {
+
+using std::chrono::milliseconds;
+
+// Time limit for ending what a failed open has started.
+constexpr std::chrono::seconds kUndoTime{5};
+// A replay that takes longer makes checkpoints, whatever guests still read.
+constexpr std::chrono::seconds kLongestReplay{10};
+// A host that ends serves on for so long: its guests may be ending, too [G28].
+constexpr milliseconds kLinger{200};
+
+Status told_to_end() {
+  return {Code::kUnknown, "the node was told to end, by dqlite_stop() or by the end of the process"};
+}
+
+bool is_directory(const std::string& path) {
+  struct stat found {};
+  return ::stat(path.c_str(), &found) == 0 && S_ISDIR(found.st_mode);
+}
+
+// A misspelt `join=` would make the new node found a cluster of its own, and take writes that no other
+// node ever sees.
+Status refuse_doubtful(const vfs::OpenParameters& parameters) {
+  return {Code::kInvalid, "no new node is made with a mistake in its URI: " + parameters.doubt};
+}
+
+Status refuse_copy(const std::string& node_directory) {
+  return {Code::kRefused,
+          node_directory +
+              " was copied, restored or moved from another place: two nodes with one identity would be "
+              "two clusters that believe to be one. If the original still exists, use it, and let this node "
+              "start in an empty directory and join it. If it does not, remove " +
+              node_directory +
+              " (never the database files beside it): they then become the first state of a new cluster, "
+              "as they were after the last checkpoint or orderly end"};
+}
+
+// Makes a copied directory a node of its own. The original belonged to no cluster when it was copied.
+Status settle_copy_of_new(raft::IdentityFile& file) {
+  Result<uint64_t> instance = base::random_number();
+  if (!instance) return instance.status();
+  raft::Identity identity = file.identity();
+  identity.instance = *instance;
+  if (Status status = file.save(identity); !status) return status;
+  return file.accept_location();
+}
+
+auto parameters_of(const raft::Identity& identity) {
+  return std::tie(identity.listen, identity.timeout_ms, identity.voters, identity.standbys, identity.grace_ms,
+                  identity.failure_domain, identity.weight);
+}
+
+void take_parameters_of(raft::Identity& identity, const raft::Identity& other) {
+  identity.listen = other.listen;
+  identity.timeout_ms = other.timeout_ms;
+  identity.voters = other.voters;
+  identity.standbys = other.standbys;
+  identity.grace_ms = other.grace_ms;
+  identity.failure_domain = other.failure_domain;
+  identity.weight = other.weight;
+}
+
+// Restores the parameters after a failed open: a node that cannot start with new ones must start with the
+// old ones again.
+void restore_parameters(const std::string& node_directory, const raft::Identity& before) {
+  Result<std::unique_ptr<raft::IdentityFile>> file =
+      raft::IdentityFile::open(raft::posix_disk(), node_directory);
+  Status restored = file.status();
+  if (file) {
+    raft::Identity identity = (*file)->identity();
+    take_parameters_of(identity, before);
+    restored = (*file)->save(identity);
+  }
+  if (!restored) base::queue_log(restored.in("going back to the parameters of before").sentence());
+}
+
+}  // namespace
+
+Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& directory,
+                                                       const vfs::OpenParameters& parameters, Start how) {
+  if (Status status = check_addresses(parameters); !status) return status;
+  std::unique_ptr<RunningNode> node(new RunningNode(directory, how));
+  if (how != Start::kCreate && !is_directory(node->node_directory())) {
+    return Status(Code::kNotFound,
+                  directory +
+                      " is not the directory of a node yet, and this open may not make it one: "
+                      "open it once for reading and writing");
+  }
+  if (parameters.is_doubt_severe && !is_directory(node->node_directory())) return refuse_doubtful(parameters);
+  if (Status status = node->security_.take_from_uri(parameters); !status) return status;
+  Result<std::unique_ptr<raft::IdentityFile>> file =
+      raft::IdentityFile::open(raft::posix_disk(), node->node_directory());
+  if (file.status().code() == Code::kBusy) return std::unique_ptr<RunningNode>();
+  if (!file) return file.status();
+  Status status = node->start(std::move(*file), parameters);
+  if (status) return node;
+  std::optional<raft::Identity> before = node->before_;
+  std::string node_directory = node->node_directory();
+  node.reset();  // unlocks the directory
+  if (before) restore_parameters(node_directory, *before);
+  return status;
+}
+
+RunningNode::~RunningNode() {
+  http_.stop();
+  door_.reset();
+  if (gateway_) gateway_->stop(Deadline::max());
+  if (node_) node_->stop(Clock::now() + kUndoTime);
+  if (databases_) databases_->stop_reading();  // their threads use the node, to ask and answer members
+  if (databases_) databases_->checkpointer().stop();
+}
+
+std::string RunningNode::node_directory() const {
+  return directory_ + "/dqlite-node";
+}
+
+// False if the directory was removed: what has its name then is another node's [G33].
+bool RunningNode::is_in_place() const {
+  return base::inode_at(node_directory()) == inode_;
+}
+
+Deadline RunningNode::deadline() const {
+  return Clock::now() + milliseconds(timeout_ms_);
+}
+
+Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters) {
+  if (parameters.is_doubt_severe && file->identity().belongs_to_nothing()) return refuse_doubtful(parameters);
+  note_doubt(parameters);
+  inode_ = file->at_this_place().inode;
+  bool is_copy = file->was_copied();
+  if (is_copy && file->identity().belongs_to_nothing()) {
+    if (Status status = settle_copy_of_new(*file); !status) return status;
+    is_copy = false;
+  }
+  // A copy of a member is judged by the other members or, if there are none, by its operator: see
+  // raft/recovery/member_files.h.
+  if (is_copy && file->identity().node_id == 0) return refuse_copy(node_directory());
+  Result<RememberedParameters> remembered = RememberedParameters::read(node_directory());
+  if (!remembered) return remembered.status();
+  if (Status status = security_.settle(*remembered); !status) return status;
+  Result<NodeAddresses> addresses = settle_addresses(parameters, file->identity().listen, *remembered);
+  if (!addresses) return addresses.status();
+  addresses_ = std::move(*addresses);
+  if (!addresses_.http_port.empty()) {
+    if (Status status = http_.listen(addresses_.http_port); !status) return status;
+  }
+  if (Status status = remember_parameters(*file, parameters); !status) return status;
+  GatewayLimits limits;
+  limits.clients = parameters.clients.value_or(limits.clients);
+  limits.idle_ms = parameters.idle_ms.value_or(limits.idle_ms);
+  gateway_ = std::make_unique<Gateway>(limits);
+  is_meant_to_join_ = parameters.join.has_value();
+  if (Status status = start_consensus(std::move(file), *remembered, parameters.join); !status) return status;
+  if (Status status = remembered->save(); !status) return status;
+  founding_gate_->begin(*node_);
+  note_start();
+  start_lending(limits.idle_ms);
+  if (Status status = open_door(); !status) return status;
+  lends_ = true;
+  // A join that the last host had begun goes on by itself.
+  if (how_ == Start::kTakeOver && parameters.join && node_->standing() > raft::Standing::kJoining)
+    node_->look_for_members_at(*parameters.join);
+  if (!listen_.empty()) gateway_->begin(*this);
+  http_.begin();
+  return Status::ok();
+}
+
+void RunningNode::start_lending(int idle_ms) {
+  leader_dialer_ = std::make_unique<LeaderDialer>(*node_, security_.settings());
+  access_ = std::make_unique<vfs::OwnNode>(*databases_);
+  access_->borrow_from(*leader_dialer_, milliseconds(idle_ms));
+  if (inherits_guests_) access_->expect_guests();
+  lender_ = std::make_unique<vfs::Lender>(*access_, lender_service_);
+}
+
+// Nothing may be committed through this process before guests can see that their memory is an old life's. A
+// node runs without a door, as on a file system without sockets, unless it has guests already.
+Status RunningNode::open_door() {
+  Status status = prepare_life(node_directory(), node_->status().identity.boot_counter);
+  Result<std::unique_ptr<Door>> door = status ? Door::open(node_directory()) : status;
+  if (door && inherits_guests_)
+    (*door)->enlarge_descriptor_table();  // their reads wait from the next line to our answer
+  status = door ? raise_life(node_directory()) : door.status();
+  if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now());
+  if (status) status = (*door)->serve(*lender_);
+  if (status) door_ = std::move(*door);
+  status = status.in("other processes cannot use this node");
+  if (status || inherits_guests_) return status;
+  base::queue_log(status.sentence());
+  if (notice_.empty()) notice_ = status.sentence();
+  return Status::ok();
+}
+
+// Followers are served whatever `clients` says. One that comes too early tries again.
+void RunningNode::connection_arrived(raft::net::ClientArrival arrival) {
+  const bool is_http = raft::net::is_http(arrival.first_bytes);
+  if (is_http && addresses_.http_at_listen && !arrival.stream.is_encrypted()) {
+    http_.take(arrival.descriptor, arrival.first_bytes);
+  } else if (!is_http && !is_borrower(arrival.first_bytes)) {
+    gateway_->client_arrived(std::move(arrival));
+  } else if (!is_http && lends_ && arrival.rights == raft::tls::Rights::kNode) {
+    tune_for_loans(arrival.descriptor);
+    lender_->admit(arrival.descriptor, std::move(arrival.first_bytes), vfs::Origin::kMember,
+                   std::move(arrival.stream));
+  } else {
+    ::close(arrival.descriptor);
+  }
+}
+
+void RunningNode::note_start() {
+  const raft::NodeStatus status = node_->status();
+  base::log_event(base::Level::kInfo, "the node has started",
+                  {{"version", DQLITE_VERSION},
+                   {"listen", status.listening_on},
+                   {addresses_.is_guessed ? "guessed_address" : "address", status.address},
+                   {"http", addresses_.http_port},
+                   {"node", directory_}});
+  if (security_.settings().keyring || !status.is_on_network) return;
+  base::queue_log("encryption is " + security_.description(status.listening_on));
+}
+
+Status RunningNode::remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters) {
+  raft::Identity identity = file.identity();
+  listen_ = listen_address(parameters, identity.listen);
+  timeout_ms_ = parameters.timeout_ms.value_or(identity.timeout_ms);
+  raft::Identity wanted = identity;
+  wanted.listen = listen_;
+  wanted.timeout_ms = timeout_ms_;
+  const auto take = [](uint32_t& kept, const std::optional<int>& given) {
+    if (given) kept = static_cast<uint32_t>(*given);
+  };
+  take(wanted.voters, parameters.voters);
+  take(wanted.standbys, parameters.standbys);
+  take(wanted.grace_ms, parameters.grace_ms);
+  take(wanted.weight, parameters.weight);
+  wanted.failure_domain = parameters.failure_domain.value_or(identity.failure_domain);
+  if (parameters_of(wanted) == parameters_of(identity)) return Status::ok();
+  before_ = identity;
+  return file.save(wanted);
+}
+
+Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
+                                    RememberedParameters& remembered,
+                                    const std::optional<std::string>& join) {
+  Result<OpenedDatabases> opened =
+      open_databases({directory_, node_directory()}, *file, how_ != Start::kTakeOver);
+  if (!opened) return opened.status();
+  notice_ = opened->notice;
+  if (!notice_.empty()) base::queue_log(notice_);
+  databases_ = std::move(opened->databases);
+  databases_->attach(replicator_);
+  inherits_guests_ = how_ == Start::kTakeOver || has_guests(node_directory());
+  if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
+  founding_gate_ = std::make_unique<FoundingGate>(*databases_, remembered, file->identity().voters, join);
+  machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
+  raft::NodeOptions options;
+  options.directory = node_directory();
+  options.listen = listen_;
+  options.advertise = addresses_.advertise;
+  options.url = addresses_.url;
+  options.each_second = [this] {
+    if (lends_ && !is_stopped()) review_.look(*this);
+    if (lends_ && !is_stopped()) monitor_.look(*this);
+  };
+  const raft::Identity& identity = file->identity();
+  options.roles.voters = identity.voters;
+  if (identity.standbys != raft::Identity::kNoLimit) options.roles.standbys = identity.standbys;
+  options.roles.grace_ms = identity.grace_ms;
+  options.failure_domain = identity.failure_domain;
+  options.weight = identity.weight;
+  options.security = security_.settings();
+  options.client_arrived = [this](raft::net::ClientArrival arrival) {
+    connection_arrived(std::move(arrival));
+  };
+  options.serves_http =
+      addresses_.http_at_listen && (!options.security.keyring || options.security.allows_plaintext);
+  options.log_leaves_free = [databases = databases_.get()] { return databases->checkpoint_space(); };
+  const bool is_new = file->identity().node_id == 0 && file->identity().join_target.empty();
+  const raft::ClusterId cluster = file->identity().cluster_id;
+  Result<std::unique_ptr<raft::Node>> node = raft::Node::open(options, std::move(file), *machine_);
+  if (!node) return node.status();
+  node_ = std::move(*node);
+  if (const raft::ClusterId now = node_->status().identity.cluster_id; now != cluster) {
+    base::queue_log(
+        node_directory() +
+        " was copied or moved on this machine: it goes on with what it holds, as a cluster of its own with "
+        "the new id " +
+        now.text());
+  }
+  cluster_bootstrap_ = std::make_unique<ClusterBootstrap>(*node_, *databases_, *founding_gate_, listen_);
+  replicator_.connect(*node_, *cluster_bootstrap_);
+  databases_->begin_reading();
+  // An adoption was cut off after the checkpoint record was written, and before the cluster was founded.
+  if (is_new && databases_->has_data()) return cluster_bootstrap_->found(deadline());
+  return Status::ok();
+}
+
+Status RunningNode::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
+  if (Status status = check_addresses(parameters); !status) return status;
+  note_doubt(parameters);
+  const std::string listen = listen_address(parameters, listen_);
+  if (listen == listen_ && security_.fits(parameters)) return Status::ok();
+  const bool is_guest = origin == vfs::Origin::kGuest;
+  const std::string runs = " in the URI, but the node of " + directory_ + " runs in " +
+                           (is_guest ? "process " + std::to_string(::getpid()) : "this process");
+  const std::string end =
+      is_guest || has_guests(node_directory()) ? ": end all programs that use it," : ": end the process";
+  if (listen != listen_) {
+    return {Code::kRefused, "listen=" + listen + runs +
+                                (listen_.empty() ? " without network" : " at " + listen_) + end +
+                                " to start it with another address"};
+  }
+  const std::string key = security_.path();
+  return {Code::kRefused, "tls=" + (parameters.tls->empty() ? "off" : *parameters.tls) + runs +
+                              (key.empty() ? " without a key" : " with " + key) + end + " to change it"};
+}
+
+void RunningNode::note_doubt(const vfs::OpenParameters& parameters) {
+  if (parameters.doubt.empty()) return;
+  std::string doubt = "a URI has a mistake: " + parameters.doubt;
+  base::queue_log(doubt);
+  std::lock_guard lock(mutex_);
+  doubt_ = std::move(doubt);
+}
+
+std::string RunningNode::doubt() {
+  std::lock_guard lock(mutex_);
+  return doubt_;
+}
+
+Result<vfs::OpenedNode> RunningNode::open_database(const vfs::OpenRequest& request, bool create) {
+  const int timeout_ms = request.parameters.timeout_ms.value_or(timeout_ms_);
+  const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
+  Status opened = request.path.name == vfs::kNodeOnly
+                      ? find_cluster(request.parameters)
+                      : vfs::open_on_node(*databases_, request, create, timeout_ms, prepare);
+  if (!opened) return opened;
+  return vfs::OpenedNode{access_.get(), timeout_ms};
+}
+
+Status RunningNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
+  bool has_foreign_data = database.id() == 0 && !database.versions().file().found().empty;
+  if (has_foreign_data && parameters.join && node_->standing() <= raft::Standing::kJoining) {
+    return {Code::kRefused,
+            "join= in the URI, but " + directory_ + "/" + database.name() +
+                " holds data of its own: move it away, and open again; or, to begin a cluster with it, open "
+                "it once without join="};
+  }
+  if (has_foreign_data) return cluster_bootstrap_->adopt(database, deadline());
+  Status found = find_cluster(parameters);
+  wait_until_fetched(database, deadline());
+  return found;
+}
+
+Status RunningNode::find_cluster(const vfs::OpenParameters& parameters) {
+  if (!parameters.join) return Status::ok();
+  if (node_->standing() > raft::Standing::kJoining) {
+    node_->look_for_members_at(*parameters.join);
+    return Status::ok();
+  }
+  Status joined = cluster_bootstrap_->join(*parameters.join, deadline());
+  if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
+  base::queue_log(joined.sentence());  // the join goes on in the background
+  return Status::ok();
+}
+
+Result<std::string> RunningNode::recover(bool force, Deadline deadline) {
+  // A failed node has what it could read of its damaged log in memory only, and the new log may have to begin
+  // after the files.
+  if (force && node_->standing() == raft::Standing::kPoisoned) {
+    Status saved = databases_->checkpoint_locally(deadline);
+    if (!saved) return saved.in("moving what was read into the database files, before anything is given up");
+  }
+  Result<std::string> text = node_->recover(force, deadline);
+  const Status opened = force && text ? founding_gate_->open() : Status::ok();
+  return opened ? text : opened;
+}
+
+void RunningNode::stop(Deadline deadline) {
+  if (stopped_.exchange(true)) return;
+  machine_->expect_end();
+  end_sharing(deadline);
+  // The list is read after the door is closed: see Attachment::is_left_to_this_process.
+  if (is_in_place() && has_guests(node_directory(), Rank::kUnable)) {
+    node_->leave(deadline);
+    databases_->failed(told_to_end());
+  } else {
+    end_as_last(deadline);
+  }
+  databases_->checkpointer().end();
+  http_.stop();  // its port is free before the directory is
+  release_locks(deadline);
+  // The gateway ends last, so that it can name another member to clients for as long as possible.
+  gateway_->stop(deadline);
+}
+
+// The links end before the consensus does, so that nobody takes its end for the answer to a request.
+void RunningNode::end_sharing(Deadline deadline) {
+  const Deadline linger = std::min(Clock::now() + kLinger, part_of_time(deadline, 1, 4));
+  for (Backoff backoff; has_guests(node_directory()) && backoff.pause(linger);) {
+  }
+  gateway_->end_service(part_of_time(deadline, 1, 8));
+  lender_->leave(part_of_time(deadline, 1, 2));
+  door_.reset();
+  lender_->close(Clock::now());
+}
+
+void RunningNode::end_as_last(Deadline deadline) {
+  if (is_in_place()) Door::remove(node_directory());
+  const Deadline applied = part_of_time(deadline, 1, inherits_guests_ ? 2 : 4);
+  const Deadline stopped = part_of_time(deadline, 5, 8);
+  // Entries that are not applied in time are in the log.
+  if (inherits_guests_) (void)node_->wait_caught_up(applied);
+  (void)node_->wait_applied(node_->status().commit_index, applied);
+  node_->stop(stopped);
+  databases_->failed(told_to_end());
+  Status checkpointed = databases_->checkpoint_locally(deadline);
+  if (!checkpointed) base::queue_log(checkpointed.sentence());
+}
+
+// The locks go when nothing of this process can write any more [G29]. A disk call may hang beyond `deadline`,
+// so another thread waits for that.
+void RunningNode::release_locks(Deadline deadline) {
+  const auto release = [this](Deadline end) {
+    if (!lender_->close(end) || !node_->leave(end)) return;
+    access_->note_release();
+    databases_->release_files();
+    const base::NoFork no_fork;  // a child closes the descriptor of the lock
+    node_->release_directory();
+    review_.end();
+  };
+  try {
+    std::packaged_task<void()> task([release] { release(Deadline::max()); });
+    const std::future<void> released = task.get_future();
+    base::start_thread("dqlite-leave", std::move(task)).detach();
+    released.wait_until(deadline);
+  } catch (const std::system_error&) {
+    release(deadline);  // there is no thread; if the time does not suffice, the locks go with the process
+  }
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,289 @@
+#include "extension/process/node_registry.h"
+
+#include <climits>
+#include <cstdlib>
+#include <cstring>
+#include <list>
+
+#include "codec/base/clock.h"
+#include "codec/base/fork.h"
+#include "codec/base/log_queue.h"
+#include "codec/base/node_files.h"
+#include "codec/base/reserved_descriptors.h"
+#include "extension/gateway/guest_session.h"
+#include "extension/node/backoff.h"
+#include "extension/process/fork_handlers.h"
+#include "extension/process/process_life.h"
+#include "raft/log/directory_lock.h"
+#include "raft/log/identity.h"
+#include "vfs/replica/node_permissions.h"
+
+namespace dqlite::extension {
+namespace {
+
+// Resolves links, so that a directory has one name whatever path leads to it.
+Result<std::string> canonical(const std::string& directory) {
+  char resolved[PATH_MAX];
+  if (::realpath(directory.c_str(), resolved) != nullptr) return std::string(resolved);
+  if (errno == ENOENT) {
+    return Status(Code::kNotFound, "the directory " + directory +
+                                       " does not exist: make it first (mkdir -p " + directory + ")");
+  }
+  return Status(Code::kIo, "the directory " + directory + " cannot be used: " + std::strerror(errno));
+}
+
+// File descriptors that a new node needs until it has its first table. With fewer it would fail somewhere on
+// the way, and libuv aborts the whole process if it cannot have its own.
+constexpr int kDescriptors = 19;
+
+Status too_few_descriptors() {
+  return {Code::kFull,
+          "a node needs " + std::to_string(kDescriptors) +
+              " file descriptors, and this process has fewer left: raise its limit (ulimit -n), or close "
+              "some, and open again"};
+}
+
+// How long the kernel may take to close the port of a killed host after it has freed its lock [G31].
+constexpr std::chrono::seconds kPortPatience{1};
+// How long the last guest of a node without a host may take to start it, before its time to end begins.
+constexpr std::chrono::seconds kLastTakeOver{5};
+constexpr std::chrono::seconds kResignationDrain{1};
+
+Status has_no_door(const std::string& node_directory, pid_t holder) {
+  return {Code::kBusy,
+          raft::DirectoryLock::held_by(node_directory, holder).sentence() +
+              "; it does not answer here: it is still starting or ending, has an older version of "
+              "dqlite, or runs on another machine (a node's directory needs a local file system)"};
+}
+
+// A running node follows a change of its databases' permissions within a second.
+Status await_permissions(const vfs::NodePaths& paths, const std::string& name) {
+  const Deadline deadline = Clock::now() + std::chrono::seconds(2);
+  for (Backoff backoff;;) {
+    Status permitted = vfs::check_permissions(paths.directory + "/" + name, paths.node_directory);
+    if (permitted.code() != Code::kBusy) return permitted;
+    if (!backoff.pause(deadline)) return {Code::kRefused, permitted.sentence()};
+  }
+}
+
+template <typename Item>
+Item* push_front(std::atomic<Item*>& first, std::unique_ptr<Item> owned) {
+  Item* item = owned.release();
+  item->next = first.load();
+  while (!first.compare_exchange_weak(item->next, item)) {
+  }
+  return item;
+}
+
+template <typename Item>
+Item* find_in(const std::atomic<Item*>& first, const std::string& canonical_directory) {
+  Item* item = first.load();
+  while (item != nullptr && item->directory() != canonical_directory) item = item->next;
+  return item;
+}
+
+// The statics that this initializes have locks, which a child must not inherit.
+void prepare_process() {
+  const base::NoFork no_fork;
+  prepare_for_process_end();
+  if (Gateway::may_call_sqlite()) lock_sqlite_around_forks();
+}
+
+}  // namespace
+
+Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
+  Result<std::string> path = canonical(request.path.directory);
+  if (!path) return path.status();
+  const Result<bool> is_first = enter_once(*path, request, create);
+  if (!is_first) return is_first.status();
+  Attachment* attachment = find_in(attachments_, *path);
+  const bool is_guest = attachment != nullptr && attachment->guest().successor() == nullptr;
+  RunningNode* node = find_in(first_, *path);
+  if (is_guest ? attachment->is_stopped() : node->has_left()) {
+    return Status(Code::kRefused, "the node of " + *path +
+                                      " was ended by dqlite_stop(): it starts again with the next process");
+  }
+  if (is_guest) return attachment->open(request, create);
+  if (request.parameters.may_host == false) {
+    return Status(Code::kRefused, "may_host=0 cannot hold: this process already runs the node of " + *path +
+                                      "; give the parameter at its first open, or set DQLITE_MAY_HOST");
+  }
+  Status fits =
+      *is_first ? Status::ok() : node->check_parameters(request.parameters, vfs::Origin::kOwnProcess);
+  return fits ? node->open_database(request, create) : fits;
+}
+
+// False: this process has the node already.
+Result<bool> NodeRegistry::enter_once(const std::string& directory, const vfs::OpenRequest& request,
+                                      bool create) {
+  {
+    std::unique_lock lock(mutex_);
+    opened_.wait(lock, [&] { return !opening_.contains(directory); });
+    if (find_access(directory) != nullptr) return false;
+    opening_.insert(directory);
+  }
+  struct Turn {
+    ~Turn() {
+      std::lock_guard lock(registry.mutex_);
+      registry.opening_.erase(directory);
+      registry.opened_.notify_all();
+    }
+    NodeRegistry& registry;
+    const std::string& directory;
+  } turn{*this, directory};
+
+  const vfs::NodePaths paths{directory, directory + "/dqlite-node"};
+  if (Status permitted = await_permissions(paths, request.path.name); !permitted) return permitted;
+  const bool is_new = base::inode_at(paths.node_directory) == 0;
+  Status entered = enter(directory, request, create);
+  if (entered) return true;
+  // A directory that a failed first start leaves behind must not lock other users out.
+  if (is_new && !raft::DirectoryLock::holder(paths.node_directory)) {
+    vfs::NodePermissions permissions(paths.directory, paths.node_directory);
+    permissions.remember(request.path.name);
+    permissions.refresh();
+  }
+  return entered;
+}
+
+// Takes the lock or goes through the door, whichever is possible first [G1]. Neither is while another process
+// starts or ends the node.
+Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest& request, bool create) {
+  prepare_process();
+  if (!base::can_open(kDescriptors)) return too_few_descriptors();
+  const std::string node_directory = directory + "/dqlite-node";
+  const int remembered_ms = raft::remembered_timeout_ms(raft::posix_disk(), node_directory);
+  const Deadline begin = Clock::now();
+  const Deadline deadline =
+      begin + std::chrono::milliseconds(request.parameters.timeout_ms.value_or(remembered_ms));
+  const auto how = create ? RunningNode::Start::kCreate : RunningNode::Start::kExisting;
+  Status failure = has_no_door(node_directory, 0);
+  Backoff backoff;
+  do {
+    if (const std::optional<pid_t> holder = raft::DirectoryLock::holder(node_directory)) {
+      failure = has_no_door(node_directory, *holder);
+      Result<vfs::HeldDescriptor> door = Door::knock(node_directory);
+      if (!door) continue;
+      failure = attach(directory, std::move(*door), request, create);
+      if (failure.code() != Code::kUnknown) return failure;
+    } else if (request.parameters.may_host == false) {
+      failure = may_not_host(directory);
+    } else if (Clock::now() >= std::min(deadline, begin + kHoldBack) ||
+               !has_guests(node_directory, Rank::kUnable)) {
+      const Result<RunningNode*> node = start(directory, request.parameters, how);
+      if (node && *node == nullptr) continue;
+      failure = node.status();
+      const bool may_pass = failure.code() == Code::kBusy && Door::exists(node_directory);
+      if (!may_pass || Clock::now() >= begin + kPortPatience) return failure;
+    }
+  } while (backoff.pause(deadline));
+  return failure;
+}
+
+// Returns null if another process has the lock.
+Result<RunningNode*> NodeRegistry::start(const std::string& directory, const vfs::OpenParameters& parameters,
+                                         RunningNode::Start how) {
+  const base::NoFork no_fork;  // until a child can find all descriptors to close
+  if (!base::can_open(kDescriptors)) return too_few_descriptors();
+  Result<std::unique_ptr<RunningNode>> started = RunningNode::open(directory, parameters, how);
+  if (!started) return started.status();
+  if (*started == nullptr) return nullptr;
+  base::fill_reserve();
+  return push_front(first_, std::move(*started));
+}
+
+std::unique_ptr<Attachment> NodeRegistry::new_attachment(const std::string& directory,
+                                                         std::optional<vfs::HeldDescriptor> door) {
+  const auto take_over = [this, directory](const vfs::OpenParameters& parameters) {
+    return start(directory, parameters, RunningNode::Start::kTakeOver);
+  };
+  const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), directory + "/dqlite-node");
+  return std::make_unique<Attachment>(directory, std::move(door), timeout_ms, take_over);
+}
+
+Status NodeRegistry::attach(const std::string& directory, vfs::HeldDescriptor door,
+                            const vfs::OpenRequest& request, bool create) {
+  std::unique_ptr<Attachment> attachment = new_attachment(directory, std::move(door));
+  Status attached = attachment->attach(request, create);
+  if (attached) push_front(attachments_, std::move(attachment));
+  return attached;
+}
+
+vfs::NodeAccess* NodeRegistry::find_access(const std::string& canonical_directory) {
+  Attachment* attachment = find_in(attachments_, canonical_directory);
+  if (attachment != nullptr && attachment->guest().successor() == nullptr) return &attachment->guest();
+  RunningNode* node = find_in(first_, canonical_directory);
+  return node == nullptr ? nullptr : &node->access();
+}
+
+// Called for every file that SQLite asks about through this VFS. Most paths are canonical already, and are
+// compared first without resolving them.
+vfs::NodeAccess* NodeRegistry::find(const std::string& directory) {
+  if (first() == nullptr && attachments_ == nullptr) return nullptr;
+  if (vfs::NodeAccess* access = find_access(directory)) return access;
+  const Result<std::string> path = canonical(directory);
+  return path ? find_access(*path) : nullptr;
+}
+
+RunningNode* NodeRegistry::node_of(const vfs::NodeAccess& access) {
+  RunningNode* node = find_in(first_, access.directory());
+  return node != nullptr && node->access().successor() == nullptr ? node : nullptr;
+}
+
+Attachment* NodeRegistry::attachment_of(const vfs::NodeAccess& access) {
+  return find_in(attachments_, access.directory());
+}
+
+void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
+  const Deadline begin = Clock::now();
+  const std::lock_guard lock(stopping_);
+  if (Attachment* attachment = attachment_of(access)) attachment->leave(begin + kLastTakeOver);
+  deadline += Clock::now() - begin;
+  if (RunningNode* node = node_of(access)) node->stop(deadline);
+}
+
+// The connections are sent to the attachment first, so that the change of hosts finds them as guests.
+void NodeRegistry::resign(RunningNode& node, ResignationCause cause) {
+  const std::lock_guard lock(stopping_);
+  if (node.is_stopped()) return;
+  base::queue_log("this process gives the node of " + node.directory() +
+                  " to another one: " + describe(cause));
+  Attachment* attachment = attachment_of(node.access());
+  if (attachment == nullptr || !attachment->cancel_take_over()) {
+    std::unique_ptr<Attachment> fresh = new_attachment(node.directory(), std::nullopt);
+    fresh->attach_former_host(node, attachment);
+    attachment = push_front(attachments_, std::move(fresh));
+  }
+  attachment->note_resignation(cause);
+  node.access().supersede(attachment->guest());
+  if (node.access().can_write(true)) {
+    std::list<vfs::LentTurn> turns;  // lets the open transactions of this process finish
+    (void)node.lender().hold_turns(turns, Clock::now() + kResignationDrain);
+  }
+  node.stop(Clock::now() + kExitTime);
+}
+
+void NodeRegistry::stop_all(Deadline deadline) {
+  for (RunningNode* node = first(); node != nullptr; node = node->next) node->gateway().freeze();
+  GuestSession::freeze_all();
+  const Deadline begin = Clock::now();
+  // The wait is bounded, since a signal handler may call exit() within `stop`.
+  std::unique_lock lock(stopping_, std::defer_lock);
+  for (Backoff backoff; !lock.try_lock() && backoff.pause(deadline + kLastTakeOver);) {
+  }
+  for (Attachment* each = attachments_; each != nullptr; each = each->next)
+    each->leave(begin + kLastTakeOver);
+  deadline += Clock::now() - begin;
+  RunningNode* const newest = first();
+  int left = 0;
+  for (RunningNode* node = newest; node != nullptr; node = node->next, left++) node->gateway().freeze();
+  for (RunningNode* node = newest; node != nullptr; node = node->next, left--)
+    node->stop(part_of_time(deadline, 1, left));
+}
+
+NodeRegistry& node_registry() {
+  static NodeRegistry& registry = *new NodeRegistry;
+  return registry;
+}
+
+}  // namespace dqlite::extension

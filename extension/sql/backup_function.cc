@@ -1,0 +1,116 @@
+#include "extension/sql/backup_function.h"
+
+#include <climits>
+#include <cstdlib>
+#include <cstring>
+
+#include "extension/sharing/guest_backup.h"
+#include "extension/sql/interrupt_probe.h"
+#include "extension/sql/key_functions.h"
+#include "extension/sql/remote_backup.h"
+#include "extension/sql/unwritten_database.h"
+#include "vfs/database/backup.h"
+#include "vfs/sqlite/sqlite_vfs.h"
+
+namespace dqlite::extension {
+namespace {
+
+const char kNodeDirectory[] = "dqlite-node";
+
+// Returns the absolute path of the file that is to be written. Its directory must exist, and
+// belong to no node.
+Result<std::string> check_target(const std::string& path) {
+  const size_t slash = path.rfind('/');
+  const std::string name = slash == std::string::npos ? path : path.substr(slash + 1);
+  if (name.empty() || path.starts_with("file:")) {
+    return Status(Code::kInvalid,
+                  "dqlite_backup takes the path of a file that is not there yet, as in "
+                  "dqlite_backup('/backup/app.db')");
+  }
+  const std::string directory = slash == std::string::npos ? "." : path.substr(0, slash + 1);
+  char resolved[PATH_MAX];
+  if (::realpath(directory.c_str(), resolved) == nullptr) {
+    return Status(Code::kRefused, "the backup " + path + " cannot be written: the directory " + directory +
+                                      ": " + std::strerror(errno));
+  }
+  const std::string parent = resolved;
+  Result<bool> is_node = vfs::posix_files().exists(parent + "/" + kNodeDirectory);
+  if (!is_node) return is_node.status();
+  if (*is_node || (parent + "/").find(std::string("/") + kNodeDirectory + "/") != std::string::npos) {
+    return Status(Code::kRefused,
+                  parent +
+                      " is the directory of a node, and every file in it the node's own: write "
+                      "the backup to another directory");
+  }
+  return (parent == "/" ? "" : parent) + "/" + name;
+}
+
+// Waits as a read on this connection would: after a start until the node shows what it had acknowledged
+// before, and with read=linearizable until it has applied all that is committed.
+Status wait_to_read(const ConnectionNode& node, const vfs::DatabaseAccess& database) {
+  (void)database.state->waited_in_vain();
+  if (Status there = database.state->has_state(); !there) return there;
+  if (!node.connection->options().linearizable) return Status::ok();
+  return database.node->read_barrier(node.deadline()).in("read=linearizable");
+}
+
+// Runs `write`, and ends it when the connection is interrupted.
+Result<BackupOutcome> run(sqlite3* handle,
+                          const std::function<Result<uint64_t>(const std::function<Status()>&)>& write) {
+  InterruptProbe probe(handle);
+  BackupOutcome outcome;
+  const Result<uint64_t> written = write([&]() -> Status {
+    if (!probe.is_interrupted()) return Status::ok();
+    outcome.was_interrupted = true;
+    return interrupted();
+  });
+  if (outcome.was_interrupted) return outcome;
+  if (!written) return written.status();
+  outcome.value = *written;
+  return outcome;
+}
+
+}  // namespace
+
+Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, std::string place) {
+  const Result<std::string> target = check_target(path);
+  if (!target) return target.status();
+  const Result<raft::tls::Security> security = take_security(handle, place);
+  if (!security) return security.status();
+  if (!is_remote_database(place))
+    return Status(Code::kInvalid, "name the database behind the address, as in 'db1.example:9001/app.db'");
+  return run(handle, [&](const auto& pause) { return fetch_backup(place, *security, *target, pause); });
+}
+
+Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const std::string& schema) {
+  vfs::Connection* connection = vfs::connection_of(handle, schema.c_str());
+  if (connection == nullptr) {
+    return Status(Code::kRefused, "'" + schema +
+                                      "' is no replicated database of this connection: dqlite_backup takes " +
+                                      "'main' or the name that ATTACH gave it");
+  }
+  Result<std::string> target = check_target(path);
+  if (!target) return target.status();
+  const ConnectionNode node{connection};  // an attached database may belong to another node than the main one
+  const Result<vfs::DatabaseAccess> access =
+      connection->node().access(connection->name(), connection->options().timeout_ms);
+  if (!access) return access.status();
+  if (Status status = wait_to_read(node, *access); !status) return status;
+  if (access->state->committed().mark.page_count == 0 && access->state->availability())
+    return refuse_unwritten(connection->node().directory(), connection->name());
+  // A process that has just become the host reads as a guest until its node has caught up.
+  RunningNode* running = node.running();
+  if (running == nullptr || access->node != &running->access()) {
+    const std::string original = connection->node().directory() + "/" + connection->name();
+    return run(handle, [&](const auto& pause) {
+      return write_guest_backup(*access->state, original, *target, pause);
+    });
+  }
+  const Result<vfs::Database*> database = running->databases().open_database(connection->name(), false);
+  if (!database) return database.status();
+  return run(handle, [&](const auto& pause) {
+    return vfs::write_backup(vfs::posix_files(), **database, *target, pause);
+  });
+}
+
+}  // namespace dqlite::extension

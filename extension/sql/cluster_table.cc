@@ -1,0 +1,67 @@
+#include "extension/sql/cluster_table.h"
+
+#include "extension/sql/connection_node.h"
+#include "raft/core/configuration.h"
+
+namespace dqlite::extension {
+namespace {
+
+Result<SqlRows> list_members(RunningNode& node, const RoutineCall&) {
+  SqlRows all;
+  for (const raft::MemberStatus& member : node.node().status().members) all.push_back(cluster_row(member));
+  return all;
+}
+
+Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
+  return node.run(kClusterRoutine);
+}
+
+}  // namespace
+
+SqlRow cluster_row(const raft::MemberStatus& status) {
+  SqlValue match;
+  if (status.match_index != 0) match = static_cast<int64_t>(status.match_index);
+  SqlValue contact;
+  if (status.last_contact_ms >= 0) contact = static_cast<int64_t>(status.last_contact_ms);
+  SqlValue domain;
+  SqlValue weight;
+  if (status.failure_domain) {
+    if (!status.failure_domain->empty()) domain = *status.failure_domain;
+    weight = static_cast<int64_t>(status.weight);
+  }
+  SqlValue problem;
+  if (!status.problem.empty()) problem = status.problem;
+  SqlValue key;
+  if (!status.key.empty()) key = status.key;
+  SqlValue url;
+  if (!status.url.empty()) url = status.url;
+  SqlValue version;
+  if (!status.version.empty()) version = status.version;
+  return {static_cast<int64_t>(status.member.id),
+          status.member.address,
+          std::string(role_of(status)),
+          static_cast<int64_t>(status.is_leader),
+          static_cast<int64_t>(status.is_self),
+          match,
+          contact,
+          domain,
+          weight,
+          problem,
+          key,
+          url,
+          version};
+}
+
+const char* role_of(const raft::MemberStatus& status) {
+  return status.is_removed ? "removed" : raft::role_name(status.member.role);
+}
+
+const Routine kClusterRoutine = {"dqlite_cluster", list_members};
+const RowTable kClusterTable = {
+    "dqlite_cluster",
+    "CREATE TABLE dqlite_cluster(id INTEGER, address TEXT, role TEXT, is_leader INTEGER, is_self INTEGER, "
+    "match_index INTEGER, last_contact_ms INTEGER, "
+    "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT, version TEXT)",
+    rows_of_cluster};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,74 @@
+#include "extension/sql/connection_node.h"
+
+#include "extension/process/attachment.h"
+#include "extension/process/node_registry.h"
+#include "extension/sharing/remote_call.h"
+#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/error_codes.h"
+
+namespace dqlite::extension {
+
+Result<ConnectionNode> node_of_connection(sqlite3* handle) {
+  if (Status reopened = vfs::reopen_inherited(handle); !reopened) return reopened;
+  vfs::Connection* connection = vfs::connection_of(handle, "main");
+  if (connection == nullptr) {
+    std::vector<vfs::Connection*> attached = vfs::ConnectionRegistry::of(handle);
+    if (!attached.empty()) connection = attached.front();
+  }
+  if (connection == nullptr) {
+    return Status(Code::kRefused, "this connection has no replicated database: open file:...?vfs=dqlite");
+  }
+  return ConnectionNode{connection};
+}
+
+RunningNode* ConnectionNode::running() const {
+  return node_registry().node_of(connection->node());
+}
+
+Attachment* ConnectionNode::attachment() const {
+  return node_registry().attachment_of(connection->node());
+}
+
+bool ConnectionNode::is_stopped() const {
+  const RunningNode* node = running();
+  return node != nullptr ? node->has_left() : attachment()->is_stopped();
+}
+
+Result<SqlRows> ConnectionNode::run(const Routine& routine, RoutineCall call) const {
+  call.timeout_ms = connection->options().timeout_ms;
+  RunningNode* node = running();
+  return node != nullptr ? run_here(routine, *node, call) : call_host(attachment()->guest(), routine, call);
+}
+
+int result_code(const Status& status) {
+  switch (status.code()) {
+    case Code::kOk:
+      return SQLITE_OK;
+    case Code::kNotLeader:
+      return vfs::kNotLeader;
+    case Code::kNoQuorum:
+      return vfs::kNoQuorum;
+    case Code::kUnknown:
+      return vfs::kLeadershipLost;
+    case Code::kNotCommitted:
+      return vfs::kNotCommitted;
+    case Code::kFull:
+      return SQLITE_FULL;
+    case Code::kCorrupt:
+    case Code::kIo:
+    case Code::kUnsupported:
+    case Code::kPoisoned:
+      return vfs::kNodeFailed;
+    case Code::kInvalid:
+    case Code::kRefused:
+    case Code::kNotFound:
+    case Code::kBusy:
+    case Code::kTimeout:
+      break;
+  }
+  // Mistakes of the caller and time-outs remain. They are not SQLITE_BUSY, for which shells and drivers show
+  // a text of their own instead of the sentence.
+  return SQLITE_ERROR;
+}
+
+}  // namespace dqlite::extension

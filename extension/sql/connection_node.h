@@ -1,0 +1,42 @@
+// The node that an SQL function or table works on: that of the connection on which it is called.
+//
+// This is the node of the main database if that is replicated, else the node of the first replicated database
+// that was attached. Called on application threads, inside a call of SQLite.
+#pragma once
+
+#include "codec/base/clock.h"
+#include "codec/base/status.h"
+#include "extension/admin/routine.h"
+#include "extension/node/running_node.h"
+#include "vfs/sqlite/connection.h"
+
+namespace dqlite::extension {
+
+class Attachment;
+
+struct ConnectionNode {
+  vfs::Connection* connection = nullptr;
+
+  // Null in a guest, which may become the host at any moment.
+  [[nodiscard]] RunningNode* running() const;
+  // Null if this process has never been a guest of the node.
+  [[nodiscard]] Attachment* attachment() const;
+  // True if this process has left the node, as by dqlite_stop().
+  [[nodiscard]] bool is_stopped() const;
+  // Runs `routine` in whichever process has the node, with the connection's time-out.
+  Result<SqlRows> run(const Routine& routine, RoutineCall call = {}) const;
+
+  // The cluster must answer by then: the connection's time-out, counted from this call.
+  [[nodiscard]] Deadline deadline() const {
+    return Clock::now() + std::chrono::milliseconds(connection->options().timeout_ms);
+  }
+};
+
+// Returns kRefused, with what to do, if the connection has no replicated database, or a transaction from
+// before fork().
+Result<ConnectionNode> node_of_connection(sqlite3* handle);
+
+// Returns the SQLite result code for a function or table that failed.
+int result_code(const Status& status);
+
+}  // namespace dqlite::extension

@@ -1,0 +1,104 @@
+#include "extension/sql/key_functions.h"
+
+#include <mutex>
+#include <string_view>
+
+#include "codec/base/fork.h"
+#include "vfs/options/key_path.h"
+
+namespace dqlite::extension {
+namespace {
+
+using raft::tls::Credentials;
+using raft::tls::Security;
+
+Result<SqlRows> describe_security(RunningNode& node, const RoutineCall&) {
+  const Security& security = node.security().settings();
+  if (!security.keyring) return SqlRows{};
+  return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
+}
+
+// The key that was read last: reading takes longer than a handshake.
+struct LastKey {
+  std::mutex mutex;
+  std::shared_ptr<raft::tls::Keyring> keyring;
+};
+constinit base::ProcessLocal<LastKey> last_key;
+
+Result<Security> read_security(const std::string& path, bool allows_plaintext) {
+  if (path.empty()) return Security{};
+  LastKey& last = last_key.get();
+  std::unique_lock lock(last.mutex);
+  const std::shared_ptr<raft::tls::Keyring> known = last.keyring;
+  lock.unlock();
+  if (known != nullptr && known->path() == path && known->is_up_to_date())
+    return Security{known, allows_plaintext};
+  Result<std::shared_ptr<raft::tls::Keyring>> keyring =
+      raft::tls::Keyring::open(path, Credentials::Use::kClient);
+  if (!keyring) return keyring.status();
+  lock.lock();
+  last.keyring = *keyring;
+  return Security{std::move(*keyring), allows_plaintext};
+}
+
+}  // namespace
+
+const Routine kSecurityRoutine = {"security", describe_security};
+
+Result<std::string> make_cluster_key(const SqlRow& arguments) {
+  const std::string path = text_at(arguments, 0);
+  if (!path.empty()) return Credentials::write_cluster_key(path);
+  return Status(Code::kInvalid,
+                "dqlite_key takes the path of a file that is not there yet, as in "
+                "dqlite_key('/etc/app/cluster.key')");
+}
+
+Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& arguments) {
+  const std::string path = text_at(arguments, 0);
+  const std::string name = text_at(arguments, 1);
+  const bool only_reads = arguments.size() > 2;
+  // Such a name comes from arguments in the wrong place.
+  const bool is_name =
+      !name.empty() && name.find('/') == std::string::npos && vfs::lower_case(name) != "read";
+  if (path.empty() || !is_name || (only_reads && vfs::lower_case(text_at(arguments, 2)) != "read")) {
+    return Status(
+        Code::kInvalid,
+        "dqlite_client_key takes the path of a file that is not there yet, a name and, for a client "
+        "that may not write, 'read', as in dqlite_client_key('/tmp/report.pem', 'report', 'read')");
+  }
+  const Result<Security> security = security_of(node);
+  if (!security) return security.status();
+  if (!security->keyring) {
+    return Status(Code::kRefused,
+                  "this node is not encrypted, and its clients need no key: open it with tls= first");
+  }
+  const std::shared_ptr<const Credentials> credentials = security->keyring->current();
+  const auto rights = only_reads ? raft::tls::Rights::kReader : raft::tls::Rights::kClient;
+  if (Status written = credentials->write_client_key(path, name, rights); !written) return written;
+  return credentials->fingerprint();
+}
+
+Result<Security> security_of(const ConnectionNode& node) {
+  if (RunningNode* running = node.running()) return running->security().settings();
+  const Result<SqlRows> rows = node.run(kSecurityRoutine);
+  if (!rows) return rows.status();
+  if (rows->empty()) return Security{};
+  const auto* allows_plaintext = value_at<int64_t>(rows->front(), 1);
+  return read_security(text_at(rows->front(), 0), allows_plaintext != nullptr && *allows_plaintext != 0);
+}
+
+Result<Security> take_security(sqlite3* handle, std::string& place) {
+  constexpr std::string_view kParameter = "?tls=";
+  const size_t at = place.find(kParameter);
+  if (at == std::string::npos) {
+    if (place.find('=', place.find('?')) != std::string::npos)
+      return Status(Code::kInvalid, place + ": the only parameter behind an address is ?tls=");
+    const Result<ConnectionNode> node = node_of_connection(handle);
+    return node && (node->running() != nullptr || !node->is_stopped()) ? security_of(*node) : Security{};
+  }
+  const Result<std::string> path = vfs::key_path_of(place.substr(at + kParameter.size()));
+  place.erase(at);
+  return path ? read_security(*path, false) : path.status().in("?tls= behind the address");
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,75 @@
+#include "extension/sql/leader_connector.h"
+
+#include <utility>
+
+#include "codec/base/clock.h"
+#include "extension/admin/leader_routines.h"
+#include "extension/sql/key_functions.h"
+
+namespace dqlite::extension {
+namespace {
+
+Result<LeaderConnection> connected(Result<RemoteNode> node) {
+  if (!node) return node.status();
+  return LeaderConnection{nullptr, std::move(*node)};
+}
+
+Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_point deadline,
+                                      const Pause& pause) {
+  RunningNode* running = own.running();
+  auto session = running == nullptr ? std::make_unique<GuestSession>() : nullptr;
+  const Result<int> descriptor = running != nullptr ? running->gateway().connect_own(*running)
+                                                    : session->start(own.connection->node().directory(),
+                                                                     own.connection->options().timeout_ms);
+  if (!descriptor) return descriptor.status();
+  Result<RemoteNode> node = RemoteNode::over({*descriptor}, "this node", deadline - Clock::now(), pause);
+  if (!node) return node.status();
+  return LeaderConnection{std::move(session), std::move(*node), true};
+}
+
+// Asks the other members for the leader, since a spare is not told of it. Each gets an equal share of the
+// time that is left.
+Result<LeaderConnection> ask_others(const SqlRow& route, const raft::tls::Security& security,
+                                    Clock::time_point deadline, const Pause& pause) {
+  Status failure(Code::kNoQuorum, "this node is a spare, and there is no other member to ask who leads");
+  for (size_t i = 1; i < route.size(); i++) {
+    const Clock::time_point now = Clock::now();
+    const Clock::time_point share = now + (deadline - now) / (route.size() - i);
+    Result<LeaderConnection> leader = connect_to_leader_of(text_at(route, i), security, share, pause);
+    if (leader) return leader;
+    failure = leader.status();
+  }
+  return failure;
+}
+
+}  // namespace
+
+Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
+                                              Clock::time_point deadline, const Pause& pause) {
+  Result<RemoteNode> node = RemoteNode::connect(member, security, deadline - Clock::now(), pause);
+  if (!node) return node.status();
+  const Result<ByteView> answer =
+      node->ask({.type = codec::RequestType::kLeader}, codec::ResponseType::kServer);
+  if (!answer) return answer.status().in(member);
+  const Result<codec::ClientMember> leader = codec::decode_server(*answer);
+  if (!leader) return leader.status().in(member);
+  if (leader->address.empty()) return Status(Code::kNoQuorum, member + " knows of no leader now");
+  return connected(RemoteNode::connect(leader->address, security, deadline - Clock::now(), pause));
+}
+
+Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
+                                              Clock::time_point deadline, const Pause& pause) {
+  const std::string way = text_at(route, 0);
+  if (way == kRouteHere) return connect_here(node, deadline, pause);
+  const Result<raft::tls::Security> security = security_of(node);
+  if (!security) return security.status();
+  if (way == kRouteLeader)
+    return connected(RemoteNode::connect(text_at(route, 1), *security, deadline - Clock::now(), pause));
+  if (way == kRouteMembers) return ask_others(route, *security, deadline, pause);
+  return Status(
+      Code::kRefused,
+      "this node is new and belongs to no cluster, so that there is no leader to ask: write something "
+      "first, which founds one, or join one with dqlite_join('host:port')");
+}
+
+}  // namespace dqlite::extension

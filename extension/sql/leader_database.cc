@@ -1,0 +1,238 @@
+#include "extension/sql/leader_database.h"
+
+#include <algorithm>
+#include <numeric>
+#include <thread>
+
+#include "codec/base/clock.h"
+#include "extension/admin/leader_routines.h"
+#include "extension/gateway/client_socket.h"
+#include "extension/gateway/failure.h"
+#include "extension/gateway/sql_text.h"
+#include "extension/sql/key_functions.h"
+#include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/sqlite_vfs.h"
+
+namespace dqlite::extension {
+namespace {
+
+using codec::ClientRequest;
+using codec::RequestType;
+using codec::ResponseType;
+using std::chrono::milliseconds;
+
+constexpr milliseconds kBetweenAttempts{50};
+
+size_t size_of(const ClientRequest& request) {
+  constexpr size_t kMostPadding = 24;  // most that the protocol adds to a value
+  return std::accumulate(
+      request.parameters.begin(), request.parameters.end(), request.text.size() + kMostPadding,
+      [](size_t sum, const codec::Value& value) { return sum + value.bytes.size() + kMostPadding; });
+}
+
+bool is_temporary(const Status& status) {
+  return failure_class(status.code()) == FailureClass::kTemporary;
+}
+
+}  // namespace
+
+Status LeaderDatabase::pause() {
+  was_interrupted_ = was_interrupted_ || probe_.is_interrupted();
+  return was_interrupted_ ? interrupted() : Status::ok();
+}
+
+Result<SqlRows> LeaderDatabase::run_on_node(const Routine& routine, SqlRow arguments) {
+  return own_->run(routine, {.arguments = std::move(arguments), .is_given_up = [this] { return !pause(); }});
+}
+
+// --- finding the leader ---
+
+Result<LeaderDatabase::Target> LeaderDatabase::find(std::optional<std::string> place) {
+  Target target;
+  const Result<ConnectionNode> own = node_of_connection(handle_);
+  if (own) {
+    own_ = *own;
+    target.database = own->connection->name();
+    target.patience = milliseconds(own->connection->options().timeout_ms);
+  }
+  if (!place) return own ? Result<Target>(target) : own.status();
+  const Result<raft::tls::Security> security = take_security(handle_, *place);
+  if (!security) return security.status();
+  target.security = *security;
+  const size_t slash = place->find('/');
+  target.address = place->substr(0, slash);
+  if (slash != std::string::npos) target.database = place->substr(slash + 1);
+  if (!target.database.empty()) return target;
+  return Status(Code::kInvalid,
+                "this connection has no replicated database whose name could be meant: name it behind "
+                "the address, as in 'db1.example:9001/app.db'");
+}
+
+// Returns a failure that no leader could prevent.
+std::optional<RemoteFailure> LeaderDatabase::obstacle(const ClientRequest& request) const {
+  if (size_of(request) > kLongestRequest) {
+    return RemoteFailure{SQLITE_TOOBIG, "a statement and its parameters may have " +
+                                            std::to_string(kLongestRequest >> 20) +
+                                            " MB on their way to the leader"};
+  }
+  const bool is_own =
+      own_ && target_.address.empty() && vfs::connection_of(handle_, "main") == own_->connection;
+  if (is_own && may_write_ && sqlite3_txn_state(handle_, "main") == SQLITE_TXN_WRITE) {
+    return RemoteFailure{
+        SQLITE_BUSY,
+        "this connection's own transaction has written, and the statement would wait for its end: run "
+        "it here, as part of the transaction, or after COMMIT"};
+  }
+  return std::nullopt;
+}
+
+// Founds the cluster of a new node, as the first write of an application does. A statement that SQLite
+// refuses, or that only reads, founds nothing.
+Result<SqlRows> LeaderDatabase::find_route() {
+  Result<SqlRows> route = run_on_node(kRouteRoutine);
+  if (!route || route->empty() || text_at(route->front(), 0) != kRouteNew) return route;
+  bool writes = false;
+  for (const char* rest = sql_.c_str(); *rest != '\0' && !writes;) {
+    sqlite3_stmt* statement = nullptr;
+    if (sqlite3_prepare_v2(handle_, rest, -1, &statement, &rest) != SQLITE_OK) {
+      return Status(Code::kInvalid, sqlite3_errmsg(handle_));
+    }
+    writes = statement != nullptr && sqlite3_stmt_readonly(statement) == 0;
+    sqlite3_finalize(statement);
+  }
+  return writes ? run_on_node(kFirstWriteRoutine) : route;
+}
+
+Status LeaderDatabase::connect(Clock::time_point deadline) {
+  const Pause look = [this] { return pause(); };
+  node_.reset();
+  session_.reset();
+  const Result<SqlRows> route = target_.address.empty() ? find_route() : SqlRows{};
+  if (!route) return route.status();
+  // A leader that hangs may use half of the time; the next one gets the rest.
+  const Clock::time_point now = Clock::now();
+  const Clock::time_point half = now + (deadline - now) / 2;
+  Result<LeaderConnection> leader = route->empty()
+                                        ? connect_to_leader_of(target_.address, target_.security, half, look)
+                                        : connect_to_leader_of(*own_, route->front(), half, look);
+  if (!leader) return leader.status();
+  is_here_ = leader->is_here;
+  node_ = std::make_unique<RemoteNode>(std::move(leader->node));
+  session_ = std::move(leader->session);
+  Status opened =
+      node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
+  // A statement there may wait for the write turn, and then for a majority.
+  node_->set_patience(target_.patience * 3);
+  return opened;
+}
+
+// --- requests ---
+
+Status LeaderDatabase::ask(const ClientRequest& request, ResponseType expected, ByteView& answer,
+                           Clock::time_point deadline) {
+  was_asked_ = false;
+  if (Status connected = connect(deadline); !connected) return connected;
+  was_asked_ = true;
+  const Result<ByteView> got = node_->ask(request, expected);
+  if (got) answer = *got;
+  return got.status();
+}
+
+std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string>& place,
+                                                 const ClientRequest& request, ResponseType expected,
+                                                 ByteView& answer) {
+  const Result<Target> target = find(place);
+  if (!target) return RemoteFailure{result_code(target.status()), target.status().sentence()};
+  target_ = *target;
+  sql_ = request.text;
+  may_write_ = may_write(sql_);
+  if (std::optional<RemoteFailure> found = obstacle(request)) return found;
+  const Clock::time_point deadline = Clock::now() + target_.patience;
+  while (true) {
+    const Status status = ask(request, expected, answer, deadline);
+    if (status) return std::nullopt;
+    if (!may_be_repeated(status) || !pause() || Clock::now() >= deadline) return failure_of(status);
+    std::this_thread::sleep_for(kBetweenAttempts);
+  }
+}
+
+std::optional<RemoteFailure> LeaderDatabase::next(ResponseType expected, ByteView& answer) {
+  const Result<ByteView> got = node_->receive(expected);
+  if (!got) return failure_of(got.status());
+  answer = *got;
+  return std::nullopt;
+}
+
+// Returns true only if the request certainly had no effect. The first of several statements may have
+// had theirs, unless the sentence is exactly that of a node that does not lead: it says so before
+// any of them runs.
+bool LeaderDatabase::may_be_repeated(const Status& status) const {
+  const uint64_t code = node_ ? node_->failure_code() : 0;
+  if (code == kNotLeaderFailure) {
+    return !was_asked_ || !has_several_statements(sql_) || status.sentence() == not_leader().message;
+  }
+  if (code != 0) return !was_asked_ && code == SQLITE_BUSY;
+  return is_temporary(status) && !(was_asked_ && may_write_);
+}
+
+RemoteFailure LeaderDatabase::failure_of(const Status& status) {
+  if (was_interrupted_) return {SQLITE_INTERRUPT, "interrupted"};
+  const uint64_t code = node_ ? node_->failure_code() : 0;
+  const bool is_lost = code == 0 ? is_temporary(status) : code == kNotLeaderFailure;
+  if (is_lost && was_asked_ && may_write_ && !may_be_repeated(status)) {
+    return {vfs::kLeadershipLost,
+            status.sentence() + ". It may or may not have taken effect: look before it is repeated"};
+  }
+  if (is_lost && !(code == 0 && was_asked_)) return {vfs::kNoQuorum, status.sentence()};
+  if (code == 0) return {result_code(status), status.sentence()};
+  std::string sentence = explained(status.sentence());
+  if (was_asked_ && has_several_statements(sql_) && status.sentence() != kStatementTail) {
+    const bool was_open = may_leave_transaction(sql_) && roll_back().value_or(false);
+    sentence += was_open ? " (what the text had done since its BEGIN was undone)"
+                         : " (the statements before this one in the same text took effect)";
+  }
+  return {static_cast<int>(code), sentence};
+}
+
+// --- after the last message ---
+
+std::optional<bool> LeaderDatabase::roll_back() {
+  const Result<ByteView> done =
+      node_->ask({.type = RequestType::kExecSql, .text = "ROLLBACK"}, ResponseType::kResult);
+  if (done) return true;
+  if (node_->failure_code() == SQLITE_ERROR) return false;  // the code of "no transaction is active"
+  return std::nullopt;
+}
+
+std::optional<RemoteFailure> LeaderDatabase::finish() {
+  if (may_leave_transaction(sql_)) {
+    const std::optional<bool> was_open = roll_back();
+    if (!was_open) {
+      return RemoteFailure{
+          vfs::kLeadershipLost,
+          "the leader was lost before it said whether the transaction had ended. It may or may not "
+          "have taken effect: look before it is repeated"};
+    }
+    if (*was_open) {
+      return RemoteFailure{
+          SQLITE_ERROR,
+          "the text leaves a transaction open, which was undone from its BEGIN or SAVEPOINT on: the "
+          "next call has another connection. Give all of it in one text, COMMIT or RELEASE included"};
+    }
+  }
+  wait_until_seen();
+  return std::nullopt;
+}
+
+void LeaderDatabase::wait_until_seen() {
+  if (!own_ || !may_write_ || is_here_) return;
+  const Status seen = run_on_node(kCatchUpRoutine, {target_.address.empty() ? "" : node_->name()}).status();
+  if (seen) return;
+  own_->connection->set_lacks_own_write(true);
+  vfs::report_error(
+      handle_, SQLITE_WARNING,
+      "the statement took effect, and must not be repeated, but a SELECT on this node may not show it yet: " +
+          seen.sentence());
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,78 @@
+// A database on the leader of a cluster, used as a client would: dqlite_query() and
+// dqlite_exec() work with it.
+//
+// Called on application threads, inside a call of SQLite. The statements are no part of the calling
+// connection's transaction. One object runs one SQL text, which may have several statements.
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "codec/base/clock.h"
+#include "extension/sql/connection_node.h"
+#include "extension/sql/interrupt_probe.h"
+#include "extension/sql/leader_connector.h"
+#include "extension/sql/remote_failure.h"
+
+namespace dqlite::extension {
+
+class LeaderDatabase {
+ public:
+  explicit LeaderDatabase(sqlite3* handle) : handle_(handle), probe_(handle) {}
+
+  // Runs `request` on the leader, and on the next leader if that one does not lead any more. `answer` is the
+  // body of the first message.
+  //
+  // `place` is 'host:port/name', with the address of any member; without '/name' the database has the name of
+  // this connection's, and `?tls=` may follow (extension/sql/key_functions.h). Unset, it means the database of this
+  // connection in its own cluster, which a new node founds for the first statement that writes.
+  std::optional<RemoteFailure> run(const std::optional<std::string>& place,
+                                   const codec::ClientRequest& request, codec::ResponseType expected,
+                                   ByteView& answer);
+  // Receives the next message of the same answer.
+  std::optional<RemoteFailure> next(codec::ResponseType expected, ByteView& answer);
+  // Called after the last message, which is not valid any more on return. Fails if the text has left a
+  // transaction open, which is rolled back. Else waits until this node has applied what was written, so
+  // that the next SELECT here finds it. A time-out of this wait is no failure: dqlite_last_error() then
+  // says what is in the way.
+  std::optional<RemoteFailure> finish();
+  // The wait of `finish` alone, for a caller that may not read up to the last message.
+  void wait_until_seen();
+
+ private:
+  struct Target {
+    std::string address;  // empty: the leader of this connection's own cluster
+    std::string database;
+    raft::tls::Security security;  // for `address`
+    std::chrono::milliseconds patience{5000};
+  };
+
+  Result<Target> find(std::optional<std::string> place);
+  [[nodiscard]] std::optional<RemoteFailure> obstacle(const codec::ClientRequest& request) const;
+  Result<SqlRows> run_on_node(const Routine& routine, SqlRow arguments = {});
+  Result<SqlRows> find_route();
+  Status connect(Clock::time_point deadline);
+  Status ask(const codec::ClientRequest& request, codec::ResponseType expected, ByteView& answer,
+             Clock::time_point deadline);
+  Status pause();
+  [[nodiscard]] bool may_be_repeated(const Status& status) const;
+  RemoteFailure failure_of(const Status& status);
+  // Rolls back on the leader. Returns whether a transaction was open there; unset if nobody knows.
+  std::optional<bool> roll_back();
+
+  sqlite3* handle_;
+  InterruptProbe probe_;
+  bool was_interrupted_ = false;
+  std::optional<ConnectionNode> own_;  // unset if this connection has no node
+  Target target_;
+  std::string sql_;
+  bool may_write_ = false;
+  bool was_asked_ = false;                 // the SQL text was sent, or may have been
+  bool is_here_ = false;                   // see LeaderConnection::is_here
+  std::unique_ptr<GuestSession> session_;  // outlives node_
+  std::unique_ptr<RemoteNode> node_;
+};
+
+}  // namespace dqlite::extension

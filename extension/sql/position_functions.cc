@@ -1,0 +1,110 @@
+#include "extension/sql/position_functions.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "codec/base/random.h"
+#include "extension/admin/leader_routines.h"
+#include "extension/admin/position_routines.h"
+#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/error_codes.h"
+
+namespace dqlite::extension {
+namespace {
+
+// Returns the handle's connections to databases of the node.
+std::vector<vfs::Connection*> connections_to(const ConnectionNode& node) {
+  std::vector<vfs::Connection*> all = vfs::ConnectionRegistry::of(node.connection->handle());
+  std::erase_if(all, [&](vfs::Connection* each) {
+    return each->node().directory() != node.connection->node().directory();
+  });
+  return all;
+}
+
+// Returns one that holds WRITE, or null.
+vfs::Connection* writing_connection(const ConnectionNode& node) {
+  for (vfs::Connection* each : connections_to(node)) {
+    if (each->is_writing()) return each;
+  }
+  return nullptr;
+}
+
+// kNotFound: the node belongs to no cluster.
+Result<LogPlace> place_of_node(const ConnectionNode& node, const RoutineCall& call) {
+  const Result<SqlRows> rows = node.run(kPlaceRoutine, call);
+  if (!rows) return rows.status();
+  const std::optional<LogPlace> place = LogPlace::parse(rows->empty() ? "" : text_at(rows->front(), 0));
+  if (!place) return Status(Code::kNotFound, "this node belongs to no cluster yet");
+  return *place;
+}
+
+}  // namespace
+
+// The position is that of the handle's databases, which other nodes reach sooner than the newest entry.
+Result<SqlRows> position_of_connection(const ConnectionNode& node, const RoutineCall& call) {
+  if (writing_connection(node) != nullptr) {
+    return Status(
+        Code::kRefused,
+        "a write transaction has no position while it is open: call dqlite_position() after COMMIT");
+  }
+  if (node.connection->lacks_own_write()) {
+    const Result<SqlRows> seen = node.run(kCatchUpRoutine, call);
+    if (!seen) return seen.status().in("this node lacks what the connection has written on the leader");
+    node.connection->set_lacks_own_write(false);
+  }
+  Result<LogPlace> place = place_of_node(node, call);
+  if (place.status().code() == Code::kNotFound) return SqlRows{};
+  if (!place) return place.status();
+  place->index = 0;
+  for (vfs::Connection* each : connections_to(node)) place->index = std::max(place->index, each->position());
+  return one_value(place->text());
+}
+
+Result<SqlRows> wait_for_position(const ConnectionNode& node, const RoutineCall& call) {
+  const auto* text = value_at<std::string>(call.arguments, 0);
+  if (text != nullptr ? text->empty() : value_at<std::nullptr_t>(call.arguments, 0) != nullptr)
+    return one_value(int64_t{1});
+  for (const vfs::Connection* each : connections_to(node)) {
+    if (!each->has_snapshot()) continue;
+    return Status(Code::kRefused,
+                  "this connection reads " + each->name() +
+                      " already, and would keep its snapshot: end the transaction or the statement, "
+                      "and call SELECT dqlite_wait(...) by itself");
+  }
+  return node.run(kWaitRoutine, call);
+}
+
+Result<SqlRows> name_of_transaction(const ConnectionNode& node, const RoutineCall& call) {
+  vfs::Connection* writing = writing_connection(node);
+  if (writing == nullptr) {
+    return Status(Code::kRefused,
+                  "no write transaction is open: call dqlite_transaction() after BEGIN IMMEDIATE, or after "
+                  "the first write");
+  }
+  const Result<LogPlace> place = place_of_node(node, call);
+  if (!place) return place.status();
+  vfs::TransactionName named = writing->transaction_name();
+  if (named.name == 0) {
+    const Result<uint64_t> random = base::random_number();
+    if (!random) return random.status();
+    named = {vfs::Outcomes::name_of(*random), std::max<uint64_t>(place->index, 1)};
+    writing->name_transaction(named);
+  }
+  return one_value(LogPlace{place->cluster, named.after, named.name}.text());
+}
+
+Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const RoutineCall& call) {
+  // The question would end the asker's own transaction.
+  const std::optional<LogPlace> place = LogPlace::parse(text_at(call.arguments, 0));
+  const bool is_own =
+      place && place->name != 0 && place->transaction() == node.connection->transaction_name();
+  Result<SqlRows> rows =
+      is_own
+          ? SqlRows{SqlRow{"unknown", "the outcome is unknown: the transaction is open on this connection"}}
+          : node.run(kOutcomeRoutine, call);
+  const std::string reason = rows && !rows->empty() ? text_at(rows->front(), 1) : "";
+  if (!reason.empty()) vfs::report_error(node.connection->handle(), SQLITE_WARNING, reason);
+  return rows;
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,94 @@
+#include "extension/sql/remote_backup.h"
+
+#include <algorithm>
+#include <cstring>
+
+#include "extension/client/remote_node.h"
+#include "vfs/file/backup_file.h"
+
+namespace dqlite::extension {
+namespace {
+
+// Time limit for the first byte, before which the node writes the whole copy.
+constexpr std::chrono::minutes kPatience{30};
+constexpr size_t kWord = 8;
+constexpr uint64_t kBytesAtOnce = 256 << 10;
+constexpr size_t kLongestName = 4096;
+
+// The body of an answer with files: their number, and for each its name, size and content.
+class FilesAnswer {
+ public:
+  FilesAnswer(RemoteNode& node, uint64_t size) : node_(node), left_(size) {}
+
+  Result<uint64_t> number() {
+    if (Status status = take(kWord); !status) return status;
+    codec::Reader reader(bytes_);
+    return reader.u64();
+  }
+  // A name ends with a NUL, and is padded to whole words.
+  Status skip_name() {
+    for (size_t size = 0; size < kLongestName; size += kWord) {
+      if (Status status = take(kWord); !status) return status;
+      if (std::memchr(bytes_.data(), 0, kWord) != nullptr) return Status::ok();
+    }
+    return {Code::kCorrupt, "the name of the file that was sent does not end"};
+  }
+  // Returns the next piece of the content, of at most `size` bytes.
+  Result<ByteView> content(uint64_t size) {
+    if (Status status = take(std::min(size, kBytesAtOnce)); !status) return status;
+    return ByteView(bytes_);
+  }
+
+ private:
+  Status take(uint64_t size) {
+    if (size > left_) return {Code::kCorrupt, "the files that were sent are longer than their message"};
+    left_ -= size;
+    return node_.receive_part(bytes_, size);
+  }
+
+  RemoteNode& node_;
+  uint64_t left_;
+  Bytes bytes_;
+};
+
+}  // namespace
+
+bool is_remote_database(const std::string& text) {
+  const size_t slash = text.find('/');
+  return slash != std::string::npos && slash > 0 && slash + 1 < text.size();
+}
+
+Result<uint64_t> fetch_backup(const std::string& place, const raft::tls::Security& security,
+                              const std::string& path, const std::function<Status()>& pause) {
+  vfs::BackupFile file(vfs::posix_files(), path);
+  if (Status status = file.begin(); !status) return status;
+  const size_t slash = place.find('/');
+  const std::string name = place.substr(slash + 1);
+  Result<RemoteNode> node = RemoteNode::connect(place.substr(0, slash), security, kPatience, pause);
+  if (!node) return node.status();
+  const Result<uint64_t> body =
+      node->ask_for_parts({.type = codec::RequestType::kDump, .text = name}, codec::ResponseType::kFiles);
+  if (!body) return body.status().in(place);
+  FilesAnswer answer(*node, *body);
+  // Only the first file counts. Others may follow, such as an empty WAL.
+  if (const Result<uint64_t> count = answer.number(); !count || *count == 0) {
+    return count ? Status(Code::kNotFound, place + " sent no file") : count.status();
+  }
+  if (Status status = answer.skip_name(); !status) return status;
+  const Result<uint64_t> size = answer.number();
+  if (!size) return size.status();
+  // A node of an older version sends such a database.
+  if (*size == 0)
+    return Status(Code::kNotFound, place + ": that node has no database of this name that was ever written");
+  for (uint64_t offset = 0; offset < *size;) {
+    const Result<ByteView> part = answer.content(*size - offset);
+    if (!part) return part.status();
+    if (Status status = file.write(offset, *part); !status) return status;
+    if (Status status = file.maybe_sync(); !status) return status;
+    offset += part->size();
+  }
+  if (Status status = file.finish(*size); !status) return status;
+  return *size;
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,22 @@
+// The failure of SQL that was sent to the leader: the result code that SQLite returns here, and a sentence.
+#pragma once
+
+#include <string>
+
+#include "vfs/os/sqlite_api.h"
+
+namespace dqlite::extension {
+
+// The refusal of several statements where one is expected, in the words of Canonical's dqlite. None was run.
+inline constexpr const char* kStatementTail = "nonempty statement tail";
+
+struct RemoteFailure {
+  int code = SQLITE_ERROR;
+  std::string sentence;
+};
+
+// Returns `sentence`, the error text from the leader. If a reader on this node would not understand it, the
+// text goes on with what it means on the leader and what to do.
+std::string explained(const std::string& sentence);
+
+}  // namespace dqlite::extension

@@ -1,0 +1,33 @@
+#include "extension/sql/start_function.h"
+
+#include <chrono>
+#include <string>
+#include <variant>
+
+#include "codec/base/clock.h"
+#include "extension/node/running_node.h"
+#include "extension/process/attachment.h"
+#include "extension/process/node_registry.h"
+#include "vfs/sqlite/sqlite_vfs.h"
+
+namespace dqlite::extension {
+
+Status start_node(const SqlRow& arguments) {
+  const std::string* directory = std::get_if<std::string>(&arguments.front());
+  const bool founds = arguments.size() > 1 && arguments[1] == SqlValue(std::string("found"));
+  if (directory == nullptr || directory->empty() || (arguments.size() > 1 && !founds)) {
+    return {
+        Code::kInvalid,
+        "dqlite_start takes the directory of a node and optionally 'found', as in dqlite_start('/var/lib/app')"};
+  }
+  const Result<vfs::OpenedNode> opened = vfs::open_node(*directory);
+  if (!opened) return opened.status();
+  if (Attachment* attachment = node_registry().attachment_of(*opened->node)) attachment->set_serving(true);
+  RunningNode* node = node_registry().node_of(*opened->node);
+  if (!founds || node == nullptr || node->is_meant_to_join() ||
+      node->node().standing() != raft::Standing::kNew)
+    return Status::ok();
+  return node->cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened->timeout_ms));
+}
+
+}  // namespace dqlite::extension

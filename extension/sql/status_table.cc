@@ -1,0 +1,238 @@
+#include "extension/sql/status_table.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cinttypes>
+#include <cstdio>
+
+#include "codec/base/clock.h"
+#include "extension/node/node_condition.h"
+#include "extension/node/node_health.h"
+#include "extension/process/attachment.h"
+#include "extension/sql/cluster_table.h"
+#include "extension/sql/connection_node.h"
+#include "raft/node.h"
+
+namespace dqlite::extension {
+namespace {
+
+// The names that a guest shows even if no host answers.
+constexpr const char* kStatusNames[] = {"directory",
+                                        "node_id",
+                                        "cluster_id",
+                                        "state",
+                                        "role",
+                                        "term",
+                                        "leader",
+                                        "leader_address",
+                                        "listen",
+                                        "listening_on",
+                                        "join_target",
+                                        "timeout_ms",
+                                        "boot_counter",
+                                        "commit_index",
+                                        "applied_index",
+                                        "durable_index",
+                                        "last_index",
+                                        "log_start",
+                                        "log_bytes",
+                                        "log_bytes_dropped",
+                                        "syncs",
+                                        "messages_sent",
+                                        "transactions",
+                                        "transactions_per_sync",
+                                        "snapshot_received",
+                                        "snapshot_size",
+                                        "is_caught_up",
+                                        "fault",
+                                        "warning",
+                                        "clients",
+                                        "clients_problem",
+                                        "wal_frames",
+                                        "wal_bytes",
+                                        "checkpoint_index",
+                                        "checkpoints",
+                                        "checkpoint_waits_for",
+                                        "apply_waits_for",
+                                        "database",
+                                        "host_process",
+                                        "guests",
+                                        "writer",
+                                        "encryption",
+                                        "key",
+                                        "tls_library",
+                                        "advertise"};
+
+class Rows {
+ public:
+  void number(const char* name, uint64_t value) { add(name, static_cast<int64_t>(value)); }
+  void real(const char* name, double value) { add(name, value); }
+  // A value of 0 stands for unknown, or none.
+  void number_or_null(const char* name, uint64_t value) {
+    if (value != 0) return number(name, value);
+    add(name, nullptr);
+  }
+  void text(const char* name, std::string value) {
+    if (value.empty()) return add(name, nullptr);
+    add(name, std::move(value));
+  }
+  SqlRows take() { return std::move(rows_); }
+
+ private:
+  void add(const char* name, SqlValue value) { rows_.push_back({std::string(name), std::move(value)}); }
+
+  SqlRows rows_;
+};
+
+void add_identity(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
+  const raft::Identity& identity = status.identity;
+  const raft::MemberStatus* self = own_member(status);
+  rows.text("directory", node.directory());
+  rows.number("node_id", identity.node_id);
+  rows.text("cluster_id", identity.cluster_id.is_set() ? identity.cluster_id.text() : "");
+  rows.text("state", standing_name(status.standing));
+  rows.text("role", self == nullptr ? "" : role_of(*self));
+  rows.number("term", status.term);
+  rows.number_or_null("leader", status.leader);
+  rows.text("leader_address", status.leader_address);
+  rows.text("listen", node.listen());
+  rows.text("listening_on", status.listening_on);
+  rows.text("join_target", identity.join_target);
+  rows.number("timeout_ms", static_cast<uint64_t>(node.timeout_ms()));
+  rows.number("boot_counter", identity.boot_counter);
+}
+
+void add_log(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
+  rows.number("commit_index", status.commit_index);
+  rows.number("applied_index", status.applied_index);
+  rows.number("durable_index", status.durable_index);
+  rows.number("last_index", status.last_index);
+  rows.number("log_start", status.log_start);
+  rows.number("log_bytes", status.log_bytes);
+  rows.number("log_bytes_dropped", status.log_bytes_dropped);
+  rows.number("syncs", status.sync_count);
+  rows.number("messages_sent", status.messages_sent);
+  const uint64_t transactions = node.databases().committer().committed_count();
+  rows.number("transactions", transactions);
+  rows.real("transactions_per_sync", status.sync_count == 0 ? 0
+                                                            : static_cast<double>(transactions) /
+                                                                  static_cast<double>(status.sync_count));
+  if (status.snapshot_size == 0) {
+    rows.text("snapshot_received", "");
+  } else {
+    rows.number("snapshot_received", status.snapshot_received);
+  }
+  rows.number_or_null("snapshot_size", status.snapshot_size);
+  rows.number("is_caught_up", node.node().is_caught_up() ? 1 : 0);
+  rows.text("fault", status.fault);
+}
+
+std::string describe(const vfs::DatabaseStatus& database) {
+  char numbers[200];
+  std::snprintf(numbers, sizeof(numbers),
+                ": id %" PRIu64 ", %" PRIu32 " pages of %" PRIu32 " bytes, checkpoint index %" PRIu64
+                ", %" PRIu64 " WAL frames, checksum %016" PRIx64 ", %" PRIu64 " writers waiting",
+                database.id, database.page_count, database.page_size, database.checkpoint_index,
+                database.wal_frames, database.checksum, database.writers_waiting);
+  return database.name + numbers;
+}
+
+void add_clients(Rows& rows, Gateway& gateway) {
+  rows.number("clients", gateway.client_count());
+  rows.text("clients_problem", gateway.problem());
+}
+
+void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
+  uint64_t frames = 0;
+  uint64_t bytes = 0;
+  std::vector<vfs::DatabaseStatus> all = databases.status();
+  for (const vfs::DatabaseStatus& database : all) {
+    frames += database.wal_frames;
+    bytes += database.wal_bytes;
+  }
+  rows.number("wal_frames", frames);
+  rows.number("wal_bytes", bytes);
+  rows.number("checkpoint_index", databases.durable_point().index);
+  rows.number("checkpoints", databases.checkpointer().completed());
+  rows.text("checkpoint_waits_for", databases.checkpointer().waiting_for());
+  rows.text("apply_waits_for", databases.apply_waits_for());
+  for (const vfs::DatabaseStatus& database : all) rows.text("database", describe(database));
+}
+
+void add_processes(Rows& rows, RunningNode& node) {
+  rows.number_or_null("host_process", node.is_stopped() ? 0 : static_cast<uint64_t>(::getpid()));
+  rows.number("guests", node.lender().guest_count());
+  rows.text("writer", long_writers(node));
+}
+
+void add_encryption(Rows& rows, const NodeSecurity& security, const raft::NodeStatus& status) {
+  rows.text("encryption", security.description(status.listening_on));
+  rows.text("key", security.fingerprint());
+  rows.text("tls_library", raft::tls::library_version());
+}
+
+Result<SqlRows> describe_node(RunningNode& node, const RoutineCall&) {
+  const HealthFacts facts = health_facts(node);
+  return status_rows(node, facts.status, assess_health(facts));
+}
+
+// Returns the value of `name`, which is added as NULL if it is missing.
+SqlValue& status_value(SqlRows& rows, const std::string& name) {
+  for (SqlRow& row : rows) {
+    if (row.size() > 1 && text_at(row, 0) == name) return row[1];
+  }
+  return rows.emplace_back(SqlRow{name, nullptr})[1];
+}
+
+// Returns what a guest knows by itself.
+SqlRows describe_without_host(const ConnectionNode& node, const std::string& fault) {
+  SqlRows rows;
+  for (const char* name : kStatusNames) status_value(rows, name);
+  status_value(rows, "directory") = node.connection->node().directory();
+  if (node.is_stopped()) {
+    status_value(rows, "state") = standing_name(raft::Standing::kStopped);
+    return rows;
+  }
+  if (const int64_t host = node.attachment()->host_pid(); host != 0)
+    status_value(rows, "host_process") = host;
+  status_value(rows, "fault") = fault;
+  status_value(rows, "warning") = fault;
+  return rows;
+}
+
+Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
+  Attachment* attachment = node.attachment();
+  // A host is not waited for if the reason for its silence is known.
+  std::string fault;
+  const auto has_fault = [&] { return !(fault = attachment->fault()).empty(); };
+  Result<SqlRows> rows =
+      attachment == nullptr ? node.run(kStatusRoutine) : node.run(kStatusRoutine, {.is_given_up = has_fault});
+  if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().sentence() : fault);
+  SqlValue& process = status_value(*rows, "process");
+  if (!node.is_stopped()) process = node.running() != nullptr ? "host" : "guest";
+  status_value(*rows, "host_changes") =
+      static_cast<int64_t>(attachment == nullptr ? 0 : attachment->host_changes());
+  return rows;
+}
+
+}  // namespace
+
+SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
+  Rows rows;
+  add_identity(rows, node, status);
+  add_log(rows, node, status);
+  rows.text("warning", joined(health.warnings));
+  add_clients(rows, node.gateway());
+  add_databases(rows, node.databases());
+  add_processes(rows, node);
+  add_encryption(rows, node.security(), status);
+  rows.text("advertise", status.address);
+  return rows.take();
+}
+
+const Routine kStatusRoutine = {"dqlite_status", describe_node};
+const RowTable kStatusTable = {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)",
+                               rows_of_status};
+
+}  // namespace dqlite::extension

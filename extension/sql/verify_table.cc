@@ -1,0 +1,111 @@
+#include "extension/sql/verify_table.h"
+
+#include <algorithm>
+#include <cinttypes>
+#include <cstdio>
+
+#include "codec/base/clock.h"
+#include "extension/sql/connection_node.h"
+#include "extension/sql/interrupt_probe.h"
+#include "raft/node.h"
+#include "vfs/replica/verification.h"
+
+namespace dqlite::extension {
+namespace {
+
+// How soon an interrupt is noticed.
+constexpr std::chrono::milliseconds kLook{50};
+
+struct Asked {
+  raft::Member member;
+  std::unique_ptr<raft::PendingAnswer> pending{};
+  Status failure{};
+  std::vector<vfs::CopyFinding> findings{};
+};
+
+// Asks all members at the same time, so that verification takes as long as the slowest one.
+std::vector<Asked> ask_all(raft::Node& consensus, int timeout_ms) {
+  const auto question = std::make_shared<const Bytes>(vfs::encode_verify_question());
+  const std::chrono::milliseconds silence(timeout_ms);
+  std::vector<Asked> all;
+  for (const raft::MemberStatus& status : consensus.status().members) {
+    all.push_back({status.member, consensus.inquire(status.member.id, question, silence)});
+  }
+  return all;
+}
+
+void take_answer(Asked& asked, const Result<Bytes>& answer) {
+  asked.failure = answer.status();
+  if (!answer) return;
+  Result<std::vector<vfs::CopyFinding>> findings = vfs::decode_findings(*answer);
+  asked.failure = findings.status();
+  if (findings) asked.findings = std::move(*findings);
+}
+
+Status wait_for_answers(const RoutineCall& call, std::vector<Asked>& all) {
+  for (Asked& asked : all) {
+    std::optional<Result<Bytes>> answer;
+    while (!(answer = asked.pending->wait(Clock::now() + kLook))) {
+      if (call.is_given_up()) return interrupted();
+    }
+    take_answer(asked, *answer);
+  }
+  return Status::ok();
+}
+
+SqlValue checksum_text(uint64_t checksum) {
+  char text[17];
+  std::snprintf(text, sizeof(text), "%016" PRIx64, checksum);
+  return std::string(text);
+}
+
+SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& finding) {
+  const char* result = "no answer";
+  if (finding.status) result = "ok";
+  if (finding.status.code() == Code::kCorrupt) result = "differs";
+  SqlValue problem;
+  if (!finding.status) problem = finding.status.sentence();
+  return {static_cast<int64_t>(member.id),
+          member.address,
+          finding.name,
+          static_cast<int64_t>(finding.index),
+          static_cast<int64_t>(finding.pages),
+          checksum_text(finding.expected),
+          std::string(result),
+          problem};
+}
+
+Result<SqlRows> verify_copies(RunningNode& node, const RoutineCall& call) {
+  std::vector<Asked> all = ask_all(node.node(), call.timeout_ms);
+  if (Status status = wait_for_answers(call, all); !status) return status;
+  std::vector<vfs::CopyFinding*> found;
+  for (Asked& asked : all) {
+    for (vfs::CopyFinding& finding : asked.findings) found.push_back(&finding);
+  }
+  vfs::compare_copies(found);
+  SqlRows rows;
+  for (const Asked& asked : all) {
+    for (const vfs::CopyFinding& finding : asked.findings)
+      rows.push_back(row_of_finding(asked.member, finding));
+    if (asked.failure) continue;
+    rows.push_back({static_cast<int64_t>(asked.member.id), asked.member.address, nullptr, nullptr, nullptr,
+                    nullptr, std::string("no answer"), asked.failure.sentence()});
+  }
+  return rows;
+}
+
+Result<SqlRows> verified_rows(sqlite3* handle, const ConnectionNode& node) {
+  InterruptProbe probe(handle);
+  return node.run(kVerifyRoutine, {.is_given_up = [&probe] { return probe.is_interrupted(); }});
+}
+
+}  // namespace
+
+const Routine kVerifyRoutine = {"dqlite_verify", verify_copies};
+const RowTable kVerifyTable = {
+    "dqlite_verify",
+    "CREATE TABLE dqlite_verify(member INTEGER, address TEXT, database TEXT, log_index INTEGER, pages INTEGER, "
+    "checksum TEXT, result TEXT, problem TEXT)",
+    verified_rows, true};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,249 @@
+#include "raft/bootstrap/founding.h"
+
+#include <algorithm>
+#include <map>
+
+namespace dqlite::raft {
+
+namespace {
+
+using net::FoundingCode;
+using net::FoundingWish;
+using Kind = Founding::Sighting::Kind;
+
+constexpr const char* kOrForce =
+    ": a cluster begins when all machines of join= are there, or without the missing ones by SELECT dqlite_found()";
+
+void add_to(std::string& all, const std::string& one) {
+  all += (all.empty() ? "" : ", ") + one;
+}
+
+}  // namespace
+
+void Founding::set_list(std::vector<std::string> places, size_t least) {
+  least_ = least;
+  if (places == places_) return;
+  places_ = std::move(places);
+  list_.clear();
+  for (const std::string& place : places_) list_ += (list_.empty() ? "" : ",") + place;
+  // Answers from other places no longer count, and promises that were asked for with another list are not
+  // enough.
+  stage_ = Stage::kLooking;
+  round_++;
+  waiting_for_.clear();
+  sightings_.assign(places_.size(), {});
+}
+
+std::vector<Founding::Question> Founding::begin_round() {
+  round_++;
+  is_joining_ = false;
+  has_given_way_ = false;
+  std::vector<Question> questions;
+  const bool looks = stage_ == Stage::kLooking;
+  FoundingWish wish = is_forced_ ? FoundingWish::kForce : FoundingWish::kPromise;
+  if (looks) wish = FoundingWish::kLook;
+  waiting_for_.clear();
+  asked_.clear();
+  for (size_t place = 0; place < places_.size(); place++) {
+    const Sighting& last = sightings_[place];
+    const bool can_promise =
+        last.kind == Kind::kNew && last.instance != instance_ && !last.reply.list.empty();
+    if (!looks && !can_promise) continue;
+    waiting_for_.insert(place);
+    asked_.insert(place);
+    questions.push_back({place, {wish, instance_, address_, list_}});
+  }
+  if (looks) sightings_.assign(places_.size(), {});
+  return questions;
+}
+
+void Founding::heard(uint64_t round, size_t place, Sighting sighting) {
+  if (round != round_ || waiting_for_.erase(place) == 0) return;
+  // A name may lead to several machines: a promise counts only if it comes from the one that was found there
+  // before.
+  const bool is_another = stage_ == Stage::kAskingPromises && sighting.kind != Kind::kSilent &&
+                          sighting.instance != sightings_[place].instance;
+  if (is_another) sighting = {Kind::kSilent, "another machine answers there"};
+  sightings_[place] = std::move(sighting);
+}
+
+Founding::Step Founding::next() {
+  if (stage_ == Stage::kAskingPromises) return promises_counted();
+  maybe_release();
+  if (std::optional<Step> found = join_if_found()) return *found;
+  if (std::string in_the_way = obstacle(); !in_the_way.empty()) return wait(std::move(in_the_way));
+  if (!comes_first()) return wait("the machines of join= are all there, and one of them founds the cluster");
+  // The promise that this node gave is void here, see (F3). By force it is void, too, if nothing is heard of
+  // the node that has it.
+  promise_ = {};
+  stage_ = Stage::kAskingPromises;
+  return {Step::Kind::kGoOn};
+}
+
+std::optional<Founding::Step> Founding::join_if_found() {
+  std::vector<size_t> members;
+  for (size_t place = 0; place < places_.size(); place++) {
+    if (sightings_[place].kind == Kind::kMember) members.push_back(place);
+  }
+  if (members.empty()) return std::nullopt;
+  const Sighting& first = sightings_[members.front()];
+  for (size_t place : members) {
+    if (sightings_[place].cluster == first.cluster) continue;
+    return wait("the machines of join= belong to different clusters, " + places_[members.front()] + " to " +
+                first.cluster.text() + " and " + places_[place] + " to " + sightings_[place].cluster.text() +
+                ": name those of one cluster");
+  }
+  is_joining_ = true;
+  // Members are asked in turn: the one that was asked last may have no way to the leader.
+  return Step{Step::Kind::kJoin, members[turn_++ % members.size()]};
+}
+
+// Releases this node from its promise if an answer allows it, see (F3).
+void Founding::maybe_release() {
+  heard_of_.clear();
+  heard_in_round_ = round_;
+  for (const Sighting& each : sightings_) {
+    if (each.kind != Kind::kSilent) heard_of_.insert(each.instance);
+  }
+  if (promise_.instance == 0 || promised_in_round_ >= round_) return;
+  for (const Sighting& each : sightings_) {
+    if (each.kind != Kind::kNew || each.instance == instance_) continue;
+    const bool is_it = each.instance == promise_.instance;
+    const bool has_given_up = is_it && !each.reply.seeks && each.reply.code != FoundingCode::kFounding;
+    const bool lost_its_disk = !is_it && each.address == promise_.address;
+    if (has_given_up || lost_its_disk) {
+      promise_ = {};
+      return;
+    }
+  }
+}
+
+std::string Founding::name(size_t place) const {
+  const Sighting& seen = sightings_[place];
+  return places_[place] + (seen.failure.empty() ? "" : " (" + seen.failure + ")");
+}
+
+std::string Founding::missing_machines() const {
+  std::string silent;
+  std::string older;
+  for (size_t place = 0; place < places_.size(); place++) {
+    if (sightings_[place].kind == Kind::kSilent) add_to(silent, name(place));
+    if (sightings_[place].kind == Kind::kOlder) add_to(older, places_[place]);
+  }
+  if (!silent.empty()) return "waiting for " + silent + kOrForce;
+  if (!older.empty()) {
+    return "waiting for " + older +
+           ", of an older version that knows no list of machines: upgrade it, or found a cluster without it by "
+           "SELECT dqlite_found()";
+  }
+  return {};
+}
+
+// Finds two nodes with the same instance: both would count the promises that were given to one of them.
+std::string Founding::copies() const {
+  std::map<uint64_t, std::string> addresses{{instance_, address_}};
+  for (const Sighting& each : sightings_) {
+    if (each.kind == Kind::kSilent) continue;
+    const std::string& first = addresses.try_emplace(each.instance, each.address).first->second;
+    if (first == each.address) continue;
+    return "the nodes at " + first + " and " + each.address +
+           " have the same identity: one of the two directories is a copy. End that node, empty its directory "
+           "and open it again";
+  }
+  return {};
+}
+
+// False if the node that has the promise is lost. A round of looking that began before the promise cannot
+// show that: the node may have started during that round.
+bool Founding::may_hear_promised() const {
+  return promised_in_round_ >= heard_in_round_ || heard_of_.contains(promise_.instance);
+}
+
+// Reason why this node cannot ask for promises; empty: it can.
+std::string Founding::obstacle() const {
+  if (std::string copied = copies(); !copied.empty()) return copied;
+  // Such a machine may be founding a cluster without a list, and is not asked for a promise.
+  for (size_t place = 0; place < places_.size(); place++) {
+    if (sightings_[place].reply.code != FoundingCode::kFounding) continue;
+    return "the node at " + places_[place] + " is becoming a member of a cluster at this moment";
+  }
+  const bool is_bound = promise_.instance != 0 && promise_.instance != instance_;
+  if (is_forced_) {
+    if (!is_bound || !may_hear_promised()) return {};
+    return "the node at " + promise_.address + " founds a cluster at this moment";
+  }
+  if (std::string missing = missing_machines(); !missing.empty()) return missing;
+  std::set<uint64_t> machines;
+  for (size_t place = 0; place < places_.size(); place++) {
+    const Sighting& seen = sightings_[place];
+    machines.insert(seen.instance);
+    if (seen.reply.code != FoundingCode::kOtherList) continue;
+    return "the node at " + places_[place] +
+           (seen.reply.list.empty() ? " was given no list of machines"
+                                    : " was given join=" + seen.reply.list) +
+           ", and this one join=" + list_ + ": give all the same, and open them again";
+  }
+  if (!machines.contains(instance_)) {
+    return "no address in join= leads to this node, which listens at " + address_ +
+           ", and no machine there has a cluster yet: name all machines, this one included";
+  }
+  if (machines.size() < least_) {
+    return "join= leads to " + std::to_string(machines.size()) +
+           " machines so far, and a cluster begins with " + std::to_string(least_) +
+           ", or by SELECT dqlite_found()";
+  }
+  if (!is_bound) return {};
+  return "this node has promised to follow the one at " + promise_.address +
+         ", which may have founded a cluster: start that one or, if it is lost, SELECT dqlite_found()";
+}
+
+// True if this node has the lowest instance. By force only other nodes that were forced count.
+bool Founding::comes_first() const {
+  return std::all_of(sightings_.begin(), sightings_.end(), [this](const Sighting& each) {
+    return each.instance >= instance_ || (is_forced_ && !each.reply.is_forced);
+  });
+}
+
+Founding::Step Founding::promises_counted() {
+  stage_ = Stage::kLooking;
+  if (has_given_way_) return wait("the node at " + promise_.address + " founds the cluster");
+  std::string refused;
+  for (size_t place : asked_) {
+    const Sighting& seen = sightings_[place];
+    if (seen.kind != Kind::kNew || seen.reply.code != FoundingCode::kPromised) add_to(refused, name(place));
+  }
+  if (!refused.empty()) return wait("waiting for the promise of " + refused + " to follow this node");
+  is_founding_ = true;
+  problem_.clear();
+  return {Step::Kind::kFound};
+}
+
+Founding::Step Founding::wait(std::string problem) {
+  problem_ = std::move(problem);
+  return {};
+}
+
+Founding::Answer Founding::answer(const net::FoundingRequest& request) {
+  const bool seeks = stage_ == Stage::kAskingPromises && !has_given_way_;
+  Answer answer{{FoundingCode::kNew, seeks, is_forced_, "", list_}};
+  const auto say = [&answer](FoundingCode code) {
+    answer.reply.code = code;
+    return answer;
+  };
+  if (is_founding_ || is_joining_) return say(FoundingCode::kFounding);
+  if (request.list != list_ && request.wish != FoundingWish::kForce) return say(FoundingCode::kOtherList);
+  const bool is_bound = promise_.instance != 0 && promise_.instance != request.instance;
+  const bool is_void = request.wish == FoundingWish::kForce && !may_hear_promised();
+  answer.reply.address = promise_.address;
+  if (request.wish == FoundingWish::kLook || request.instance == instance_) return say(FoundingCode::kNew);
+  if (is_bound && !is_void) return say(FoundingCode::kBound);
+  if (seeks && instance_ < request.instance) return say(FoundingCode::kRival);
+  has_given_way_ = true;  // promises to this node in its own round are void
+  promised_in_round_ = round_;
+  promise_ = {request.instance, request.address};
+  answer.promise = promise_;  // a repeated one, too: it may not be durable yet
+  answer.reply.seeks = false;
+  return say(FoundingCode::kPromised);
+}
+
+}  // namespace dqlite::raft

@@ -1,0 +1,154 @@
+// Decides how new nodes that were given the same list of machines become one cluster. No clock, socket or
+// disk, so that a simulation can try every order of events (tests/sim/founding_test.cc).
+//
+// A node asks all machines of its list, round by round (`begin_round`, `heard`, `next`), and answers when it
+// is asked (`answer`). A node that finds a member of a cluster joins that cluster. Otherwise:
+//
+//   1. LOOK     Every machine answers that it is new and has the same list. The node with the lowest instance
+//               goes on; the others keep looking.
+//   2. PROMISE  That node asks each of the others to found nothing and to follow it. A promise is durable
+//               before it is given.
+//   3. FOUND    All have promised in one round: the node founds the cluster, and the others find a member
+//               when they look again.
+//
+// Why there is never a second cluster:
+//   (F1) A node that founds has promises of all machines of its list. They are of one round, which began
+//        after the node's own last promise.
+//   (F2) A node that has promised founds nothing, and promises nothing to any other node, until it is
+//        released.
+//   (F3) An answer releases a node from its promise if the question was asked after the promise, and if the
+//        answer shows one of these: the node that has the promise is new and asks for no promises, so those
+//        that it had no longer count; or another new node answers at that node's address, whose disk was
+//        lost. A node that is asking for promises gives up its own round before it promises anything.
+// So if a machine is in the lists of two nodes, only one of them can have its promise at a time.
+//
+// A user may declare the machines that do not answer lost (`force`). Then the promises of the others are
+// enough, and a promise given to a node is void once a whole round of looking has passed without a word from
+// that node.
+//
+// A machine of an older version knows no list and may found a cluster with its next write. It is never asked
+// for a promise, and counts as missing.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "raft/core/types.h"
+#include "raft/net/founding_message.h"
+
+namespace dqlite::raft {
+
+// Promise that this node has given, and made durable (raft/bootstrap/promise_marker.h).
+struct FoundingPromise {
+  uint64_t instance = 0;  // of the node that has the promise; 0: none was given
+  std::string address;    // of that node, at that time
+
+  bool operator==(const FoundingPromise&) const = default;
+};
+
+class Founding {
+ public:
+  // Answer of a machine of the list in this round.
+  struct Sighting {
+    enum class Kind : uint8_t {
+      kSilent,  // no answer; `failure` says why
+      kMember,
+      kNew,    // `reply` is set
+      kOlder,  // new, and of a version that cannot be asked
+    };
+    Kind kind = Kind::kSilent;
+    std::string failure{};
+    uint64_t instance = 0;
+    std::string address{};  // as it reports it
+    ClusterId cluster{};    // if it is a member
+    net::FoundingReply reply{};
+  };
+  struct Question {
+    size_t place = 0;  // index in the list
+    net::FoundingRequest request;
+  };
+  struct Step {
+    enum class Kind : uint8_t {
+      kWait,   // look again after a while; `problem` says why
+      kGoOn,   // begin the next round at once
+      kJoin,   // the cluster of the machine at `place`
+      kFound,  // found a cluster; after a failure `failed_to_found`
+    };
+    Kind kind = Kind::kWait;
+    size_t place = 0;
+  };
+  struct Answer {
+    net::FoundingReply reply;
+    // Promise that must be durable before the reply leaves.
+    std::optional<FoundingPromise> promise{};
+  };
+
+  Founding(uint64_t instance, std::string address, FoundingPromise promise)
+      : instance_(instance), address_(std::move(address)), promise_(std::move(promise)) {}
+
+  // `least`: the number of different machines that must be there.
+  void set_list(std::vector<std::string> places, size_t least);
+  [[nodiscard]] const std::vector<std::string>& places() const { return places_; }
+
+  // Begins a round, and returns its questions. Answers to earlier rounds no longer count.
+  std::vector<Question> begin_round();
+  [[nodiscard]] uint64_t round() const { return round_; }
+  void heard(uint64_t round, size_t place, Sighting sighting);
+  // True if all machines that were asked have answered, or were given up.
+  [[nodiscard]] bool is_round_over() const { return waiting_for_.empty(); }
+  Step next();
+
+  Answer answer(const net::FoundingRequest& request);
+
+  // Goes on without the machines that do not answer, because a user said so. Holds until there is a cluster.
+  void force() { is_forced_ = true; }
+  [[nodiscard]] bool is_forced() const { return is_forced_; }
+  void failed_to_found() { is_founding_ = false; }
+
+  // Sentence on what is in the way; empty before the first round is over.
+  [[nodiscard]] const std::string& problem() const { return problem_; }
+  [[nodiscard]] const FoundingPromise& promise() const { return promise_; }
+  [[nodiscard]] bool is_founding() const { return is_founding_; }
+
+ private:
+  enum class Stage : uint8_t { kLooking, kAskingPromises };
+
+  [[nodiscard]] bool comes_first() const;
+  [[nodiscard]] bool may_hear_promised() const;
+  [[nodiscard]] std::string name(size_t place) const;
+  [[nodiscard]] std::string obstacle() const;
+  [[nodiscard]] std::string missing_machines() const;
+  [[nodiscard]] std::string copies() const;
+  [[nodiscard]] std::optional<Step> join_if_found();
+  [[nodiscard]] Step promises_counted();
+  void maybe_release();
+  Step wait(std::string problem);
+
+  const uint64_t instance_;
+  const std::string address_;
+  std::vector<std::string> places_;
+  std::string list_;
+  size_t least_ = 2;
+  bool is_forced_ = false;
+
+  Stage stage_ = Stage::kLooking;
+  bool is_founding_ = false;
+  bool is_joining_ = false;     // a cluster may count it as a member at any moment
+  bool has_given_way_ = false;  // promised something during its own round
+  uint64_t round_ = 0;
+  std::set<size_t> waiting_for_;
+  std::set<size_t> asked_;
+  std::vector<Sighting> sightings_;  // by index in the list
+  std::set<uint64_t> heard_of_;      // instances that answered in the last round of looking
+  uint64_t heard_in_round_ = 0;      // the number of that round; 0: none is over yet
+  size_t turn_ = 0;                  // picks one of several members to join, in turn
+
+  FoundingPromise promise_;
+  uint64_t promised_in_round_ = 0;
+  std::string problem_;
+};
+
+}  // namespace dqlite::raft

@@ -1,0 +1,146 @@
+#include "raft/bootstrap/founding_client.h"
+
+#include <algorithm>
+
+#include "raft/net/address_list.h"
+
+namespace dqlite::raft {
+
+namespace {
+
+using Sighting = Founding::Sighting;
+
+// Pause between two rounds. It is short at first, since the others are found soon after they have started,
+// and grows, so that an hour of waiting costs next to nothing.
+constexpr uint64_t kSoonestMs = 100;
+constexpr uint64_t kLatestMs = 1000;
+constexpr unsigned kSoonRounds = 50;
+
+// Removes the address from a failure's sentence, since the text in front of it names the address already.
+std::string without_address(const std::string& sentence, const std::string& address) {
+  const size_t at = sentence.find(address);
+  // In quotes it is a part of the sentence.
+  if (at == std::string::npos || (at > 0 && sentence[at - 1] == '\'')) return sentence;
+  const size_t rest = sentence.find_first_not_of(": ", at + address.size());
+  return rest == std::string::npos ? sentence : sentence.substr(rest);
+}
+
+Sighting sighting_of(const Result<net::ProbeAnswer>& answer, const std::string& address) {
+  Sighting seen;
+  if (!answer) {
+    seen.failure = without_address(answer.status().sentence(), address);
+    return seen;
+  }
+  const net::Hello& hello = answer->hello;
+  seen.kind = Sighting::Kind::kOlder;
+  seen.instance = hello.instance;
+  seen.address = hello.address;
+  seen.cluster = hello.cluster_id;
+  if (answer->reply) {
+    seen.kind = Sighting::Kind::kNew;
+    seen.reply = *answer->reply;
+  }
+  if (hello.node_id != 0) seen.kind = Sighting::Kind::kMember;
+  return seen;
+}
+
+}  // namespace
+
+FoundingClient::FoundingClient(net::Context& context, std::vector<net::Address> list, net::Hello hello,
+                               FoundingPromise promise, size_t least, Events events)
+    : context_(context),
+      list_(std::move(list)),
+      hello_(std::move(hello)),
+      least_(least),
+      events_(std::move(events)),
+      founding_(hello_.instance, hello_.address, std::move(promise)),
+      probes_(context) {}
+
+void FoundingClient::tick() {
+  probes_.tick();
+  if (is_resting_ && !is_stopped_ && uv_now(context_.loop) >= next_at_ms_) begin_round();
+}
+
+void FoundingClient::go_on() {
+  founding_.failed_to_found();
+  is_stopped_ = false;
+  is_resting_ = true;
+  next_at_ms_ = uv_now(context_.loop) + kSoonestMs;
+}
+
+void FoundingClient::force() {
+  founding_.force();
+  next_at_ms_ = 0;
+}
+
+void FoundingClient::begin_round() {
+  is_resting_ = false;
+  rounds_++;
+  if (!is_name()) {
+    places_ = list_;
+    return ask_all();
+  }
+  lookup_ = std::make_unique<net::Lookup>([this](const Result<std::vector<net::Address>>& found) {
+    lookup_problem_ = found.status().sentence();
+    if (found) places_ = net::as_list(*found);
+    places_.empty() ? rest() : ask_all();
+  });
+  if (const Status begun = lookup_->begin(context_.loop, list_.front()); !begun) {
+    lookup_problem_ = begun.sentence();
+    rest();
+  }
+}
+
+void FoundingClient::ask_all() {
+  std::vector<std::string> texts;
+  for (const net::Address& place : places_) texts.push_back(place.text());
+  founding_.set_list(std::move(texts), is_name() ? least_ : 2);
+  const std::vector<Founding::Question> questions = founding_.begin_round();
+  const uint64_t round = founding_.round();
+  for (const Founding::Question& question : questions) {
+    const size_t place = question.place;
+    probes_.ask(
+        places_[place], rounds_, hello_, question.request,
+        [this, round, place](const Result<net::ProbeAnswer>& answer) { heard(round, place, answer); });
+  }
+  if (questions.empty()) decide();
+}
+
+void FoundingClient::heard(uint64_t round, size_t place, const Result<net::ProbeAnswer>& answer) {
+  if (round != founding_.round() || founding_.is_round_over()) return;
+  founding_.heard(round, place, sighting_of(answer, places_[place].text()));
+  if (founding_.is_round_over()) decide();
+}
+
+void FoundingClient::rest() {
+  const uint64_t pause = std::clamp<uint64_t>(kLatestMs * rounds_ / kSoonRounds, kSoonestMs, kLatestMs);
+  is_resting_ = true;
+  next_at_ms_ = uv_now(context_.loop) + pause;
+  events_.held_up();
+}
+
+// Events must not destroy this object, but may have it destroyed later: an answer is on the stack.
+void FoundingClient::decide() {
+  const Founding::Step step = founding_.next();
+  switch (step.kind) {
+    case Founding::Step::Kind::kGoOn:
+      return ask_all();
+    case Founding::Step::Kind::kWait:
+      return rest();
+    case Founding::Step::Kind::kJoin:
+      is_stopped_ = true;
+      return events_.join(places_[step.place]);
+    case Founding::Step::Kind::kFound:
+      is_stopped_ = true;
+      return events_.found();
+  }
+}
+
+net::FoundingReply FoundingClient::answer(const net::FoundingRequest& request,
+                                          std::optional<FoundingPromise>& promise) {
+  Founding::Answer answer = founding_.answer(request);
+  promise = std::move(answer.promise);
+  return std::move(answer.reply);
+}
+
+}  // namespace dqlite::raft

@@ -1,0 +1,70 @@
+// Network side of founding a cluster from a list of machines: asks all of them, round by round, and answers
+// them, as raft/bootstrap/founding.h decides. Used by a node without a cluster.
+//
+// The list is written out, or is one name that stands for several addresses (a service), which is looked up
+// before each round. Loop thread.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "raft/bootstrap/founding.h"
+#include "raft/net/lookup.h"
+#include "raft/net/probe.h"
+
+namespace dqlite::raft {
+
+class FoundingClient {
+ public:
+  struct Events {
+    // A member of a cluster was found there. Nothing more is asked until `go_on`.
+    std::function<void(const net::Address&)> join;
+    // All machines have promised: the callee founds the cluster. If that fails, it calls `go_on`.
+    std::function<void()> found;
+    // `problem` has changed.
+    std::function<void()> held_up;
+  };
+
+  // `least`: the number of machines that a name must lead to.
+  FoundingClient(net::Context& context, std::vector<net::Address> list, net::Hello hello,
+                 FoundingPromise promise, size_t least, Events events);
+
+  void tick();
+  void go_on();
+  net::FoundingReply answer(const net::FoundingRequest& request, std::optional<FoundingPromise>& promise);
+  // See Founding::force.
+  void force();
+
+  [[nodiscard]] const std::vector<net::Address>& list() const { return list_; }
+  [[nodiscard]] const std::vector<net::Address>& places() const { return places_; }
+  [[nodiscard]] const std::string& problem() const {
+    return founding_.problem().empty() ? lookup_problem_ : founding_.problem();
+  }
+
+ private:
+  [[nodiscard]] bool is_name() const { return list_.size() == 1; }
+  void begin_round();
+  void ask_all();
+  void heard(uint64_t round, size_t place, const Result<net::ProbeAnswer>& answer);
+  void decide();
+  void rest();
+
+  net::Context& context_;
+  const std::vector<net::Address> list_;
+  std::vector<net::Address> places_;  // the list, or what the name stands for
+  const net::Hello hello_;
+  const size_t least_;
+  const Events events_;
+  Founding founding_;
+  net::Probes probes_;
+  std::unique_ptr<net::Lookup> lookup_;
+  std::string lookup_problem_;
+  bool is_resting_ = true;  // between two rounds
+  bool is_stopped_ = false;
+  uint64_t next_at_ms_ = 0;
+  unsigned rounds_ = 0;
+};
+
+}  // namespace dqlite::raft

@@ -1,0 +1,44 @@
+#include "raft/bootstrap/promise_marker.h"
+
+#include "raft/log/checked_file.h"
+
+namespace dqlite::raft {
+
+namespace {
+
+constexpr uint32_t kPromiseMagic = 0x6D505144;  // "DQPm"
+constexpr char kPromiseName[] = "promised";
+
+}  // namespace
+
+Status write_promise_marker(Disk& disk, const std::string& directory, const FoundingPromise& promise) {
+  Bytes body;
+  codec::Writer writer(body);
+  writer.u64(promise.instance);
+  writer.text(promise.address);
+  return replace_file(disk, directory, kPromiseName, encode_checked(kPromiseMagic, 1, body));
+}
+
+Result<FoundingPromise> read_promise_marker(Disk& disk, const std::string& directory) {
+  const std::string path = directory + "/" + kPromiseName;
+  Result<bool> exists = disk.exists(path);
+  if (!exists) return exists.status();
+  if (!*exists) return FoundingPromise{};
+  Result<Bytes> file = read_whole_file(disk, path);
+  if (!file) return file.status();
+  Result<CheckedContent> content = decode_checked(kPromiseMagic, *file, path);
+  if (!content) return content.status();
+  codec::Reader reader(content->body);
+  FoundingPromise promise;
+  promise.instance = reader.u64();
+  promise.address = reader.text();
+  if (!reader.finished() || promise.instance == 0) {
+    return Status(Code::kCorrupt,
+                  path +
+                      ": the promise to follow another node is malformed: this node has no data "
+                      "yet, so empty its directory and open it again");
+  }
+  return promise;
+}
+
+}  // namespace dqlite::raft

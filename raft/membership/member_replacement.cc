@@ -1,0 +1,73 @@
+#include "raft/membership/member_replacement.h"
+
+#include <algorithm>
+
+namespace dqlite::raft {
+
+namespace {
+
+constexpr uint64_t kLookLastsMs = 3000;
+constexpr uint64_t kJoinerReturnsMs = 5000;
+
+std::string in_seconds(uint64_t ms) {
+  return std::to_string(ms / 1000) + " s";
+}
+
+}  // namespace
+
+void MemberReplacement::note_alive(const net::BootReport& report) {
+  for (const net::BootReport::Start& start : report.starts) {
+    if (start.is_alive) alive_at_ms_[start.instance] = now_ms_;
+  }
+}
+
+const Member* MemberReplacement::predecessor(const net::JoinRequest& request) const {
+  const bool has_list = request.target.find(',') != std::string::npos;
+  if (!services_.look || !has_list || core_.configuration().find_instance(request.instance) != nullptr)
+    return nullptr;
+  for (const Member& member : core_.configuration().members) {
+    if (member.address == request.address && member.id != core_.self()) return &member;
+  }
+  return nullptr;
+}
+
+uint64_t MemberReplacement::silence(const Member& member) const {
+  if (handshake_.is_heard(member)) return 0;
+  const auto alive = alive_at_ms_.find(member.instance);
+  const uint64_t reported = alive == alive_at_ms_.end() ? now_ms_ : now_ms_ - alive->second;
+  return std::min(services_.silent_ms(member.id), reported);
+}
+
+Status MemberReplacement::make_room(const Member& predecessor, const net::JoinRequest& request) {
+  const uint64_t silent_ms = silence(predecessor);
+  if (silent_ms < services_.grace_ms) {
+    return {Code::kBusy, text(predecessor) + " has this address, and was heard of " + in_seconds(silent_ms) +
+                             " ago: a new node takes its place when it has been silent for " +
+                             in_seconds(services_.grace_ms)};
+  }
+  const bool was_looked_at = address_ == request.address && now_ms_ < looked_at_ms_ + kLookLastsMs;
+  if (!was_looked_at) look_at(request.address);
+  if (!was_looked_at || instance_ != request.instance) {
+    return {Code::kBusy,
+            text(predecessor) + " has this address, and the leader does not reach this node there yet"};
+  }
+  if (Status refusal = services_.may_go_without(predecessor.id); !refusal) return refusal;
+  const std::string name = text(predecessor);  // `predecessor` is gone after the change
+  const Result<Index> removed = core_.remove_member(predecessor.id);
+  if (removed) joiner_due_ms_ = now_ms_ + kJoinerReturnsMs;
+  return removed ? Status(Code::kBusy, "the place of " + name + " is being cleared for this node")
+                 : removed.status();
+}
+
+void MemberReplacement::look_at(const std::string& address) {
+  const Result<net::Address> where = net::parse_address(address);
+  if (!where) return;
+  address_ = address;
+  instance_ = 0;
+  looked_at_ms_ = now_ms_;
+  services_.look(*where, [this, address](const Result<net::ProbeAnswer>& answer) {
+    if (answer && answer->hello.node_id == 0 && address == address_) instance_ = answer->hello.instance;
+  });
+}
+
+}  // namespace dqlite::raft

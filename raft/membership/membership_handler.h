@@ -1,0 +1,73 @@
+// Leader's side of a membership change that a user asked for (Node::change_members): hands it to the core,
+// and answers when it is committed or, for a transfer of leadership, when the next leader is known.
+//
+// No request waits here for a better moment. What may succeed later is refused with a temporary code, and the
+// client repeats it (raft/membership/member_client.h). A change that would leave the cluster without a living
+// majority is refused before the core sees it. Loop thread.
+#pragma once
+
+#include <functional>
+#include <vector>
+
+#include "raft/core/core.h"
+#include "raft/core/role_policy.h"
+#include "raft/net/network.h"
+
+namespace dqlite::raft {
+
+class MembershipHandler {
+ public:
+  using Answer = std::function<void(const net::MemberReply&)>;
+
+  // `answer_here` takes the answers to this node's own requests.
+  MembershipHandler(Core& core, net::Network& network, const RoleTargets& targets, Answer answer_here)
+      : core_(core), network_(network), targets_(targets), answer_here_(std::move(answer_here)) {}
+
+  // `from`: 0 for this node itself. The answer may come before this returns.
+  void handle(net::ConnectionId from, const net::MemberRequest& request);
+  // Transfers leadership to the voter with most of the log, for a reason of this node's own.
+  void hand_over();
+  // Ok if the other voters have a living majority.
+  [[nodiscard]] Status check_majority_without(NodeId id) const;
+  // Takes the outcome of a transfer that the core had begun.
+  void transfer_ended(const Status& outcome);
+  // Answers the requests whose change is committed. Called once per turn.
+  void answer_committed();
+
+ private:
+  struct Asker {
+    net::ConnectionId from = 0;
+    uint64_t request_id = 0;
+  };
+  struct Waiting {
+    Asker asker;
+    EntryId entry;  // the configuration entry that must be committed
+    Term term = 0;  // in which this node led when it was asked
+  };
+
+  void answer(const Asker& asker, const net::MemberReply& reply);
+  void refuse(const Asker& asker, const Status& reason);
+  void succeed(const Asker& asker, Index index);
+  void refer_to_leader(const Asker& asker);
+  [[nodiscard]] Result<NodeId> resolve(const MemberChange& change) const;
+
+  void transfer(const Asker& asker, NodeId target);
+  [[nodiscard]] Status check_target(NodeId target) const;
+  void change(const Asker& asker, NodeId id, const MemberChange& wanted);
+  void demote_second_voter();
+  Status promote_successor();
+  Status hand_over_first();
+
+  Core& core_;
+  net::Network& network_;
+  const RoleTargets& targets_;
+  const Answer answer_here_;
+  std::vector<Waiting> waiting_;
+  std::vector<Asker> transfer_askers_;
+  bool transfer_runs_ = false;
+  NodeId transfer_target_ = 0;
+  bool hands_over_first_ = false;  // a change waits for the end of the running transfer
+  Term handed_over_in_vain_ = 0;   // term in which no voter took over before a change
+};
+
+}  // namespace dqlite::raft

@@ -1,0 +1,83 @@
+#include "raft/membership/peer_links.h"
+
+#include <string>
+#include <vector>
+
+namespace dqlite::raft {
+
+void PeerLinks::tick() {
+  ticks_++;
+  if (has_leavers_) let_go();
+  if (ticks_ % election_ticks_ == 0) refuse_removed();
+  spread_boots();
+}
+
+void PeerLinks::configuration_changed() {
+  link_members();
+  // A node that was removed, or does not know its cluster yet, goes on answering whoever talks to it.
+  has_leavers_ = core_.configuration().find(core_.self()) != nullptr;
+}
+
+void PeerLinks::link_members() {
+  for (const Member& member : core_.configuration().members) {
+    if (member.id == core_.self()) continue;
+    const std::string text = handshake_.heard_address(member).value_or(member.address);
+    Result<net::Address> address = net::parse_address(text);
+    if (address) network_.set_peer(member.id, *address);
+  }
+}
+
+// Closes the links to removed members that have learned of their removal from the leader. A peer that is only
+// missing in this node's configuration may lead it: it may have joined after the changes that this node has
+// got so far, or its removal is in this node's log and was never agreed to. Must not be called while a
+// message is taken in.
+void PeerLinks::let_go() {
+  has_leavers_ = false;
+  std::vector<NodeId> peers;
+  for (NodeId id : network_.peers()) {
+    if (core_.was_removed(id) && !core_.has_follower(id)) continue;
+    peers.push_back(id);
+    has_leavers_ = has_leavers_ || core_.configuration().find(id) == nullptr;
+  }
+  network_.keep_peers(peers);
+}
+
+// Refuses removed members on connections that were accepted before. A member that did not learn of its
+// removal from the log in time would talk to this node for ever.
+void PeerLinks::refuse_removed() {
+  network_.refuse_members([this](const net::Hello& hello) {
+    const NodeId id = hello.node_id;
+    const bool is_told_otherwise = !core_.was_removed(id) || core_.has_follower(id);
+    return is_told_otherwise ? handshake_.judge_again(hello)
+                             : refusal_to_removed("member " + std::to_string(id));
+  });
+}
+
+// Reports the starts that this node knows (raft/membership/handshake_policy.h), again and again, since reports may
+// be lost and leaders change.
+void PeerLinks::spread_boots() {
+  const bool has_news = handshake_.take_news();
+  const bool is_due = ticks_ % election_ticks_ == 0;
+  if (!has_news && !is_due) return;
+  if (is_due && ++boot_report_age_ > 2) handshake_.forget_alive();
+  const net::BootReport report = handshake_.report();
+  const bool to_all = has_news || core_.role() == Role::kLeader;
+  for (NodeId peer : network_.peers()) {
+    if (to_all || peer == core_.leader()) network_.send_boot_report(peer, report);
+  }
+}
+
+Status PeerLinks::learn(NodeId from, const net::BootReport& report) {
+  const bool is_leader = from == core_.leader();
+  if (is_leader) boot_report_age_ = 0;
+  Status learned = handshake_.learn(report, is_leader);
+  if (!learned) return learned;
+  link_members();
+  // Raft gives followers no reason to connect to each other, but only a greeting tells a member's version.
+  for (const Member& member : core_.configuration().members) {
+    if (is_leader && handshake_.needs_greeting(member)) network_.wake(member.id);
+  }
+  return learned;
+}
+
+}  // namespace dqlite::raft

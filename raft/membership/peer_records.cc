@@ -1,0 +1,141 @@
+#include "raft/membership/peer_records.h"
+
+#include <utility>
+
+#include "raft/recovery/peer_records_file.h"
+
+namespace dqlite::raft {
+
+PeerRecords::PeerRecords(Services services, const ClusterId& cluster, Index committed_at_start)
+    : services_(std::move(services)),
+      cluster_(cluster),
+      committed_at_start_(committed_at_start),
+      noted_(services_.core.heard_commit()) {
+  services_.handshake.set_peer_record_hooks(
+      {[this](NodeId peer) { return services_.core.peer_record_for(peer); },
+       [this](const net::Hello& hello) { listen(hello); }});
+}
+
+void PeerRecords::listen(const net::Hello& hello) {
+  const auto [process, is_new] = processes_.try_emplace(hello.node_id, hello.boot_nonce);
+  const bool is_new_process = is_new || process->second != hello.boot_nonce;
+  process->second = hello.boot_nonce;
+  services_.core.greeted(hello.node_id, hello.peer_record, is_new_process);
+  if (hello.ended_start && services_.handshake.is_older_than(*hello.ended_start))
+    take_the_place_of(*hello.ended_start);
+  if (hello.peer_record && is_new_process) look_for_lost_majority(hello.node_id, *hello.peer_record);
+  if (hello.peer_record) look_for_other_history(hello, *hello.peer_record);
+}
+
+// Warns of a member whose history differs from this node's. That member fails as soon as this one's leader
+// writes to it, or this one does. The one that goes on has to show the reason, too.
+void PeerRecords::look_for_other_history(const net::Hello& hello, const PeerRecord& peer_record) {
+  if (!services_.core.contradicts(peer_record)) return;
+  lost_ = "member " + std::to_string(hello.node_id) + " at " + hello.address + " came with entry " +
+          text(peer_record.committed.entry) +
+          ", which is committed there, and this node has none or another one in its place: " + kTwoHistories;
+}
+
+void PeerRecords::take_the_place_of(const net::MemberStart& ended) {
+  start_to_be_ = ended.counter + 1;
+  services_.core.found_set_back(
+      "the directory of this node is older than the node's start " + std::to_string(ended.counter) +
+      ", which other members have seen, as if a snapshot or a backup had been put back");
+  if (services_.core.is_mute()) renumber();
+}
+
+void PeerRecords::renumber() {
+  if (start_to_be_ != 0 && services_.renumber) services_.renumber(start_to_be_);
+}
+
+// Warns if most voters have lost an entry. What was committed when this process started must be in the logs
+// of a majority for ever.
+void PeerRecords::look_for_lost_majority(NodeId member, const PeerRecord& peer_record) {
+  const Configuration& members = services_.core.committed_configuration();
+  if (peer_record.last.index >= committed_at_start_ || !members.is_voter(member)) return;
+  shorter_.insert(member);
+  if (shorter_.size() <= members.voter_count() - members.quorum()) return;
+  lost_ =
+      "entry " + std::to_string(committed_at_start_) +
+      " was stored by a majority, and most voters came back without it, as if snapshots or backups of several "
+      "nodes had been put back: the cluster goes on with the newest log that is left, and what was confirmed "
+      "behind its end, or since without it, is lost";
+}
+
+void PeerRecords::greet_unheard() {
+  for (NodeId member : services_.core.unheard()) services_.network.wake(member);
+}
+
+void PeerRecords::tick() {
+  greet_unheard();
+  constexpr int kListeningTicks = 100;
+  if (++ticks_ == kListeningTicks) services_.handshake.set_has_listened();
+  constexpr int kRetryTicks = 20;
+  if (set_back_ && !is_noting_ && ++ticks_unnoted_ % kRetryTicks == 0) note_set_back();
+  note_heard();
+}
+
+void PeerRecords::found_out(const SetBack& set_back) {
+  set_back_ = RepairMarker{set_back.mute_below, set_back.reason, true};
+  note_set_back();
+}
+
+// Writes the marker. If the disk is full or fails, that is tried again; until then the member gives no vote
+// either.
+void PeerRecords::note_set_back() {
+  is_noting_ = true;
+  services_.reader.post([this, note = *set_back_] {
+    const Status noted = write_repair_marker(services_.disk, services_.directory, note);
+    services_.loop.post([this, note, noted] {
+      is_noting_ = false;
+      if (!noted) return;
+      set_back_.reset();
+      services_.core.set_back_noted(note.mute_below);
+      services_.is_mute(note);
+      renumber();
+    });
+  });
+}
+
+void PeerRecords::note_heard() {
+  const HeardCommit heard = services_.core.heard_commit();
+  const bool is_missing_here = heard.entry.index > services_.core.last().index;
+  if (is_noting_heard_ || !is_missing_here || heard == noted_) return;
+  is_noting_heard_ = true;
+  services_.reader.post([this, heard, cluster = cluster_] {
+    // A failed write loses nothing but the memory of this entry.
+    const Status written = write_peer_records(services_.disk, services_.directory, cluster, heard);
+    services_.loop.post([this, heard, written] {
+      is_noting_heard_ = false;
+      if (written) noted_ = heard;
+    });
+  });
+}
+
+void PeerRecords::elected() {
+  if (!services_.core.leads_by_consent()) return;
+  lost_ =
+      "this node was elected by all voters although some had forgotten entries, as if snapshots or backups had been put "
+      "back: it had the newest log, up to entry " +
+      std::to_string(services_.core.last().index) + ", and what was confirmed behind it is lost";
+}
+
+void PeerRecords::change_cluster(const ClusterId& cluster) {
+  cluster_ = cluster;
+  lost_.clear();
+}
+
+std::string PeerRecords::trouble() const {
+  const Core& core = services_.core;
+  const Index missing = core.heard_commit().entry.index;
+  if (core.leader() != 0 || missing <= core.last().index) return lost_;
+  // The members that have the entry may be healthy, and only unable to connect to this node.
+  if (services_.network.is_outbound_only()) return lost_;
+  return "entry " + std::to_string(missing) + " is known to be committed, and the log of this node ends at " +
+         std::to_string(core.last().index) +
+         ": it neither leads nor votes for a node without that entry. Bring back a member that has it; if none is left, end "
+         "all nodes but the one with the highest last_index, and make that one a new cluster with "
+         "dqlite_recover('force')";
+}
+
+}  // namespace dqlite::raft

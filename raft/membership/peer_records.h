@@ -1,0 +1,81 @@
+// Carries peer records, which are what members remember of each other's promises (raft/core/peer_record.h),
+// between the core, the greetings and the disk. Reports what is wrong where a directory was set back.
+//
+// A member that finds out that it was set back has to be mute after a restart, too. A crash between any of
+// these steps leaves a member that finds it out again, or a mute one:
+//   1. It gives no vote from the moment at which it knows.
+//   2. It writes the marker `repairing` (raft/recovery/repair_marker.h).
+//   3. It raises its term, by way of the core.
+//   4. Its boot counter is raised above that of its newest start that other members know: these refuse it
+//      until then.
+// Loop thread; the writes go to the reader.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+
+#include "raft/core/core.h"
+#include "raft/log/disk.h"
+#include "raft/loop/event_loop.h"
+#include "raft/loop/worker.h"
+#include "raft/membership/handshake_policy.h"
+#include "raft/net/network.h"
+#include "raft/recovery/repair_marker.h"
+
+namespace dqlite::raft {
+
+class PeerRecords {
+ public:
+  struct Services {
+    Core& core;
+    net::Network& network;
+    EventLoop& loop;
+    Worker& reader;
+    Disk& disk;
+    HandshakePolicy& handshake;
+    const std::string& directory;
+    // Called when the member is mute, durably.
+    std::function<void(const RepairMarker&)> is_mute;
+    // Gives this start of the member a higher number, durably.
+    const std::function<void(uint64_t)>& renumber;
+  };
+
+  PeerRecords(Services services, const ClusterId& cluster, Index committed_at_start);
+
+  void tick();
+  // Connects to the members that a starting member has to hear before it votes.
+  void greet_unheard();
+  void found_out(const SetBack& set_back);
+  void elected();
+  void change_cluster(const ClusterId& cluster);
+  // Sentence for the status on what keeps this member from leading, or was lost before it led; empty:
+  // nothing.
+  [[nodiscard]] std::string trouble() const;
+
+ private:
+  void listen(const net::Hello& hello);
+  void look_for_lost_majority(NodeId member, const PeerRecord& peer_record);
+  void look_for_other_history(const net::Hello& hello, const PeerRecord& peer_record);
+  void take_the_place_of(const net::MemberStart& ended);
+  void renumber();
+  void note_set_back();
+  void note_heard();
+
+  const Services services_;
+  ClusterId cluster_;
+  const Index committed_at_start_;
+  std::map<NodeId, uint64_t> processes_;  // their boot nonces
+  std::set<NodeId> shorter_;              // voters that came back without what was committed at the start
+  std::optional<RepairMarker> set_back_;  // until its marker is written
+  uint64_t start_to_be_ = 0;              // boot counter to be taken; 0: it keeps its own
+  bool is_noting_ = false;
+  int ticks_unnoted_ = 0;
+  int ticks_ = 0;
+  HeardCommit noted_;
+  bool is_noting_heard_ = false;
+  std::string lost_;
+};
+
+}  // namespace dqlite::raft

@@ -1,0 +1,580 @@
+#include "raft/node.h"
+
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <atomic>
+
+#include "codec/base/clock.h"
+#include "codec/base/syscall_filter.h"
+#include "raft/bootstrap/promise_marker.h"
+#include "raft/loop/completion.h"
+#include "raft/net/address_list.h"
+#include "raft/node/driver.h"
+
+namespace dqlite::raft {
+
+namespace {
+
+// Time that the loop has, after a deadline, to end a request with the reason.
+constexpr std::chrono::milliseconds kGrace{500};
+// Time for a quorum probe, a save of the identity, and the election of a cluster of one.
+constexpr std::chrono::seconds kDecision{20};
+
+// Lowers the priority of the calling thread. The reader may read a whole database for a member that joins,
+// and on busy processors a COMMIT would wait for it at each of its steps. The priority is not the lowest one:
+// the reader takes locks that a COMMIT needs, too, and must get on where the processors are never idle.
+void give_way() {
+  constexpr int kSteps = 10;                               // leaves it a tenth of what another thread gets
+  if (!base::has_syscall_filter()) (void)!::nice(kSteps);  // on Linux, of this thread alone
+}
+
+// Segments have their full size from the start, which a limit of the file size (RLIMIT_FSIZE) must allow.
+NodeOptions within_file_size_limit(NodeOptions options) {
+  rlimit limit{};
+  if (::getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur < options.segment_bytes)
+    options.segment_bytes = limit.rlim_cur / 2;  // leaves room for rounding up
+  return options;
+}
+
+Status timed_out(const std::string& what) {
+  return {Code::kTimeout, "the time given was over before " + what};
+}
+
+class CompletionAnswer final : public PendingAnswer {
+ public:
+  CompletionAnswer(AnswerCompletion completion, const SharedNodeState& shared)
+      : completion_(std::move(completion)), shared_(shared) {}
+
+  std::optional<Result<Bytes>> wait(Deadline deadline) override {
+    std::optional<Result<Bytes>> answer = completion_->wait(deadline);
+    // A loop that died by an exception completes nothing.
+    if (!answer && !shared_.ended()) answer = Result<Bytes>(shared_.ended());
+    return answer;
+  }
+
+ private:
+  const AnswerCompletion completion_;
+  const SharedNodeState& shared_;
+};
+
+// Node with real threads, disk and network. Its parts are made in the order of the members, and their threads
+// end in the opposite order.
+class RealNode final : public Node {
+ public:
+  RealNode(const NodeOptions& options, std::unique_ptr<IdentityFile> identity, StateMachine& machine)
+      : options_(within_file_size_limit(options)),
+        file_(std::move(identity)),
+        reader_(std::make_unique<ThreadExecutor>()),
+        writer_(std::make_unique<ThreadExecutor>(),
+                {[this] { driver_.loop().poke(); }, [this](const Status& reason) { report_fault(reason); },
+                 [this](const Status& status) {
+                   driver_.loop().post([this, status] { driver_.disk_full(status); });
+                 }}),
+        applier_(std::make_unique<ThreadExecutor>(), machine, shared_,
+                 {[this] { driver_.loop().poke(); }, [this](const Status& reason) { report_fault(reason); },
+                  [this](uint64_t ticket, const Result<Index>& outcome) {
+                    driver_.loop().post([this, ticket, outcome] { driver_.ticket_decided(ticket, outcome); });
+                  }}),
+        driver_({options_, posix_disk(), *file_, machine, shared_, reader_, writer_, applier_}),
+        machine_(machine) {}
+
+  // Called by tests alone: a host process leaks its nodes. Waits for every thread.
+  ~RealNode() override {
+    RealNode::stop(Clock::now());
+    wait_for_threads(Deadline::max());
+  }
+
+  Status start();
+
+  Status check_unclaimed(bool has_data) override;
+  Status bootstrap(bool adopted, Deadline deadline) override;
+  Status join(const std::string& address, Deadline deadline) override;
+  Status found_without_missing(Deadline deadline) override;
+  void look_for_members_at(const std::string& addresses) override;
+  Result<MemberAnswer> change_members(const MemberChange& change, Deadline deadline) override;
+  Result<std::string> recover(bool force, Deadline deadline) override;
+  void stop(Deadline deadline) override;
+  bool leave(Deadline deadline) override;
+  void release_directory() override;
+  void propose(Proposal proposal) override;
+  void tell_commit() override {
+    driver_.loop().post([this] { driver_.tell_commit(); });
+  }
+  void expect_entry(Index index) override {
+    if (shared_.applied.load() < index) driver_.loop().post([this, index] { driver_.expect_entry(index); });
+  }
+  Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline) override;
+  Status confirm_leadership(Term term, Deadline deadline) override;
+  Result<Index> read_index(Deadline deadline) override;
+  Status read_barrier(Deadline deadline) override;
+  std::unique_ptr<PendingAnswer> inquire(NodeId member, SharedBytes question,
+                                         Clock::duration silence) override;
+  void set_doubt(const std::string& reason) override;
+  void set_fitness(Fitness fitness) override { shared_.fitness.store(fitness); }
+  void set_weight(uint64_t weight) override {
+    driver_.loop().post([this, weight] { driver_.set_weight(weight); });
+  }
+  void fail(const Status& reason) override { report_fault(reason); }
+  void durable_point_moved() override;
+  Result<uint64_t> drop_log_prefix(Deadline deadline) override;
+  Result<std::vector<Entry>> read_committed(Index from, size_t max_bytes, Deadline deadline) override;
+  Status wait_applied(Index index, Deadline deadline) override;
+  Status wait_caught_up(Deadline deadline) override;
+  [[nodiscard]] bool is_caught_up() const override { return shared_.caught_up.load(); }
+  Status wait_leader(Deadline deadline) override;
+  [[nodiscard]] Standing standing() const override { return shared_.standing.load(); }
+  [[nodiscard]] Term leader_term() const override { return shared_.leader_term.load(); }
+  [[nodiscard]] Index durable_index() const override { return shared_.durable.load(); }
+  [[nodiscard]] NodeStatus status() const override;
+  void close_after_fork() override;
+
+ private:
+  Status listen();
+  Status begin_as_what_it_is();
+  Status start_threads();
+  Status show_as_failed();
+  Result<std::string> recover_failed(bool force);
+  void hand_leadership_over(Deadline deadline);
+  bool wait_for_threads(Deadline deadline);
+
+  // May be called from any thread.
+  void report_fault(const Status& reason) {
+    driver_.loop().post([this, reason] { driver_.poison(reason); });
+  }
+  // Status of a call that comes after the end of the loop.
+  [[nodiscard]] Status ended() const {
+    const Status reason = shared_.ended();
+    return reason
+               ? Status(
+                     Code::kPoisoned,
+                     "it was ended, by dqlite_stop() or with its process, and starts again with the next one")
+               : reason;
+  }
+
+  const NodeOptions options_;
+  std::unique_ptr<IdentityFile> file_;  // holds the lock; null after `release_directory`
+  SharedNodeState shared_;
+  Worker reader_;
+  LogWriter writer_;
+  Applier applier_;
+  mutable Driver driver_;  // `status` posts to its loop
+  StateMachine& machine_;
+  std::string listening_on_;
+  bool is_on_network_ = false;
+  Index replay_to_ = 0;                        // last entry that `open` waits for
+  Status failed_;                              // why this node fails right after its start; ok: it does not
+  std::optional<NewClusterPlan> failed_plan_;  // if it could go on alone
+  std::atomic<bool> stopping_{false};
+  std::atomic<bool> is_log_closed_{false};
+  std::atomic<bool> threads_ended_{false};
+  std::atomic<bool> is_released_{false};
+};
+
+// --- opening ---
+
+Status RealNode::start() {
+  Status opened = driver_.loop().open();
+  if (opened) opened = listen();
+  if (opened) opened = begin_as_what_it_is();
+  if (opened) driver_.refresh_details();
+  if (opened) opened = start_threads();
+  if (!opened) return opened;
+  Status replayed = shared_.wait([this] { return shared_.applied.load() >= replay_to_; }, Deadline::max(),
+                                 "the log was replayed");
+  return failed_ || !replayed ? replayed : show_as_failed();
+}
+
+// Shows a damaged node as failed. Opening it succeeds, so that what is readable can be read.
+Status RealNode::show_as_failed() {
+  report_fault(failed_);
+  (void)shared_.wait([] { return false; }, Deadline::max(), "the node had failed");
+  return Status::ok();
+}
+
+Status RealNode::listen() {
+  if (options_.listen.empty()) return Status::ok();
+  Result<net::Address> address = net::parse_address(options_.listen);
+  if (!address) return address.status().in("listen");
+  const Result<std::vector<sockaddr_storage>> found = net::resolve_blocking(*address);
+  if (!found) return found.status().in("listen");
+  Result<net::Address> advertised =
+      options_.advertise.empty() ? address : net::parse_address(options_.advertise);
+  if (!advertised) return advertised.status().in("advertise");
+  if (options_.advertise.empty() && net::is_wildcard(found->front())) {
+    return {Code::kInvalid,
+            "listen=" + options_.listen +
+                " is no address that other nodes could connect to: give the host name or address under "
+                "which they reach this machine"};
+  }
+  net::Address bound;
+  // A name may have an address of another machine, or of a family that this machine does not speak. An
+  // address that is in use is this machine's, and the one that is meant.
+  Status listening;
+  for (const sockaddr_storage& each : *found) {
+    listening = driver_.transport().listen(*address, each, bound);
+    is_on_network_ = !net::is_loopback(each);
+    if (listening || listening.code() == Code::kBusy) break;
+  }
+  if (!listening) return listening;
+  if (advertised->port == 0) advertised->port = bound.port;
+  listening_on_ = bound.text();
+  driver_.set_address(advertised->text());
+  return Status::ok();
+}
+
+Status RealNode::begin_as_what_it_is() {
+  const Identity& identity = file_->identity();
+  if (identity.node_id != 0) {
+    Result<MemberFiles> files = open_member_files(posix_disk(), options_, *file_, machine_);
+    if (!files) return files.status();
+    failed_ = files->failed;
+    if (!failed_ && files->may_force_new_cluster) failed_plan_ = plan_for(files->identity, *files);
+    if (files->log == nullptr) {
+      driver_.begin_as_failed();
+      return Status::ok();
+    }
+    replay_to_ = files->recovered.commit;
+    driver_.begin_as_member(*files);
+  } else if (!identity.join_target.empty()) {
+    Result<Addresses> targets = net::parse_address_list(identity.join_target);
+    if (!targets) return targets.status().in("the join that was begun");
+    Result<FoundingPromise> promise = read_promise_marker(posix_disk(), options_.directory);
+    if (!promise) return promise.status();
+    driver_.resume_join(*targets, *promise);
+  }
+  return Status::ok();
+}
+
+Status RealNode::start_threads() {
+  const auto failed = [this](const Status& reason) { report_fault(reason); };
+  Status started = applier_.start();
+  if (started) started = reader_.start("dqlite-reader", failed);
+  if (started) reader_.post(give_way);
+  if (started) started = writer_.start();
+  // A loop that failed takes no `poison`: everybody who waits for it is told directly.
+  const auto loop_failed = [this](const Status& reason) {
+    const Status poisoned(Code::kPoisoned, reason.sentence());
+    shared_.end(Standing::kPoisoned, poisoned);
+    applier_.poison(poisoned);
+  };
+  if (started) started = driver_.loop().start(options_.tick_ms, loop_failed);
+  return started;
+}
+
+// --- the life of the cluster ---
+
+Status RealNode::check_unclaimed(bool has_data) {
+  auto completion = std::make_shared<Completion<Status>>();
+  if (!driver_.loop().post([this, has_data, completion] { driver_.check_unclaimed(has_data, completion); }))
+    return ended();
+  return completion->wait(Clock::now() + kDecision).value_or(timed_out("this node had listened for members"));
+}
+
+Status RealNode::bootstrap(bool adopted, Deadline deadline) {
+  auto completion = std::make_shared<Completion<Status>>();
+  if (!driver_.loop().post([this, adopted, completion] { driver_.bootstrap(adopted, completion); }))
+    return ended();
+  return completion->wait(deadline).value_or(timed_out("the new cluster had a leader"));
+}
+
+Status RealNode::join(const std::string& address, Deadline deadline) {
+  Result<Addresses> targets = net::parse_address_list(address);
+  if (!targets) return targets.status().in("join");
+  if (options_.listen.empty()) {
+    return {Code::kRefused, "a node that joins a cluster must be reachable: open it with listen=host:port"};
+  }
+  auto completion = std::make_shared<Completion<Result<Index>>>();
+  if (!driver_.loop().post([this, where = *targets, completion] { driver_.join(where, completion); }))
+    return ended();
+  const std::optional<Result<Index>> taken_in = completion->wait(deadline);
+  if (!taken_in) {
+    const std::string warning = shared_.warning();
+    return {Code::kTimeout,
+            warning.empty() ? "joining the cluster at " + address + ": no answer yet" : warning};
+  }
+  if (!*taken_in) return taken_in->status().in("joining the cluster at " + address);
+  const Index goal = **taken_in;
+  Status applied = wait_applied(goal, deadline);
+  if (!applied) return applied.in("joining the cluster at " + address);
+  // The node is a member as soon as it has the data. Its vote comes when the leader has seen that it keeps
+  // up, which may be after the deadline.
+  Status votes =
+      shared_.wait([this] { return shared_.has_its_role.load(); }, deadline, "the node had a vote");
+  return votes.code() == Code::kTimeout ? Status::ok() : votes;
+}
+
+Status RealNode::found_without_missing(Deadline deadline) {
+  auto completion = std::make_shared<Completion<Status>>();
+  if (!driver_.loop().post([this, completion] { driver_.found_without_missing(completion); })) return ended();
+  const std::optional<Status> founded = completion->wait(deadline);
+  if (founded) return *founded;
+  const std::string warning = shared_.warning();
+  return warning.empty() ? timed_out("this node belonged to a cluster") : Status(Code::kTimeout, warning);
+}
+
+void RealNode::look_for_members_at(const std::string& addresses) {
+  Result<Addresses> places = net::parse_address_list(addresses);
+  if (places) driver_.loop().post([this, where = *places] { driver_.look_for_members_at(where); });
+}
+
+Result<MemberAnswer> RealNode::change_members(const MemberChange& change, Deadline deadline) {
+  auto completion = std::make_shared<Completion<Result<MemberAnswer>>>();
+  const bool posted = driver_.loop().post(
+      [this, change, deadline, completion] { driver_.change_members(change, deadline, completion); });
+  if (!posted) return ended();
+  // The loop ends the request at the deadline, with the reason.
+  Result<MemberAnswer> answer =
+      completion->wait(deadline + kGrace)
+          .value_or(Status(Code::kUnknown,
+                           "the node did not answer in time: the change may or may not take effect"));
+  if (!answer) return answer;
+  // The change is made. The caller should see it on this node, too, if this node learns of it in time.
+  const auto is_seen = [this, &answer] {
+    if (standing() == Standing::kRemoved) return true;
+    return answer->index != 0 ? shared_.applied.load() >= answer->index
+                              : shared_.leader.load() == answer->leader;
+  };
+  (void)shared_.wait(is_seen, deadline, "this node saw the change");
+  return answer;
+}
+
+// Waits beyond the deadline if it must, since the caller has to know the decision.
+Result<std::string> RealNode::recover(bool force, Deadline deadline) {
+  if (!failed_) return recover_failed(force);
+  auto completion = std::make_shared<Completion<Result<NewClusterAnswer>>>();
+  if (!driver_.loop().post([this, force, completion] { driver_.recover(force, completion); })) return ended();
+  const Deadline patience = std::max(deadline, Clock::now() + kDecision);
+  Result<NewClusterAnswer> answer = completion->wait(patience).value_or(
+      Status(Code::kUnknown,
+             "the node did not answer in time: it may or may not become a "
+             "cluster of one, and cluster_id in dqlite_status tells"));
+  if (!answer) return answer.status();
+  if (!answer->leads) return answer->text;
+  // `bootstrap` founds nothing here: it waits until this member leads its cluster of one.
+  Status leads = bootstrap(false, patience);
+  if (!leads && leads.code() != Code::kTimeout) return leads;
+  return answer->text;
+}
+
+// Makes a node that failed at its start a cluster of one. Such a node can ask no other member, so this is
+// done only if it knows of none.
+Result<std::string> RealNode::recover_failed(bool force) {
+  if (!failed_plan_) {
+    return Status(Code::kRefused,
+                  "this node has failed, and has other members to help it: " + failed_.sentence());
+  }
+  const NewClusterPlan& plan = *failed_plan_;
+  if (!force) return text_of_proposal(plan) + " It would take effect at the next start of this process.";
+  auto completion = std::make_shared<Completion<Result<Identity>>>();
+  const bool posted = reader_.post([this, completion] {
+    const bool is_decided = file_->identity().forces_new_cluster;
+    completion->complete(is_decided ? Result<Identity>(file_->identity()) : decide_new_cluster(*file_));
+  });
+  if (!posted) return ended();
+  const Result<Identity> identity = completion->wait(Deadline::max()).value_or(ended());
+  if (!identity) return identity.status().in("making this node a cluster of one");
+  shared_.set_warning("this node was made a cluster of one by dqlite_recover('force'). " +
+                      std::string(kAtNextStart));
+  return text_of_report(plan, identity->cluster_id) + " " + kAtNextStart;
+}
+
+void RealNode::stop(Deadline deadline) {
+  if (!stopping_.exchange(true)) {
+    hand_leadership_over(deadline);
+    driver_.loop().post([this] { driver_.shut_down(); });
+  }
+  wait_for_threads(deadline);
+}
+
+bool RealNode::leave(Deadline deadline) {
+  if (!stopping_.exchange(true)) driver_.loop().post([this] { driver_.shut_down(); });
+  return wait_for_threads(deadline);
+}
+
+// The identity file is used by the node's own threads alone, and they have ended.
+void RealNode::release_directory() {
+  if (threads_ended_.load() && !is_released_.exchange(true)) file_.reset();
+}
+
+bool RealNode::wait_for_threads(Deadline deadline) {
+  // The log writer is closed here, too: a loop that never ran could not do it.
+  const bool loop_ended = driver_.loop().wait_ended(deadline);
+  if (loop_ended) writer_.close(0);
+  reader_.close();
+  applier_.close();
+  const bool writer_ended = writer_.wait_ended(deadline);
+  const bool reader_ended = reader_.wait_ended(deadline);
+  const bool applier_ended = applier_.wait_ended(deadline);
+  if (!loop_ended || !writer_ended || !reader_ended || !applier_ended) return false;
+  if (!is_log_closed_.exchange(true)) driver_.close_log();
+  if (!driver_.wait_log_closed(deadline)) return false;
+  threads_ended_.store(true);
+  return true;
+}
+
+void RealNode::hand_leadership_over(Deadline deadline) {
+  if (standing() != Standing::kLeader || Clock::now() >= deadline) return;
+  auto completion = std::make_shared<Completion<Status>>();
+  if (!driver_.loop().post([this, completion] { driver_.transfer_leadership(completion); })) return;
+  // The rest of the time is for the disk. Without a successor the others elect a leader by themselves.
+  const Deadline now = Clock::now();
+  (void)completion->wait(deadline > now ? now + (deadline - now) * 3 / 4 : deadline);
+}
+
+// --- proposals ---
+
+void RealNode::propose(Proposal proposal) {
+  // A small proposal need not wake a loop that holds entries back until followers answer
+  // (CoreOptions::gathers_entries). A few larger ones reach `gathered_bytes`, and are sent at once.
+  constexpr size_t kSmallBytes = 4 << 10;
+  const bool is_small = proposal.size_bytes() < kSmallBytes;
+  EventLoop::Job job = [this, taken = std::move(proposal)]() mutable { driver_.propose(std::move(taken)); };
+  if (is_small) {
+    driver_.loop().post_gathered(std::move(job));
+  } else {
+    driver_.loop().post(std::move(job));
+  }
+}
+
+Result<Index> RealNode::propose_anywhere(SharedBytes payload, Deadline deadline) {
+  auto completion = std::make_shared<Completion<Result<Index>>>();
+  const bool posted = driver_.loop().post([this, payload = std::move(payload), deadline, completion] {
+    driver_.propose_anywhere(payload, deadline, completion);
+  });
+  if (!posted) return ended();
+  // The loop ends the request at the deadline, with the reason.
+  return completion->wait(deadline + kGrace)
+      .value_or(Status(Code::kUnknown,
+                       "the node did not answer in time: the "
+                       "command may or may not take effect"));
+}
+
+Status RealNode::confirm_leadership(Term term, Deadline deadline) {
+  auto completion = std::make_shared<Completion<Status>>();
+  if (!driver_.loop().post([this, term, completion] { driver_.confirm_leadership(term, completion); }))
+    return ended();
+  return completion->wait(deadline).value_or(timed_out("a majority confirmed that this node leads"));
+}
+
+Status RealNode::read_barrier(Deadline deadline) {
+  const Result<Index> index = read_index(deadline);
+  return index ? wait_applied(*index, deadline) : index.status();
+}
+
+Result<Index> RealNode::read_index(Deadline deadline) {
+  while (true) {
+    auto completion = std::make_shared<Completion<Result<Index>>>();
+    if (!driver_.loop().post([this, completion] { driver_.read_index(completion); })) return ended();
+    const std::optional<Result<Index>> confirmed = completion->wait(deadline);
+    if (!confirmed) return timed_out("a leader confirmed with a majority that it still leads");
+    if (*confirmed) return *confirmed;
+    const Code code = confirmed->status().code();
+    const bool is_passing =
+        code == Code::kNotLeader ||
+        (code == Code::kNoQuorum && standing() != Standing::kNew && standing() != Standing::kJoining);
+    if (!is_passing || Clock::now() >= deadline) return *confirmed;
+  }
+}
+
+std::unique_ptr<PendingAnswer> RealNode::inquire(NodeId member, SharedBytes question,
+                                                 Clock::duration silence) {
+  auto completion = std::make_shared<Completion<Result<Bytes>>>();
+  // The job holds a copy of the completion, so that the loop sees when the asker has given up.
+  const bool posted =
+      driver_.loop().post([this, member, question = std::move(question), silence, completion] {
+        driver_.inquire(member, question, silence, completion);
+      });
+  if (!posted) completion->complete(ended());
+  return std::make_unique<CompletionAnswer>(std::move(completion), shared_);
+}
+
+void RealNode::set_doubt(const std::string& reason) {
+  driver_.loop().post([this, reason] { driver_.set_doubt(reason); });
+}
+
+void RealNode::durable_point_moved() {
+  driver_.loop().post([this] { driver_.durable_point_moved(); });
+}
+
+Result<uint64_t> RealNode::drop_log_prefix(Deadline deadline) {
+  auto completion = std::make_shared<Completion<Result<uint64_t>>>();
+  if (!driver_.loop().post([this, completion] { driver_.drop_log_prefix(completion); })) return ended();
+  return completion->wait(deadline).value_or(timed_out("the log's prefix was dropped"));
+}
+
+// --- waiting and looking ---
+
+Result<std::vector<Entry>> RealNode::read_committed(Index from, size_t max_bytes, Deadline deadline) {
+  auto completion = std::make_shared<Completion<Result<std::vector<Entry>>>>();
+  if (!driver_.loop().post(
+          [this, from, max_bytes, completion] { driver_.read_committed(from, max_bytes, completion); }))
+    return ended();
+  return completion->wait(deadline).value_or(timed_out("the log was read"));
+}
+
+Status RealNode::wait_applied(Index index, Deadline deadline) {
+  return shared_.wait([this, index] { return shared_.applied.load() >= index; }, deadline,
+                      "entry " + std::to_string(index) + " was applied");
+}
+
+Status RealNode::wait_caught_up(Deadline deadline) {
+  return shared_.wait([this] { return is_caught_up(); }, deadline,
+                      "this node knew what was committed before its restart");
+}
+
+Status RealNode::wait_leader(Deadline deadline) {
+  const auto is_decided = [this] {
+    return shared_.leader.load() != 0 || standing() == Standing::kNew || standing() == Standing::kRemoved;
+  };
+  Status waited = shared_.wait(is_decided, deadline, "a leader was known");
+  if (!waited) return waited.code() == Code::kTimeout ? Status(Code::kNoQuorum, waited.sentence()) : waited;
+  if (shared_.leader.load() != 0) return Status::ok();
+  if (standing() == Standing::kRemoved) return refusal_of_removed();
+  return {Code::kNoQuorum, "this node belongs to no cluster yet, so there is no leader to wait for"};
+}
+
+NodeStatus RealNode::status() const {
+  // The loop refreshes the details first, so that a node that just joined shows who leads. If the loop has
+  // ended or is busy, they are those of its last turn.
+  constexpr std::chrono::milliseconds kPatience{100};
+  auto refreshed = std::make_shared<Completion<bool>>();
+  const bool posted = driver_.loop().post([this, refreshed] {
+    driver_.refresh_details();
+    refreshed->complete(true);
+  });
+  if (posted) (void)refreshed->wait(Clock::now() + kPatience);
+  NodeStatus status = shared_.details();
+  status.listening_on = listening_on_;
+  status.is_on_network = is_on_network_;
+  status.commit_index = shared_.commit.load();
+  status.applied_index = shared_.applied.load();
+  status.durable_index = shared_.durable.load();
+  status.messages_sent = shared_.messages_sent.load();
+  // The warning gets both: what is wrong with the log, and what else is in the way just now.
+  const std::string warning =
+      status.standing == Standing::kRemoved ? refusal_of_removed().sentence() : shared_.warning();
+  if (!warning.empty()) status.warning += (status.warning.empty() ? "" : "; ") + warning;
+  const Status reason = shared_.ended();
+  if (!reason) status.fault = reason.sentence();
+  return status;
+}
+
+// Takes no lock: the parent's threads do not exist in the child, and whatever they held is held for ever.
+void RealNode::close_after_fork() {
+  driver_.loop().context().descriptors.close_all();
+  if (file_) file_->close_after_fork();
+  close_posix_files_after_fork();
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Node>> Node::open(const NodeOptions& options, std::unique_ptr<IdentityFile> identity,
+                                         StateMachine& machine) {
+  auto node = std::make_unique<RealNode>(options, std::move(identity), machine);
+  Status started = node->start();
+  if (!started) return started;
+  return std::unique_ptr<Node>(std::move(node));
+}
+
+}  // namespace dqlite::raft

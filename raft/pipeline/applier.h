@@ -1,0 +1,160 @@
+// Delivers everything to the state machine, on an executor of its own and in ONE order [A1 iv]: committed
+// entries, changes of leadership, fates of proposals, arriving snapshots.
+//
+// The loop thread fills the queue. The executor alone calls `StateMachine`, except for its methods that allow
+// any thread. Beside the queue the applier keeps this node's appended proposals whose fate is open.
+// Guarantees:
+//   1. `leadership_gained` is delivered after the no-op of its term was applied and before any later entry;
+//      `leadership_lost` only after a `leadership_gained` that was delivered.
+//   2. Every proposal gets exactly one fate: applied as `own`, or dropped. An entry that is cut from this
+//      node's log may still be committed by another leader. It is dropped only when another entry is
+//      committed at its index, or one of a later term before it. No fate follows after `poisoned`.
+//   3. Entries arrive once and without a gap.
+// A failed apply is reported once, and nothing is applied after it.
+#pragma once
+
+#include <atomic>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <variant>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "raft/log/log.h"
+#include "raft/loop/mailbox.h"
+#include "raft/pipeline/shared_node_state.h"
+#include "raft/state_machine.h"
+
+namespace dqlite::raft {
+
+// Origin of a proposal, which learns its fate: the state machine, by its own id, or the node itself, by a
+// ticket.
+struct Origin {
+  ProposalId machine_id = 0;
+  uint64_t ticket = 0;  // 0: the state machine's
+};
+
+class Applier {
+ public:
+  struct Events {
+    // `SharedNodeState::applied` has reached `SharedNodeState::report_at`.
+    std::function<void()> progressed;
+    std::function<void(const Status&)> failed;
+    std::function<void(uint64_t ticket, Result<Index>)> ticket_decided;
+  };
+
+  Applier(std::unique_ptr<SerialExecutor> executor, StateMachine& machine, SharedNodeState& shared,
+          Events events)
+      : machine_(machine),
+        shared_(shared),
+        events_(std::move(events)),
+        mailbox_(*executor),
+        executor_(std::move(executor)) {}
+
+  // Starts the thread. If an exception ends it, the thread itself tells the state machine, since nobody would
+  // take a `poison` from the queue.
+  Status start();
+
+  // --- called by the loop thread, in order ---
+  // `applied`: the newest entry that the state machine already holds.
+  void begin(std::shared_ptr<Log> log, Index applied) { put(Begin{std::move(log), applied}); }
+  // Queues entries. The executor begins with them at the next `wake`, or earlier.
+  void apply(std::vector<Entry> entries);
+  void wake() { mailbox_.wake(); }
+  void wake_by(EventLoop& loop) { mailbox_.wake_by(loop); }
+  // Queues entries that are read from the log when their turn comes: they must be durable here.
+  void apply_from_log(Index from, Index to) { put(Range{from, to}); }
+  void change_leadership(const LeadershipEvent& event) { put(event); }
+  // Announces the entry of an own proposal. The executor is not woken: only a later call can decide the fate.
+  void appended(EntryId entry, Origin origin) { mailbox_.put_quietly(Appended{entry, origin}); }
+  void truncated(Index from) { put(Truncated{from}); }
+  void dropped(Origin origin, const Status& reason) { put(Dropped{origin, reason}); }
+  // `installed` is called on this executor with the outcome.
+  void install(std::shared_ptr<SnapshotSink> sink, EntryId last, std::function<void(Status)> installed) {
+    put(Install{std::move(sink), last, std::move(installed)});
+  }
+  // Wakes every waiter of the state machine; nothing is applied afterwards.
+  void poison(const Status& reason) {
+    poisoned_.store(true);
+    put(Poison{reason});
+  }
+  void close() { mailbox_.close(); }
+
+  bool wait_ended(Deadline deadline) { return executor_->wait_ended(deadline); }
+  // Size of the entries that wait in the queue with their payloads.
+  [[nodiscard]] size_t backlog_bytes() const { return backlog_bytes_.load(); }
+
+ private:
+  struct Begin {
+    std::shared_ptr<Log> log;
+    Index applied;
+  };
+  struct Entries {
+    std::vector<Entry> entries;
+  };
+  struct Range {
+    Index from;
+    Index to;
+  };
+  struct Appended {
+    EntryId entry;
+    Origin origin;
+  };
+  struct Truncated {
+    Index from;
+  };
+  struct Dropped {
+    Origin origin;
+    Status reason;
+  };
+  struct Install {
+    std::shared_ptr<SnapshotSink> sink;
+    EntryId last;
+    std::function<void(Status)> installed;
+  };
+  struct Poison {
+    Status reason;
+  };
+  using Item =
+      std::variant<Begin, Entries, Range, LeadershipEvent, Appended, Truncated, Dropped, Install, Poison>;
+
+  void put(Item item) { mailbox_.put(std::move(item)); }
+  void work();
+  void handle(Begin& begin);
+  void handle(Entries& entries);
+  void handle(Range& range);
+  void handle(LeadershipEvent& event);
+  void handle(Appended& appended);
+  void handle(Truncated& truncated);
+  void handle(Dropped& dropped);
+  void handle(Install& install);
+  void handle(Poison& poison);
+
+  Status apply_one(const Entry& entry);
+  std::optional<Origin> decide(const Entry& entry);
+  void drop(Origin origin, const Status& reason);
+  void drop_all(const Status& reason);
+  void fail(const Status& reason);
+  void note_applied(Index index);
+
+  StateMachine& machine_;
+  SharedNodeState& shared_;
+  const Events events_;
+  Mailbox<Item> mailbox_;
+  std::atomic<size_t> backlog_bytes_{0};
+  std::atomic<bool> poisoned_{false};  // what waits in the queue is not applied then
+
+  // Members below are used by the executor alone.
+  std::shared_ptr<Log> log_;
+  Index applied_ = 0;
+  std::deque<std::pair<EntryId, Origin>> pending_;  // ascending by index
+  // Entries cut from this node's log that may still be committed: another member that has them may lead.
+  std::vector<std::pair<EntryId, Origin>> overwritten_;
+  std::optional<LeadershipEvent> gaining_;  // its no-op is not applied yet
+  bool leads_ = false;
+  bool failed_ = false;
+  const std::unique_ptr<SerialExecutor> executor_;  // declared last: its thread ends first
+};
+
+}  // namespace dqlite::raft

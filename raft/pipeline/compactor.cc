@@ -1,0 +1,100 @@
+#include "raft/pipeline/compactor.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace dqlite::raft {
+
+Compactor::Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& machine,
+                     std::shared_ptr<Log> log, uint64_t tail_bytes,
+                     std::function<std::optional<Index>()> pinned, std::function<bool()> has_followers)
+    : core_(core),
+      loop_(loop),
+      reader_(reader),
+      machine_(machine),
+      log_(std::move(log)),
+      tail_bytes_(tail_bytes),
+      pinned_(std::move(pinned)),
+      has_followers_(std::move(has_followers)) {}
+
+void Compactor::ask(BytesCompletion completion) {
+  waiting_.push_back(std::move(completion));
+  ask();
+}
+
+void Compactor::ask(std::function<void()> done) {
+  waiting_for_room_.push_back(std::move(done));
+  ask();
+}
+
+// Followers know of each other from the leader's reports. A wrong guess costs a snapshot, and nothing else.
+Index Compactor::held_by_all() const {
+  Index held = core_.durable_index();
+  for (const Member& member : core_.configuration().members) {
+    if (member.id == core_.self() || member.role == MemberRole::kSpare) continue;
+    held = std::min(held, core_.peer_record_for(member.id).promised.index);
+  }
+  return held;
+}
+
+void Compactor::maybe_begin() {
+  if (!asked_ || busy_) return;
+  asked_ = false;
+  busy_ = true;
+  served_.swap(waiting_);
+  served_with_room_.swap(waiting_for_room_);
+  reader_.post([this, is_wanted = has_followers_(), held = held_by_all()] {
+    constexpr uint64_t kShortTailShare = 16;
+    const Index durable = machine_.durable_point().index;
+    const Result<uint64_t> free = log_->free_bytes();
+    const bool has_room = is_wanted && !log_->is_short_of_space();
+    const uint64_t tail_bytes = !has_room ? 0 : free ? std::min(tail_bytes_, *free / 2) : tail_bytes_;
+    const Index short_tail = std::min(held, log_->tail_begin(tail_bytes_ / kShortTailShare));
+    const Index tail = std::max(log_->tail_begin(tail_bytes), short_tail);
+    loop_.post([this, target = std::min(durable, tail)] { found_target(target); });
+  });
+}
+
+void Compactor::tick() {
+  if (was_pinned_ && !pinned_()) asked_ = true;
+}
+
+void Compactor::found_target(Index target) {
+  const std::optional<Index> pin = pinned_();
+  was_pinned_ = pin && *pin < target;
+  if (was_pinned_) target = *pin;
+  target = std::min({target, core_.applied_index(), core_.durable_index()});
+  Result<LogStart> start = core_.log_start_at(target);
+  if (!start || target <= log_->start().last.index) return finish();
+  reader_.post([this, start = std::move(*start), is_room_wanted = !served_with_room_.empty()] {
+    // A failure that matters poisons the log, and the next append reports it. Any other one leaves files
+    // behind that the next start removes.
+    (void)log_->compact(start);
+    if (is_room_wanted) log_->wait_for_spare();
+    loop_.post([this, start] { compacted(start); });
+  });
+}
+
+void Compactor::compacted(const LogStart& start) {
+  if (log_->start().last.index >= start.last.index) core_.compacted(start);
+  finish();
+}
+
+void Compactor::fail_all(const Status& reason) {
+  for (auto* completions : {&waiting_, &served_}) {
+    for (const BytesCompletion& completion : *completions) completion->complete(reason);
+    completions->clear();
+  }
+  waiting_for_room_.clear();
+  served_with_room_.clear();
+}
+
+void Compactor::finish() {
+  busy_ = false;
+  for (const BytesCompletion& completion : served_) completion->complete(log_->dropped_bytes());
+  served_.clear();
+  const std::vector<std::function<void()>> served = std::exchange(served_with_room_, {});
+  for (const std::function<void()>& done : served) done();
+}
+
+}  // namespace dqlite::raft

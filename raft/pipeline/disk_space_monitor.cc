@@ -1,0 +1,62 @@
+#include "raft/pipeline/disk_space_monitor.h"
+
+namespace dqlite::raft {
+namespace {
+
+// Time in shortest election time-outs after which a shortage counts as lasting. Space that the log itself can
+// give back is there before that.
+constexpr int kLasting = 10;
+// Share of a segment that transactions leave to the entries of the cluster itself: a leader's first one,
+// changes of the members, checkpoints.
+constexpr uint64_t kReservedShare = 64;
+// Bytes of an entry beyond its payload: record, batch and alignment, generously.
+constexpr size_t kEntryOverhead = 512;
+constexpr size_t kSmallTransactionBytes = 4096;
+
+}  // namespace
+
+DiskSpaceMonitor::DiskSpaceMonitor(std::shared_ptr<Log> log, const LogWriter& writer,
+                                   const NodeOptions& options)
+    : log_(std::move(log)), writer_(writer), options_(options) {}
+
+bool DiskSpaceMonitor::tick() {
+  if (!log_->is_short_of_space()) {
+    short_ticks_ = 0;
+    has_refused_ = false;
+    return false;
+  }
+  return short_ticks_++ % options_.election_ticks == 0;
+}
+
+bool DiskSpaceMonitor::fits(size_t bytes) const {
+  if (!log_->is_short_of_space()) return true;
+  const uint64_t kept = options_.segment_bytes / kReservedShare;
+  return writer_.waiting_bytes() + admitted_bytes_ + bytes + kEntryOverhead + kept <= log_->reserved_bytes();
+}
+
+Status DiskSpaceMonitor::admit(size_t bytes) {
+  has_refused_ = !fits(bytes);
+  if (!has_refused_) {
+    admitted_bytes_ += bytes + kEntryOverhead;
+    return Status::ok();
+  }
+  return {Code::kFull, "no space is left for the log in " + options_.directory + " (" + log_->shortage() +
+                           "); make room there, and do it again"};
+}
+
+bool DiskSpaceMonitor::is_lasting() const {
+  return short_ticks_ > kLasting * options_.election_ticks;
+}
+
+bool DiskSpaceMonitor::is_full() const {
+  return log_->is_short_of_space() && (has_refused_ || !fits(kSmallTransactionBytes));
+}
+
+std::string DiskSpaceMonitor::trouble() const {
+  if (!is_lasting() && !is_full()) return {};
+  return "no space is left for the log in " + options_.directory + " (" + log_->shortage() +
+         "): what is there can be read; this node leads only if no other can, and takes writes again by itself once "
+         "there is room";
+}
+
+}  // namespace dqlite::raft

@@ -1,0 +1,65 @@
+// Forwards commands that depend on no earlier entry, so that any leader may propose them
+// (Node::propose_anywhere). Both sides are here: this node's commands go to the leader, and those of other
+// members are taken while this node leads.
+//
+// A command is tried again as long as it certainly had no effect. If its outcome is not known, because the
+// link to the leader broke after the command was sent, the caller is told so, and the command is not
+// repeated. Loop thread.
+#pragma once
+
+#include <map>
+#include <unordered_map>
+
+#include "codec/base/clock.h"
+#include "raft/core/core.h"
+#include "raft/loop/completion.h"
+#include "raft/loop/event_loop.h"
+#include "raft/net/network.h"
+
+namespace dqlite::raft {
+
+class Forwarder {
+ public:
+  // `propose` hands a payload to the core; `decided` gets the outcome, with the same ticket.
+  using Propose = std::function<void(uint64_t ticket, SharedBytes payload)>;
+
+  Forwarder(Core& core, net::Network& network, const EventLoop& loop, Propose propose)
+      : core_(core), network_(network), loop_(loop), propose_(std::move(propose)) {}
+
+  void begin(SharedBytes payload, Deadline deadline, IndexCompletion completion);
+  void handle_request(net::ConnectionId from, net::ForwardRequest request);
+  void handle_reply(NodeId from, const net::ForwardReply& reply);
+  void handle_link_lost(NodeId peer);
+  void decided(uint64_t ticket, const Result<Index>& outcome);
+  // Tries waiting commands again, and ends those that are past their deadline. Called once per tick.
+  void try_waiting();
+  void fail_all(const Status& reason);
+
+ private:
+  struct Command {
+    SharedBytes payload;
+    Deadline deadline;
+    IndexCompletion completion;
+    NodeId sent_to = 0;     // leader that has it; 0: none
+    bool proposed = false;  // to this node's own core
+    Status last_refusal;
+  };
+  struct Guest {
+    net::ConnectionId from = 0;
+    uint64_t request_id = 0;
+  };
+
+  void try_now(uint64_t id, Command& command);
+  void finish(uint64_t id, const Result<Index>& outcome);
+  void refused(uint64_t id, const Result<Index>& outcome);
+
+  Core& core_;
+  net::Network& network_;
+  const EventLoop& loop_;
+  const Propose propose_;
+  uint64_t next_id_ = 1;
+  std::map<uint64_t, Command> commands_;        // by ticket, which is also the request id
+  std::unordered_map<uint64_t, Guest> guests_;  // commands of other members, by ticket
+};
+
+}  // namespace dqlite::raft

@@ -1,0 +1,70 @@
+// Writes the core's persists to the log, on an executor of its own: many of them with one write and one sync.
+//
+// The loop thread calls `begin`, `put`, `wake` and `close`; any thread calls `durable_token`. A batch has at
+// most a megabyte (a single larger persist goes alone), since a vote may be queued behind it [C7]. If the disk
+// is full, and the log says that nothing was written, the writer tries again until there is space. To the
+// core this looks like a disk that hangs, and a leader with such a disk gives up its leadership. Any other
+// failure ends the executor and is reported once [D11]: nothing is durable after it.
+#pragma once
+
+#include <atomic>
+#include <deque>
+#include <functional>
+#include <memory>
+
+#include "codec/base/clock.h"
+#include "raft/log/log.h"
+#include "raft/loop/mailbox.h"
+
+namespace dqlite::raft {
+
+class LogWriter {
+ public:
+  struct Events {
+    std::function<void()> progressed;           // `durable_token` has risen
+    std::function<void(const Status&)> failed;  // the writer has ended
+    std::function<void(const Status&)> full;    // kFull: waits for space; ok: there is space again
+  };
+
+  LogWriter(std::unique_ptr<SerialExecutor> executor, Events events)
+      : events_(std::move(events)), mailbox_(*executor), executor_(std::move(executor)) {}
+
+  Status start();
+  // Called before the first `put`.
+  void begin(std::shared_ptr<Log> log) { log_ = std::move(log); }
+  // Queues a persist. The executor begins with it at the next `wake`, or earlier.
+  void put(Persist persist);
+  void wake() { mailbox_.wake(); }
+  void wake_by(EventLoop& loop) { mailbox_.wake_by(loop); }
+  // Ends the writer. It still writes what was put before, and then the exact commit index [A2]. Only the
+  // first call counts.
+  void close(Index commit);
+  bool wait_ended(Deadline deadline) { return executor_->wait_ended(deadline); }
+  // Size in memory of what was put and is not written yet.
+  [[nodiscard]] size_t waiting_bytes() const { return waiting_bytes_.load(); }
+  [[nodiscard]] uint64_t durable_token() const { return durable_token_.load(std::memory_order_acquire); }
+
+ private:
+  void work();
+  void end();
+  void fill_batch();
+  Status write_batch();
+
+  const Events events_;
+  std::shared_ptr<Log> log_;  // guarded by the mailbox's lock when it is handed over
+  Mailbox<Persist> mailbox_;
+  std::atomic<bool> closing_{false};
+  std::atomic<Index> final_commit_{0};
+  std::atomic<uint64_t> durable_token_{0};
+  std::atomic<size_t> waiting_bytes_{0};
+
+  // Members below are used by the executor alone.
+  std::deque<Persist> taken_;
+  std::vector<Persist> batch_;  // to be written, or to be tried again
+  size_t batch_bytes_ = 0;
+  bool is_full_ = false;
+  bool has_failed_ = false;
+  const std::unique_ptr<SerialExecutor> executor_;  // declared last: its thread ends first
+};
+
+}  // namespace dqlite::raft

@@ -1,0 +1,245 @@
+#include "raft/pipeline/snapshot_receiver.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "codec/checksum.h"
+#include "raft/pipeline/snapshot_sender.h"
+#include "raft/recovery/install_marker.h"
+
+namespace dqlite::raft {
+
+namespace {
+
+constexpr int kMaxIdleTicks = 1200;  // a minute at the usual tick: the leader has forgotten this stream
+constexpr int kAliveTicks = 20;
+// Most pieces that are reported as held, each with 8 bytes in one message. What lies after 256 GiB is always
+// sent.
+constexpr size_t kMostHeld = 4 << 20;
+// Bytes after which the leader is told what is stored. It sends much more than that ahead, so it need not
+// hear of every piece.
+constexpr uint64_t kToldBytes = 4 * kSnapshotPieceBytes;
+
+// True for a temporary failure, such as a full disk: it left the state as it was.
+bool is_untouched(const Status& status) {
+  return failure_class(status.code()) == FailureClass::kTemporary;
+}
+
+}  // namespace
+
+SnapshotReceiver::SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, Worker& reader,
+                                   Applier& applier, StateMachine& machine, Disk& disk,
+                                   std::shared_ptr<Log> log, std::string directory, Events events)
+    : core_(core),
+      network_(network),
+      loop_(loop),
+      reader_(reader),
+      applier_(applier),
+      machine_(machine),
+      disk_(disk),
+      log_(std::move(log)),
+      directory_(std::move(directory)),
+      events_(std::move(events)) {}
+
+SnapshotReceiver::~SnapshotReceiver() {
+  if (stream_ && stream_->incoming->sink) stream_->incoming->sink->keep();
+}
+
+void SnapshotReceiver::handle_chunk(const Message& message) {
+  const auto& chunk = std::get<SnapshotChunk>(message.body);
+  if (accept(message, chunk)) return;
+  // The core waits for the outcome of every last piece.
+  if (chunk.done) core_.snapshot_failed();
+}
+
+bool SnapshotReceiver::accept(const Message& message, const SnapshotChunk& chunk) {
+  if (!stream_ || stream_->id != chunk.stream) {
+    if (chunk.offset != 0) {
+      acknowledge(message.from, {.stream = chunk.stream});  // asks for the beginning
+      return false;
+    }
+    if (!begin(message, chunk)) {
+      acknowledge(message.from, {.stream = chunk.stream, .failed = true});
+      return false;
+    }
+  }
+  stream_->idle_ticks = 0;
+  const bool is_next = chunk.offset == stream_->taken && !stream_->whole;
+  if (is_next && is_sound(chunk)) return take(chunk);
+  // Held pieces are reported with every request for the beginning: without them the leader assumes that there
+  // are none.
+  std::vector<uint64_t> held;
+  if (stream_->stored == 0 && stream_->held) held = *stream_->held;
+  acknowledge(message.from, {.stream = stream_->id, .next_offset = stream_->stored, .held = std::move(held)});
+  return false;
+}
+
+// True for a piece with the right data, and for one without data that was here when the stream began.
+bool SnapshotReceiver::is_sound(const SnapshotChunk& chunk) const {
+  if (!chunk.held) {
+    return chunk.data && codec::checksum(*chunk.data) == chunk.data_checksum &&
+           chunk.data->size() <= stream_->total - stream_->taken;
+  }
+  const size_t number = chunk.offset / kSnapshotPieceBytes;
+  return chunk.offset % kSnapshotPieceBytes == 0 && stream_->held && number < stream_->held->size() &&
+         (*stream_->held)[number] == chunk.data_checksum;
+}
+
+bool SnapshotReceiver::begin(const Message& message, const SnapshotChunk& chunk) {
+  forget_stream(Kept::kWhatCame);
+  Result<Configuration> configuration = decode_configuration(chunk.configuration);
+  if (!configuration) return false;
+  Stream stream;
+  stream.id = chunk.stream;
+  stream.from = message.from;
+  stream.start = {chunk.last, std::move(*configuration), chunk.configuration_index};
+  stream.total = chunk.total;
+  stream.incoming = std::make_shared<Incoming>();
+  stream_ = std::move(stream);
+  may_have_leftover_ = true;
+  leftover_ticks_ = 0;
+  reader_.post(
+      [this, id = chunk.stream, incoming = stream_->incoming, last = chunk.last, total = chunk.total] {
+        Result<std::unique_ptr<SnapshotSink>> sink = machine_.begin_install(last, total);
+        incoming->failure = sink.status();
+        if (!sink) return;
+        incoming->sink = std::move(*sink);
+        Result<std::vector<uint64_t>> held = incoming->sink->held(kSnapshotPieceBytes);
+        // A failure only means that everything comes over the network.
+        if (held) loop_.post([this, id, pieces = std::move(*held)] { held_known(id, pieces); });
+      });
+  return true;
+}
+
+void SnapshotReceiver::held_known(uint64_t id, std::vector<uint64_t> held) {
+  if (!stream_ || stream_->id != id || held.empty()) return;
+  held.resize(std::min(held.size(), kMostHeld));
+  stream_->held = held;
+  acknowledge(stream_->from, {.stream = id, .next_offset = stream_->stored, .held = std::move(held)});
+}
+
+bool SnapshotReceiver::take(const SnapshotChunk& chunk) {
+  Stream& stream = *stream_;
+  const uint64_t size =
+      chunk.held ? std::min<uint64_t>(kSnapshotPieceBytes, stream.total - chunk.offset) : chunk.data->size();
+  stream.taken += size;
+  stream.chain = extend_chain(stream.chain, chunk.data_checksum);
+  const bool is_wrong = chunk.done && (stream.taken != stream.total || stream.chain != chunk.total_checksum);
+  if (is_wrong) {
+    give_up_stream();
+    return false;
+  }
+  stream.whole = chunk.done;
+  reader_.post(
+      [this, id = stream.id, incoming = stream.incoming, offset = chunk.offset, size, data = chunk.data] {
+        Status& status = incoming->failure;
+        if (status && data) status = incoming->sink->write(offset, *data);
+        loop_.post([this, id, stored = offset + size, status] { piece_stored(id, stored, status); });
+      });
+  return true;
+}
+
+void SnapshotReceiver::piece_stored(uint64_t id, uint64_t stored, const Status& status) {
+  if (!stream_ || stream_->id != id) return;
+  if (!status) {
+    if (stream_->whole) core_.snapshot_failed();
+    return give_up_stream();
+  }
+  stream_->stored = stored;
+  if (stored == stream_->taken || stored >= stream_->told + kToldBytes) {
+    stream_->told = stored;
+    acknowledge(stream_->from, {.stream = id, .next_offset = stored});
+  }
+  if (stream_->whole && stored == stream_->total) begin_install();
+}
+
+void SnapshotReceiver::give_up_stream() {
+  acknowledge(stream_->from, {.stream = stream_->id, .failed = true});
+  forget_stream(Kept::kNothing);
+}
+
+// Drops the stream. The reader thread destroys the sink, since removing what it stored may block.
+void SnapshotReceiver::forget_stream(Kept kept) {
+  if (!stream_) return;
+  reader_.post([incoming = std::move(stream_->incoming), kept] {
+    if (incoming->sink && kept == Kept::kWhatCame) incoming->sink->keep();
+    incoming->sink.reset();
+  });
+  stream_.reset();
+}
+
+void SnapshotReceiver::acknowledge(NodeId to, const SnapshotAck& ack) {
+  network_.send(Message{core_.self(), to, core_.term(), ack});
+}
+
+void SnapshotReceiver::begin_install() {
+  reader_.post([this, incoming = stream_->incoming, start = stream_->start] {
+    Status noted = write_install_marker(disk_, directory_, start);
+    if (!noted) {
+      loop_.post([this, start, noted] { finished(start, noted); });
+      return;
+    }
+    applier_.install(std::move(incoming->sink), start.last,
+                     [this, start](const Status& status) { state_installed(start, status); });
+  });
+}
+
+// Called by the applier. The marker stays until state and log agree again, even if that takes a restart.
+void SnapshotReceiver::state_installed(const LogStart& start, const Status& status) {
+  reader_.post([this, start, status] {
+    if (status) return finish(start);
+    Status done = status;
+    if (is_untouched(status)) {
+      Status removed = remove_install_marker(disk_, directory_);
+      if (!removed) done = removed;
+    }
+    loop_.post([this, start, done] { finished(start, done); });
+  });
+}
+
+// Starts the log after the installed state, on the reader thread. There is no way back, since the state has
+// changed: while the log finds no space for its new beginning, this is tried again and again.
+void SnapshotReceiver::finish(const LogStart& start) {
+  const Status done = finish_install(disk_, directory_, *log_, start);
+  if (done.code() == Code::kFull) {
+    loop_.post([this, start] { unfinished_ = start; });
+    return;
+  }
+  const Status outcome = done ? done : Status(Code::kPoisoned, done.sentence());
+  loop_.post([this, start, outcome] { finished(start, outcome); });
+}
+
+void SnapshotReceiver::finished(const LogStart& start, const Status& status) {
+  if (is_untouched(status)) {
+    core_.snapshot_failed();
+    return give_up_stream();
+  }
+  const Stream stream = std::move(*stream_);
+  stream_.reset();
+  if (!status) return events_.failed(status.in("installing a snapshot"));
+  events_.installed(start);
+  acknowledge(stream.from, {.stream = stream.id, .next_offset = stream.total, .installed = true});
+}
+
+void SnapshotReceiver::tick() {
+  if (!stream_) {
+    if (!may_have_leftover_ || ++leftover_ticks_ <= kMaxIdleTicks) return;
+    may_have_leftover_ = false;
+    reader_.post([this] { machine_.discard_kept_install(); });
+    return;
+  }
+  stream_->idle_ticks++;
+  if (!stream_->whole) {
+    if (stream_->idle_ticks > kMaxIdleTicks) forget_stream(Kept::kNothing);
+    return;
+  }
+  // The core hands out no chunks while it waits for the outcome, so the leader is told from time to time that
+  // this node is at work.
+  if (stream_->idle_ticks % kAliveTicks != 0) return;
+  if (const std::optional<LogStart> start = std::exchange(unfinished_, std::nullopt)) {
+    reader_.post([this, start = *start] { finish(start); });
+  }
+  acknowledge(stream_->from, {.stream = stream_->id, .next_offset = stream_->stored});
+}
+
+}  // namespace dqlite::raft

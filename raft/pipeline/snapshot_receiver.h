@@ -1,0 +1,115 @@
+// Receives a snapshot from the leader, installs it, and starts the log after it.
+//
+// The reader thread stores the pieces in their order. The leader is told the stored offset every 256 KiB, and
+// when no piece waits; after a loss it sends again from there. A restart or a change of leader may cut a
+// stream off. Its pieces are kept, and reported to the leader at the beginning of the next stream, so that
+// they are not sent again. Without a next stream they are removed after a minute.
+//
+// When all pieces are there and the checksums are right:
+//   1. The core takes no appends and does not campaign until it is told of the outcome. The core hands out the
+//      last piece only when no entry is on its way to the disk.
+//   2. The reader writes the install marker, with the log start that belongs to the snapshot
+//      (raft/recovery/install_marker.h).
+//   3. The applier installs the snapshot in the state machine, durably.
+//   4. The reader resets the log after it and removes the marker.
+//   5. The core is told, and then the leader.
+// A crash between 3 and 4 leaves a state that is ahead of its log; the next start finds the marker and does
+// step 4. Loop thread, except for the jobs that it posts.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "raft/loop/event_loop.h"
+#include "raft/loop/worker.h"
+#include "raft/net/network.h"
+#include "raft/pipeline/applier.h"
+#include "raft/state_machine.h"
+
+namespace dqlite::raft {
+
+class SnapshotReceiver {
+ public:
+  struct Events {
+    // Called after step 4.
+    std::function<void(const LogStart&)> installed;
+    // Called if the node cannot go on.
+    std::function<void(const Status&)> failed;
+  };
+
+  SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, Worker& reader, Applier& applier,
+                   StateMachine& machine, Disk& disk, std::shared_ptr<Log> log, std::string directory,
+                   Events events);
+
+  // Called when every thread of the node has ended. The pieces that came are kept for the next start.
+  ~SnapshotReceiver();
+  SnapshotReceiver(const SnapshotReceiver&) = delete;
+  SnapshotReceiver& operator=(const SnapshotReceiver&) = delete;
+
+  void handle_chunk(const Message& message);
+  void tick();
+  [[nodiscard]] bool is_receiving() const { return stream_.has_value(); }
+
+  // Stored bytes and size of the snapshot that is arriving; zeros if none is.
+  [[nodiscard]] std::pair<uint64_t, uint64_t> progress() const {
+    return stream_ ? std::pair(stream_->stored, stream_->total) : std::pair<uint64_t, uint64_t>();
+  }
+
+ private:
+  // Created and used by jobs on the reader thread, then handed to the applier.
+  struct Incoming {
+    std::shared_ptr<SnapshotSink> sink;
+    Status failure;
+  };
+  struct Stream {
+    uint64_t id = 0;
+    NodeId from = 0;
+    LogStart start;
+    uint64_t total = 0;
+    uint64_t taken = 0;  // handed to the reader
+    uint64_t stored = 0;
+    uint64_t told = 0;  // how much of `stored` the leader knows
+    uint64_t chain = 0;
+    // Checksums of the pieces that were here before the stream; unset until they are known.
+    std::optional<std::vector<uint64_t>> held;
+    bool whole = false;  // the last piece was taken: the core waits for the outcome
+    int idle_ticks = 0;
+    std::shared_ptr<Incoming> incoming;
+  };
+
+  // True if the chunk is the next piece of the stream, and was taken.
+  bool accept(const Message& message, const SnapshotChunk& chunk);
+  [[nodiscard]] bool is_sound(const SnapshotChunk& chunk) const;
+  bool begin(const Message& message, const SnapshotChunk& chunk);
+  bool take(const SnapshotChunk& chunk);
+  void held_known(uint64_t id, std::vector<uint64_t> held);
+  void piece_stored(uint64_t id, uint64_t stored, const Status& status);
+  enum class Kept : uint8_t { kNothing, kWhatCame };
+  void forget_stream(Kept kept);
+  void give_up_stream();
+  void acknowledge(NodeId to, const SnapshotAck& ack);
+  void begin_install();
+  void state_installed(const LogStart& start, const Status& status);
+  void finish(const LogStart& start);
+  void finished(const LogStart& start, const Status& status);
+
+  Core& core_;
+  net::Network& network_;
+  EventLoop& loop_;
+  Worker& reader_;
+  Applier& applier_;
+  StateMachine& machine_;
+  Disk& disk_;
+  const std::shared_ptr<Log> log_;
+  const std::string directory_;
+  const Events events_;
+  std::optional<Stream> stream_;
+  std::optional<LogStart> unfinished_;  // of an installed state, while the log has no space
+  // True if pieces of an earlier stream or start may be left. They are removed after some time without a
+  // stream.
+  bool may_have_leftover_ = true;
+  int leftover_ticks_ = 0;
+};
+
+}  // namespace dqlite::raft

@@ -1,0 +1,69 @@
+// Carries questions from the state machine of one member to that of another, or to its own
+// (StateMachine::inquire). Both sides are here: this node's questions, and its answers to others.
+//
+// An answer may take minutes. So a question is repeated under its id, which also shows whether the other
+// member still runs. That member replies that it is busy, and begins anew if it was restarted meanwhile. It
+// sends the answer when it is ready, and keeps it for a while, since it may be lost. Loop thread.
+#pragma once
+
+#include <functional>
+#include <map>
+
+#include "codec/base/clock.h"
+#include "raft/loop/completion.h"
+#include "raft/loop/event_loop.h"
+#include "raft/net/network.h"
+#include "raft/state_machine.h"
+
+namespace dqlite::raft {
+
+using AnswerCompletion = std::shared_ptr<Completion<Result<Bytes>>>;
+
+class StateQueries {
+ public:
+  // `first_id`: the id of the first question of this process; a random number will do.
+  StateQueries(NodeId self, net::Network& network, EventLoop& loop, StateMachine& machine, uint64_t first_id)
+      : self_(self), network_(network), loop_(loop), machine_(machine), next_id_(first_id) {}
+
+  // Completed with kTimeout when the member has been silent for `silence`. A question is dropped when nobody
+  // else holds its completion any more.
+  void ask(NodeId member, SharedBytes question, Clock::duration silence, AnswerCompletion completion);
+  void handle_reply(NodeId from, net::InquiryReply reply);
+  // `from`: 0 for this node itself.
+  void handle_inquiry(net::ConnectionId from, net::Inquiry inquiry);
+  void tick();
+  void fail_all(const Status& reason);
+
+ private:
+  struct Ask {
+    NodeId member = 0;
+    SharedBytes question;
+    Clock::duration silence{};
+    AnswerCompletion completion;
+    Deadline silent_at;
+    int ticks = 0;  // since the question was sent
+  };
+  struct Work {
+    bool is_done = false;
+    Status status{};
+    Bytes answer{};
+    int idle_ticks = 0;  // since the question last came
+    net::ConnectionId asker = 0;
+  };
+
+  void send(uint64_t id, const Ask& ask);
+  void begin_work(net::Inquiry inquiry);
+  void reply(uint64_t id);
+  void reply_busy(net::ConnectionId to, uint64_t id);
+  void send_reply(net::ConnectionId to, net::InquiryReply reply);
+
+  const NodeId self_;
+  net::Network& network_;
+  EventLoop& loop_;
+  StateMachine& machine_;
+  uint64_t next_id_;
+  std::map<uint64_t, Ask> asks_;
+  std::map<uint64_t, Work> works_;
+};
+
+}  // namespace dqlite::raft

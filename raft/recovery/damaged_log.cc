@@ -1,0 +1,169 @@
+#include "raft/recovery/damaged_log.h"
+
+#include <algorithm>
+
+namespace dqlite::raft {
+
+namespace {
+
+Result<std::unique_ptr<Log>> open_log(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                      OnDamage on_damage, Term raise_term_to = 0) {
+  LogOptions with = log_options(options, identity);
+  with.on_damage = on_damage;
+  with.raise_term_to = raise_term_to;
+  return Log::open(disk, options.directory, with);
+}
+
+// Result for a member that has forgotten its votes: it must not take part any more.
+OpenedLog without_votes(const std::string& reason) {
+  OpenedLog opened;
+  opened.failed = {Code::kPoisoned, reason +
+                                        ". Until then it takes part in nothing, and plain reads see what its "
+                                        "databases hold. If no other member is left to join, " +
+                                        kForceNewCluster};
+  return opened;
+}
+
+// Result for a log that is not repaired. Nothing on the disk is changed, so restoring the file brings the
+// node back.
+OpenedLog as_far_as_readable(std::unique_ptr<Log> log, const std::string& why,
+                             const std::string& what_to_do) {
+  OpenedLog opened;
+  opened.failed = {Code::kPoisoned, log->damage() + ". " + why +
+                                        ": nothing was changed on its disk, and plain reads see what is "
+                                        "readable in front of the damage. " +
+                                        what_to_do};
+  opened.mute_below = log->highest_term() + 1;
+  opened.lost = log->damage();
+  opened.log = std::move(log);
+  return opened;
+}
+
+bool is_alone(const Log& log, NodeId self) {
+  const Recovered& found = log.recovered();
+  const Configuration& newest =
+      found.configurations.empty() ? found.start.configuration : found.configurations.back().second;
+  return newest.is_voter(self) && newest.voter_count() == 1;
+}
+
+// Does steps 1 to 3.
+Result<OpenedLog> put_aside(Disk& disk, const NodeOptions& options, const Identity& identity,
+                            std::unique_ptr<Log> readable, const std::optional<RepairMarker>& before) {
+  RepairMarker marker{readable->highest_term() + 1, readable->damage()};
+  // `before` is set if the log is damaged again during a repair: all that was acknowledged lies below both
+  // terms.
+  if (before) marker.mute_below = std::max(marker.mute_below, before->mute_below);
+  readable.reset();
+  Status marked = write_repair_marker(disk, options.directory, marker);
+  if (!marked) return marked;
+  Result<std::unique_ptr<Log>> log =
+      open_log(disk, options, identity, OnDamage::kPutAside, marker.mute_below);
+  if (!log) return log.status();
+  OpenedLog opened;
+  opened.log = std::move(*log);
+  opened.mute_below = marker.mute_below;
+  opened.damage = being_repaired(marker);
+  opened.lost = marker.damage;
+  return opened;
+}
+
+// Called when `recover_log` has found damage.
+Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Identity& identity,
+                               bool knows_peers, const std::string& reason,
+                               const std::optional<RepairMarker>& marker) {
+  Result<std::unique_ptr<Log>> readable = open_log(disk, options, identity, OnDamage::kKeepReadable);
+  if (!readable) {
+    return readable.status().code() == Code::kCorrupt ? Result<OpenedLog>(without_votes(reason))
+                                                      : Result<OpenedLog>(readable.status());
+  }
+  if (is_alone(**readable, identity.node_id) && !knows_peers) {
+    OpenedLog opened = as_far_as_readable(
+        std::move(*readable), "No other member could repair it",
+        std::string("Restore the file from a copy of this very log and start again; else ") +
+            kForceNewCluster + ". What is readable can be saved before (.backup, or VACUUM INTO)");
+    opened.is_alone = true;
+    return opened;
+  }
+  Result<OpenedLog> opened = put_aside(disk, options, identity, std::move(*readable), marker);
+  if (opened || opened.status().code() != Code::kFull) return opened;
+  const std::string full = opened.status().sentence();
+  readable = open_log(disk, options, identity, OnDamage::kKeepReadable);
+  if (!readable) return readable.status();
+  return as_far_as_readable(std::move(*readable), "There is no space to repair it (" + full + ")",
+                            "Make room, and start again: it is then repaired from the other members");
+}
+
+}  // namespace
+
+std::string being_repaired(const RepairMarker& marker) {
+  const std::string kept =
+      marker.is_set_back ? ""
+                         : ". The damaged files are kept beside the log under names that begin with damaged-";
+  return marker.damage + kept +
+         ". This member neither votes nor campaigns until a leader, elected by the others, has sent it what is missing, "
+         "which goes by itself; if the others can elect none, because most of them are down or damaged too, "
+         "bring those back, or make the member that has the most a new cluster with dqlite_recover('force')";
+}
+
+LogOptions log_options(const NodeOptions& options, const Identity& identity) {
+  LogOptions result;
+  result.segment_bytes = options.segment_bytes;
+  result.spare_segments = options.spare_segments;
+  result.salt_seed = options.salt_seed;
+  result.leaves_free = options.log_leaves_free;
+  result.cluster_id_high = identity.cluster_id.high;
+  result.cluster_id_low = identity.cluster_id.low;
+  result.former_clusters = identity.former_clusters;
+  return result;
+}
+
+Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                     bool knows_peers) {
+  bool has_state = false;
+  for (const char* name : {"/state-0", "/state-1"}) {
+    Result<bool> exists = disk.exists(options.directory + name);
+    if (!exists) return exists.status();
+    has_state = has_state || *exists;
+  }
+  if (!has_state) {
+    return without_votes(options.directory + " belongs to member " + std::to_string(identity.node_id) +
+                         " of a cluster, but its log is gone, and with it the votes it gave: " + kJoinAnew);
+  }
+  Result<std::optional<RepairMarker>> marker = read_repair_marker(disk, options.directory);
+  if (!marker) return marker.status();
+  Result<std::unique_ptr<Log>> log = open_log(disk, options, identity, OnDamage::kRefuse);
+  if (log.status().code() == Code::kCorrupt) {
+    return open_damaged(disk, options, identity, knows_peers, log.status().sentence(), *marker);
+  }
+  if (!log) return log.status();
+  if (*marker && (*marker)->is_set_back && (*log)->hard_state().term < (*marker)->mute_below) {
+    // The process ended between steps 1 and 2. Opening the log shows no damage that would begin the repair
+    // again, so step 2 is done here.
+    log->reset();
+    log = open_log(disk, options, identity, OnDamage::kPutAside, (*marker)->mute_below);
+    if (!log) return log.status();
+  }
+  OpenedLog opened;
+  if (*marker && (*log)->hard_state().term >= (*marker)->mute_below) {
+    opened.mute_below = (*marker)->mute_below;
+    opened.damage = being_repaired(**marker);
+    opened.was_set_back = (*marker)->is_set_back;
+    opened.lost = (*marker)->damage;
+  } else if (*marker) {
+    // The process ended between steps 1 and 2, and all of the log is readable again: nothing was lost.
+    Status removed = remove_repair_marker(disk, options.directory);
+    if (!removed) return removed;
+  }
+  opened.log = std::move(*log);
+  return opened;
+}
+
+Result<OpenedLog> open_log_as_set_back(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                       Term seen, const std::string& reason) {
+  const RepairMarker marker{seen + kUnheardTerms, reason, true};
+  Status marked = write_repair_marker(disk, options.directory, marker);
+  if (!marked) return marked;
+  return open_log_of_member(disk, options, identity, true);
+}
+
+}  // namespace dqlite::raft

@@ -1,0 +1,60 @@
+// Opens a member's log, which may be damaged: decides what is kept and whether the node can repair itself,
+// and words what it reports about that.
+//
+// The damaged part of a log is put aside (renamed), and the member goes on from the readable part in front of
+// it. It is mute, with a raised term (see `Core::State::maybe_end_mute`), until a leader has brought it up to
+// date. A crash between any of these steps leaves either the damage as it was found, or a mute member:
+//   1. write the marker `repairing`, with the term below which the member stays mute
+//      (raft/recovery/repair_marker.h)
+//   2. store that term as the member's own, in the state file
+//   3. put the damaged files aside (raft/log/salvage.h)
+// Step 3 is left out for a member that was set back (raft/membership/peer_records.h): its log is sound.
+//
+// A log that nobody could repair stays as it is. A member that is alone shows what is readable and has
+// failed, since going on would silently lose acknowledged transactions. A member whose term and vote are gone
+// never takes part under its id again [D10].
+//
+// Blocking: the thread that opens the node, or its reader.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "raft/log/identity.h"
+#include "raft/log/log.h"
+#include "raft/node.h"
+#include "raft/recovery/repair_marker.h"
+
+namespace dqlite::raft {
+
+struct OpenedLog {
+  std::shared_ptr<Log> log;  // null: term and vote are gone
+  // Ok, or the reason why this member takes no part and only shows what it has.
+  Status failed;
+  // True if there is no other voter: everything in the log is committed then.
+  bool is_alone = false;
+  Term mute_below = 0;  // see `Recovered::mute_below`
+  bool was_set_back = false;
+  // Sentence on what is damaged and what is being done about it; empty if nothing is.
+  std::string damage;
+  // Sentence on the damage alone: file, offset, entries in doubt.
+  std::string lost;
+};
+
+// Opens a log that is sound but older than what the member had confirmed, as `reason` says: steps 1 and 2.
+// `seen`: the highest term known of.
+Result<OpenedLog> open_log_as_set_back(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                       Term seen, const std::string& reason);
+// Sentence that a mute member shows in its status.
+std::string being_repaired(const RepairMarker& marker);
+
+LogOptions log_options(const NodeOptions& options, const Identity& identity);
+// Advice at the end of error texts, for members that are alone and have failed.
+inline constexpr const char* kForceNewCluster =
+    "SELECT dqlite_recover() says what going on without it would keep and lose, and dqlite_recover('force') does it";
+// Opens the log of a member. Damage is reported in OpenedLog. A failure is one that the next attempt may not
+// meet, or a file of a newer version.
+Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                     bool knows_peers);
+
+}  // namespace dqlite::raft

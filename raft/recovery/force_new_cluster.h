@@ -1,0 +1,64 @@
+// Makes a member a cluster of one. The operator decides this when the majority is lost for good, when the log
+// is damaged and no other member has what is missing, or when the directory came from another machine and no
+// other member can judge that [B7, C2]. A node that is alone and was copied on its own machine does it
+// without being asked (raft/recovery/member_files.h).
+//
+// The result is a new cluster, with an id of its own, that begins with what this member holds. The greeting
+// refuses members of the old one (raft/membership/handshake_policy.h), so neither cluster can take an entry or a
+// vote of the other. A crash between any of these steps leaves either the member as it was, with all of its
+// data, or the new cluster:
+//   1. The identity gets the new cluster id, the old one among the former (segments of the log bear it), the
+//      present place of the directory, and `forces_new_cluster`. This one save is the decision.
+//   2. The log gets a term above every one that was seen, and in it the configuration of this member alone.
+//      All earlier entries stay, known to be committed or not: the lost majority may have acknowledged them.
+//      What is damaged is put aside (raft/log/salvage.h).
+//   3. The identity loses `forces_new_cluster`.
+// A healthy member does step 2 in its running core (`Core::force_new_cluster`). Any other member, and one
+// whose process ended before step 3, does it when it is next opened. Step 2 may be repeated: it then appends
+// another entry with the same configuration.
+//
+// Entries of the new cluster must lie above everything that is in the databases, which would skip them
+// otherwise [A5]. So if damage has cut the log below that, the log begins anew after the databases.
+//
+// Blocking, except for the functions that only make texts: the reader, or the thread that opens the node.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "raft/core/configuration.h"
+#include "raft/log/disk.h"
+#include "raft/log/identity.h"
+#include "raft/node.h"
+
+namespace dqlite::raft {
+
+struct MemberFiles;
+
+inline constexpr const char* kAtNextStart =
+    "This takes effect at the next start: end this process, and open the node again.";
+
+// Summary for the operator: what the decision keeps and what it costs.
+struct NewClusterPlan {
+  Member self;
+  Index kept = 0;       // last entry, in the log or in the databases
+  Index committed = 0;  // last entry that is known to be committed
+  std::vector<Member> forgotten;
+  std::string lost;  // what was damaged and cannot be kept, as a sentence, or empty
+};
+
+// Plan for a member whose files were opened and that takes no part.
+NewClusterPlan plan_for(const Identity& identity, const MemberFiles& files);
+// Texts about the plan: what would be done, and what was done, with the id of the new cluster.
+std::string text_of_proposal(const NewClusterPlan& plan);
+std::string text_of_report(const NewClusterPlan& plan, const ClusterId& cluster);
+
+Result<ClusterId> random_cluster_id();
+// Step 1; returns the new identity. A failure of the class kTemporary left everything as it was.
+Result<Identity> decide_new_cluster(IdentityFile& file);
+// Steps 2 and 3, for a member that is not running.
+Status finish_new_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file, StateMachine& machine);
+// Step 3.
+Status end_new_cluster(IdentityFile& file);
+
+}  // namespace dqlite::raft

@@ -1,0 +1,262 @@
+#include "raft/recovery/member_files.h"
+
+#include <algorithm>
+
+#include "raft/recovery/damaged_log.h"
+#include "raft/recovery/force_new_cluster.h"
+#include "raft/recovery/install_marker.h"
+#include "raft/recovery/peer_records_file.h"
+
+namespace dqlite::raft {
+
+namespace {
+
+const Configuration& newest_members(const Recovered& recovered) {
+  return recovered.configurations.empty() ? recovered.start.configuration
+                                          : recovered.configurations.back().second;
+}
+
+// Completes the install of a snapshot that was cut off: if the state machine has the snapshot, the log must
+// start after it. A log that has got there by itself stays as it is, since it goes on with entries that this
+// node may have acknowledged.
+Status mend_interrupted_install(Disk& disk, const NodeOptions& options, Log& log, EntryId durable) {
+  Result<std::optional<LogStart>> note = read_install_marker(disk, options.directory);
+  if (!note) return note.status();
+  if (!*note) return Status::ok();
+  const LogStart& start = **note;
+  const bool log_lacks_it =
+      log.start().last.index < start.last.index && log.term_at(start.last.index) != start.last.term;
+  if (durable.index >= start.last.index && log_lacks_it) {
+    return finish_install(disk, options.directory, log, start);
+  }
+  return remove_install_marker(disk, options.directory);
+}
+
+// Checks that the state machine can go on from the log: it must stand between the log's start and its end, on
+// the same entries. A state machine that cannot tell where it stands goes on from the log's start, and skips
+// what it holds already [A5]. If the log is damaged, the state machine may stand beyond its end.
+Status check_agreement(const Log& log, EntryId durable, bool is_damaged) {
+  const EntryId start = log.start().last;
+  const std::string stands = "the databases stand at entry " + std::to_string(durable.index) + " (term " +
+                             std::to_string(durable.term) + ")";
+  if (durable.index != 0 && durable.index < start.index) {
+    return {Code::kCorrupt, stands + ", but the log begins behind entry " + std::to_string(start.index) +
+                                ": a database was replaced by an older one; " + kJoinAnew};
+  }
+  if (is_damaged) return Status::ok();
+  if (durable.index > log.last_index()) {
+    return {Code::kCorrupt, stands + ", but the log ends at entry " + std::to_string(log.last_index()) +
+                                ": the log was replaced by an older one; " + kJoinAnew};
+  }
+  if (durable.index > 0 && log.term_at(durable.index) != durable.term) {
+    return {Code::kCorrupt, stands + ", but the log's entry there has term " +
+                                std::to_string(log.term_at(durable.index)) +
+                                ": log and databases are of different histories"};
+  }
+  return Status::ok();
+}
+
+// Finds databases, log, term and vote of different moments, as in a copy that was made while the node ran:
+// the newest of them shows that the others are older than what the node had confirmed. Returns a sentence.
+// Empty: they agree, or no other member could send what is missing.
+std::string find_mixture(const NodeOptions& options, const Log& log, EntryId durable) {
+  if (newest_members(log.recovered()).members.size() < 2 || durable.index < log.start().last.index) return {};
+  const Index last = log.last_index();
+  const bool has_newer_databases =
+      durable.index > last || (durable.index > 0 && log.term_at(durable.index) != durable.term);
+  const bool has_newer_log = last > log.start().last.index && log.term_at(last) > log.hard_state().term;
+  if (!has_newer_databases && !has_newer_log) return {};
+  return "the files of " + options.directory +
+         " are of different moments, as in a copy that was made while the node ran: the log ends at entry " +
+         text(EntryId{last, log.term_at(last)}) + ", the databases stand at entry " + text(durable) +
+         ", and the stored term is " + std::to_string(log.hard_state().term);
+}
+
+// Entry after which replay begins. A damaged log may end below what the state machine holds, or hold entries
+// there that were never committed: then it is replayed from its start, and the state machine skips what it
+// has [A5].
+Index replay_behind(const Log& log, EntryId durable, bool is_damaged) {
+  const Index start = log.start().last.index;
+  const bool disagrees = durable.index > log.last_index() || log.term_at(durable.index) != durable.term;
+  return is_damaged && disagrees ? start : std::max(durable.index, start);
+}
+
+// Removes the log of a founding or a join that was cut off between steps 1 and 3. No promise to another node
+// depends on it.
+Status discard_unfinished_log(Disk& disk, const NodeOptions& options, const Identity& identity) {
+  if (identity.node_id != 0 || !identity.cluster_id.is_set()) return Status::ok();
+  Result<std::vector<std::string>> names = disk.list(options.directory);
+  if (!names) return names.status();
+  for (const std::string& name : *names) {
+    const bool is_logs = name.starts_with("state-") || name.starts_with("log-") || name.starts_with("spare-");
+    if (!is_logs) continue;
+    Status removed = disk.remove(options.directory + "/" + name);
+    if (!removed) return removed;
+  }
+  return disk.sync_directory(options.directory);
+}
+
+// Steps 1 and 2 up to the empty log.
+Result<std::unique_ptr<Log>> begin_log(Disk& disk, const NodeOptions& options, IdentityFile& file,
+                                       const ClusterId& cluster) {
+  Identity identity = file.identity();
+  Status discarded = discard_unfinished_log(disk, options, identity);
+  if (!discarded) return discarded;
+  identity.cluster_id = cluster;
+  Status saved = file.save(identity);
+  if (!saved) return saved;
+  LogOptions for_a_moment = log_options(options, identity);
+  for_a_moment.spare_segments = 0;  // the member's own open prepares them
+  return Log::open(disk, options.directory, for_a_moment);
+}
+
+Status make_first_entry(Log& log, const std::string& address, uint64_t instance, bool adopted) {
+  Recovered recovered = log.recovered();
+  if (adopted) {
+    recovered.start = LogStart{{1, 1}, {}, 0};
+    recovered.last_index = recovered.commit = 1;
+    Status reset = log.reset(recovered.start);
+    if (!reset) return reset;
+  }
+  CoreOptions core_options;
+  core_options.self = 1;
+  Core core(core_options, recovered);
+  Status bootstrapped = core.bootstrap(instance, address);
+  if (!bootstrapped) return bootstrapped;
+  const Output output = core.take();
+  return output.poisoned ? *output.poisoned : log.append(output.persist);
+}
+
+// Does step 3, and then opens the files as every other start does.
+Result<MemberFiles> become_member(Disk& disk, const NodeOptions& options, IdentityFile& file, NodeId node_id,
+                                  StateMachine& machine) {
+  Identity identity = file.identity();
+  identity.node_id = node_id;
+  identity.join_target.clear();
+  // The disk may have either identity after a failure, so this process must act as neither.
+  Status saved = file.save(identity);
+  if (!saved) return Status(Code::kPoisoned, saved.sentence());
+  return open_member_files(disk, options, file, machine);
+}
+
+void refuse_copy(const NodeOptions& options, MemberFiles& files) {
+  const Recovered& recovered = files.recovered;
+  files.failed = {
+      Code::kPoisoned,
+      options.directory +
+          " was copied, restored or moved from another place: two nodes with one identity would be "
+          "two clusters that believe to be one. It can be read, and takes no writes. If the original still "
+          "exists, use it, and let this node start in an empty directory and join it. If it does not, this "
+          "node can go on as a new cluster: " +
+          kForceNewCluster};
+  files.may_force_new_cluster = true;
+  // The member takes part in nothing until it has failed, which is at once.
+  files.recovered.mute_below = std::max(recovered.hard_state.term, files.log->highest_term()) + 1;
+  files.recovered.hard_state = {files.recovered.mute_below, 0};
+  files.recovered.commit = recovered.last_index;
+}
+
+// Decides what becomes of a directory that was copied or moved. Other members judge it by the boot counter,
+// but a node that is alone has nobody to ask [B7]. A directory that was moved to a new disk of its machine is
+// mostly the only one, and a copy beside its original must not pass for that one. With a cluster id of its
+// own the node is right in both cases.
+Result<MemberFiles> settle_copy(Disk& disk, const NodeOptions& options, IdentityFile& file,
+                                StateMachine& machine, MemberFiles files) {
+  const Configuration& members = newest_members(files.recovered);
+  if (members.members.size() > 1) return files;
+  if (!file.was_copied_here() || !members.is_voter(files.identity.node_id)) {
+    refuse_copy(options, files);
+    return files;
+  }
+  files.log.reset();
+  Status settled = decide_new_cluster(file).status();
+  if (settled) settled = finish_new_cluster(disk, options, file, machine);
+  if (!settled) return settled.in("giving a copied directory a cluster of its own");
+  return open_member_files(disk, options, file.identity(), false, machine);
+}
+
+}  // namespace
+
+Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, IdentityFile& file,
+                                      StateMachine& machine) {
+  if (file.identity().forces_new_cluster) {
+    Status finished = finish_new_cluster(disk, options, file, machine);
+    if (!finished) return finished.in("making this node a cluster of one");
+  }
+  Result<MemberFiles> files = open_member_files(disk, options, file.identity(), file.knows_peers(), machine);
+  if (!files || !files->failed || !file.was_copied()) return files;
+  return settle_copy(disk, options, file, machine, std::move(*files));
+}
+
+Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                      bool knows_peers, StateMachine& machine) {
+  MemberFiles files;
+  files.identity = identity;
+  Result<OpenedLog> opened = open_log_of_member(disk, options, identity, knows_peers);
+  if (!opened) return opened.status();
+  files.failed = opened->failed;
+  files.held = machine.newest_held().index;
+  files.damage = opened->damage;
+  files.lost = opened->lost;
+  files.may_force_new_cluster = opened->log == nullptr || opened->is_alone;
+  if (opened->log == nullptr) return files;
+  const EntryId durable = machine.durable_point();
+  const Index start_before = opened->log->start().last.index;
+  if (files.failed) {
+    Status mended = mend_interrupted_install(disk, options, *opened->log, durable);
+    if (!mended) return mended;
+  }
+  if (opened->log->start().last.index != start_before) {
+    opened->log.reset();
+    Result<std::unique_ptr<Log>> again = Log::open(disk, options.directory, log_options(options, identity));
+    if (!again) return again.status();
+    opened->log = std::move(*again);
+  }
+  if (const std::string mixture = find_mixture(options, *opened->log, durable);
+      opened->mute_below == 0 && !mixture.empty()) {
+    const Term seen = std::max({opened->log->highest_term(), opened->log->hard_state().term, durable.term});
+    opened->log.reset();
+    opened = open_log_as_set_back(disk, options, identity, seen, mixture);
+    if (!opened) return opened.status();
+    files.damage = opened->damage;
+    files.lost = opened->lost;
+  }
+  const bool is_damaged = opened->mute_below != 0;
+  Status agrees = check_agreement(*opened->log, durable, is_damaged);
+  if (!agrees) return agrees;
+  files.log = std::move(opened->log);
+  files.recovered = files.log->recovered();
+  files.recovered.mute_below = opened->mute_below;
+  files.recovered.was_set_back = opened->was_set_back;
+  files.recovered.heard = read_peer_records(disk, options.directory, identity.cluster_id);
+  if (opened->is_alone) files.recovered.commit = files.recovered.last_index;
+  // Term and vote are kept in memory alone if the log cannot be written: this member says nothing that
+  // depends on them.
+  if (!files.failed) files.recovered.hard_state = {opened->mute_below, 0};
+  files.applied = replay_behind(*files.log, durable, is_damaged);
+  return files;
+}
+
+Result<MemberFiles> found_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
+                                  const std::string& address, bool adopted, StateMachine& machine) {
+  Result<ClusterId> cluster = random_cluster_id();
+  if (!cluster) return cluster.status();
+  {
+    Result<std::unique_ptr<Log>> log = begin_log(disk, options, file, *cluster);
+    if (!log) return log.status();
+    Status made = make_first_entry(**log, address, file.identity().instance, adopted);
+    if (!made) return made;
+  }
+  return become_member(disk, options, file, 1, machine);
+}
+
+Result<MemberFiles> enter_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
+                                  const ClusterId& cluster, NodeId node_id, StateMachine& machine) {
+  {
+    Result<std::unique_ptr<Log>> log = begin_log(disk, options, file, cluster);
+    if (!log) return log.status();
+  }
+  return become_member(disk, options, file, node_id, machine);
+}
+
+}  // namespace dqlite::raft

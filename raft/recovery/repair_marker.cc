@@ -1,0 +1,53 @@
+#include "raft/recovery/repair_marker.h"
+
+#include "raft/log/checked_file.h"
+
+namespace dqlite::raft {
+
+namespace {
+
+constexpr uint32_t kRepairMagic = 0x70525144;  // "DQRp"
+constexpr char kRepairName[] = "repairing";
+constexpr uint64_t kDamaged = 1;
+constexpr uint64_t kSetBack = 2;
+
+}  // namespace
+
+Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& marker) {
+  Bytes body;
+  codec::Writer writer(body);
+  writer.u64(marker.mute_below);
+  writer.text(marker.damage);
+  return replace_file(disk, directory, kRepairName,
+                      encode_checked(kRepairMagic, marker.is_set_back ? kSetBack : kDamaged, body));
+}
+
+Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::string& directory) {
+  const std::string path = directory + "/" + kRepairName;
+  Result<bool> exists = disk.exists(path);
+  if (!exists) return exists.status();
+  if (!*exists) return std::optional<RepairMarker>();
+  Result<Bytes> file = read_whole_file(disk, path);
+  if (!file) return file.status();
+  Result<CheckedContent> content = decode_checked(kRepairMagic, *file, path);
+  if (!content) return content.status();
+  codec::Reader reader(content->body);
+  RepairMarker marker;
+  marker.mute_below = reader.u64();
+  marker.damage = reader.text();
+  marker.is_set_back = content->sequence == kSetBack;
+  if (!reader.finished() || marker.mute_below == 0)
+    return Status(Code::kCorrupt, path + ": the note of a damaged log is malformed");
+  return std::optional<RepairMarker>(std::move(marker));
+}
+
+Status remove_repair_marker(Disk& disk, const std::string& directory) {
+  const std::string path = directory + "/" + kRepairName;
+  Result<bool> exists = disk.exists(path);
+  if (!exists) return exists.status();
+  if (!*exists) return Status::ok();
+  Status removed = disk.remove(path);
+  return removed ? disk.sync_directory(directory) : removed;
+}
+
+}  // namespace dqlite::raft

@@ -1,0 +1,121 @@
+// A host has several addresses, and some of them are dead. Here they are ports on loopback.
+#include "extension/client/host_connector.h"
+
+#include "codec/base/clock.h"
+
+// clang-format off
+#include <arpa/inet.h>
+#include <unistd.h>
+
+#include <vector>
+
+#include <CppUTest/TestHarness.h>
+// clang-format on
+
+using namespace dqlite;
+using namespace dqlite::extension;
+
+namespace {
+
+constexpr std::chrono::seconds kLong{30};
+constexpr std::chrono::milliseconds kShort{100};
+
+struct Port {
+  int socket = -1;
+  sockaddr_storage address{};
+};
+
+}  // namespace
+
+TEST_GROUP(HostConnector) {
+  std::vector<int> sockets;
+
+  void teardown() override {
+    for (const int socket : sockets) close(socket);
+  }
+  int new_socket(int type) {
+    sockets.push_back(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | type, 0));
+    return sockets.back();
+  }
+  Port bound() {
+    Port port{new_socket(0)};
+    auto& name = reinterpret_cast<sockaddr_in&>(port.address);
+    name.sin_family = AF_INET;
+    name.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    socklen_t size = sizeof(name);
+    CHECK(bind(port.socket, reinterpret_cast<sockaddr*>(&name), size) == 0);
+    CHECK(getsockname(port.socket, reinterpret_cast<sockaddr*>(&name), &size) == 0);
+    return port;
+  }
+  sockaddr_storage refusing() {
+    return bound().address;
+  }
+  Port listening(int backlog = 8) {
+    Port port = bound();
+    CHECK(listen(port.socket, backlog) == 0);
+    return port;
+  }
+  // Returns an address that does not answer: its listen queue is full, so the kernel drops new connections.
+  sockaddr_storage silent() {
+    const Port port = listening(0);
+    for (int i = 0; i < 3; i++) {
+      (void)connect(new_socket(SOCK_NONBLOCK), reinterpret_cast<const sockaddr*>(&port.address),
+                    sizeof(sockaddr_in));
+    }
+    return port.address;
+  }
+  // Checks that a connection to `addresses` ends at `port`.
+  void reaches(const Port& port, std::vector<sockaddr_storage> addresses) {
+    const Result<int> connected = connect_to_any("db1:9001", std::move(addresses), Clock::now() + kLong, {});
+    CHECK_TEXT(connected.is_ok(), connected.status().sentence().c_str());
+    sockets.push_back(*connected);
+    sockaddr_in peer{};
+    socklen_t size = sizeof(peer);
+    CHECK(getpeername(*connected, reinterpret_cast<sockaddr*>(&peer), &size) == 0);
+    LONGS_EQUAL(reinterpret_cast<const sockaddr_in&>(port.address).sin_port, peer.sin_port);
+  }
+  void fails(Code code, const char* sentence, const Result<int>& result) {
+    CHECK(!result);
+    LONGS_EQUAL(static_cast<int>(code), static_cast<int>(result.status().code()));
+    STRCMP_CONTAINS(sentence, result.status().sentence().c_str());
+  }
+};
+
+TEST(HostConnector, an_address_that_refuses_is_passed_over) {
+  const Port port = listening();
+  reaches(port, {refusing(), refusing(), port.address});
+}
+
+TEST(HostConnector, an_address_that_is_silent_is_passed_over) {
+  const Port port = listening();
+  reaches(port, {silent(), port.address});
+}
+
+TEST(HostConnector, a_family_that_the_machine_may_lack_is_passed_over) {
+  const Port port = listening();
+  sockaddr_storage nowhere{};
+  nowhere.ss_family = AF_INET6;  // [::]:0
+  reaches(port, {nowhere, port.address});
+}
+
+TEST(HostConnector, says_why_when_all_refuse_or_are_silent) {
+  fails(Code::kNoQuorum, "cannot connect to db1:9001: Connection refused",
+        connect_to_any("db1:9001", {refusing(), refusing()}, Clock::now() + kLong, {}));
+  fails(Code::kTimeout, "db1:9001 did not answer in time",
+        connect_to_any("db1:9001", {refusing(), silent()}, Clock::now() + kShort, {}));
+}
+
+TEST(HostConnector, ends_when_who_waits_wants_no_more) {
+  const Pause interrupted = [] { return Status(Code::kBusy, "interrupted"); };
+  fails(Code::kBusy, "interrupted",
+        connect_to_any("db1:9001", {silent()}, Clock::now() + kLong, interrupted));
+}
+
+TEST(HostConnector, an_address_is_taken_as_people_write_it) {
+  const Port port = listening();
+  const uint16_t number = ntohs(reinterpret_cast<const sockaddr_in&>(port.address).sin_port);
+  const Result<int> connected = connect_to("127.0.0.1:" + std::to_string(number), Clock::now() + kLong, {});
+  CHECK(connected.is_ok());
+  sockets.push_back(*connected);
+  fails(Code::kInvalid, "is a port without a host", connect_to(":9001", Clock::now() + kLong, {}));
+}

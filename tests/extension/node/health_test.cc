@@ -1,0 +1,152 @@
+#include "extension/node/health.h"
+
+#include <CppUTest/TestHarness.h>
+
+#include <string>
+
+#include "extension/http/checks.h"
+#include "extension/node/node_condition.h"
+
+using dqlite::extension::assess_health;
+using dqlite::extension::Health;
+using dqlite::extension::HealthFacts;
+using dqlite::extension::joined;
+using dqlite::raft::Fitness;
+using dqlite::raft::MemberRole;
+using dqlite::raft::Standing;
+namespace http = dqlite::extension::http;
+
+namespace {
+
+// Returns the facts of member a:1 of three healthy voters. If it follows, b:1 leads.
+HealthFacts healthy_member(Standing standing) {
+  HealthFacts facts;
+  facts.is_caught_up = true;
+  facts.status.standing = standing;
+  for (const char* address : {"a:1", "b:1", "c:1"}) {
+    dqlite::raft::MemberStatus& member = facts.status.members.emplace_back();
+    member.member.address = address;
+    member.member.role = MemberRole::kVoter;
+    member.is_self = facts.status.members.size() == 1;
+    member.is_leader = member.member.address == (standing == Standing::kLeader ? "a:1" : "b:1") &&
+                       standing != Standing::kLeaderless;
+    if (member.is_leader) facts.status.leader_address = address;
+  }
+  return facts;
+}
+
+enum class Serves : uint8_t { kAll, kReads, kNothing, kHasEnded };
+
+struct HealthRow {
+  Standing standing;
+  void (*change)(HealthFacts&);
+  Serves serves;
+  const char* warning;  // a part of it; empty if there must be none
+  Fitness fitness = Fitness::kFit;
+};
+
+using enum Standing;
+using enum Serves;
+
+// clang-format off
+const HealthRow kHealthRows[] = {
+  {kLeader, [](HealthFacts&) {}, kAll, ""},
+  {kFollower, [](HealthFacts&) {}, kAll, ""},
+  {kNew, [](HealthFacts&) {}, kAll, ""},
+  {kNew, [](HealthFacts& f) { f.is_meant_to_join = true; }, kNothing, ""},
+  {kJoining, [](HealthFacts& f) { f.status.warning = "waiting for b:1"; }, kNothing, "waiting for b:1"},
+  {kRemoved, [](HealthFacts& f) { f.status.warning = "was removed"; }, kNothing, "was removed"},
+  {kPoisoned, [](HealthFacts& f) { f.status.fault = "sync failed"; }, kHasEnded, "sync failed"},
+  {kStopped, [](HealthFacts& f) { f.status.age_ms = 9000; }, kHasEnded, ""},
+
+  {kFollower, [](HealthFacts& f) { f.is_caught_up = false; }, kNothing, ""},
+  {kFollower, [](HealthFacts& f) { f.status.snapshot_size = f.status.behind_ms = 9000; }, kNothing, ""},
+  {kFollower, [](HealthFacts& f) { f.status.behind_ms = 2999; }, kAll, ""},
+  {kFollower, [](HealthFacts& f) { f.status.behind_ms = 3000; }, kNothing, "have waited for 3 s"},
+  {kLeader, [](HealthFacts& f) { f.status.behind_ms = 3000; }, kNothing, "have waited for 3 s"},
+  {kFollower, [](HealthFacts& f) { f.status.log_stall_ms = f.status.behind_ms = 4000; }, kNothing, "check the disk of this node"},
+  {kLeader, [](HealthFacts& f) { f.status.age_ms = 3000; }, kNothing, "has not run for 3 s"},
+  {kLeader, [](HealthFacts& f) { f.status.warning = "little space"; }, kAll, "little space"},
+  {kLeader, [](HealthFacts& f) { f.status.log_full = "no space"; }, kNothing, "no space"},
+  {kFollower, [](HealthFacts& f) { f.status.corruption = "page 7"; }, kNothing, "page 7"},
+
+  {kLeaderless, [](HealthFacts& f) { f.status.leaderless_ms = 1999; }, kAll, ""},
+  {kLeaderless, [](HealthFacts& f) { f.is_caught_up = false; }, kNothing, ""},
+  {kLeaderless, [](HealthFacts& f) { f.status.leaderless_ms = 2000; }, kNothing, "no leader is known"},
+  {kLeaderless, [](HealthFacts& f) { f.status.leaderless_ms = f.status.members[2].silent_ms = 2000; }, kNothing, "c:1 does not answer"},
+  {kLeaderless, [](HealthFacts& f) {
+     f.status.leaderless_ms = 2000;
+     f.status.members[1].is_refused = true;
+     f.status.members[1].problem = "another key";
+   }, kNothing, "another key"},
+  {kLeaderless, [](HealthFacts& f) {
+     f.status.leaderless_ms = 9000;
+     f.status.members[0].member.role = MemberRole::kSpare;
+   }, kNothing, ""},
+  {kFollower, [](HealthFacts& f) { f.status.members[2].silent_ms = 9000; }, kAll, ""},
+  {kFollower, [](HealthFacts& f) { f.status.members[1].silent_ms = 2000; }, kNothing, "b:1, does not answer"},
+  {kFollower, [](HealthFacts& f) { f.status.is_leader_unfit = true; }, kReads, "b:1, cannot commit"},
+  {kFollower, [](HealthFacts& f) { f.status.members[1].lends = false; }, kReads, "takes no writes"},
+
+  {kLeader, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kAll, "expired", Fitness::kUnfit},
+  {kFollower, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kReads, "expired", Fitness::kUnfit},
+  {kLeader, [](HealthFacts& f) { f.storage_faults = {"", "replaced"}; }, kNothing, "replaced", Fitness::kUnfit},
+  {kFollower, [](HealthFacts& f) { f.storage_faults = {"replaced"}; }, kNothing, "replaced", Fitness::kUnfit},
+  {kLeader, [](HealthFacts& f) { f.missing_voters = "3 must vote"; }, kNothing, "3 must vote", Fitness::kWaiting},
+  {kLeader, [](HealthFacts& f) { f.problems = {"no guests"}; }, kNothing, "no guests"},
+  {kLeader, [](HealthFacts& f) { f.warnings = {"a long reader"}; }, kAll, "a long reader"},
+  {kLeader, [](HealthFacts& f) { f.storage_faults = f.problems = f.warnings = {""}; }, kAll, ""},
+};
+// clang-format on
+
+// Returns what the checks answer and what else follows from the facts, as a text that a failure shows.
+std::string health_outcome(size_t row, bool health, bool ready, bool replica, Fitness fitness,
+                           const std::string& warning) {
+  const auto word = [](bool is_so, const char* name) {
+    return std::string(is_so ? " " : " not ") + name + ",";
+  };
+  return "row " + std::to_string(row) + ":" + word(health, "live") + word(ready, "ready") +
+         word(replica, "replica") + word(fitness == Fitness::kFit, "fit") +
+         word(fitness == Fitness::kUnfit, "handing over") + " warning: " + warning;
+}
+
+}  // namespace
+
+TEST_GROUP(Health){};
+
+TEST(Health, every_row_of_the_table_holds) {
+  for (size_t i = 0; i < std::size(kHealthRows); i++) {
+    const HealthRow& row = kHealthRows[i];
+    HealthFacts facts = healthy_member(row.standing);
+    row.change(facts);
+    const Health health = assess_health(facts);
+    const std::string warning = joined(health.warnings);
+    const bool names_cause = *row.warning != '\0' && warning.find(row.warning) != std::string::npos;
+    const std::string expected =
+        health_outcome(i, row.serves != kHasEnded, row.serves == kAll,
+                       row.standing == kFollower && row.serves <= kReads, row.fitness, row.warning);
+    const std::string found = health_outcome(i, http::check_health(facts.status, health).code == 200,
+                                             http::check_readiness(facts.status, health, {}).code == 200,
+                                             http::check_replica(facts.status, health, {}).code == 200,
+                                             health.fitness, names_cause ? row.warning : warning);
+    CHECK_EQUAL(expected, found);
+  }
+}
+
+TEST(Health, a_cause_that_is_reported_twice_is_named_once) {
+  HealthFacts facts = healthy_member(kLeader);
+  facts.status.warning = "page 7; no space";
+  facts.status.corruption = "page 7";
+  facts.status.log_full = "no space";
+  const Health health = assess_health(facts);
+  CHECK_EQUAL(facts.status.warning, joined(health.warnings));
+  CHECK_EQUAL(facts.status.warning, health.summary);
+}
+
+TEST(Health, readiness_has_a_limit_for_the_lag) {
+  HealthFacts facts = healthy_member(kFollower);
+  facts.status.members[0].lag_bytes = 2048;
+  const Health health = assess_health(facts);
+  CHECK_EQUAL(200, http::check_readiness(facts.status, health, "2kB").code);
+  CHECK_EQUAL(503, http::check_readiness(facts.status, health, "2047").code);
+}

@@ -1,0 +1,65 @@
+#include "raft/loop/busy_poll.h"
+
+#include <CppUTest/TestHarness.h>
+
+#include "codec/base/clock.h"
+
+using dqlite::Clock;
+using namespace dqlite::raft;
+using std::chrono::microseconds;
+using std::chrono::milliseconds;
+
+TEST_GROUP(BusyPoll) {
+  BusyPoll poll;
+  Clock::time_point now{std::chrono::hours(1)};
+
+  void waits(int count, Clock::duration each) {
+    for (int i = 0; i < count; i++) poll.ended(each);
+  }
+  [[nodiscard]] bool looks_out() const {
+    return poll.patience(now) > Clock::duration::zero();
+  }
+};
+
+TEST(BusyPoll, who_is_woken_soon_again_and_again_looks_out) {
+  CHECK_FALSE(looks_out());
+  waits(BusyPoll::kShortWaitsInARow - 1, microseconds(50));
+  CHECK_FALSE(looks_out());
+  waits(1, microseconds(50));
+  CHECK(looks_out());
+  CHECK(poll.patience(now) == BusyPoll::kShortWait);
+}
+
+TEST(BusyPoll, one_long_wait_is_forgiven_and_after_two_the_next_ones_are_slept_through) {
+  waits(100, microseconds(50));
+  waits(1, milliseconds(1));
+  CHECK(looks_out());
+  waits(1, milliseconds(1));
+  CHECK_FALSE(looks_out());
+  waits(BusyPoll::kShortWaitsInARow, microseconds(50));
+  CHECK(looks_out());
+}
+
+// A leader with one COMMIT in each millisecond waits long every third time, so polling never pays.
+TEST(BusyPoll, who_has_pauses_sleeps) {
+  for (int commit = 0; commit < 100; commit++) {
+    waits(2, microseconds(100));
+    waits(1, milliseconds(1));
+    CHECK_FALSE(looks_out());
+  }
+}
+
+TEST(BusyPoll, who_is_kept_away_from_its_processor_sleeps_for_a_hundred_times_as_long) {
+  waits(BusyPoll::kShortWaitsInARow, microseconds(50));
+  poll.looked(now, now + microseconds(500));  // the applier had the processor
+  CHECK(looks_out());
+  poll.looked(now, now + milliseconds(50));
+  now += milliseconds(5049);
+  CHECK_FALSE(looks_out());
+  now += milliseconds(1);
+  CHECK(looks_out());
+  // The process was stopped for an hour.
+  poll.looked(now, now + std::chrono::hours(1));
+  now += std::chrono::hours(1) + BusyPoll::kLongestSleep;
+  CHECK(looks_out());
+}

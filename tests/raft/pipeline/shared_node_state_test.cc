@@ -1,0 +1,23 @@
+// What the threads of an application see of a node in the middle of a turn of its loop.
+#include "raft/pipeline/shared_node_state.h"
+
+#include "tests/raft/node/test_node.h"
+
+using namespace dqlite::raft;
+
+TEST_GROUP(SharedNodeState){};
+
+TEST(SharedNodeState, a_follower_is_never_shown_without_its_leader) {
+  SharedNodeState shared;
+  shared.standing.store(Standing::kFollower);
+  NodeStatus details;
+  details.identity.node_id = 1;
+  for (const NodeId leader_before : {0U, 1U}) {
+    details.leader = leader_before;
+    shared.set_details(details);
+    CHECK(shared.details().standing == Standing::kLeaderless);
+  }
+  details.leader = 2;
+  shared.set_details(details);
+  CHECK(shared.details().standing == Standing::kFollower);
+}

@@ -1,0 +1,72 @@
+// Variables and values as env files, YAML and Windows editors leave them.
+#include "vfs/options/settings.h"
+
+#include <fstream>
+
+#include "tests/vfs/fixture.h"
+#include "vfs/options/database_path.h"
+
+using namespace dqlite;
+using namespace dqlite::vfs;
+
+TEST_GROUP(Settings){static Settings read(std::vector<const char*> variables){variables.push_back(nullptr);
+return settings_in(variables.data());
+}
+}
+;
+
+TEST(Settings, white_space_and_quotes_around_a_value_are_dropped) {
+  for (const char* typed :
+       {"a b", " a b\r\n", "\"a b\"\r", "' a b '", "\"'a b'\"", "\u201ca b\u201d", "\ufeffa b\u00a0"})
+    STRCMP_EQUAL("a b", clean_value(typed).c_str());
+  for (const char* typed : {"", "\"", "'a", "a'", "'a','b'", "it's"})
+    STRCMP_EQUAL(typed, clean_value(typed).c_str());
+}
+
+TEST(Settings, a_variable_counts_as_an_env_file_has_it) {
+  for (const char* variable :
+       {"DQLITE_JOIN=db1\r", "\ufeffDQLITE_JOIN=db1", "DQLITE_JOIN = db1", "export DQLITE_JOIN='db1'",
+        "dqlite_join=db1", "DQLITE_JOIN=\"db1\"  # the first machine"}) {
+    CHECK_TEXT((Settings{{"join", "db1"}}) == read({"PATH=/bin", variable}), variable);
+  }
+}
+
+TEST(Settings, an_empty_variable_counts_as_none) {
+  CHECK(read({"DQLITE_JOIN=", "DQLITE_TLS=\r", "DQLITE_LISTEN=\"\"", "DQLITE_LOG= # none", "DQLITE_URL"})
+            .empty());
+}
+
+TEST(Settings, the_exact_name_comes_first) {
+  CHECK((Settings{{"join", "db2"}}) ==
+        read({"DQLITE_JOIN =db1", "DQLITE_JOIN=db2", "dqlite_url=a", "DQLITE_URL="}));
+}
+
+TEST(Settings, a_database_that_is_no_path_is_refused_with_the_cause) {
+  const char* const causes[][2] = {{"sqlite:////data/app.db", "URL"},
+                                   {"sqlite:app.db", "URL"},
+                                   {"jdbc:sqlite:app.db", "URL"},
+                                   {"Data Source=app.db", "connection string"},
+                                   {"/app.db?mode=rwc", "URL"},
+                                   {"file:app.db", "URI"},
+                                   {"/app.db # data", "comment"},
+                                   {"${DATABASE}", "not expanded"},
+                                   {"$HOME/app.db", "not expanded"},
+                                   {"~ann/app.db", "home directory"},
+                                   {"data\\app.db", "backslashes"},
+                                   {"/*.db", "pattern"},
+                                   {"a.db,b.db", "list"},
+                                   {"/a.db:/b.db", "list"},
+                                   {"\"/app.db", "quote"},
+                                   {"/app.db\nDQLITE_URL=a", "control character"}};
+  for (const auto& [typed, cause] : causes)
+    STRCMP_CONTAINS(cause, absolute_database_path(typed).status().sentence().c_str());
+}
+
+TEST(Settings, a_path_that_exists_is_taken_as_it_is) {
+  const TemporaryDirectory directory;
+  const std::string odd = directory.path() + "/a # ${b}";
+  std::filesystem::create_directory(odd);
+  std::ofstream(odd + "/c #1.db").put('x');
+  for (const std::string& typed : {odd, odd + "/new.db", odd + "/c #1.db"})
+    STRCMP_EQUAL(typed.c_str(), absolute_database_path(typed)->c_str());
+}

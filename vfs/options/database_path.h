@@ -1,0 +1,94 @@
+// The value of DQLITE_DATABASE, as the extension and dqlite-run read it. Any thread.
+#pragma once
+
+#include <algorithm>
+#include <filesystem>
+#include <string>
+#include <string_view>
+#include <system_error>
+
+#include "codec/base/status.h"
+#include "vfs/options/settings.h"
+
+namespace dqlite::vfs {
+
+// True if the file's name contains the query of a URI for this VFS: `app.db?vfs=dqlite`, `app.db&listen=db1`.
+inline bool has_uri_query(std::string_view path) {
+  const std::string name = lower_case(std::string(path.substr(path.rfind('/') + 1)));
+  const auto follows = [&name](const char* separators, const char* part) {
+    return name.find(part, name.find_first_of(separators)) != std::string::npos;
+  };
+  return follows("?&;,:#% ", "vfs=dqlite") || follows("?&;", "listen=") || follows("?&;", "join=");
+}
+
+// Says what `text` is instead of a path; null if it looks like one.
+inline const char* mistake_in_path(const std::string& text) {
+  const auto has = [&text](std::string_view part) { return text.find(part) != std::string::npos; };
+  const std::string word = lower_case(text);
+  if (has("://") || word.starts_with("file:") || word.starts_with("jdbc:") || word.starts_with("sqlite:") ||
+      word.starts_with("sqlite3:") || word.starts_with("data source=") || word.starts_with("datasource=") ||
+      text.find('=', text.find('?')) != std::string::npos) {
+    return "it is a URL or a connection string";
+  }
+  if (has(" #") || has("\t#")) return "it has a comment";
+  if (has("${") || has("$(") || has("{{") || text.starts_with('$') || text.starts_with('%'))
+    return "it has a variable that was not expanded";
+  if (text.starts_with('~')) return "only ~/ stands for the home directory, and only if HOME is set";
+  if (has("\\")) return "it has backslashes";
+  if (has("*")) return "it is a pattern, whereas DIRECTORY/ means every database there";
+  if (has(":/") || has(",/") || has(".db,") || text.ends_with(',') || text.ends_with(';'))
+    return "it is a list";
+  if (has("\"") || text.starts_with('\'') || text.ends_with('\'')) return "it has an unmatched quote";
+  if (std::ranges::any_of(text, [](unsigned char c) { return c < ' '; })) return "it has a control character";
+  return nullptr;
+}
+
+// Returns the absolute path, since a program may change its directory. `typed` is a clean_value(). What exists
+// under that very name is taken as it is. Otherwise, kInvalid if it does not look like a path: the program would
+// open another file, which would not be replicated.
+inline Result<std::string> absolute_database_path(const std::string& typed) {
+  std::error_code failure;
+  const auto exists = [&failure](const std::filesystem::path& path) {
+    return std::filesystem::exists(path, failure);
+  };
+  const std::filesystem::path meant =
+      exists(std::filesystem::path(typed).parent_path()) ? typed : with_home(typed);
+  const char* mistake =
+      exists(meant) ? nullptr : mistake_in_path(exists(meant.parent_path()) ? meant.filename() : meant);
+  if (typed.starts_with("file:") || has_uri_query(typed)) mistake = "it is a URI";
+  if (typed == ":memory:") mistake = "a database in memory cannot be replicated";
+  if (mistake != nullptr) {
+    return Status(Code::kInvalid, "'" + typed + "' is no plain path: " + mistake +
+                                      "; name the file alone, such as /var/lib/app/app.db");
+  }
+  const std::filesystem::path path = std::filesystem::absolute(meant, failure);
+  if (failure) return Status(Code::kIo, "the working directory cannot be found: " + failure.message());
+  return path.string();
+}
+
+// Follows links as SQLite does, also to a file that is yet to be made. A directory ends with a slash.
+inline std::filesystem::path without_links(std::filesystem::path path) {
+  constexpr int kMostLinks = 40;  // as in Linux
+  std::error_code failure;
+  for (int i = 0; i < kMostLinks && std::filesystem::is_symlink(path, failure); i++) {
+    path = path.parent_path() / std::filesystem::read_symlink(path, failure);
+  }
+  const std::filesystem::path found = std::filesystem::weakly_canonical(path, failure);
+  if (failure) return path;
+  return std::filesystem::is_directory(found, failure) || !path.has_filename() ? found / "" : found;
+}
+
+// Checks the directory of a result of without_links(). kNotFound if it does not exist.
+inline Status check_directory_of(const std::filesystem::path& database) {
+  const std::string directory = database.parent_path().string();
+  std::error_code failure;
+  if (std::filesystem::is_directory(directory, failure)) return Status::ok();
+  if (failure == std::errc::no_such_file_or_directory) {
+    return {Code::kNotFound,
+            "the directory " + directory + " does not exist: make it first (mkdir -p " + directory + ")"};
+  }
+  return {Code::kInvalid, "the directory " + directory +
+                              " cannot be used: " + (failure ? failure.message() : "it is a file")};
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,124 @@
+#include "vfs/options/environment.h"
+
+#include <sys/auxv.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <filesystem>
+#include <memory>
+#include <system_error>
+
+#include "codec/base/event_log.h"
+#include "vfs/options/database_path.h"
+#include "vfs/options/log_destination.h"
+#include "vfs/options/open_request.h"
+#include "vfs/options/parameter_names.h"
+#include "vfs/options/similar_names.h"
+
+namespace dqlite::vfs {
+namespace {
+
+struct Environment {
+  std::string typed_database;
+  std::string database;  // absolute; its links are followed at each open, since they may be made later
+  Settings variables;
+
+  bool operator==(const Environment&) const = default;
+};
+
+// None is changed or freed once it is here, so readers need no lock, which a fork() could inherit.
+std::atomic<const Environment*> known_environment{nullptr};
+
+Environment present_environment() {
+  Environment found;
+  found.variables = settings_in(environ);
+  if (auto database = found.variables.extract("database"))
+    found.typed_database = std::move(database.mapped());
+  return found;
+}
+
+// With a misspelt DQLITE_DATABASE nothing would be replicated. Longer names may be the application's own.
+Status check_spelling(const Settings& variables) {
+  for (const auto& [name, value] : variables) {
+    if (name.starts_with("database") || edit_distance(name, "database") > 2) continue;
+    return {Code::kInvalid, "unknown variable " + variable_of(name) + ": did you mean DQLITE_DATABASE?"};
+  }
+  return Status::ok();
+}
+
+Status check_same_database(const Environment& known, const Environment& present) {
+  if (present.database.empty() || present.typed_database == known.typed_database ||
+      without_links(present.database) == without_links(known.database)) {
+    return Status::ok();
+  }
+  return {Code::kRefused, "DQLITE_DATABASE is " + present.database + ", but was " + known.database +
+                              " at an earlier load: name one directory for all databases, or use URIs"};
+}
+
+// Directories are compared by device and inode, since a bind mount gives one of them several paths.
+bool is_in_directory_of(const std::filesystem::path& wanted, const std::string& path) {
+  const std::filesystem::path directory = split_path(path).directory + "/";
+  std::error_code missing;
+  return std::filesystem::equivalent(directory, wanted.parent_path(), missing) ||
+         without_links(directory).parent_path() == wanted.parent_path();
+}
+
+}  // namespace
+
+Status read_environment() {
+  auto present = std::make_unique<Environment>(present_environment());
+  const bool names_database = !present->typed_database.empty();
+  // The user who starts a privileged program must not choose where its data goes.
+  if (::getauxval(AT_SECURE) != 0) {
+    if (!names_database) return Status::ok();
+    return {Code::kRefused,
+            "DQLITE_DATABASE does not count in a program that is set-uid or has capabilities: use a URI"};
+  }
+  if (const auto log = present->variables.find("log"); log != present->variables.end() && !base::is_logging())
+    base::set_event_destination(log_destination_of(log->second));
+  if (names_database) {
+    const Result<std::string> path = absolute_database_path(present->typed_database);
+    if (!path) return path.status().in("DQLITE_DATABASE");
+    // The program may still make a directory that is missing. Until then plain_files.h refuses other databases.
+    const Status directory = check_directory_of(without_links(*path));
+    if (!directory && directory.code() != Code::kNotFound) return directory.in("DQLITE_DATABASE");
+    present->database = *path;
+  } else if (Status spelt = check_spelling(present->variables); !spelt) {
+    return spelt;
+  }
+  const Environment* known = known_environment.load();
+  do {
+    if (known != nullptr && !known->database.empty()) return check_same_database(*known, *present);
+    if (known != nullptr && *known == *present) return Status::ok();
+  } while (!known_environment.compare_exchange_weak(known, present.get()));
+  [[maybe_unused]] const Environment* kept = present.release();
+  return Status::ok();
+}
+
+bool environment_names_databases() {
+  const Environment* known = known_environment.load();
+  return known != nullptr && !known->database.empty();
+}
+
+std::filesystem::path named_database() {
+  return environment_names_databases() ? without_links(known_environment.load()->database)
+                                       : std::filesystem::path();
+}
+
+bool environment_names(const std::string& path) {
+  if (!environment_names_databases()) return false;
+  const std::filesystem::path wanted = named_database();
+  // The program may take its path from the same env file, with the same carriage return at its end.
+  if (wanted.has_filename() && clean_value(wanted.filename().native()) != clean_value(split_path(path).name))
+    return false;
+  return is_in_directory_of(wanted, path);
+}
+
+Settings environment_of(const std::string& path) {
+  const Environment* known = known_environment.load();
+  if (known == nullptr) return {};
+  if (!known->database.empty() && !is_in_directory_of(without_links(known->database), path)) return {};
+  return known->variables;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,33 @@
+// What the environment says about replicated databases.
+//
+// DQLITE_DATABASE names a database file, or a directory whose databases are all meant. Such a file is
+// replicated when a program opens it by its plain path (vfs/sqlite/default_vfs.h). DQLITE_LISTEN, DQLITE_JOIN
+// and others, one for each URI parameter, count where the URI does not have the parameter. They are for the
+// node of that directory, or for all nodes if DQLITE_DATABASE is not set.
+//
+// The variables are read when the library is loaded, and not at an open: getenv() is not safe while other
+// threads change the environment. Any thread.
+#pragma once
+
+#include <filesystem>
+#include <string>
+
+#include "codec/base/status.h"
+#include "vfs/options/settings.h"
+
+namespace dqlite::vfs {
+
+// Called at each load. The first environment that has DQLITE_DATABASE holds until the process ends. Fails
+// where the database that it names would stay a plain file.
+Status read_environment();
+
+// True if DQLITE_DATABASE is set.
+bool environment_names_databases();
+// Returns what it names at present, without links; a directory ends with a slash. Empty if it is not set.
+std::filesystem::path named_database();
+// True if DQLITE_DATABASE names the file `path`. If that file is a link, it is not followed.
+bool environment_names(const std::string& path);
+// Returns the variables that count for the database file `path`.
+Settings environment_of(const std::string& path);
+
+}  // namespace dqlite::vfs

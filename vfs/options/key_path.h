@@ -1,0 +1,30 @@
+// The value of `tls=`, as the extension and dqlite-run read it. Any thread.
+#pragma once
+
+#include <filesystem>
+#include <string>
+#include <system_error>
+
+#include "codec/base/status.h"
+#include "vfs/options/parameter_names.h"
+#include "vfs/options/settings.h"
+
+namespace dqlite::vfs {
+
+// Returns the absolute path, or an empty text for `off`. Symbolic links stay, since a key may be replaced by
+// swapping one.
+inline Result<std::string> key_path_of(const std::string& typed) {
+  const std::string word = lower_case(typed);
+  if (means_off(word)) return std::string();
+  if (typed.empty() || means_on(word) || typed.find('\n') != std::string::npos)
+    return Status(Code::kInvalid, "expected the path of a key, such as /etc/app/cluster.key, or off");
+  std::error_code failure;
+  std::filesystem::path path;
+  for (const std::filesystem::path& part : std::filesystem::absolute(with_home(typed), failure)) {
+    if (!part.empty() && part != ".") path /= part;
+  }
+  if (failure) return Status(Code::kIo, "the working directory cannot be found: " + failure.message());
+  return path.string();
+}
+
+}  // namespace dqlite::vfs

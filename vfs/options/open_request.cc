@@ -1,0 +1,211 @@
+#include "vfs/options/open_request.h"
+
+#include <sys/stat.h>
+
+#include <vector>
+
+#include "codec/base/event_log.h"
+#include "codec/command.h"
+#include "codec/page.h"
+#include "vfs/options/database_path.h"
+#include "vfs/options/environment.h"
+#include "vfs/options/key_path.h"
+#include "vfs/options/log_destination.h"
+#include "vfs/options/parameter_names.h"
+#include "vfs/options/uri_parameters.h"
+#include "vfs/os/sqlite_api.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr int kDayMs = 86400000;
+constexpr int kHighestTransactionMb = 1 << 20;  // 1 TB
+constexpr size_t kLongestUrl = 1000;
+
+// Puts a value that was read into `out`, or returns its error.
+template <typename Value>
+Status take(Result<std::optional<Value>> read, std::optional<Value>& out) {
+  if (!read) return read.status();
+  out = std::move(*read);
+  return Status::ok();
+}
+
+Status read_tls(const UriParameters& uri, OpenParameters& out) {
+  if (Status status = take(uri.boolean("may_host"), out.may_host); !status) return status;
+  if (Status status = take(uri.boolean("plaintext"), out.plaintext); !status) return status;
+  if (Status status = take(uri.text("tls"), out.tls); !status || !out.tls) return status;
+  Result<std::string> path = key_path_of(*out.tls);
+  if (!path) return path.status().in("tls= in the URI");
+  out.tls = std::move(*path);
+  return Status::ok();
+}
+
+Status read_places(const UriParameters& uri, OpenParameters& out) {
+  out.advertise = uri.find("advertise");
+  out.url = uri.find("url");
+  if (out.url && (out.url->size() > kLongestUrl || out.url->find('\n') != std::string::npos)) {
+    return {Code::kInvalid,
+            "url= in the URI: expected one line of at most " + std::to_string(kLongestUrl) + " bytes"};
+  }
+  if (Status status = take(uri.text("http"), out.http); !status || !out.http) return status;
+  const std::string word = lower_case(*out.http);
+  if (means_on(word) || means_off(word)) out.http = means_on(word) ? "on" : "off";
+  return Status::ok();
+}
+
+Status read_node(const UriParameters& uri, OpenParameters& out) {
+  out.failure_domain = uri.find("failure_domain");  // an empty value removes the one that the node remembers
+  Status status = take(uri.text("listen"), out.listen);
+  if (status) status = take(uri.text("join"), out.join);
+  // `commit_timeout` comes first: many drivers read a `timeout` of their own from the URI.
+  const char* const timeout = uri.find("commit_timeout") ? "commit_timeout" : "timeout";
+  if (status) status = take(uri.duration_ms(timeout, 1, 3600000), out.timeout_ms);
+  if (status) status = take(uri.number("voters", 1, 99), out.voters);
+  if (status) status = take(uri.number("standbys", 0, 99), out.standbys);
+  if (status) status = take(uri.duration_ms("grace", 1000, kDayMs), out.grace_ms);
+  if (status) status = take(uri.number("weight", 0, 1000000), out.weight);
+  if (status) status = take(uri.number("clients", 0, 10000), out.clients);
+  if (status) status = take(uri.duration_ms("idle", 1, kDayMs), out.idle_ms);
+  if (status) status = read_tls(uri, out);
+  if (status) status = read_places(uri, out);
+  return status;
+}
+
+Status read_page_size(const UriParameters& uri, uint32_t& out) {
+  std::optional<int> size;
+  Status status = take(uri.size_bytes("page_size", static_cast<int>(codec::kMinPageSize),
+                                      static_cast<int>(codec::kMaxPageSize)),
+                       size);
+  if (!status || !size) return status;
+  out = static_cast<uint32_t>(*size);
+  if (codec::is_page_size(out)) return Status::ok();
+  return {Code::kInvalid,
+          "page_size=" + std::to_string(out) + " in the URI: expected a power of two from 512 to 65536"};
+}
+
+Status read_connection(const UriParameters& uri, OpenRequest& out) {
+  if (Status status = read_page_size(uri, out.page_size); !status) return status;
+  if (Status status = take(uri.size_mb("max_transaction", 1, kHighestTransactionMb), out.max_transaction_mb);
+      !status) {
+    return status;
+  }
+  std::optional<std::string> read;
+  if (Status status = take(uri.text("read"), read); !status) return status;
+  if (read) read = lower_case(*read);
+  out.linearizable = read == "linearizable";
+  if (!read || out.linearizable || read == "local") return Status::ok();
+  return {Code::kInvalid, "read=" + *read + " in the URI: expected local or linearizable"};
+}
+
+Status read_parameters(const UriParameters& uri, OpenRequest& out) {
+  const Status status = read_node(uri, out.parameters);
+  return status ? read_connection(uri, out) : status;
+}
+
+// A wrong value under a name in another letter case, such as `Timeout=5.0`, may be a driver's. It is dropped, and
+// returned as a mistake.
+ParameterMistake drop_values_of_drivers(UriParameters& uri) {
+  ParameterMistake mistake;
+  for (const std::string& name : uri.inexact_names()) {
+    OpenRequest unused;
+    const Status read = read_parameters(uri.only(name), unused);
+    if (read) continue;
+    uri.drop_inexact(name);
+    if (!mistake.is_severe) mistake = {read.sentence(), is_essential_parameter(name)};
+  }
+  return mistake;
+}
+
+// Refuses the URI parameters with which SQLite would read the file past the node.
+Status check_modes(const char* file_name) {
+  for (const char* key : {"immutable", "nolock"}) {
+    if (sqlite3_uri_boolean(file_name, key, 0) == 0) continue;
+    return {Code::kInvalid,
+            std::string(key) + "=1 would read the file behind the cluster's back: open it without"};
+  }
+  return Status::ok();
+}
+
+Status check_name(const std::string& name) {
+  if (codec::is_database_name(name) && !name.ends_with("-journal") && !name.ends_with("-wal"))
+    return Status::ok();
+  return {Code::kInvalid, "'" + name + "' cannot be the name of a replicated database"};
+}
+
+// Returns the names of the parameters that were added.
+std::vector<std::string> add_environment(const char* file_name, bool node_runs, UriParameters& uri) {
+  Settings variables = environment_of(file_name);
+  std::erase_if(variables, [&](const auto& variable) {
+    // A node that runs may have these from the URI of an earlier open, which comes first.
+    const std::string& name = variable.first;
+    if (name == "listen" || name == "tls") return node_runs;
+    return name == "commit_timeout" && uri.find("timeout").has_value();
+  });
+  return uri.add(variables);
+}
+
+}  // namespace
+
+Path split_path(const std::string& path) {
+  const size_t slash = path.rfind('/');
+  if (slash == std::string::npos) return {".", path};
+  return {slash == 0 ? "/" : path.substr(0, slash), path.substr(slash + 1)};
+}
+
+bool is_mistaken_uri(const char* file_name) {
+  struct stat found {};
+  return has_uri_query(file_name) && (::stat(file_name, &found) != 0 || found.st_size == 0);
+}
+
+Status mistaken_uri(const char* file_name) {
+  return {
+      Code::kInvalid,
+      "'" + std::string(file_name) +
+          "' was taken for the name of a plain file: begin a URI with file: and tell the driver to expect "
+          "one (in Python with uri=True), or name the file in DQLITE_DATABASE and open it by its plain path"};
+}
+
+Status check_plain_uri(const char* file_name) {
+  const std::string sign = UriParameters(file_name).sign_of_lost_vfs();
+  if (sign.empty()) return Status::ok();
+  return {
+      Code::kInvalid,
+      std::string(file_name) + " would not be replicated, because " + sign +
+          " (a URI has the form file:PATH?vfs=dqlite&listen=HOST, with %3F for a ? in PATH): write vfs=dqlite"};
+}
+
+Status naming_variable(const Status& status, const OpenRequest& request) {
+  constexpr std::string_view kInUri = " in the URI";
+  std::string message = status.sentence();
+  const size_t at = message.find(kInUri);
+  if (at == std::string::npos) return status;
+  const std::string head = " " + message.substr(0, at);
+  for (const std::string& name : request.variables) {
+    if (head.find(" " + name + "=") == std::string::npos) continue;
+    return {status.code(),
+            message.replace(at, kInUri.size(), " in the environment (" + variable_of(name) + ")")};
+  }
+  return status;
+}
+
+Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
+  if (is_mistaken_uri(file_name)) return mistaken_uri(file_name);
+  OpenRequest request;
+  request.path = split_path(file_name);
+  UriParameters uri(file_name);
+  // The log comes first, so that it gets the refusal of this very open.
+  if (const auto log = uri.find("log")) base::set_event_destination(log_destination_of(*log));
+  ParameterMistake mistake = drop_values_of_drivers(uri);
+  request.variables = add_environment(file_name, node_runs, uri);
+  if (ParameterMistake other = uri.doubt(); other.is_severe || mistake.message.empty())
+    mistake = std::move(other);
+  request.parameters.doubt = std::move(mistake.message);
+  request.parameters.is_doubt_severe = mistake.is_severe;
+  Status status = read_parameters(uri, request);
+  if (status) status = check_modes(file_name);
+  if (status) status = check_name(request.path.name);
+  if (!status) return naming_variable(status, request);
+  return request;
+}
+
+}  // namespace dqlite::vfs

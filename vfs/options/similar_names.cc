@@ -1,0 +1,55 @@
+#include "vfs/options/similar_names.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <numeric>
+#include <vector>
+
+#include "vfs/options/parameter_names.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// Too many words of SQLite and of drivers are two letters away from these names, such as `vfs` and `uri`.
+constexpr std::string_view kShortNames[] = {"tls", "url", "http", "log"};
+constexpr std::string_view kMistakenForTls[] = {"tsl", "lts", "ssl", "tlss", "ttls", "mtls"};
+
+}  // namespace
+
+size_t edit_distance(std::string_view a, std::string_view b) {
+  std::vector<size_t> row(b.size() + 1);
+  std::iota(row.begin(), row.end(), size_t{0});
+  std::vector<size_t> previous = row;
+  std::vector<size_t> before_previous = row;
+  for (size_t i = 0; i < a.size(); i++) {
+    before_previous.swap(previous);
+    previous.swap(row);
+    row[0] = i + 1;
+    for (size_t j = 0; j < b.size(); j++) {
+      row[j + 1] = std::min({previous[j] + (a[i] == b[j] ? 0 : 1), previous[j + 1] + 1, row[j] + 1});
+      if (i > 0 && j > 0 && a[i] == b[j - 1] && a[i - 1] == b[j])
+        row[j + 1] = std::min(row[j + 1], before_previous[j - 1] + 1);
+    }
+  }
+  return row.back();
+}
+
+std::string_view nearest_parameter(std::string_view name) {
+  name = without_entity(name);
+  // Names that begin with an underscore, such as `_timeout`, belong to drivers for Go.
+  if (name.starts_with('_') || name.size() < 3) return {};
+  if (std::ranges::count(kMistakenForTls, name) != 0) return "tls";
+  const auto remoteness = [name](std::string_view known) {
+    const bool is_other_word = name != known && std::ranges::count(kShortNames, known) != 0;
+    return is_other_word ? SIZE_MAX : edit_distance(name, known);
+  };
+  const std::string_view found = std::ranges::min(kParameterNames, {}, remoteness);
+  return remoteness(found) <= 2 ? found : std::string_view();
+}
+
+std::string_view without_entity(std::string_view name) {
+  constexpr std::string_view kEntity = "amp;";
+  return name.starts_with(kEntity) ? name.substr(kEntity.size()) : name;
+}
+
+}  // namespace dqlite::vfs

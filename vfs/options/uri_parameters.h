@@ -1,0 +1,88 @@
+// The parameters in the URI of a database file, as people type them:
+// `file:n1/app.db?vfs=dqlite&listen=db1&timeout=5s`.
+//
+// Names may be in any letter case, and spaces and quotes around values are dropped. SQLite and the drivers of
+// many languages read the same URI and ignore what they do not know. So nobody else reports a typo such as
+// `jion=`; `doubt` does. Values may have units. A wrong value is kInvalid, with a sentence that names the
+// parameter and what was expected. Any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "vfs/options/settings.h"
+
+namespace dqlite::vfs {
+
+// Something in a URI or in the environment that was probably meant differently.
+struct ParameterMistake {
+  std::string message;  // empty if there is none
+  bool is_severe =
+      false;  // it concerns `listen`, `join` or `tls`, without which a new node would be misconfigured
+};
+
+// True for `listen`, `join` and `tls`.
+bool is_essential_parameter(std::string_view name);
+
+class UriParameters {
+ public:
+  struct Unit {
+    std::string_view name;
+    int64_t factor;
+  };
+
+  // `file_name`: as xOpen gets it from SQLite.
+  explicit UriParameters(const char* file_name);
+
+  // Adds what the environment says of parameters that the URI does not have. Returns their names.
+  std::vector<std::string> add(const Settings& variables);
+  // Returns the names that are not spelt as in the manual, in lower case.
+  [[nodiscard]] std::vector<std::string> inexact_names() const;
+  // Drops the parameters of this name that are not spelt as in the manual.
+  void drop_inexact(std::string_view name);
+  // Returns a copy with the parameters of this name alone.
+  [[nodiscard]] UriParameters only(std::string_view name) const;
+
+  // Returns the value; nothing if the URI does not have the parameter, and kInvalid if it is empty. The next
+  // functions do so, too.
+  [[nodiscard]] Result<std::optional<std::string>> text(std::string_view name) const;
+  [[nodiscard]] Result<std::optional<int>> number(std::string_view name, int lowest, int highest) const;
+  // Takes `1`, `on`, `true` and `yes`, and their opposites.
+  [[nodiscard]] Result<std::optional<bool>> boolean(std::string_view name) const;
+  // Returns milliseconds, from `500`, `500ms`, `5s`, `2min` or `1h`.
+  [[nodiscard]] Result<std::optional<int>> duration_ms(std::string_view name, int lowest, int highest) const;
+  // Returns bytes, from `4096`, `4096B`, `4K` or `4KB`.
+  [[nodiscard]] Result<std::optional<int>> size_bytes(std::string_view name, int lowest, int highest) const;
+  // Returns megabytes, from `500`, `500MB`, `2G` or `2GB`.
+  [[nodiscard]] Result<std::optional<int>> size_mb(std::string_view name, int lowest, int highest) const;
+  // Returns the value as it was typed, even if it is empty.
+  [[nodiscard]] std::optional<std::string> find(std::string_view name) const;
+
+  // Finds a name that differs in at most two letters from one that this VFS knows, a known name that occurs
+  // twice with different values, or a wrong separator. Returns a severe mistake before any other.
+  [[nodiscard]] ParameterMistake doubt() const;
+  // Says what shows that the URI was meant to have `vfs=dqlite`, although SQLite has not found that there and
+  // opens a plain file. Empty if nothing does.
+  [[nodiscard]] std::string sign_of_lost_vfs() const;
+
+ private:
+  struct Parameter {
+    std::string name;  // in lower case
+    std::string value;
+    bool is_exact = false;     // the name was typed in lower case and without spaces
+    bool is_variable = false;  // of the environment
+  };
+
+  [[nodiscard]] ParameterMistake doubt_of(const Parameter& parameter) const;
+  [[nodiscard]] Result<std::optional<int>> measure(std::string_view name, int lowest, int highest,
+                                                   std::span<const Unit> units, const char* examples) const;
+
+  std::vector<Parameter> parameters_;
+};
+
+}  // namespace dqlite::vfs
