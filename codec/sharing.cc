@@ -41,9 +41,9 @@ Status unexpected(const Frame& frame) {
   return status_of(code, reader.text());
 }
 
-Status status_of(uint32_t code, std::string sentence) {
+Status status_of(uint32_t code, std::string message) {
   const bool is_known = code != 0 && code <= static_cast<uint32_t>(Code::kPoisoned);
-  return {is_known ? static_cast<Code>(code) : Code::kUnsupported, std::move(sentence)};
+  return {is_known ? static_cast<Code>(code) : Code::kUnsupported, std::move(message)};
 }
 
 }  // namespace dqlite::codec::sharing

@@ -34,11 +34,11 @@ enum class Kind : uint8_t {
   kHello = 1,
   kFailure,
   kDone,
-  kTake,
+  kAcquire,
   kWaiting,
-  kTurn,
-  kInUse,
-  kPass,
+  kGrant,
+  kHeartbeat,
+  kRelease,
   kPages,
   kCommit,
   kOutcome,
@@ -65,8 +65,8 @@ struct Hello {
 struct Failure {
   static constexpr Kind kKind = Kind::kFailure;
   uint32_t code = 0;  // a Code
-  std::string sentence{};
-  static void fields(auto& m, auto& each) { each(m.code, m.sentence); }
+  std::string message{};
+  static void fields(auto& m, auto& each) { each(m.code, m.message); }
 };
 
 // The answer to Map, Read, Wait and Call.
@@ -79,9 +79,9 @@ struct Done {
 
 // --- the write turn ---
 
-// Stands in line for the write turn. Answers: any number of Waiting, then Turn. kBusy: ask again.
-struct Take {
-  static constexpr Kind kKind = Kind::kTake;
+// Stands in line for the write turn. Answers: any number of Waiting, then Grant. kBusy: ask again.
+struct Acquire {
+  static constexpr Kind kKind = Kind::kAcquire;
   std::string database{};
   uint32_t timeout_ms = 0;  // of the wait for a leader
   uint32_t is_again = 0;    // 1: for a finished transaction whose loan has ended
@@ -95,37 +95,37 @@ struct Waiting {
   static void fields(auto& m, auto& each) { each(m.reason); }
 };
 
-// The turn is lent until Pass or Commit, or until the link ends.
-struct Turn {
-  static constexpr Kind kKind = Kind::kTurn;
-  uint64_t loan = 0;
+// The turn is lent until Release or Commit, or until the link ends.
+struct Grant {
+  static constexpr Kind kKind = Kind::kGrant;
+  uint64_t lease = 0;
   uint64_t term = 0;
   uint64_t applied = 0;  // whatever is committed under this loan has a higher log index
   uint64_t newest = 0;   // log index of the database's newest commit; for a follower that is the tip
-  static void fields(auto& m, auto& each) { each(m.loan, m.term, m.applied, m.newest); }
+  static void fields(auto& m, auto& each) { each(m.lease, m.term, m.applied, m.newest); }
 };
 
-// The borrower's heartbeat, from Take until the loan ends. No answer.
-struct InUse {
-  static constexpr Kind kKind = Kind::kInUse;
+// The borrower's heartbeat, from Acquire until the loan ends. No answer.
+struct Heartbeat {
+  static constexpr Kind kKind = Kind::kHeartbeat;
   uint32_t was_called = 0;    // 1: SQLite has read or written a page since the last one
   uint32_t is_for_guest = 0;  // 1: the transaction is a guest's, which comes back if the sender is killed
   static void fields(auto& m, auto& each) { each(m.was_called, m.is_for_guest); }
 };
 
 // Ends the loan. No answer.
-struct Pass {
-  static constexpr Kind kKind = Kind::kPass;
+struct Release {
+  static constexpr Kind kKind = Kind::kRelease;
   static void fields(auto&, auto& each) { each(); }
 };
 
 // Frames for the next Commit, in SQLite's order. No answer.
 struct Pages {
   static constexpr Kind kKind = Kind::kPages;
-  uint64_t loan = 0;
+  uint64_t lease = 0;
   std::vector<uint32_t> numbers{};
   Bytes content{};
-  static void fields(auto& m, auto& each) { each(m.loan, m.numbers, m.content); }
+  static void fields(auto& m, auto& each) { each(m.lease, m.numbers, m.content); }
 };
 
 // Commits the pages of all these loans as one transaction, and ends the loans. Answer: Outcome. kBusy:
@@ -133,18 +133,18 @@ struct Pages {
 struct Commit {
   static constexpr Kind kKind = Kind::kCommit;
   struct Part {
-    uint64_t loan = 0;
+    uint64_t lease = 0;
     uint64_t base_checksum = 0;
     uint32_t base_page_count = 0;
     uint32_t page_count = 0;
     static void fields(auto& m, auto& each) {
-      each(m.loan, m.base_checksum, m.base_page_count, m.page_count);
+      each(m.lease, m.base_checksum, m.base_page_count, m.page_count);
     }
   };
   std::vector<Part> parts{};
   uint32_t timeout_ms = 0;
   uint64_t name = 0;
-  // Not 0: the transaction was sent before, without an answer, under a Turn with this term and index.
+  // Not 0: the transaction was sent before, without an answer, under a Grant with this term and index.
   uint64_t sent_term = 0;
   uint64_t sent_after = 0;
   // Not 0: the application asked for `name` when the log was committed up to this index.
@@ -282,7 +282,7 @@ Result<size_t> frame_size(ByteView input);
 // `input` has exactly that size. kCorrupt: the checksum is wrong.
 Result<Frame> open_frame(ByteView input);
 // Returns the failure that another process has sent; kUnsupported if this version does not know its code.
-Status status_of(uint32_t code, std::string sentence);
+Status status_of(uint32_t code, std::string message);
 // Returns the failure that `frame` carries, or that it is not the expected message.
 Status unexpected(const Frame& frame);
 

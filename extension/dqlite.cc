@@ -28,14 +28,14 @@
 namespace dqlite::extension {
 namespace {
 
-int failed(char** message, const char* what, int rc) {
-  if (message != nullptr && *message == nullptr) {
-    *message = sqlite3_mprintf("dqlite: %s: %s", what, sqlite3_errstr(rc));
+int failed(char** error_message, const char* what, int rc) {
+  if (error_message != nullptr && *error_message == nullptr) {
+    *error_message = sqlite3_mprintf("dqlite: %s: %s", what, sqlite3_errstr(rc));
   }
   return rc;
 }
 
-int register_on(sqlite3* handle, char** message) {
+int register_on(sqlite3* handle, char** error_message) {
   int rc = register_functions(handle);
   // SQLITE_BUSY: the functions are there already, and a running statement keeps them from being replaced.
   if (rc == SQLITE_BUSY) return SQLITE_OK;
@@ -43,12 +43,12 @@ int register_on(sqlite3* handle, char** message) {
   if (rc == SQLITE_OK) rc = register_table(handle, kClusterTable);
   if (rc == SQLITE_OK) rc = register_table(handle, kStatusTable);
   if (rc == SQLITE_OK) rc = register_table(handle, kVerifyTable);
-  return rc == SQLITE_OK ? rc : failed(message, "the SQL functions cannot be registered", rc);
+  return rc == SQLITE_OK ? rc : failed(error_message, "the SQL functions cannot be registered", rc);
 }
 
-int refuse_connection(char** message, const std::string& sentence) {
-  vfs::report_error(nullptr, SQLITE_CANTOPEN, sentence);
-  if (message != nullptr) *message = sqlite3_mprintf("%s", sentence.c_str());
+int refuse_connection(char** error_message, const std::string& message) {
+  vfs::report_error(nullptr, SQLITE_CANTOPEN, message);
+  if (error_message != nullptr) *error_message = sqlite3_mprintf("%s", message.c_str());
   return SQLITE_CANTOPEN;
 }
 
@@ -59,34 +59,34 @@ const char* plain_file_of(sqlite3* handle) {
 }
 
 // Removes the empty file, too, which the host's VFS has made by now.
-int refuse_mistaken_uri(sqlite3* handle, char** message) {
+int refuse_mistaken_uri(sqlite3* handle, char** error_message) {
   const char* name = plain_file_of(handle);
   if (name == nullptr || !vfs::is_mistaken_uri(name)) return SQLITE_OK;
   ::unlink(name);
-  return refuse_connection(message, vfs::mistaken_uri(name).sentence());
+  return refuse_connection(error_message, vfs::mistaken_uri(name).message());
 }
 
-int refuse_lost_vfs(sqlite3* handle, char** message) {
+int refuse_lost_vfs(sqlite3* handle, char** error_message) {
   const char* name = plain_file_of(handle);
   const Status checked = name == nullptr ? Status::ok() : vfs::check_plain_uri(name);
-  return checked ? SQLITE_OK : refuse_connection(message, checked.sentence());
+  return checked ? SQLITE_OK : refuse_connection(error_message, checked.message());
 }
 
-int refuse_other_vfs(sqlite3* handle, char** message) {
+int refuse_other_vfs(sqlite3* handle, char** error_message) {
   const char* name = plain_file_of(handle);
   if (name == nullptr || sqlite3_db_readonly(handle, "main") == 1 || vfs::is_opening_for_settlement())
     return SQLITE_OK;
   sqlite3_vfs* used = nullptr;
   sqlite3_file_control(handle, "main", SQLITE_FCNTL_VFS_POINTER, &used);
   const Status checked = vfs::check_other_vfs(name, used->zName);
-  return checked ? SQLITE_OK : refuse_connection(message, checked.sentence());
+  return checked ? SQLITE_OK : refuse_connection(error_message, checked.message());
 }
 
 // Drivers load extensions through an open connection, and it is natural to take that of the database.
-int refuse_open_before_load(sqlite3* handle, char** message) {
+int refuse_open_before_load(sqlite3* handle, char** error_message) {
   const char* name = plain_file_of(handle);
   if (name == nullptr || !vfs::environment_names(name)) return SQLITE_OK;
-  return refuse_connection(message,
+  return refuse_connection(error_message,
                            std::string(name) +
                                " was opened before dqlite was loaded, so this connection is not "
                                "replicated: load it through a connection to :memory:, then open the file");
@@ -94,12 +94,12 @@ int refuse_open_before_load(sqlite3* handle, char** message) {
 
 // Called by SQLite for every connection that is opened after the load. One with a replicated main database
 // gets a busy time-out, so that it waits for other writers; all others stay as they are [V-C5].
-int connection_opened(sqlite3* handle, char** message, const sqlite3_api_routines*) {
+int connection_opened(sqlite3* handle, char** error_message, const sqlite3_api_routines*) {
   try {
-    if (int rc = register_on(handle, message); rc != SQLITE_OK) return rc;
-    if (int rc = refuse_mistaken_uri(handle, message); rc != SQLITE_OK) return rc;
-    if (int rc = refuse_lost_vfs(handle, message); rc != SQLITE_OK) return rc;
-    if (int rc = refuse_other_vfs(handle, message); rc != SQLITE_OK) return rc;
+    if (int rc = register_on(handle, error_message); rc != SQLITE_OK) return rc;
+    if (int rc = refuse_mistaken_uri(handle, error_message); rc != SQLITE_OK) return rc;
+    if (int rc = refuse_lost_vfs(handle, error_message); rc != SQLITE_OK) return rc;
+    if (int rc = refuse_other_vfs(handle, error_message); rc != SQLITE_OK) return rc;
     vfs::Connection* connection = vfs::connection_of(handle, "main");
     if (connection != nullptr) {
       sqlite3_busy_timeout(handle, connection->options().timeout_ms);
@@ -107,18 +107,18 @@ int connection_opened(sqlite3* handle, char** message, const sqlite3_api_routine
     }
     return SQLITE_OK;
   } catch (const std::bad_alloc&) {
-    return failed(message, "a connection cannot be set up", SQLITE_NOMEM);
+    return failed(error_message, "a connection cannot be set up", SQLITE_NOMEM);
   }
 }
 
-int load(sqlite3* handle, char** message, const sqlite3_api_routines* api) {
+int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api) {
   if (const std::string obstacle = obstacle_in(*api); !obstacle.empty()) {
-    if (message != nullptr) *message = api->mprintf("%s", obstacle.c_str());
+    if (error_message != nullptr) *error_message = api->mprintf("%s", obstacle.c_str());
     return SQLITE_ERROR;
   }
   if (sqlite3_api != nullptr && sqlite3_api->vfs_find != api->vfs_find) {
-    if (message != nullptr) {
-      *message = api->mprintf(
+    if (error_message != nullptr) {
+      *error_message = api->mprintf(
           "this process has two copies of SQLite, and dqlite was loaded into the other one: use one driver "
           "for all replicated databases");
     }
@@ -126,38 +126,41 @@ int load(sqlite3* handle, char** message, const sqlite3_api_routines* api) {
   }
   vfs::set_sqlite_api(api);
   if (const std::string reason = vfs::why_no_tables(); !reason.empty()) {
-    if (message != nullptr) *message = api->mprintf("dqlite needs virtual tables, and %s", reason.c_str());
+    if (error_message != nullptr)
+      *error_message = api->mprintf("dqlite needs virtual tables, and %s", reason.c_str());
     return SQLITE_ERROR;
   }
   install_fork_handlers();
   if (int rc = vfs::register_vfs(node_registry()); rc != SQLITE_OK) {
-    return failed(message, "the VFS cannot be registered", rc);
+    return failed(error_message, "the VFS cannot be registered", rc);
   }
   const bool was_named = vfs::environment_names_databases();
-  if (const Status read = vfs::read_environment(); !read) return refuse_connection(message, read.sentence());
+  if (const Status read = vfs::read_environment(); !read)
+    return refuse_connection(error_message, read.message());
   if (int rc = vfs::register_default_vfs(); rc != SQLITE_OK) {
-    return failed(message, "the VFS for plain paths cannot be registered", rc);
+    return failed(error_message, "the VFS for plain paths cannot be registered", rc);
   }
   int rc = sqlite3_auto_extension(reinterpret_cast<void (*)()>(connection_opened));
-  if (rc != SQLITE_OK) return failed(message, "later connections cannot be set up", rc);
+  if (rc != SQLITE_OK) return failed(error_message, "later connections cannot be set up", rc);
   if (handle == nullptr) return SQLITE_OK_LOAD_PERMANENTLY;
-  rc = register_on(handle, message);
-  if (rc == SQLITE_OK) rc = refuse_mistaken_uri(handle, message);
-  if (rc == SQLITE_OK) rc = refuse_lost_vfs(handle, message);
-  if (rc == SQLITE_OK && !was_named) rc = refuse_open_before_load(handle, message);
+  rc = register_on(handle, error_message);
+  if (rc == SQLITE_OK) rc = refuse_mistaken_uri(handle, error_message);
+  if (rc == SQLITE_OK) rc = refuse_lost_vfs(handle, error_message);
+  if (rc == SQLITE_OK && !was_named) rc = refuse_open_before_load(handle, error_message);
   return rc == SQLITE_OK ? SQLITE_OK_LOAD_PERMANENTLY : rc;
 }
 
 }  // namespace
 }  // namespace dqlite::extension
 
-extern "C" __attribute__((visibility("default"))) int sqlite3_dqlite_init(sqlite3* handle, char** message,
+extern "C" __attribute__((visibility("default"))) int sqlite3_dqlite_init(sqlite3* handle,
+                                                                          char** error_message,
                                                                           const sqlite3_api_routines* api) {
   if (api == nullptr) return SQLITE_ERROR;  // SQLITE_OMIT_LOAD_EXTENSION: there is no routine for a message
   try {
-    return dqlite::extension::load(handle, message, api);
+    return dqlite::extension::load(handle, error_message, api);
   } catch (const std::bad_alloc&) {
-    if (message != nullptr) *message = api->mprintf("dqlite: out of memory");
+    if (error_message != nullptr) *error_message = api->mprintf("dqlite: out of memory");
     return SQLITE_NOMEM;
   }
 }

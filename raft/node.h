@@ -69,7 +69,7 @@ struct NodeOptions {
   uint64_t salt_seed = 0;
 };
 
-enum class Standing : uint8_t {
+enum class NodeState : uint8_t {
   kNew,      // member of no cluster: may bootstrap or join
   kJoining,  // a join was begun and has not ended
   kLeader,
@@ -83,7 +83,7 @@ enum class Standing : uint8_t {
 enum class Fitness : uint8_t {
   kFit,
   kWaiting,  // commits nothing yet, and must stay the leader
-  kUnfit,    // leaves it to others to lead, as with Node::set_doubt
+  kUnfit,    // leaves it to others to lead, as with Node::set_corruption
 };
 
 // The lag of a member that needs a snapshot, since the log does not reach back to what it has.
@@ -99,9 +99,9 @@ struct MemberStatus {
   int64_t last_contact_ms = -1;                 // -1: never or unknown here
   std::optional<std::string> failure_domain{};  // unset: this node has not heard
   uint64_t weight = 0;
-  std::string problem;          // why one of the two refuses to talk to the other, or empty
-  std::string key{};            // fingerprint of the key that it showed last; empty for plain text
-  std::optional<bool> lends{};  // its version lends the write turn; unset: this node has not heard
+  std::string problem;                  // why one of the two refuses to talk to the other, or empty
+  std::string key{};                    // fingerprint of the key that it showed last; empty for plain text
+  std::optional<bool> grants_leases{};  // its version lends the write turn; unset: this node has not heard
   std::string url{};
   bool is_refused = false;  // `problem` is about the link to it
   // Time for which it has not answered this node: its entries if this node leads, else its pings.
@@ -112,7 +112,7 @@ struct MemberStatus {
 };
 
 struct NodeStatus {
-  Standing standing = Standing::kNew;
+  NodeState node_state = NodeState::kNew;
   Identity identity;
   Term term = 0;
   NodeId leader = 0;
@@ -136,7 +136,7 @@ struct NodeStatus {
   bool is_on_network = false;      // that is no loopback address
   std::string fault;               // the poisoning sentence, or empty
   std::string warning;             // what is in the way just now (a join that waits, a full disk), or empty
-  // Parts of `warning` that make reads or writes fail: see Node::set_doubt, and a log without space.
+  // Parts of `warning` that make reads or writes fail: see Node::set_corruption, and a log without space.
   std::string corruption;
   std::string log_full;
   uint64_t behind_ms = 0;        // age of the oldest entry that this node knows of and has not applied
@@ -241,7 +241,7 @@ class Node {
   // Called when the state machine doubts a part of its state, and with an empty text when it no longer does.
   // This node then hands leadership over, and campaigns only if no other member can lead for long. `reason`
   // is shown as a warning [B9].
-  virtual void set_doubt(const std::string& reason) = 0;
+  virtual void set_corruption(const std::string& reason) = 0;
   // Says whether the state machine could commit the transactions of other members. A leader that cannot for
   // seconds tells its followers. Never waits.
   virtual void set_fitness(Fitness fitness) = 0;
@@ -266,9 +266,9 @@ class Node {
   [[nodiscard]] virtual bool is_caught_up() const = 0;  // cheap; true for ever once true
   // Waits until a leader is known, or until it is clear that there is none to wait for.
   virtual Status wait_leader(Deadline deadline) = 0;
-  [[nodiscard]] virtual Standing standing() const = 0;    // cheap: one atomic load
-  [[nodiscard]] virtual Term leader_term() const = 0;     // cheap; 0: no leader is known
-  [[nodiscard]] virtual Index durable_index() const = 0;  // cheap; min(durable, committed)
+  [[nodiscard]] virtual NodeState node_state() const = 0;  // cheap: one atomic load
+  [[nodiscard]] virtual Term leader_term() const = 0;      // cheap; 0: no leader is known
+  [[nodiscard]] virtual Index durable_index() const = 0;   // cheap; min(durable, committed)
   [[nodiscard]] virtual NodeStatus status() const = 0;
 
   // Closes every descriptor in a forked child, where nothing else works afterwards.

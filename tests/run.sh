@@ -246,7 +246,7 @@ done
 rounds=10 sanitized_seeds=100 sim_seeds=600 fuzz_seconds=10
 export DQLITE_SEEDS=600
 [ "$length" = long ] && rounds=200 sanitized_seeds=5000 DQLITE_SEEDS=100000 sim_seeds=30000 fuzz_seconds=120
-[ "$length" = long ] && export DQLITE_LONG=1 DQLITE_READ_FIRST_SEEDS=200
+[ "$length" = long ] && export DQLITE_LONG=1 DQLITE_DEFERRED_SEEDS=200
 # Only the long run has these under the sanitizers; `unit` has them always. They move hundreds of megabytes, repeat one path
 # many times, or have nothing to do with threads.
 slow_for_address="LargeCheckpoint SimSeeds.every_seed_is_safe_and_then_live_and_everything_happens"

@@ -112,7 +112,7 @@ void EventQueue::run() {
       const Status written = write_events(*destination, lines);
       lock.lock();
       is_writing_ = false;
-      trouble_ = written.sentence();
+      trouble_ = written.message();
       changed_.notify_all();
     }
   } catch (const std::exception&) {

@@ -45,7 +45,7 @@ bool wait_for_socket(int socket, short events, Deadline deadline) {
 }
 
 std::string SocketStream::reason_of(int error) const {
-  return failure_ ? std::strerror(error) : failure_.sentence();
+  return failure_ ? std::strerror(error) : failure_.message();
 }
 
 bool SocketStream::has_input() {

@@ -47,23 +47,23 @@ constexpr FailureClass failure_class(Code code) {
 class [[nodiscard]] Status {
  public:
   Status() = default;
-  Status(Code code, std::string sentence) : code_(code), sentence_(std::move(sentence)) {}
+  Status(Code code, std::string message) : code_(code), message_(std::move(message)) {}
 
   static Status ok() { return {}; }
 
   [[nodiscard]] bool is_ok() const { return code_ == Code::kOk; }
   explicit operator bool() const { return is_ok(); }
   [[nodiscard]] Code code() const { return code_; }
-  [[nodiscard]] const std::string& sentence() const { return sentence_; }
+  [[nodiscard]] const std::string& message() const { return message_; }
 
   // Adds context in front of the sentence: "<context>: <sentence>".
   [[nodiscard]] Status in(const std::string& context) const {
-    return is_ok() ? *this : Status(code_, context + ": " + sentence_);
+    return is_ok() ? *this : Status(code_, context + ": " + message_);
   }
 
  private:
   Code code_ = Code::kOk;
-  std::string sentence_;
+  std::string message_;
 };
 
 // A value, or the Status that says why there is none.

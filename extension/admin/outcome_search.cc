@@ -22,7 +22,7 @@ void replay_name(vfs::Outcomes& outcomes, const raft::Entry& entry, uint64_t nam
   if (entry.payload->size() > kLongestNameEntry) return;
   const Result<codec::Command> command = codec::decode(*entry.payload);
   const auto* abort = command ? std::get_if<codec::TransactionAbort>(&*command) : nullptr;
-  if (abort != nullptr && (abort->set == name || abort->set == vfs::Outcomes::closing_of(name)))
+  if (abort != nullptr && (abort->set == name || abort->set == vfs::Outcomes::abort_record_of(name)))
     outcomes.announced(abort->set, entry.index, entry.term);
 }
 
@@ -33,10 +33,10 @@ Result<bool> OutcomeSearch::decide() {
   for (Deadline ask_at = Clock::now();;) {
     const uint64_t applied_before = node_.node().status().applied_index;
     if (Status looked = look(); !looked) return looked;
-    if (fate_ == Fate::kCommitted) {
+    if (outcome_ == Outcome::kCommitted) {
       if (Status applied = node_.node().wait_applied(index_, deadline_); !applied) return applied;
     }
-    if (is_decided()) return fate_ == Fate::kCommitted;
+    if (is_decided()) return outcome_ == Outcome::kCommitted;
     if (has_gap_ && is_caught_up_)
       return Status(Code::kNotFound,
                     "this node's log does not reach back to the transaction; that of another one may");
@@ -49,7 +49,7 @@ Result<bool> OutcomeSearch::decide() {
     const bool bars = is_caught_up_;
     const Status asked = ask_cluster();
     if (failure_class(asked.code()) == FailureClass::kFatal) return asked;
-    if (!asked) obstacle = {Code::kTimeout, asked.sentence()};
+    if (!asked) obstacle = {Code::kTimeout, asked.message()};
     if (bars || !asked) ask_at = Clock::now() + kClosingTime;
   }
 }
@@ -63,13 +63,13 @@ Status OutcomeSearch::ask_cluster() {
     is_caught_up_ = barrier.is_ok();
     return barrier;
   }
-  const codec::Command bar(codec::TransactionAbort{vfs::Outcomes::bar_of(name_)});
+  const codec::Command bar(codec::TransactionAbort{vfs::Outcomes::fence_of(name_)});
   return node.propose_anywhere(std::make_shared<const Bytes>(codec::encode(bar)), end).status();
 }
 
 void OutcomeSearch::take(const vfs::Outcomes::Finding& found) {
-  if (found.fate <= fate_) return;
-  fate_ = found.fate;
+  if (found.outcome <= outcome_) return;
+  outcome_ = found.outcome;
   index_ = found.index;
 }
 
@@ -77,11 +77,11 @@ void OutcomeSearch::take(const vfs::Outcomes::Finding& found) {
 Status OutcomeSearch::look() {
   vfs::Outcomes& memory = node_.databases().outcomes();
   vfs::Outcomes::Finding found = memory.look_up(name_, after_);
-  if (!found.is_complete && found.fate != Fate::kCommitted) {
+  if (!found.is_complete && found.outcome != Outcome::kCommitted) {
     if (Status read = read_log(); !read) return read;
     found = memory.look_up(name_, after_);
   }
-  if (found.is_complete || found.fate == Fate::kCommitted) take(found);
+  if (found.is_complete || found.outcome == Outcome::kCommitted) take(found);
   return Status::ok();
 }
 

@@ -29,23 +29,23 @@ class OutcomeSearch {
   Result<bool> decide();
 
  private:
-  using Fate = vfs::Outcomes::Fate;
+  using Outcome = vfs::Outcomes::Outcome;
 
   Status look();
   Status read_log();
   Status ask_cluster();
   void take(const vfs::Outcomes::Finding& found);
   [[nodiscard]] bool is_decided() const {
-    return fate_ == Fate::kCommitted || (fate_ == Fate::kClosed && !has_gap_);
+    return outcome_ == Outcome::kCommitted || (outcome_ == Outcome::kClosed && !has_gap_);
   }
   [[nodiscard]] bool is_over() const { return Clock::now() >= deadline_ || is_given_up_(); }
 
   RunningNode& node_;
   const uint64_t name_;
-  uint64_t after_;  // what the entries up to here say is in `fate_`
+  uint64_t after_;  // what the entries up to here say is in `outcome_`
   const std::function<bool()> is_given_up_;
   const Deadline deadline_;
-  Fate fate_ = Fate::kOpen;
+  Outcome outcome_ = Outcome::kOpen;
   uint64_t index_ = 0;         // of the entry that says so
   bool has_gap_ = false;       // the log has dropped entries that may have been the transaction
   bool is_caught_up_ = false;  // with what was committed when the search began

@@ -62,7 +62,7 @@ Status Attempt::shake_hands(SecureChannel& channel) {
     const Status sent = send_output(channel);
     if (status) status = sent;
   }
-  return status.code() == Code::kIo ? Status(Code::kNoQuorum, status.sentence()) : status;
+  return status.code() == Code::kIo ? Status(Code::kNoQuorum, status.message()) : status;
 }
 
 Status Attempt::send_output(SecureChannel& channel) {
@@ -87,7 +87,7 @@ Status Attempt::receive_input(SecureChannel& channel) {
   if (size > 0) return channel.decrypt({wire, static_cast<size_t>(size)}, plain);
   // A proxy whose node is down closes the connection, too. So a later attempt may succeed.
   const Status refusal = channel.end_of_input();
-  return refusal ? lost("it closed the connection") : Status(Code::kNoQuorum, refusal.sentence());
+  return refusal ? lost("it closed the connection") : Status(Code::kNoQuorum, refusal.message());
 }
 
 }  // namespace

@@ -192,10 +192,10 @@ Failure ClientDatabase::check_leader() {
   if (service_.is_over()) return not_leader();
   // The databases learn of a lost leadership after the node, which may have confirmed its transfer to a
   // client already.
-  if (node_->node().standing() == raft::Standing::kFollower) return not_leader();
+  if (node_->node().node_state() == raft::NodeState::kFollower) return not_leader();
   if (node_->databases().write_term() != 0) return {};
   const Deadline deadline = Clock::now() + milliseconds(timeout_ms_);
-  while (!service_.is_over() && node_->node().standing() == raft::Standing::kLeader &&
+  while (!service_.is_over() && node_->node().node_state() == raft::NodeState::kLeader &&
          Clock::now() < deadline) {
     if (!node_->node().read_barrier(deadline)) break;
     if (node_->databases().write_term() != 0) return {};

@@ -55,7 +55,7 @@ void ClientSession::answer() {
   Failure failure;
   try {
     const Result<ClientRequest> request = codec::decode_request(socket_.header(), socket_.body());
-    failure = request ? handle(*request) : ClientFailure{kUnknownRequest, request.status().sentence()};
+    failure = request ? handle(*request) : ClientFailure{kUnknownRequest, request.status().message()};
   } catch (const std::bad_alloc&) {  // without an answer a driver may repeat what was done
     failure = ClientFailure{SQLITE_NOMEM, "out of memory"};
   }
@@ -74,8 +74,8 @@ void ClientSession::answer() {
 void ClientSession::wait_for_next_leader() {
   const auto deadline = std::chrono::steady_clock::now() + kLongestElection;
   const auto is_open = [this] {
-    const raft::Standing standing = node_.node().standing();
-    return standing == raft::Standing::kLeader || standing == raft::Standing::kLeaderless;
+    const raft::NodeState node_state = node_.node().node_state();
+    return node_state == raft::NodeState::kLeader || node_state == raft::NodeState::kLeaderless;
   };
   while (is_open() && std::chrono::steady_clock::now() < deadline) {
     const ClientSocket::Wish wish = socket_.look();

@@ -5,7 +5,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/checksum.h"
-#include "extension/admin/node_routines.h"
+#include "extension/admin/node_commands.h"
 #include "extension/client/remote_node.h"
 #include "raft/node.h"
 
@@ -87,7 +87,7 @@ Failure ClusterRequests::set_weight(const ClientRequest& request) {
 Failure ClusterRequests::add(const ClientRequest& request) {
   const std::string address(request.text);
   const raft::NodeStatus status = node_.node().status();
-  if (status.standing == raft::Standing::kNew || status.standing == raft::Standing::kJoining) {
+  if (status.node_state == raft::NodeState::kNew || status.node_state == raft::NodeState::kJoining) {
     if (Status joined = node_.cluster_bootstrap().join(address, deadline()); !joined)
       return failure_of(joined);
     socket_.send(codec::encode_empty());

@@ -64,13 +64,13 @@ void remove_old_dumps(const std::string& node_directory) {
 Failure send_dump(RunningNode& node, ClientSocket& socket, std::string_view name) {
   static std::atomic<uint64_t> count{0};
   // As any read after a start, this waits until the node shows what it had acknowledged before.
-  (void)node.databases().waited_in_vain(std::chrono::milliseconds(node.timeout_ms()));
+  (void)node.databases().wait_timed_out(std::chrono::milliseconds(node.timeout_ms()));
   vfs::Database* database = find_database(node.databases(), name);
   if (Status there = database == nullptr ? Status::ok() : node.databases().has_state(*database); !there)
     return failure_of(there);
   if (database == nullptr || (database->committed().mark.page_count == 0 && database->availability())) {
     return codec::ClientFailure{kUnknownDatabase,
-                                refuse_unwritten(node.directory(), std::string(name)).sentence()};
+                                refuse_unwritten(node.directory(), std::string(name)).message()};
   }
   const std::string path =
       node.databases().paths().node_directory + "/" + kDumpPrefix + std::to_string(count.fetch_add(1));

@@ -30,13 +30,13 @@ bool is_of_this_vfs(int code) {
 codec::ClientFailure failure_of(sqlite3* handle) {
   const int code = sqlite3_extended_errcode(handle);
   // SQLite has no text for codes that it does not know.
-  const std::string sentence = is_of_this_vfs(code) || code == SQLITE_CANTOPEN ? vfs::last_error(handle) : "";
+  const std::string message = is_of_this_vfs(code) || code == SQLITE_CANTOPEN ? vfs::last_error(handle) : "";
   if (code == SQLITE_OK) return {SQLITE_INTERRUPT, "interrupted"};
-  return {code_for_clients(code), sentence.empty() ? sqlite3_errmsg(handle) : sentence};
+  return {code_for_clients(code), message.empty() ? sqlite3_errmsg(handle) : message};
 }
 
 codec::ClientFailure failure_of(const Status& status) {
-  return {code_for_clients(result_code(status)), status.sentence()};
+  return {code_for_clients(result_code(status)), status.message()};
 }
 
 codec::ClientFailure not_leader() {

@@ -30,7 +30,7 @@ void serve_own_process(int descriptor, const std::string& directory, int timeout
     while (socket.receive(kNoLimit) == ClientSocket::Arrival::kWhole) {
       const Result<codec::ClientRequest> request = codec::decode_request(socket.header(), socket.body());
       const Failure failure = request ? database.handle(*request)
-                                      : codec::ClientFailure{kUnknownRequest, request.status().sentence()};
+                                      : codec::ClientFailure{kUnknownRequest, request.status().message()};
       if (failure) socket.send(codec::encode_failure(*failure));
     }
   } catch (const std::exception&) {

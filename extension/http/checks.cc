@@ -11,10 +11,10 @@
 namespace dqlite::extension::http {
 namespace {
 
-using raft::Standing;
+using raft::NodeState;
 
 Response available(const raft::NodeStatus& status) {
-  return {200, std::string(standing_name(status.standing)) + "\n"};
+  return {200, std::string(state_name(status.node_state)) + "\n"};
 }
 
 // A kB has 1024 bytes, as for Patroni.
@@ -60,7 +60,7 @@ Response check_readiness(const raft::NodeStatus& status, const Health& health,
 
 Response check_replica(const raft::NodeStatus& status, const Health& health,
                        const std::optional<std::string>& lag) {
-  const bool serves = status.standing == Standing::kFollower && health.is_current;
+  const bool serves = status.node_state == NodeState::kFollower && health.is_current;
   return check_with_lag(status, serves ? "" : health.summary, lag);
 }
 

@@ -17,15 +17,15 @@ std::string seconds_of_us(uint64_t us) {
 }
 
 void write_node(Exposition& out, RunningNode& node, const raft::NodeStatus& status, const Health& health) {
-  using raft::Standing;
+  using raft::NodeState;
   out.family("build_info", Type::kGauge, "The version of the library.");
   out.sample(1, {{"version", DQLITE_VERSION}});
   out.family("state", Type::kGauge, "1 for the state that this node is in.");
   // No leader talks to a spare, so it would be leaderless in a healthy cluster.
   const bool is_live_spare = health.is_live && is_spare(status);
-  for (const Standing each : {Standing::kNew, Standing::kJoining, Standing::kLeader, Standing::kFollower,
-                              Standing::kLeaderless, Standing::kRemoved, Standing::kPoisoned})
-    out.sample(each == status.standing && !is_live_spare ? 1 : 0, {{"state", standing_name(each)}});
+  for (const NodeState each : {NodeState::kNew, NodeState::kJoining, NodeState::kLeader, NodeState::kFollower,
+                               NodeState::kLeaderless, NodeState::kRemoved, NodeState::kPoisoned})
+    out.sample(each == status.node_state && !is_live_spare ? 1 : 0, {{"state", state_name(each)}});
   out.sample(is_live_spare ? 1 : 0, {{"state", "spare"}});
   out.gauge("ready", "1 if this node would serve a read of current data and a write, as /ready says.",
             health.is_ready ? 1 : 0);
@@ -34,7 +34,7 @@ void write_node(Exposition& out, RunningNode& node, const raft::NodeStatus& stat
   out.counter("leader_changes", "Leaders that this node has seen since its start.", status.leader_changes);
   out.gauge("warnings", "Things that need attention: see warning in /status.", health.warnings.size());
   out.gauge("clients", "Clients that are connected.", node.gateway().client_count());
-  out.gauge("guests", "Other processes that use this node.", node.lender().guest_count());
+  out.gauge("guests", "Other processes that use this node.", node.lease_server().guest_count());
   out.family("errors", Type::kCounter,
              "Failures that the process of the node has reported, by extended result code.");
   for (const auto& [code, count] : vfs::error_counts()) out.sample(count, {{"code", std::to_string(code)}});
@@ -61,7 +61,7 @@ void write_members(Exposition& out, const raft::NodeStatus& status) {
   out.family("member_silence_seconds", Type::kGauge,
              "Time since the leader has heard a member. Only on the leader.");
   for (const raft::MemberStatus& each : status.members) {
-    if (status.standing == raft::Standing::kLeader && each.member.role != raft::MemberRole::kSpare)
+    if (status.node_state == raft::NodeState::kLeader && each.member.role != raft::MemberRole::kSpare)
       write(each, seconds_of_us(static_cast<uint64_t>(each.silent_ms) * 1000));
   }
 }

@@ -13,7 +13,7 @@
 namespace dqlite::extension::http {
 namespace {
 
-using raft::Standing;
+using raft::NodeState;
 
 constexpr const char* kPageHead = R"(<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
@@ -99,14 +99,14 @@ std::string summary_html(RunningNode& node, const raft::NodeStatus& status, cons
 }
 
 std::string progress_html(const raft::NodeStatus& status, const raft::MemberStatus& member) {
-  if (status.standing == Standing::kPoisoned)
+  if (status.node_state == NodeState::kPoisoned)
     return member.is_self ? "<strong>failed</strong>" : "<small>unknown</small>";
   if (is_silent(member))
     return "<strong>silent for " + std::to_string(member.silent_ms / 1000) + "&nbsp;s</strong>";
   if (member.is_leader) return "<b>leads</b>";
   if (member.member.role == raft::MemberRole::kSpare) return "has no data";
   if (member.is_removed) return "removed";
-  if (status.standing == Standing::kRemoved) return "<small>unknown</small>";
+  if (status.node_state == NodeState::kRemoved) return "<small>unknown</small>";
   if (!member.lag_bytes) return member.is_self ? "runs" : "answers";
   if (*member.lag_bytes == raft::kBeyondLog) return "needs a snapshot";
   return *member.lag_bytes == 0 ? "up to date" : size_text(*member.lag_bytes) + " behind";
@@ -152,7 +152,7 @@ std::string databases_html(RunningNode& node) {
 Response page(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
   const std::string name = escaped(status.address.empty() ? node.directory() : status.address);
   std::string html = kPageHead;
-  html += "<title>" + name + ": " + standing_name(status.standing) + "</title>\n<h1>" + name + "</h1>\n";
+  html += "<title>" + name + ": " + state_name(status.node_state) + "</title>\n<h1>" + name + "</h1>\n";
   html += "<small>" + escaped(node.directory()) +
           (node.addresses().is_guessed ? " &middot; the address is a guess: advertise= sets another" : "") +
           "</small>\n";

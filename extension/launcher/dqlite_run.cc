@@ -62,8 +62,8 @@ std::string find_library(const char* name) {
   return "";
 }
 
-int fail(int code, const std::string& sentence) {
-  std::cerr << "dqlite-run: " << sentence << "\n";
+int fail(int code, const std::string& message) {
+  std::cerr << "dqlite-run: " << message << "\n";
   return code;
 }
 
@@ -138,7 +138,7 @@ Status start_node_beside(const std::string& database, const std::string& extensi
 int run(const std::vector<std::string>& words) {
   const Result<launcher::Options> options =
       launcher::read_options(words, vfs::settings_in(environ)["database"]);
-  if (!options) return fail(kUsage, options.status().sentence());
+  if (!options) return fail(kUsage, options.status().message());
   if (options->wants_help) return std::cout << kHelp, 0;
   if (options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;
 
@@ -150,14 +150,14 @@ int run(const std::vector<std::string>& words) {
   export_settings(*options, extension);
   if (options->program.empty()) {
     const Status ended = launcher::run_node(options->database, extension);
-    return ended ? 0 : fail(1, ended.sentence());
+    return ended ? 0 : fail(1, ended.message());
   }
 
   if (options->serves) {
     if (const Status run = start_node_beside(options->database, extension); !run)
-      return fail(1, run.sentence());
+      return fail(1, run.message());
   }
-  if (const Status set = preload(preloaded); !set) return fail(1, set.sentence());
+  if (const Status set = preload(preloaded); !set) return fail(1, set.message());
   if (const std::string obstacle = obstacle_in(options->program[0], extension); !obstacle.empty()) {
     std::cerr << "dqlite-run: " << obstacle << "\n";
   } else {

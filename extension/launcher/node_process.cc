@@ -29,11 +29,11 @@ extern "C" {
 namespace dqlite::launcher {
 namespace {
 
-constexpr size_t kSentenceBytes = 1024;
+constexpr size_t kMessageBytes = 1024;
 constexpr std::string_view kSqliteHeader = "SQLite format 3";
 
 // The outcome of the open is static, since its thread may outlive run_node().
-char open_failure[kSentenceBytes];
+char open_failure[kMessageBytes];
 std::atomic<bool> has_failed{false};
 
 // Blocks the signals that end the node, so that sigwait() gets them. One that is ignored, as under nohup,
@@ -53,7 +53,7 @@ sigset_t block_ending_signals() {
 // A new node that joins nobody founds a cluster with its first write, and serves no client before. There is
 // no program to make that write. dqlite_found() would not ask whether another cluster misses this node.
 bool found_if_new(void* library, void* handle) {
-  char state[kSentenceBytes];
+  char state[kMessageBytes];
   run_sql(library, handle, "SELECT value FROM dqlite_status WHERE name = 'state'", state, sizeof state);
   if (std::string_view(state) != "new" || vfs::settings_in(environ).contains("join")) return true;
   return run_sql(library, handle, "BEGIN IMMEDIATE; COMMIT", state, sizeof state) != 0;
@@ -74,7 +74,7 @@ bool start_directory(void* library, void* handle, const std::string& directory, 
   std::string sql = "SELECT dqlite_start('";
   for (const char c : directory) sql.append(c == '\'' ? 2 : 1, c);
   sql += founds && !has_plain_database(directory) ? "', 'found')" : "')";
-  char unused[kSentenceBytes];
+  char unused[kMessageBytes];
   return run_sql(library, handle, sql.c_str(), unused, sizeof unused) != 0;
 }
 
@@ -92,7 +92,7 @@ void open_database(void* library, const std::string& database, bool founds, int 
     std::cerr << "dqlite-run: the node of " + database + " runs\n";
     if (opened >= 0) (void)!::write(opened, "", 1);
     // If another process runs the node, this one is next. The signals stay with sigwait().
-    char unused[kSentenceBytes];
+    char unused[kMessageBytes];
     if (is_file) run_sql(library, handle, "SELECT dqlite_serve()", unused, sizeof unused);
     return;
   }
@@ -127,7 +127,7 @@ bool wait_for_open(int opened, const std::filesystem::path& database) {
 Status serve(const std::string& database, const std::string& extension, pid_t program, int opened) {
   void* library = ::dlopen("libsqlite3.so.0", RTLD_NOW);
   if (library == nullptr) return {Code::kRefused, "SQLite is not installed here (Debian: libsqlite3-0)"};
-  char reason[kSentenceBytes];
+  char reason[kMessageBytes];
   if (load_into_sqlite(library, extension.c_str(), reason, sizeof reason) == 0)
     return {Code::kRefused, reason};
 
@@ -158,7 +158,7 @@ Status run_node_beside(const std::string& database, const std::string& extension
     ::setsid();                                         // Ctrl-C is for the program, which may go on
     give_up_descriptors({held, opened[0], opened[1]});  // with a reader, a late write raises no SIGPIPE
     if (const Status ended = serve(database, extension, program, opened[1]); !ended)
-      std::cerr << "dqlite-run: " + ended.sentence() + "\n";
+      std::cerr << "dqlite-run: " + ended.message() + "\n";
     // Exits with 0 even after a failure, because process 1 reaps this one and may mistake it for its own worker.
     std::exit(0);
   }

@@ -23,7 +23,7 @@
 
 #define EXPORTED __attribute__((visibility("default")))
 
-enum { kCannotOpen = 14 /* SQLITE_CANTOPEN */, kSentenceBytes = 1024 };
+enum { kCannotOpen = 14 /* SQLITE_CANTOPEN */, kMessageBytes = 1024 };
 
 typedef int Open(const char* name, void** handle);
 typedef int OpenV2(const char* name, void** handle, int flags, const char* vfs);
@@ -63,7 +63,7 @@ static int is_loading;
 static void* _Atomic carrier;   /* the SQLite that has the extension */
 static void* _Atomic plain_vfs; /* its own default VFS, to which sqlite3_shutdown() takes it back */
 static void* _Atomic refuser;   /* an SQLite that did not take it */
-static char last_said[kSentenceBytes];
+static char last_said[kMessageBytes];
 
 /* A reason is not repeated: a server may fail in each request. */
 static void say(const char* what, const char* reason) {
@@ -88,7 +88,7 @@ static int is_loaded_into(void* library) {
 }
 
 static void load_now(void* library) {
-  char reason[kSentenceBytes] = "out of memory";
+  char reason[kMessageBytes] = "out of memory";
   void* vfs = default_vfs_of(library);
   char** variables = environ;
   static char** room; /* never freed: other threads may be reading the environment */
@@ -141,7 +141,7 @@ static void* prepare(const char* name, const void* caller) {
 
 static int explain(int code) {
   if ((code & 0xff) != kCannotOpen || !carrier) return code;
-  char reason[kSentenceBytes];
+  char reason[kMessageBytes];
   ask_last_error(carrier, reason, sizeof reason);
   if (*reason) say("a database cannot be opened", reason);
   return code;

@@ -54,7 +54,7 @@ Result<Files> find_changed(const Files& files) {
     const Result<bool> is_changed = vfs::was_changed_by_sqlite(vfs::posix_files(), file);
     if (!is_changed) return is_changed.status();
     if (!*is_changed) continue;
-    if (Status whole = vfs::check_with_sqlite(file.path); !whole) return refuse(whole.sentence());
+    if (Status whole = vfs::check_with_sqlite(file.path); !whole) return refuse(whole.message());
     changed.push_back(file);
   }
   return changed;
@@ -133,7 +133,7 @@ Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::Identi
   if (refusal.code() != Code::kRefused || !may_call_sqlite) return refusal;
   const Result<std::string> taken = take_changed_files(paths, identity);
   if (taken.status().code() == Code::kRefused)
-    return Status(refusal.code(), refusal.sentence() + ". " + taken.status().sentence());
+    return Status(refusal.code(), refusal.message() + ". " + taken.status().message());
   if (!taken) return refusal;
   databases = vfs::DatabaseSet::open(vfs::posix_files(), paths);
   if (!databases) return databases.status();

@@ -10,7 +10,7 @@
 
 namespace dqlite::extension {
 
-using raft::Standing;
+using raft::NodeState;
 
 bool ClusterBootstrap::has_records() {
   std::vector<vfs::Database*> all = databases_.databases();
@@ -34,8 +34,8 @@ Status ClusterBootstrap::found(Deadline deadline) {
 Status ClusterBootstrap::found_by_force(Deadline deadline) {
   std::lock_guard lock(mutex_);
   // A checkpoint record in a new node is left of an adoption that was cut off before the cluster was founded.
-  bool adopted = node_.standing() == Standing::kNew && !empty_founded_ && has_records();
-  if (!adopted && node_.standing() == Standing::kNew && joining_ == 0) {
+  bool adopted = node_.node_state() == NodeState::kNew && !empty_founded_ && has_records();
+  if (!adopted && node_.node_state() == NodeState::kNew && joining_ == 0) {
     if (Status stored = gate_.expect_founding(); !stored) return stored.in("founding a cluster");
   }
   if (adopted) {
@@ -50,9 +50,9 @@ Status ClusterBootstrap::adopt(vfs::Database& database, Deadline deadline) {
   std::lock_guard lock(mutex_);
   if (database.id() != 0) return Status::ok();  // another thread has adopted it meanwhile
   const std::string& name = database.name();
-  Standing standing = node_.standing();
-  bool joins = standing == Standing::kJoining || joining_ > 0;
-  if (standing != Standing::kNew || joins || empty_founded_ || has_records()) {
+  NodeState node_state = node_.node_state();
+  bool joins = node_state == NodeState::kJoining || joining_ > 0;
+  if (node_state != NodeState::kNew || joins || empty_founded_ || has_records()) {
     std::string path = databases_.paths().directory + "/" + name;
     return {Code::kRefused,
             path + " holds data that is not the cluster's, and this node " +
@@ -77,12 +77,13 @@ Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
             "this node has no address at which a cluster could reach it: end this process, and open the "
             "database with listen=host:port in its URI"};
   }
-  if (node_.standing() <= Standing::kJoining && (address == listen_ || address == node_.status().address)) {
+  if (node_.node_state() <= NodeState::kJoining &&
+      (address == listen_ || address == node_.status().address)) {
     return {Code::kRefused, address + " is this node itself: name a member of the cluster to join"};
   }
   const Deadline checked = part_of_time(deadline, 1, 2);
   for (const raft::net::Address& target : *targets) {
-    if (node_.standing() != Standing::kNew) break;
+    if (node_.node_state() != NodeState::kNew) break;
     if (Status status = raft::net::check_reachable_from(target.text(), listen_, checked); !status)
       return status;
   }
@@ -110,21 +111,21 @@ Status ClusterBootstrap::await_leader(Deadline deadline) {
 Status ClusterBootstrap::found_without_missing(Deadline deadline) {
   if (gate_.is_closed()) return gate_.open();
   // The founding goes on after a time-out, and must not end at a closed gate then.
-  if (Status opened = node_.standing() == Standing::kJoining ? gate_.open() : Status::ok(); !opened)
+  if (Status opened = node_.node_state() == NodeState::kJoining ? gate_.open() : Status::ok(); !opened)
     return opened;
-  const Status founded =
-      node_.standing() == Standing::kNew ? found_by_force(deadline) : node_.found_without_missing(deadline);
+  const Status founded = node_.node_state() == NodeState::kNew ? found_by_force(deadline)
+                                                               : node_.found_without_missing(deadline);
   return founded ? gate_.open() : founded;
 }
 
 Status ClusterBootstrap::begin_join(size_t addresses) {
   std::lock_guard lock(mutex_);
-  if (node_.standing() == Standing::kNew && databases_.has_data()) {
+  if (node_.node_state() == NodeState::kNew && databases_.has_data()) {
     return {Code::kRefused, "the databases in " + databases_.paths().directory +
                                 " hold data of their own, which a join would lose: "
                                 "join with a node in an empty directory"};
   }
-  if (node_.standing() <= Standing::kJoining) {
+  if (node_.node_state() <= NodeState::kJoining) {
     if (Status stored = gate_.expect_join(addresses); !stored)
       return stored.in("storing the target of the join");
   }

@@ -16,7 +16,7 @@
 
 namespace dqlite::extension {
 
-struct LoanSocket {
+struct LeaseSocket {
   vfs::HeldDescriptor descriptor;
   base::SocketStream stream;
 };
@@ -26,14 +26,13 @@ namespace {
 constexpr std::chrono::seconds kDialTime{10};
 constexpr std::chrono::milliseconds kLookForLeader{20};
 
-Result<LoanSocket> connect_for_loans(const std::string& address,
-                                     const raft::tls::Security& security) noexcept {
+Result<LeaseSocket> connect_for_leases(const std::string& address,
+                                       const raft::tls::Security& security) noexcept {
   try {
     Result<OpenedSocket> socket = connect_securely(address, security, Clock::now() + kDialTime, {});
-    if (!socket)
-      return Status(Code::kNoQuorum, "the leader cannot be reached: " + socket.status().sentence());
-    tune_for_loans(socket->descriptor);
-    return LoanSocket{vfs::HeldDescriptor(socket->descriptor), std::move(socket->stream)};
+    if (!socket) return Status(Code::kNoQuorum, "the leader cannot be reached: " + socket.status().message());
+    tune_for_leases(socket->descriptor);
+    return LeaseSocket{vfs::HeldDescriptor(socket->descriptor), std::move(socket->stream)};
   } catch (const std::exception&) {
     return Status(Code::kFull, "no memory");
   }
@@ -46,16 +45,16 @@ struct LeaderDialer::Attempts {
   std::mutex mutex;
   std::condition_variable ended;
   uint64_t term = 0;  // 0: none is under way, or waits to be taken
-  std::optional<Result<LoanSocket>> result;
+  std::optional<Result<LeaseSocket>> result;
 };
 
-bool is_borrower(ByteView first_bytes) {
+bool is_lease_client(ByteView first_bytes) {
   const size_t known = std::min(first_bytes.size(), codec::sharing::kPreamble.size());
   return known != 0 &&
          std::equal(first_bytes.data(), first_bytes.data() + known, codec::sharing::kPreamble.begin());
 }
 
-void tune_for_loans(int socket) {
+void tune_for_leases(int socket) {
   const int yes = 1;
   const int seconds = 10;
   ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
@@ -75,7 +74,7 @@ Status LeaderDialer::obstacle() {
   };
   if (is_spare(status)) return refusal(" (a spare has no data to write on)");
   for (const raft::MemberStatus& member : status.members) {
-    if (member.is_leader && !member.lends.value_or(true))
+    if (member.is_leader && !member.grants_leases.value_or(true))
       return refusal(" (its version takes no writes from other nodes)");
   }
   return Status::ok();
@@ -84,14 +83,14 @@ Status LeaderDialer::obstacle() {
 Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   const uint64_t term = peer();
   const raft::NodeStatus status = node_.status();
-  if (status.standing == raft::Standing::kStopped || status.standing == raft::Standing::kPoisoned)
+  if (status.node_state == raft::NodeState::kStopped || status.node_state == raft::NodeState::kPoisoned)
     return Status(Code::kPoisoned, "this node has stopped");
   if (term == 0 || status.leader_address.empty()) return Status(Code::kNoQuorum, silence());
   std::unique_lock lock(attempts_->mutex);
   if (attempts_->term != term) {
     base::start_thread("dqlite-dial", [attempts = attempts_, term, address = status.leader_address,
                                        security = security_] {
-      Result<LoanSocket> socket = connect_for_loans(address, security);
+      Result<LeaseSocket> socket = connect_for_leases(address, security);
       std::lock_guard ended(attempts->mutex);
       if (attempts->term == term) attempts->result.emplace(std::move(socket));
       attempts->ended.notify_all();
@@ -101,9 +100,9 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   }
   attempts_->ended.wait_until(lock, std::min(deadline, Clock::now() + kLookForLeader),
                               [&] { return attempts_->result || attempts_->term != term; });
-  std::optional<Result<LoanSocket>>& result = attempts_->result;
+  std::optional<Result<LeaseSocket>>& result = attempts_->result;
   if (!result || attempts_->term != term) return Status(Code::kTimeout, silence());
-  Result<LoanSocket> socket = std::move(*result);
+  Result<LeaseSocket> socket = std::move(*result);
   result.reset();
   attempts_->term = 0;
   if (!socket) return socket.status();

@@ -13,9 +13,9 @@
 namespace dqlite::extension {
 
 // True if a connection to the node's port that begins so is one of these.
-bool is_borrower(ByteView first_bytes);
+bool is_lease_client(ByteView first_bytes);
 // Sets the options that both ends need: no delay, and an end when the other machine is gone.
-void tune_for_loans(int socket);
+void tune_for_leases(int socket);
 
 class LeaderDialer final : public vfs::Dialer {
  public:

@@ -4,23 +4,23 @@
 
 namespace dqlite::extension {
 
-const char* standing_name(raft::Standing standing) {
-  switch (standing) {
-    case raft::Standing::kNew:
+const char* state_name(raft::NodeState node_state) {
+  switch (node_state) {
+    case raft::NodeState::kNew:
       return "new";
-    case raft::Standing::kJoining:
+    case raft::NodeState::kJoining:
       return "joining";
-    case raft::Standing::kLeader:
+    case raft::NodeState::kLeader:
       return "leader";
-    case raft::Standing::kFollower:
+    case raft::NodeState::kFollower:
       return "follower";
-    case raft::Standing::kLeaderless:
+    case raft::NodeState::kLeaderless:
       return "leaderless";
-    case raft::Standing::kRemoved:
+    case raft::NodeState::kRemoved:
       return "removed";
-    case raft::Standing::kPoisoned:
+    case raft::NodeState::kPoisoned:
       return "failed";
-    case raft::Standing::kStopped:
+    case raft::NodeState::kStopped:
       break;
   }
   return "stopped";
@@ -38,26 +38,26 @@ bool is_spare(const raft::NodeStatus& status) {
 }
 
 std::string condition_of(const raft::NodeStatus& status) {
-  using raft::Standing;
+  using raft::NodeState;
   const std::string why = status.warning.empty() ? "" : ": " + status.warning;
-  if (is_spare(status) && status.standing != Standing::kPoisoned)
+  if (is_spare(status) && status.node_state != NodeState::kPoisoned)
     return "this node is a spare, and gets no data";
-  switch (status.standing) {
-    case Standing::kNew:
+  switch (status.node_state) {
+    case NodeState::kNew:
       return "this node belongs to no cluster yet: its first write founds one";
-    case Standing::kJoining:
+    case NodeState::kJoining:
       return "this node is joining a cluster" + why;
-    case Standing::kLeader:
+    case NodeState::kLeader:
       return "this node leads";
-    case Standing::kFollower:
+    case NodeState::kFollower:
       return "this node follows " + status.leader_address;
-    case Standing::kLeaderless:
+    case NodeState::kLeaderless:
       return "no leader is known" + why;
-    case Standing::kRemoved:
+    case NodeState::kRemoved:
       return "this node was removed from its cluster";
-    case Standing::kPoisoned:
+    case NodeState::kPoisoned:
       return "this node has failed: " + status.fault;
-    case Standing::kStopped:
+    case NodeState::kStopped:
       break;
   }
   return "this node has stopped";
@@ -65,7 +65,7 @@ std::string condition_of(const raft::NodeStatus& status) {
 
 std::string why_unreachable(const raft::NodeStatus& status) {
   const bool lacks_leader =
-      status.standing == raft::Standing::kLeaderless || status.standing == raft::Standing::kJoining;
+      status.node_state == raft::NodeState::kLeaderless || status.node_state == raft::NodeState::kJoining;
   if (!lacks_leader || status.reachability != raft::net::Reachability::kUnreachable) return "";
   return "this node cannot be reached at " + status.address +
          " by the other members, although it reaches them: check advertise=, the firewall and the published port, and give may_host=0 to "
@@ -74,21 +74,21 @@ std::string why_unreachable(const raft::NodeStatus& status) {
 
 Status with_refusal(Status outcome, const raft::Node& node) {
   const bool has_waited = outcome.code() == Code::kNoQuorum || outcome.code() == Code::kTimeout;
-  if (!has_waited || node.standing() != raft::Standing::kLeaderless) return outcome;
+  if (!has_waited || node.node_state() != raft::NodeState::kLeaderless) return outcome;
   const raft::NodeStatus status = node.status();
   if (const std::string why = why_unreachable(status);
-      !why.empty() && outcome.sentence().find(why) == std::string::npos)
-    return {outcome.code(), outcome.sentence() + "; " + why};
+      !why.empty() && outcome.message().find(why) == std::string::npos)
+    return {outcome.code(), outcome.message() + "; " + why};
   const std::vector<raft::MemberStatus>& members = status.members;
   const auto refusing = std::ranges::find_if(members, &raft::MemberStatus::is_refused);
-  if (refusing == members.end() || outcome.sentence().find(refusing->problem) != std::string::npos)
+  if (refusing == members.end() || outcome.message().find(refusing->problem) != std::string::npos)
     return outcome;
-  return {outcome.code(), outcome.sentence() + "; " + refusing->problem};
+  return {outcome.code(), outcome.message() + "; " + refusing->problem};
 }
 
-std::string joined(const std::vector<std::string>& sentences) {
+std::string joined(const std::vector<std::string>& messages) {
   std::string all;
-  for (const std::string& sentence : sentences) all += (all.empty() ? "" : "; ") + sentence;
+  for (const std::string& message : messages) all += (all.empty() ? "" : "; ") + message;
   return all;
 }
 

@@ -9,7 +9,7 @@
 namespace dqlite::extension {
 
 // Returns the value of `state` in dqlite_status.
-const char* standing_name(raft::Standing standing);
+const char* state_name(raft::NodeState node_state);
 // Returns null on a node that is no member.
 const raft::MemberStatus* own_member(const raft::NodeStatus& status);
 bool is_spare(const raft::NodeStatus& status);
@@ -21,6 +21,6 @@ std::string why_unreachable(const raft::NodeStatus& status);
 // more machines would not help then. Returns any other outcome as it is.
 Status with_refusal(Status outcome, const raft::Node& node);
 // Returns the sentences as one text.
-std::string joined(const std::vector<std::string>& sentences);
+std::string joined(const std::vector<std::string>& messages);
 
 }  // namespace dqlite::extension

@@ -20,7 +20,7 @@ HealthFacts health_facts(RunningNode& node) {
   facts.storage_faults = node.monitor().file_faults();
   facts.storage_faults.push_back(node.databases().apply_waits_for());
   facts.problems.push_back(why_unreachable(facts.status));
-  if (const std::string cause = node.lender().refusals().cause(Clock::now()); !cause.empty())
+  if (const std::string cause = node.lease_server().refusals().cause(Clock::now()); !cause.empty())
     facts.storage_faults.push_back(
         "the host cannot serve other processes of its machine, so raise its limits: " + cause);
   facts.warnings.push_back(node.security().warning());
@@ -30,7 +30,7 @@ HealthFacts health_facts(RunningNode& node) {
   facts.warnings.push_back(vfs::plain_write_warning(node.databases()));
   facts.warnings.push_back(base::event_log_trouble());
   for (vfs::Database* database : node.databases().databases()) {
-    facts.storage_faults.push_back(database->availability().sentence());
+    facts.storage_faults.push_back(database->availability().message());
     facts.warnings.push_back(database->long_wait(Clock::now()));
   }
   return facts;
@@ -39,7 +39,7 @@ HealthFacts health_facts(RunningNode& node) {
 std::string long_writers(RunningNode& node) {
   std::vector<std::string> writers;
   for (vfs::Database* database : node.databases().databases()) {
-    const std::string holder = database->turn().long_holder();
+    const std::string holder = database->write_lock().long_holder();
     if (!holder.empty()) writers.push_back(database->name() + ": " + holder);
   }
   return joined(writers);

@@ -17,14 +17,14 @@ namespace {
 constexpr std::chrono::milliseconds kRewriteTime{200};
 
 // A trouble that goes on stays the same, although its sentence counts seconds or megabytes.
-std::string without_amounts(const std::string& sentence) {
+std::string without_amounts(const std::string& message) {
   std::string kept;
-  for (size_t at = 0; at < sentence.size();) {
-    const size_t end = std::min(sentence.find_first_not_of("0123456789", at), sentence.size());
-    const std::string_view rest = std::string_view(sentence).substr(end);
+  for (size_t at = 0; at < message.size();) {
+    const size_t end = std::min(message.find_first_not_of("0123456789", at), message.size());
+    const std::string_view rest = std::string_view(message).substr(end);
     const bool is_amount = rest.starts_with(" s") || rest.starts_with(" ms") || rest.starts_with(" MB");
     const size_t from = is_amount ? end : at;
-    kept += sentence.substr(from, end + 1 - from);
+    kept += message.substr(from, end + 1 - from);
     at = end + 1;
   }
   return kept;
@@ -59,7 +59,7 @@ void NodeMonitor::check_files(RunningNode& node) {
   std::vector<std::string> faults;
   const Deadline deadline = Clock::now() + kRewriteTime;
   for (vfs::Database* database : node.databases().databases()) {
-    if (const Status placed = database->keep_place(deadline); !placed) faults.push_back(placed.sentence());
+    if (const Status placed = database->ensure_path(deadline); !placed) faults.push_back(placed.message());
   }
   // Otherwise only the next write to the log would find that out.
   if (const std::string& directory = node.databases().paths().node_directory;
@@ -93,12 +93,12 @@ void NodeMonitor::take_sample(RunningNode& node) {
 
 void NodeMonitor::report_troubles(RunningNode& node, const Health& health) {
   std::set<std::string> troubles;
-  const auto report = [&](const char* words, const char* key, const std::string& sentence) {
-    if (sentence.empty()) return;
-    const std::string kind = words + without_amounts(sentence);
+  const auto report = [&](const char* words, const char* key, const std::string& message) {
+    if (message.empty()) return;
+    const std::string kind = words + without_amounts(message);
     troubles.insert(kind);
     if (!troubles_.contains(kind))
-      base::log_event(base::Level::kWarning, words, {{key, sentence}, {"node", node.directory()}});
+      base::log_event(base::Level::kWarning, words, {{key, message}, {"node", node.directory()}});
   };
   report("a write turn is held for long", "by", long_writers(node));
   for (const std::string& warning : health.warnings) report("the node needs attention", "why", warning);

@@ -34,27 +34,27 @@ std::vector<raft::NodeId> others_by_contact(const raft::NodeStatus& status) {
 
 }  // namespace
 
-vfs::Standing NodeReplicator::standing() {
+vfs::NodeState NodeReplicator::node_state() {
   raft::Node* opened = node();
-  if (opened == nullptr) return vfs::Standing::kLeaderless;
-  switch (opened->standing()) {
-    case raft::Standing::kNew:
-      return vfs::Standing::kNew;
-    case raft::Standing::kJoining:
-      return vfs::Standing::kJoining;
-    case raft::Standing::kLeader:
-      return vfs::Standing::kLeader;
-    case raft::Standing::kFollower:
-      return vfs::Standing::kFollower;
-    case raft::Standing::kLeaderless:
-      return vfs::Standing::kLeaderless;
-    case raft::Standing::kRemoved:
-      return vfs::Standing::kRemoved;
-    case raft::Standing::kPoisoned:
-    case raft::Standing::kStopped:
+  if (opened == nullptr) return vfs::NodeState::kLeaderless;
+  switch (opened->node_state()) {
+    case raft::NodeState::kNew:
+      return vfs::NodeState::kNew;
+    case raft::NodeState::kJoining:
+      return vfs::NodeState::kJoining;
+    case raft::NodeState::kLeader:
+      return vfs::NodeState::kLeader;
+    case raft::NodeState::kFollower:
+      return vfs::NodeState::kFollower;
+    case raft::NodeState::kLeaderless:
+      return vfs::NodeState::kLeaderless;
+    case raft::NodeState::kRemoved:
+      return vfs::NodeState::kRemoved;
+    case raft::NodeState::kPoisoned:
+    case raft::NodeState::kStopped:
       break;
   }
-  return vfs::Standing::kFailed;
+  return vfs::NodeState::kFailed;
 }
 
 // ClusterBootstrap sees from the databases whether a file was adopted.
@@ -111,12 +111,12 @@ bool NodeReplicator::is_caught_up() {
 bool NodeReplicator::awaits_first_state() {
   raft::Node* opened = node();
   if (opened == nullptr || has_state_.load(std::memory_order_relaxed)) return false;
-  switch (opened->standing()) {
-    case raft::Standing::kJoining:
+  switch (opened->node_state()) {
+    case raft::NodeState::kJoining:
       return true;
-    case raft::Standing::kLeader:
-    case raft::Standing::kFollower:
-    case raft::Standing::kLeaderless:
+    case raft::NodeState::kLeader:
+    case raft::NodeState::kFollower:
+    case raft::NodeState::kLeaderless:
       break;
     default:
       return false;
@@ -148,8 +148,8 @@ void NodeReplicator::checkpoint_done() {
   if (raft::Node* opened = node()) opened->durable_point_moved();
 }
 
-void NodeReplicator::copy_in_doubt(const std::string& reason) {
-  if (raft::Node* opened = node()) opened->set_doubt(reason);
+void NodeReplicator::report_corrupt_copy(const std::string& reason) {
+  if (raft::Node* opened = node()) opened->set_corruption(reason);
 }
 
 void NodeReplicator::copy_differs(const Status& reason) {
@@ -199,12 +199,12 @@ void NodeReplicator::note_silence(raft::NodeId id) {
 
 std::string NodeReplicator::fault() {
   raft::Node* opened = node();
-  if (opened == nullptr) return not_open_yet().sentence();
+  if (opened == nullptr) return not_open_yet().message();
   raft::NodeStatus status = opened->status();
   if (!status.fault.empty()) return status.fault;
-  if (status.standing == raft::Standing::kRemoved) return status.warning;
+  if (status.node_state == raft::NodeState::kRemoved) return status.warning;
   // A node that joins by a list of machines says which of them are missing.
-  if (status.standing == raft::Standing::kJoining)
+  if (status.node_state == raft::NodeState::kJoining)
     return status.identity.join_target.find(',') == std::string::npos ? "" : status.warning;
   return "it was told to end, by dqlite_stop() or by the end of the process";
 }
@@ -218,7 +218,7 @@ std::string NodeReplicator::why_no_leader() {
   raft::Node* opened = node();
   if (opened == nullptr) return vfs::kNoLeader;
   if (std::string obstacle = cluster_bootstrap_->gate().obstacle(); !obstacle.empty()) return obstacle;
-  return with_refusal({Code::kNoQuorum, vfs::kNoLeader}, *opened).sentence();
+  return with_refusal({Code::kNoQuorum, vfs::kNoLeader}, *opened).message();
 }
 
 }  // namespace dqlite::extension

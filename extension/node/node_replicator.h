@@ -23,7 +23,7 @@ class NodeReplicator : public vfs::Replicator {
     node_.store(&node, std::memory_order_release);
   }
 
-  vfs::Standing standing() override;
+  vfs::NodeState node_state() override;
   Status bootstrap(bool adopted, Deadline deadline) override;
   void propose(vfs::ReplicatedProposal proposal) override;
   void tell_commit() override;
@@ -37,7 +37,7 @@ class NodeReplicator : public vfs::Replicator {
   Status wait_leader(Deadline deadline) override;
   Result<uint64_t> request_checkpoint(Deadline deadline) override;
   void checkpoint_done() override;
-  void copy_in_doubt(const std::string& reason) override;
+  void report_corrupt_copy(const std::string& reason) override;
   void copy_differs(const Status& reason) override;
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
   Result<Bytes> ask_leader(const Bytes& question, Deadline deadline) override;

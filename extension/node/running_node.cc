@@ -93,7 +93,7 @@ void restore_parameters(const std::string& node_directory, const raft::Identity&
     take_parameters_of(identity, before);
     restored = (*file)->save(identity);
   }
-  if (!restored) base::queue_log(restored.in("going back to the parameters of before").sentence());
+  if (!restored) base::queue_log(restored.in("going back to the parameters of before").message());
 }
 
 }  // namespace
@@ -108,7 +108,8 @@ Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& direct
                       " is not the directory of a node yet, and this open may not make it one: "
                       "open it once for reading and writing");
   }
-  if (parameters.is_doubt_severe && !is_directory(node->node_directory())) return refuse_doubtful(parameters);
+  if (parameters.is_parameter_error_severe && !is_directory(node->node_directory()))
+    return refuse_doubtful(parameters);
   if (Status status = node->security_.take_from_uri(parameters); !status) return status;
   Result<std::unique_ptr<raft::IdentityFile>> file =
       raft::IdentityFile::open(raft::posix_disk(), node->node_directory());
@@ -146,7 +147,8 @@ Deadline RunningNode::deadline() const {
 }
 
 Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters) {
-  if (parameters.is_doubt_severe && file->identity().belongs_to_nothing()) return refuse_doubtful(parameters);
+  if (parameters.is_parameter_error_severe && file->identity().belongs_to_nothing())
+    return refuse_doubtful(parameters);
   note_doubt(parameters);
   inode_ = file->at_this_place().inode;
   bool is_copy = file->was_copied();
@@ -177,10 +179,10 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   founding_gate_->begin(*node_);
   note_start();
   start_lending(limits.idle_ms);
-  if (Status status = open_door(); !status) return status;
-  lends_ = true;
+  if (Status status = open_guest_listener(); !status) return status;
+  grants_leases_ = true;
   // A join that the last host had begun goes on by itself.
-  if (how_ == Start::kTakeOver && parameters.join && node_->standing() > raft::Standing::kJoining)
+  if (how_ == Start::kTakeOver && parameters.join && node_->node_state() > raft::NodeState::kJoining)
     node_->look_for_members_at(*parameters.join);
   if (!listen_.empty()) gateway_->begin(*this);
   http_.begin();
@@ -189,27 +191,27 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
 
 void RunningNode::start_lending(int idle_ms) {
   leader_dialer_ = std::make_unique<LeaderDialer>(*node_, security_.settings());
-  access_ = std::make_unique<vfs::OwnNode>(*databases_);
-  access_->borrow_from(*leader_dialer_, milliseconds(idle_ms));
+  access_ = std::make_unique<vfs::HostAccess>(*databases_);
+  access_->lease_from(*leader_dialer_, milliseconds(idle_ms));
   if (inherits_guests_) access_->expect_guests();
-  lender_ = std::make_unique<vfs::Lender>(*access_, lender_service_);
+  lease_server_ = std::make_unique<vfs::LeaseServer>(*access_, lease_service_);
 }
 
 // Nothing may be committed through this process before guests can see that their memory is an old life's. A
 // node runs without a door, as on a file system without sockets, unless it has guests already.
-Status RunningNode::open_door() {
+Status RunningNode::open_guest_listener() {
   Status status = prepare_life(node_directory(), node_->status().identity.boot_counter);
-  Result<std::unique_ptr<Door>> door = status ? Door::open(node_directory()) : status;
+  Result<std::unique_ptr<GuestListener>> door = status ? GuestListener::open(node_directory()) : status;
   if (door && inherits_guests_)
     (*door)->enlarge_descriptor_table();  // their reads wait from the next line to our answer
   status = door ? raise_life(node_directory()) : door.status();
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now());
-  if (status) status = (*door)->serve(*lender_);
+  if (status) status = (*door)->serve(*lease_server_);
   if (status) door_ = std::move(*door);
   status = status.in("other processes cannot use this node");
   if (status || inherits_guests_) return status;
-  base::queue_log(status.sentence());
-  if (notice_.empty()) notice_ = status.sentence();
+  base::queue_log(status.message());
+  if (notice_.empty()) notice_ = status.message();
   return Status::ok();
 }
 
@@ -218,12 +220,12 @@ void RunningNode::connection_arrived(raft::net::ClientArrival arrival) {
   const bool is_http = raft::net::is_http(arrival.first_bytes);
   if (is_http && addresses_.http_at_listen && !arrival.stream.is_encrypted()) {
     http_.take(arrival.descriptor, arrival.first_bytes);
-  } else if (!is_http && !is_borrower(arrival.first_bytes)) {
+  } else if (!is_http && !is_lease_client(arrival.first_bytes)) {
     gateway_->client_arrived(std::move(arrival));
-  } else if (!is_http && lends_ && arrival.rights == raft::tls::Rights::kNode) {
-    tune_for_loans(arrival.descriptor);
-    lender_->admit(arrival.descriptor, std::move(arrival.first_bytes), vfs::Origin::kMember,
-                   std::move(arrival.stream));
+  } else if (!is_http && grants_leases_ && arrival.rights == raft::tls::Rights::kNode) {
+    tune_for_leases(arrival.descriptor);
+    lease_server_->admit(arrival.descriptor, std::move(arrival.first_bytes), vfs::Origin::kMember,
+                         std::move(arrival.stream));
   } else {
     ::close(arrival.descriptor);
   }
@@ -281,8 +283,8 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
   options.advertise = addresses_.advertise;
   options.url = addresses_.url;
   options.each_second = [this] {
-    if (lends_ && !is_stopped()) review_.look(*this);
-    if (lends_ && !is_stopped()) monitor_.look(*this);
+    if (grants_leases_ && !is_stopped()) review_.look(*this);
+    if (grants_leases_ && !is_stopped()) monitor_.look(*this);
   };
   const raft::Identity& identity = file->identity();
   options.roles.voters = identity.voters;
@@ -362,7 +364,7 @@ Result<vfs::OpenedNode> RunningNode::open_database(const vfs::OpenRequest& reque
 
 Status RunningNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
   bool has_foreign_data = database.id() == 0 && !database.versions().file().found().empty;
-  if (has_foreign_data && parameters.join && node_->standing() <= raft::Standing::kJoining) {
+  if (has_foreign_data && parameters.join && node_->node_state() <= raft::NodeState::kJoining) {
     return {Code::kRefused,
             "join= in the URI, but " + directory_ + "/" + database.name() +
                 " holds data of its own: move it away, and open again; or, to begin a cluster with it, open "
@@ -376,20 +378,20 @@ Status RunningNode::database_opened(vfs::Database& database, const vfs::OpenPara
 
 Status RunningNode::find_cluster(const vfs::OpenParameters& parameters) {
   if (!parameters.join) return Status::ok();
-  if (node_->standing() > raft::Standing::kJoining) {
+  if (node_->node_state() > raft::NodeState::kJoining) {
     node_->look_for_members_at(*parameters.join);
     return Status::ok();
   }
   Status joined = cluster_bootstrap_->join(*parameters.join, deadline());
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
-  base::queue_log(joined.sentence());  // the join goes on in the background
+  base::queue_log(joined.message());  // the join goes on in the background
   return Status::ok();
 }
 
 Result<std::string> RunningNode::recover(bool force, Deadline deadline) {
   // A failed node has what it could read of its damaged log in memory only, and the new log may have to begin
   // after the files.
-  if (force && node_->standing() == raft::Standing::kPoisoned) {
+  if (force && node_->node_state() == raft::NodeState::kPoisoned) {
     Status saved = databases_->checkpoint_locally(deadline);
     if (!saved) return saved.in("moving what was read into the database files, before anything is given up");
   }
@@ -402,7 +404,7 @@ void RunningNode::stop(Deadline deadline) {
   if (stopped_.exchange(true)) return;
   machine_->expect_end();
   end_sharing(deadline);
-  // The list is read after the door is closed: see Attachment::is_left_to_this_process.
+  // The list is read after the door is closed: see HostWatcher::is_left_to_this_process.
   if (is_in_place() && has_guests(node_directory(), Rank::kUnable)) {
     node_->leave(deadline);
     databases_->failed(told_to_end());
@@ -422,13 +424,13 @@ void RunningNode::end_sharing(Deadline deadline) {
   for (Backoff backoff; has_guests(node_directory()) && backoff.pause(linger);) {
   }
   gateway_->end_service(part_of_time(deadline, 1, 8));
-  lender_->leave(part_of_time(deadline, 1, 2));
+  lease_server_->leave(part_of_time(deadline, 1, 2));
   door_.reset();
-  lender_->close(Clock::now());
+  lease_server_->close(Clock::now());
 }
 
 void RunningNode::end_as_last(Deadline deadline) {
-  if (is_in_place()) Door::remove(node_directory());
+  if (is_in_place()) GuestListener::remove(node_directory());
   const Deadline applied = part_of_time(deadline, 1, inherits_guests_ ? 2 : 4);
   const Deadline stopped = part_of_time(deadline, 5, 8);
   // Entries that are not applied in time are in the log.
@@ -437,14 +439,14 @@ void RunningNode::end_as_last(Deadline deadline) {
   node_->stop(stopped);
   databases_->failed(told_to_end());
   Status checkpointed = databases_->checkpoint_locally(deadline);
-  if (!checkpointed) base::queue_log(checkpointed.sentence());
+  if (!checkpointed) base::queue_log(checkpointed.message());
 }
 
 // The locks go when nothing of this process can write any more [G29]. A disk call may hang beyond `deadline`,
 // so another thread waits for that.
 void RunningNode::release_locks(Deadline deadline) {
   const auto release = [this](Deadline end) {
-    if (!lender_->close(end) || !node_->leave(end)) return;
+    if (!lease_server_->close(end) || !node_->leave(end)) return;
     access_->note_release();
     databases_->release_files();
     const base::NoFork no_fork;  // a child closes the descriptor of the lock

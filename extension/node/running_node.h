@@ -22,11 +22,11 @@
 #include "extension/node/node_replicator.h"
 #include "extension/node/node_security.h"
 #include "extension/node/replicated_databases.h"
-#include "extension/sharing/door.h"
+#include "extension/sharing/guest_listener.h"
 #include "extension/sharing/host_review.h"
-#include "extension/sharing/lender_service.h"
+#include "extension/sharing/lease_service.h"
 #include "raft/node.h"
-#include "vfs/access/own_node.h"
+#include "vfs/access/host_access.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -48,8 +48,8 @@ class RunningNode {
 
   [[nodiscard]] const std::string& directory() const { return directory_; }
   [[nodiscard]] vfs::DatabaseSet& databases() { return *databases_; }
-  [[nodiscard]] vfs::OwnNode& access() { return *access_; }
-  [[nodiscard]] vfs::Lender& lender() { return *lender_; }
+  [[nodiscard]] vfs::HostAccess& access() { return *access_; }
+  [[nodiscard]] vfs::LeaseServer& lease_server() { return *lease_server_; }
   [[nodiscard]] raft::Node& node() { return *node_; }
   [[nodiscard]] const std::string& listen() const { return listen_; }
   [[nodiscard]] const NodeSecurity& security() const { return security_; }
@@ -98,7 +98,7 @@ class RunningNode {
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file, RememberedParameters& remembered,
                          const std::optional<std::string>& join);
   void start_lending(int idle_ms);
-  Status open_door();
+  Status open_guest_listener();
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
   void end_sharing(Deadline deadline);
   void end_as_last(Deadline deadline);
@@ -139,11 +139,11 @@ class RunningNode {
   std::unique_ptr<raft::Node> node_;
   std::unique_ptr<ClusterBootstrap> cluster_bootstrap_;
   std::unique_ptr<LeaderDialer> leader_dialer_;
-  std::unique_ptr<vfs::OwnNode> access_;
-  NodeLenderService lender_service_{*this};
-  std::unique_ptr<vfs::Lender> lender_;
-  std::unique_ptr<Door> door_;      // null: guests cannot come in
-  std::atomic<bool> lends_{false};  // lender_ is there, for the loop thread
+  std::unique_ptr<vfs::HostAccess> access_;
+  NodeLeaseService lease_service_{*this};
+  std::unique_ptr<vfs::LeaseServer> lease_server_;
+  std::unique_ptr<GuestListener> door_;     // null: guests cannot come in
+  std::atomic<bool> grants_leases_{false};  // lease_server_ is there, for the loop thread
   std::atomic<bool> stopped_{false};
 };
 

@@ -51,7 +51,7 @@ constexpr std::chrono::seconds kResignationDrain{1};
 
 Status has_no_door(const std::string& node_directory, pid_t holder) {
   return {Code::kBusy,
-          raft::DirectoryLock::held_by(node_directory, holder).sentence() +
+          raft::DirectoryLock::held_by(node_directory, holder).message() +
               "; it does not answer here: it is still starting or ending, has an older version of "
               "dqlite, or runs on another machine (a node's directory needs a local file system)"};
 }
@@ -62,7 +62,7 @@ Status await_permissions(const vfs::NodePaths& paths, const std::string& name) {
   for (Backoff backoff;;) {
     Status permitted = vfs::check_permissions(paths.directory + "/" + name, paths.node_directory);
     if (permitted.code() != Code::kBusy) return permitted;
-    if (!backoff.pause(deadline)) return {Code::kRefused, permitted.sentence()};
+    if (!backoff.pause(deadline)) return {Code::kRefused, permitted.message()};
   }
 }
 
@@ -96,14 +96,14 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
   if (!path) return path.status();
   const Result<bool> is_first = enter_once(*path, request, create);
   if (!is_first) return is_first.status();
-  Attachment* attachment = find_in(attachments_, *path);
-  const bool is_guest = attachment != nullptr && attachment->guest().successor() == nullptr;
+  HostWatcher* watcher = find_in(attachments_, *path);
+  const bool is_guest = watcher != nullptr && watcher->guest().successor() == nullptr;
   RunningNode* node = find_in(first_, *path);
-  if (is_guest ? attachment->is_stopped() : node->has_left()) {
+  if (is_guest ? watcher->is_stopped() : node->has_left()) {
     return Status(Code::kRefused, "the node of " + *path +
                                       " was ended by dqlite_stop(): it starts again with the next process");
   }
-  if (is_guest) return attachment->open(request, create);
+  if (is_guest) return watcher->open(request, create);
   if (request.parameters.may_host == false) {
     return Status(Code::kRefused, "may_host=0 cannot hold: this process already runs the node of " + *path +
                                       "; give the parameter at its first open, or set DQLITE_MAY_HOST");
@@ -162,7 +162,7 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
   do {
     if (const std::optional<pid_t> holder = raft::DirectoryLock::holder(node_directory)) {
       failure = has_no_door(node_directory, *holder);
-      Result<vfs::HeldDescriptor> door = Door::knock(node_directory);
+      Result<vfs::HeldDescriptor> door = GuestListener::connect_to_host(node_directory);
       if (!door) continue;
       failure = attach(directory, std::move(*door), request, create);
       if (failure.code() != Code::kUnknown) return failure;
@@ -173,7 +173,7 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
       const Result<RunningNode*> node = start(directory, request.parameters, how);
       if (node && *node == nullptr) continue;
       failure = node.status();
-      const bool may_pass = failure.code() == Code::kBusy && Door::exists(node_directory);
+      const bool may_pass = failure.code() == Code::kBusy && GuestListener::exists(node_directory);
       if (!may_pass || Clock::now() >= begin + kPortPatience) return failure;
     }
   } while (backoff.pause(deadline));
@@ -192,26 +192,26 @@ Result<RunningNode*> NodeRegistry::start(const std::string& directory, const vfs
   return push_front(first_, std::move(*started));
 }
 
-std::unique_ptr<Attachment> NodeRegistry::new_attachment(const std::string& directory,
-                                                         std::optional<vfs::HeldDescriptor> door) {
+std::unique_ptr<HostWatcher> NodeRegistry::new_watcher(const std::string& directory,
+                                                       std::optional<vfs::HeldDescriptor> door) {
   const auto take_over = [this, directory](const vfs::OpenParameters& parameters) {
     return start(directory, parameters, RunningNode::Start::kTakeOver);
   };
   const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), directory + "/dqlite-node");
-  return std::make_unique<Attachment>(directory, std::move(door), timeout_ms, take_over);
+  return std::make_unique<HostWatcher>(directory, std::move(door), timeout_ms, take_over);
 }
 
 Status NodeRegistry::attach(const std::string& directory, vfs::HeldDescriptor door,
                             const vfs::OpenRequest& request, bool create) {
-  std::unique_ptr<Attachment> attachment = new_attachment(directory, std::move(door));
-  Status attached = attachment->attach(request, create);
-  if (attached) push_front(attachments_, std::move(attachment));
+  std::unique_ptr<HostWatcher> watcher = new_watcher(directory, std::move(door));
+  Status attached = watcher->attach(request, create);
+  if (attached) push_front(attachments_, std::move(watcher));
   return attached;
 }
 
 vfs::NodeAccess* NodeRegistry::find_access(const std::string& canonical_directory) {
-  Attachment* attachment = find_in(attachments_, canonical_directory);
-  if (attachment != nullptr && attachment->guest().successor() == nullptr) return &attachment->guest();
+  HostWatcher* watcher = find_in(attachments_, canonical_directory);
+  if (watcher != nullptr && watcher->guest().successor() == nullptr) return &watcher->guest();
   RunningNode* node = find_in(first_, canonical_directory);
   return node == nullptr ? nullptr : &node->access();
 }
@@ -230,14 +230,14 @@ RunningNode* NodeRegistry::node_of(const vfs::NodeAccess& access) {
   return node != nullptr && node->access().successor() == nullptr ? node : nullptr;
 }
 
-Attachment* NodeRegistry::attachment_of(const vfs::NodeAccess& access) {
+HostWatcher* NodeRegistry::watcher_of(const vfs::NodeAccess& access) {
   return find_in(attachments_, access.directory());
 }
 
 void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
   const Deadline begin = Clock::now();
   const std::lock_guard lock(stopping_);
-  if (Attachment* attachment = attachment_of(access)) attachment->leave(begin + kLastTakeOver);
+  if (HostWatcher* watcher = watcher_of(access)) watcher->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
   if (RunningNode* node = node_of(access)) node->stop(deadline);
 }
@@ -248,17 +248,17 @@ void NodeRegistry::resign(RunningNode& node, ResignationCause cause) {
   if (node.is_stopped()) return;
   base::queue_log("this process gives the node of " + node.directory() +
                   " to another one: " + describe(cause));
-  Attachment* attachment = attachment_of(node.access());
-  if (attachment == nullptr || !attachment->cancel_take_over()) {
-    std::unique_ptr<Attachment> fresh = new_attachment(node.directory(), std::nullopt);
-    fresh->attach_former_host(node, attachment);
-    attachment = push_front(attachments_, std::move(fresh));
+  HostWatcher* watcher = watcher_of(node.access());
+  if (watcher == nullptr || !watcher->cancel_take_over()) {
+    std::unique_ptr<HostWatcher> fresh = new_watcher(node.directory(), std::nullopt);
+    fresh->attach_former_host(node, watcher);
+    watcher = push_front(attachments_, std::move(fresh));
   }
-  attachment->note_resignation(cause);
-  node.access().supersede(attachment->guest());
+  watcher->note_resignation(cause);
+  node.access().supersede(watcher->guest());
   if (node.access().can_write(true)) {
-    std::list<vfs::LentTurn> turns;  // lets the open transactions of this process finish
-    (void)node.lender().hold_turns(turns, Clock::now() + kResignationDrain);
+    std::list<vfs::LeasedLock> locks;  // lets the open transactions of this process finish
+    (void)node.lease_server().hold_write_locks(locks, Clock::now() + kResignationDrain);
   }
   node.stop(Clock::now() + kExitTime);
 }
@@ -271,7 +271,7 @@ void NodeRegistry::stop_all(Deadline deadline) {
   std::unique_lock lock(stopping_, std::defer_lock);
   for (Backoff backoff; !lock.try_lock() && backoff.pause(deadline + kLastTakeOver);) {
   }
-  for (Attachment* each = attachments_; each != nullptr; each = each->next)
+  for (HostWatcher* each = attachments_; each != nullptr; each = each->next)
     each->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
   RunningNode* const newest = first();

@@ -16,7 +16,7 @@
 #include <string>
 
 #include "extension/node/running_node.h"
-#include "extension/process/attachment.h"
+#include "extension/process/host_watcher.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -32,7 +32,7 @@ class NodeRegistry : public vfs::NodeProvider {
   // Returns null if the node does not run in this process.
   RunningNode* node_of(const vfs::NodeAccess& access);
   // Returns null if this process has never been a guest of the node.
-  Attachment* attachment_of(const vfs::NodeAccess& access);
+  HostWatcher* watcher_of(const vfs::NodeAccess& access);
   // Takes this process out of the node, which ends with its last process.
   void stop(const vfs::NodeAccess& access, Deadline deadline);
   // Stops `node` for a guest that takes over, and makes this process a guest. Throws, with nothing changed, if
@@ -50,12 +50,12 @@ class NodeRegistry : public vfs::NodeProvider {
                              RunningNode::Start how);
   Status attach(const std::string& directory, vfs::HeldDescriptor door, const vfs::OpenRequest& request,
                 bool create);
-  std::unique_ptr<Attachment> new_attachment(const std::string& directory,
-                                             std::optional<vfs::HeldDescriptor> door);
+  std::unique_ptr<HostWatcher> new_watcher(const std::string& directory,
+                                           std::optional<vfs::HeldDescriptor> door);
   vfs::NodeAccess* find_access(const std::string& canonical_directory);
 
   std::atomic<RunningNode*> first_{nullptr};
-  std::atomic<Attachment*> attachments_{nullptr};
+  std::atomic<HostWatcher*> attachments_{nullptr};
   std::mutex stopping_;            // held over `stop`, so that the process does not exit within it
   std::mutex mutex_;               // guards opening_
   std::set<std::string> opening_;  // directories whose node is being started or attached to

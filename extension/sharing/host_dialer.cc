@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "codec/base/node_files.h"
-#include "extension/sharing/door.h"
+#include "extension/sharing/guest_listener.h"
 #include "raft/log/directory_lock.h"
 
 namespace dqlite::extension {
@@ -31,9 +31,9 @@ bool is_process_stopped(pid_t process) {
 HostDialer::HostDialer(vfs::NodePaths paths, std::optional<vfs::HeldDescriptor> first)
     : paths_(std::move(paths)),
       directory_inode_(inode_at(paths_.node_directory)),
-      life_(paths_.node_directory),
+      generation_(paths_.node_directory),
       first_(std::move(first)) {
-  (void)life_.refresh();  // `dial` reports a failure
+  (void)generation_.refresh();  // `dial` reports a failure
 }
 
 Status HostDialer::check_directory() const {
@@ -45,22 +45,23 @@ Status HostDialer::check_directory() const {
                                "the program again"};
 }
 
-Result<vfs::HeldDescriptor> HostDialer::knock() {
+Result<vfs::HeldDescriptor> HostDialer::connect_to_host() {
   std::unique_lock lock(mutex_);
   std::optional<vfs::HeldDescriptor> first = std::move(first_);
   first_.reset();
   lock.unlock();
-  return first ? Result<vfs::HeldDescriptor>(std::move(*first)) : Door::knock(paths_.node_directory);
+  return first ? Result<vfs::HeldDescriptor>(std::move(*first))
+               : GuestListener::connect_to_host(paths_.node_directory);
 }
 
 Result<std::unique_ptr<vfs::Link>> HostDialer::dial(Deadline) {
   if (Status same = check_directory(); !same) return same;
-  Result<vfs::HeldDescriptor> socket = knock();
+  Result<vfs::HeldDescriptor> socket = connect_to_host();
   if (socket.status().code() == Code::kFull) return socket.status();
-  listener_ = socket ? Door::process_of(socket->number()) : -1;
+  listener_ = socket ? GuestListener::process_of(socket->number()) : -1;
   if (!socket) return Status(Code::kBusy, silence());
   // A host raises its life before it listens.
-  if (Status mapped = life_.refresh(); !mapped) return mapped;
+  if (Status mapped = generation_.refresh(); !mapped) return mapped;
   const codec::sharing::Hello hello{.who = "process " + std::to_string(::getpid())};
   return std::make_unique<vfs::Link>(std::move(*socket), hello);
 }

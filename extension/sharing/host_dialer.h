@@ -17,10 +17,10 @@ namespace dqlite::extension {
 
 class HostDialer final : public vfs::Dialer {
  public:
-  // `first`: a socket from Door::knock, for the first link, if there is one.
+  // `first`: a socket from GuestListener::connect_to_host, for the first link, if there is one.
   HostDialer(vfs::NodePaths paths, std::optional<vfs::HeldDescriptor> first);
 
-  uint64_t peer() override { return life_.number(); }
+  uint64_t peer() override { return generation_.number(); }
   Result<std::unique_ptr<vfs::Link>> dial(Deadline deadline) override;
   std::string silence() override;
 
@@ -33,12 +33,12 @@ class HostDialer final : public vfs::Dialer {
   void set_fault(std::string fault);
 
  private:
-  Result<vfs::HeldDescriptor> knock();
+  Result<vfs::HeldDescriptor> connect_to_host();
 
   const vfs::NodePaths paths_;
   const uint64_t directory_inode_;
-  LifeView life_;
-  std::atomic<pid_t> listener_{0};  // Door::process_of at the last attempt; -1: nobody listened
+  LifeView generation_;
+  std::atomic<pid_t> listener_{0};  // GuestListener::process_of at the last attempt; -1: nobody listened
   std::mutex mutex_;                // guards what follows
   std::optional<vfs::HeldDescriptor> first_;
   std::string fault_;

@@ -13,13 +13,14 @@ void HostReview::look(RunningNode& node) noexcept {
   if (is_resigning_) return;
   try {
     const Deadline now = Clock::now();
-    const bool refuses_guests = node.lender().refusals().are_lasting(now);
-    const raft::Standing standing = node.node().standing();
-    const bool has_leader = standing == raft::Standing::kLeader || standing == raft::Standing::kFollower;
+    const bool refuses_guests = node.lease_server().refusals().are_lasting(now);
+    const raft::NodeState node_state = node.node().node_state();
+    const bool has_leader =
+        node_state == raft::NodeState::kLeader || node_state == raft::NodeState::kFollower;
     ResignationCause cause = ResignationCause::kNone;
     if (refuses_guests || !has_leader) cause = resignation_cause(node.node().status(), refuses_guests);
-    Attachment* attachment = node_registry().attachment_of(node.access());
-    if (attachment != nullptr && !attachment->backoff().allows(cause, now)) cause = ResignationCause::kNone;
+    HostWatcher* watcher = node_registry().watcher_of(node.access());
+    if (watcher != nullptr && !watcher->backoff().allows(cause, now)) cause = ResignationCause::kNone;
     if (cause == ResignationCause::kNone) return announcement_.reset();
     const std::string node_directory = node.directory() + "/dqlite-node";
     if (!announcement_) announcement_.emplace(node_directory);

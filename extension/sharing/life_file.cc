@@ -87,10 +87,11 @@ Status prepare_life(const std::string& node_directory, uint64_t boot_counter) {
 Status raise_life(const std::string& node_directory) {
   const std::string path = life_path(node_directory);
   const int descriptor = base::open_file(path, O_RDWR | O_NOFOLLOW);
-  uint64_t life = 0;
-  const bool is_read = descriptor >= 0 && ::pread(descriptor, &life, kLifeBytes, 0) >= 0;
-  life++;
-  return close_life(descriptor, is_read && ::pwrite(descriptor, &life, kLifeBytes, 0) == kLifeBytes, path);
+  uint64_t generation = 0;
+  const bool is_read = descriptor >= 0 && ::pread(descriptor, &generation, kLifeBytes, 0) >= 0;
+  generation++;
+  return close_life(descriptor, is_read && ::pwrite(descriptor, &generation, kLifeBytes, 0) == kLifeBytes,
+                    path);
 }
 
 LifeView::LifeView(const std::string& node_directory) : path_(life_path(node_directory)) {}

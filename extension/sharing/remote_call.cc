@@ -5,9 +5,9 @@
 #include <bit>
 
 #include "codec/sharing.h"
-#include "extension/admin/leader_routines.h"
-#include "extension/admin/node_routines.h"
-#include "extension/admin/position_routines.h"
+#include "extension/admin/leader_commands.h"
+#include "extension/admin/node_commands.h"
+#include "extension/admin/position_commands.h"
 #include "extension/node/running_node.h"
 #include "extension/sql/cluster_table.h"
 #include "extension/sql/key_functions.h"
@@ -20,16 +20,17 @@ namespace {
 // How long a host that works on a routine may take to answer another request.
 constexpr std::chrono::seconds kPingTime{2};
 // A request must fit into the socket's buffer, or a stopped host would block its sender.
-constexpr size_t kLongestRoutineRequest = 64 << 10;
+constexpr size_t kMaxCommandRequest = 64 << 10;
 
-constexpr Routine kPingRoutine = {"ping", [](RunningNode&, const RoutineCall&) { return Result(SqlRows{}); }};
+constexpr AdminCommand kPingCommand = {"ping",
+                                       [](RunningNode&, const CommandCall&) { return Result(SqlRows{}); }};
 
-const Routine* find_routine(const std::string& name) {
-  for (const Routine* routine :
-       {&kPingRoutine, &kJoinRoutine, &kFoundRoutine, &kLeaderRoutine, &kCheckpointRoutine, &kRecoverRoutine,
-        &kTransferRoutine, &kRemoveRoutine, &kRoleRoutine, &kClusterRoutine, &kStatusRoutine, &kVerifyRoutine,
-        &kRouteRoutine, &kFirstWriteRoutine, &kCatchUpRoutine, &kSecurityRoutine, &kPlaceRoutine,
-        &kWaitRoutine, &kOutcomeRoutine}) {
+const AdminCommand* find_command(const std::string& name) {
+  for (const AdminCommand* routine :
+       {&kPingCommand, &kJoinCommand, &kFoundCommand, &kLeaderCommand, &kCheckpointCommand, &kRecoverCommand,
+        &kTransferCommand, &kRemoveCommand, &kRoleCommand, &kClusterCommand, &kStatusCommand, &kVerifyCommand,
+        &kRouteCommand, &kFirstWriteCommand, &kCatchUpCommand, &kSecurityCommand, &kPlaceCommand,
+        &kWaitCommand, &kOutcomeCommand}) {
     if (name == routine->name) return routine;
   }
   return nullptr;
@@ -44,19 +45,19 @@ struct SentValue {
 };
 using SentRow = std::vector<SentValue>;
 
-struct RoutineRequest {
+struct CommandRequest {
   std::string name{};
   uint32_t timeout_ms = 0;
   SentRow arguments{};
   static void fields(auto& m, auto& each) { each(m.name, m.timeout_ms, m.arguments); }
 };
 
-struct RoutineAnswer {
+struct CommandAnswer {
   uint32_t is_leaving = 0;
   uint32_t code = 0;  // the routine's own failure, kept apart from those of the link
-  std::string sentence{};
+  std::string message{};
   std::vector<SentRow> rows{};
-  static void fields(auto& m, auto& each) { each(m.is_leaving, m.code, m.sentence, m.rows); }
+  static void fields(auto& m, auto& each) { each(m.is_leaving, m.code, m.message, m.rows); }
 };
 
 SentRow to_sent(const SqlRow& row) {
@@ -83,17 +84,17 @@ SqlRow from_sent(const SentRow& sent) {
   return row;
 }
 
-Bytes request_for(const Routine& routine, const RoutineCall& call) {
+Bytes request_for(const AdminCommand& routine, const CommandCall& call) {
   return codec::sharing::encode_fields(
-      RoutineRequest{routine.name, static_cast<uint32_t>(call.timeout_ms), to_sent(call.arguments)},
-      {kRoutineRequest});
+      CommandRequest{routine.name, static_cast<uint32_t>(call.timeout_ms), to_sent(call.arguments)},
+      {kCommandRequest});
 }
 
 // Decides how long a guest waits. Routines have time limits of their own, or none, so after each time-out of
 // the connection it only makes sure that the host still answers.
 class HostWait {
  public:
-  HostWait(vfs::GuestNode& guest, const RoutineCall& call)
+  HostWait(vfs::GuestNode& guest, const CommandCall& call)
       : guest_(guest),
         call_(call),
         has_patience_(static_cast<bool>(call.patience)),
@@ -104,7 +105,7 @@ class HostWait {
     has_patience_ = has_patience_ && call_.patience();
     if (Clock::now() < ping_at_) return true;
     const Result<Bytes> answer =
-        guest_.call(request_for(kPingRoutine, {}), Clock::now() + kPingTime, [this] { return is_wanted(); });
+        guest_.call(request_for(kPingCommand, {}), Clock::now() + kPingTime, [this] { return is_wanted(); });
     is_silent_ = answer.status().code() == Code::kTimeout;
     ping_at_ = call_.deadline();
     return !is_silent_;
@@ -117,36 +118,37 @@ class HostWait {
 
  private:
   vfs::GuestNode& guest_;
-  const RoutineCall& call_;
+  const CommandCall& call_;
   bool has_patience_;
   Deadline ping_at_;
   bool was_given_up_ = false;
   bool is_silent_ = false;
 };
 
-Result<RoutineAnswer> ask_one_host(vfs::GuestNode& guest, const Routine& routine, const RoutineCall& call) {
+Result<CommandAnswer> ask_one_host(vfs::GuestNode& guest, const AdminCommand& routine,
+                                   const CommandCall& call) {
   const Bytes request = request_for(routine, call);
-  if (request.size() > kLongestRoutineRequest) {
+  if (request.size() > kMaxCommandRequest) {
     return Status(Code::kInvalid, std::string("the arguments of ") + routine.name + " may have " +
-                                      std::to_string(kLongestRoutineRequest >> 10) + " KB");
+                                      std::to_string(kMaxCommandRequest >> 10) + " KB");
   }
   HostWait wait(guest, call);
   const Result<Bytes> answer = guest.call(request, Deadline::max(), [&] { return wait.goes_on(); });
-  if (answer) return codec::sharing::decode_fields<RoutineAnswer>(*answer);
+  if (answer) return codec::sharing::decode_fields<CommandAnswer>(*answer);
   if (!wait.is_wanted()) return interrupted();
   const bool has_ended = answer.status().code() == Code::kUnknown;
-  if (routine.effect == Routine::Effect::kOnce && (has_ended || wait.is_silent())) {
-    return Status(Code::kUnknown, answer.status().sentence() + ". " + routine.name +
+  if (routine.effect == AdminCommand::Effect::kOnce && (has_ended || wait.is_silent())) {
+    return Status(Code::kUnknown, answer.status().message() + ". " + routine.name +
                                       "() may or may not have taken effect: look at dqlite_cluster");
   }
-  if (has_ended) return RoutineAnswer{.is_leaving = 1};
+  if (has_ended) return CommandAnswer{.is_leaving = 1};
   return answer.status();
 }
 
 }  // namespace
 
-Result<SqlRows> call_host(vfs::GuestNode& guest, const Routine& routine, const RoutineCall& call) {
-  Result<RoutineAnswer> answer = ask_one_host(guest, routine, call);
+Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& routine, const CommandCall& call) {
+  Result<CommandAnswer> answer = ask_one_host(guest, routine, call);
   const Deadline end = call.deadline() + kPingTime;
   while (answer && answer->is_leaving != 0) {
     if (call.is_given_up()) return interrupted();
@@ -158,7 +160,7 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const Routine& routine, const R
     answer = ask_one_host(guest, routine, call);
   }
   if (!answer) return answer.status();
-  if (answer->code != 0) return codec::sharing::status_of(answer->code, answer->sentence);
+  if (answer->code != 0) return codec::sharing::status_of(answer->code, answer->message);
   SqlRows rows;
   rows.reserve(answer->rows.size());
   for (const SentRow& row : answer->rows) rows.push_back(from_sent(row));
@@ -166,23 +168,23 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const Routine& routine, const R
 }
 
 Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<bool()>& is_gone) {
-  const Result<RoutineRequest> request = codec::sharing::decode_fields<RoutineRequest>(rest);
+  const Result<CommandRequest> request = codec::sharing::decode_fields<CommandRequest>(rest);
   if (!request) return request.status();
-  const Routine* routine = find_routine(request->name);
+  const AdminCommand* routine = find_command(request->name);
   if (routine == nullptr) {
     return Status(Code::kRefused, "process " + std::to_string(::getpid()) + " runs the node with dqlite " +
                                       DQLITE_VERSION + ", which lacks " + request->name +
                                       ": end the programs with the older version first");
   }
   // A host that was stopped finds requests that their senders have given up long ago.
-  const auto is_over = [&] { return node.lender().is_leaving() || is_gone(); };
-  if (is_over()) return codec::sharing::encode_fields(RoutineAnswer{.is_leaving = 1});
+  const auto is_over = [&] { return node.lease_server().is_leaving() || is_gone(); };
+  if (is_over()) return codec::sharing::encode_fields(CommandAnswer{.is_leaving = 1});
   const Result<SqlRows> rows = run_here(
       *routine, node, {from_sent(request->arguments), static_cast<int>(request->timeout_ms), is_over});
-  if (routine->effect == Routine::Effect::kRepeatable && is_over())
-    return codec::sharing::encode_fields(RoutineAnswer{.is_leaving = 1});
-  RoutineAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),
-                       .sentence = rows.status().sentence()};
+  if (routine->effect == AdminCommand::Effect::kRepeatable && is_over())
+    return codec::sharing::encode_fields(CommandAnswer{.is_leaving = 1});
+  CommandAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),
+                       .message = rows.status().message()};
   if (rows) {
     for (const SqlRow& row : *rows) answer.rows.push_back(to_sent(row));
   }

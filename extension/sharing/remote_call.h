@@ -1,6 +1,6 @@
-// Carries a routine (extension/admin/routine.h) from a guest to its host, and the rows back.
+// Carries a routine (extension/admin/admin_command.h) from a guest to its host, and the rows back.
 //
-//   request: u8 kRoutineRequest | text name | u32 time-out in ms | row
+//   request: u8 kCommandRequest | text name | u32 time-out in ms | row
 //   answer:  u32 1 if the next host is to be asked | u32 Code | text sentence | list of rows
 //
 // A row is a list of values: u32 type | u64 integer, or bits of a real | text. Texts and lists are those of
@@ -10,17 +10,17 @@
 #include <functional>
 
 #include "codec/bytes.h"
-#include "extension/admin/routine.h"
+#include "extension/admin/admin_command.h"
 #include "vfs/sharing/guest_node.h"
 
 namespace dqlite::extension {
 
-constexpr uint8_t kRoutineRequest = 2;
+constexpr uint8_t kCommandRequest = 2;
 
 // Has the host run `routine`, however long that takes, provided that the host answers at all. Called on
 // application threads. kTimeout: there is no host, or it is stopped. kUnknown: the routine may have had its
 // effect.
-Result<SqlRows> call_host(vfs::GuestNode& guest, const Routine& routine, const RoutineCall& call);
+Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& routine, const CommandCall& call);
 
 // Answers a request, of which `rest` lacks the first byte. Called on the thread of a stand-in.
 Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<bool()>& is_gone);

@@ -25,7 +25,7 @@ struct OpenCall {
 // Fails if the open would call SQLite on this thread, and must not [G37].
 Status check_settled(RunningNode& node, const std::string& name) {
   if (Gateway::may_call_sqlite() || node.databases().knows(name) ||
-      node.node().standing() != raft::Standing::kNew)
+      node.node().node_state() != raft::NodeState::kNew)
     return Status::ok();
   const std::string path = node.directory() + "/" + name;
   const Result<bool> is_needed = vfs::needs_settlement(path);

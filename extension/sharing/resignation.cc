@@ -37,12 +37,12 @@ bool can_bind(const std::string& listen) {
 }  // namespace
 
 ResignationCause resignation_cause(const raft::NodeStatus& status, bool refuses_guests) {
-  using raft::Standing;
+  using raft::NodeState;
   using raft::net::Reachability;
   if (refuses_guests) return ResignationCause::kCannotServe;
   // A node that leads, or that belongs to no cluster, works without being called.
-  const bool needs_others = status.standing == Standing::kJoining ||
-                            (status.standing == Standing::kLeaderless && status.members.size() != 1);
+  const bool needs_others = status.node_state == NodeState::kJoining ||
+                            (status.node_state == NodeState::kLeaderless && status.members.size() != 1);
   if (!needs_others) return ResignationCause::kNone;
   if (status.reachability == Reachability::kUnreachable) return ResignationCause::kUnreachable;
   if (status.reachability == Reachability::kNeverCalled) return ResignationCause::kNeverCalled;

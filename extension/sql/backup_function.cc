@@ -48,7 +48,7 @@ Result<std::string> check_target(const std::string& path) {
 // Waits as a read on this connection would: after a start until the node shows what it had acknowledged
 // before, and with read=linearizable until it has applied all that is committed.
 Status wait_to_read(const ConnectionNode& node, const vfs::DatabaseAccess& database) {
-  (void)database.state->waited_in_vain();
+  (void)database.state->wait_timed_out();
   if (Status there = database.state->has_state(); !there) return there;
   if (!node.connection->options().linearizable) return Status::ok();
   return database.node->read_barrier(node.deadline()).in("read=linearizable");

@@ -6,14 +6,14 @@
 namespace dqlite::extension {
 namespace {
 
-Result<SqlRows> list_members(RunningNode& node, const RoutineCall&) {
+Result<SqlRows> list_members(RunningNode& node, const CommandCall&) {
   SqlRows all;
   for (const raft::MemberStatus& member : node.node().status().members) all.push_back(cluster_row(member));
   return all;
 }
 
 Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
-  return node.run(kClusterRoutine);
+  return node.run(kClusterCommand);
 }
 
 }  // namespace
@@ -56,7 +56,7 @@ const char* role_of(const raft::MemberStatus& status) {
   return status.is_removed ? "removed" : raft::role_name(status.member.role);
 }
 
-const Routine kClusterRoutine = {"dqlite_cluster", list_members};
+const AdminCommand kClusterCommand = {"dqlite_cluster", list_members};
 const RowTable kClusterTable = {
     "dqlite_cluster",
     "CREATE TABLE dqlite_cluster(id INTEGER, address TEXT, role TEXT, is_leader INTEGER, is_self INTEGER, "

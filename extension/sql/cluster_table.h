@@ -7,7 +7,7 @@
 
 namespace dqlite::extension {
 
-extern const Routine kClusterRoutine;
+extern const AdminCommand kClusterCommand;
 extern const RowTable kClusterTable;
 
 constexpr const char* kClusterColumns[] = {

@@ -1,6 +1,6 @@
 #include "extension/sql/connection_node.h"
 
-#include "extension/process/attachment.h"
+#include "extension/process/host_watcher.h"
 #include "extension/process/node_registry.h"
 #include "extension/sharing/remote_call.h"
 #include "vfs/sqlite/connection_registry.h"
@@ -25,19 +25,19 @@ RunningNode* ConnectionNode::running() const {
   return node_registry().node_of(connection->node());
 }
 
-Attachment* ConnectionNode::attachment() const {
-  return node_registry().attachment_of(connection->node());
+HostWatcher* ConnectionNode::watcher() const {
+  return node_registry().watcher_of(connection->node());
 }
 
 bool ConnectionNode::is_stopped() const {
   const RunningNode* node = running();
-  return node != nullptr ? node->has_left() : attachment()->is_stopped();
+  return node != nullptr ? node->has_left() : watcher()->is_stopped();
 }
 
-Result<SqlRows> ConnectionNode::run(const Routine& routine, RoutineCall call) const {
+Result<SqlRows> ConnectionNode::run(const AdminCommand& routine, CommandCall call) const {
   call.timeout_ms = connection->options().timeout_ms;
   RunningNode* node = running();
-  return node != nullptr ? run_here(routine, *node, call) : call_host(attachment()->guest(), routine, call);
+  return node != nullptr ? run_here(routine, *node, call) : call_host(watcher()->guest(), routine, call);
 }
 
 int result_code(const Status& status) {

@@ -6,13 +6,13 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
-#include "extension/admin/routine.h"
+#include "extension/admin/admin_command.h"
 #include "extension/node/running_node.h"
 #include "vfs/sqlite/connection.h"
 
 namespace dqlite::extension {
 
-class Attachment;
+class HostWatcher;
 
 struct ConnectionNode {
   vfs::Connection* connection = nullptr;
@@ -20,11 +20,11 @@ struct ConnectionNode {
   // Null in a guest, which may become the host at any moment.
   [[nodiscard]] RunningNode* running() const;
   // Null if this process has never been a guest of the node.
-  [[nodiscard]] Attachment* attachment() const;
+  [[nodiscard]] HostWatcher* watcher() const;
   // True if this process has left the node, as by dqlite_stop().
   [[nodiscard]] bool is_stopped() const;
   // Runs `routine` in whichever process has the node, with the connection's time-out.
-  Result<SqlRows> run(const Routine& routine, RoutineCall call = {}) const;
+  Result<SqlRows> run(const AdminCommand& routine, CommandCall call = {}) const;
 
   // The cluster must answer by then: the connection's time-out, counted from this call.
   [[nodiscard]] Deadline deadline() const {

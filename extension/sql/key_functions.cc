@@ -12,7 +12,7 @@ namespace {
 using raft::tls::Credentials;
 using raft::tls::Security;
 
-Result<SqlRows> describe_security(RunningNode& node, const RoutineCall&) {
+Result<SqlRows> describe_security(RunningNode& node, const CommandCall&) {
   const Security& security = node.security().settings();
   if (!security.keyring) return SqlRows{};
   return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
@@ -43,7 +43,7 @@ Result<Security> read_security(const std::string& path, bool allows_plaintext) {
 
 }  // namespace
 
-const Routine kSecurityRoutine = {"security", describe_security};
+const AdminCommand kSecurityCommand = {"security", describe_security};
 
 Result<std::string> make_cluster_key(const SqlRow& arguments) {
   const std::string path = text_at(arguments, 0);
@@ -80,7 +80,7 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
 
 Result<Security> security_of(const ConnectionNode& node) {
   if (RunningNode* running = node.running()) return running->security().settings();
-  const Result<SqlRows> rows = node.run(kSecurityRoutine);
+  const Result<SqlRows> rows = node.run(kSecurityCommand);
   if (!rows) return rows.status();
   if (rows->empty()) return Security{};
   const auto* allows_plaintext = value_at<int64_t>(rows->front(), 1);

@@ -13,7 +13,7 @@
 namespace dqlite::extension {
 
 // Returns one row: the path of the node's key, and whether it allows plain text. None without encryption.
-extern const Routine kSecurityRoutine;
+extern const AdminCommand kSecurityCommand;
 
 // Returns the fingerprint of the new key.
 Result<std::string> make_cluster_key(const SqlRow& arguments);

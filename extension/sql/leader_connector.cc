@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "extension/admin/leader_routines.h"
+#include "extension/admin/leader_commands.h"
 #include "extension/sql/key_functions.h"
 
 namespace dqlite::extension {

@@ -25,7 +25,7 @@ struct LeaderConnection {
 // Asks `member`, 'host:port', who leads. It may be the leader itself.
 Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
                                               Clock::time_point deadline, const Pause& pause);
-// Finds the leader of the cluster to which `node` belongs. `route`: the row of kRouteRoutine.
+// Finds the leader of the cluster to which `node` belongs. `route`: the row of kRouteCommand.
 Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
                                               Clock::time_point deadline, const Pause& pause);
 

@@ -5,7 +5,7 @@
 #include <thread>
 
 #include "codec/base/clock.h"
-#include "extension/admin/leader_routines.h"
+#include "extension/admin/leader_commands.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
 #include "extension/gateway/sql_text.h"
@@ -41,7 +41,7 @@ Status LeaderDatabase::pause() {
   return was_interrupted_ ? interrupted() : Status::ok();
 }
 
-Result<SqlRows> LeaderDatabase::run_on_node(const Routine& routine, SqlRow arguments) {
+Result<SqlRows> LeaderDatabase::run_on_node(const AdminCommand& routine, SqlRow arguments) {
   return own_->run(routine, {.arguments = std::move(arguments), .is_given_up = [this] { return !pause(); }});
 }
 
@@ -89,7 +89,7 @@ std::optional<RemoteFailure> LeaderDatabase::obstacle(const ClientRequest& reque
 // Founds the cluster of a new node, as the first write of an application does. A statement that SQLite
 // refuses, or that only reads, founds nothing.
 Result<SqlRows> LeaderDatabase::find_route() {
-  Result<SqlRows> route = run_on_node(kRouteRoutine);
+  Result<SqlRows> route = run_on_node(kRouteCommand);
   if (!route || route->empty() || text_at(route->front(), 0) != kRouteNew) return route;
   bool writes = false;
   for (const char* rest = sql_.c_str(); *rest != '\0' && !writes;) {
@@ -100,7 +100,7 @@ Result<SqlRows> LeaderDatabase::find_route() {
     writes = statement != nullptr && sqlite3_stmt_readonly(statement) == 0;
     sqlite3_finalize(statement);
   }
-  return writes ? run_on_node(kFirstWriteRoutine) : route;
+  return writes ? run_on_node(kFirstWriteCommand) : route;
 }
 
 Status LeaderDatabase::connect(Clock::time_point deadline) {
@@ -142,7 +142,7 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
                                                  const ClientRequest& request, ResponseType expected,
                                                  ByteView& answer) {
   const Result<Target> target = find(place);
-  if (!target) return RemoteFailure{result_code(target.status()), target.status().sentence()};
+  if (!target) return RemoteFailure{result_code(target.status()), target.status().message()};
   target_ = *target;
   sql_ = request.text;
   may_write_ = may_write(sql_);
@@ -169,7 +169,7 @@ std::optional<RemoteFailure> LeaderDatabase::next(ResponseType expected, ByteVie
 bool LeaderDatabase::may_be_repeated(const Status& status) const {
   const uint64_t code = node_ ? node_->failure_code() : 0;
   if (code == kNotLeaderFailure) {
-    return !was_asked_ || !has_several_statements(sql_) || status.sentence() == not_leader().message;
+    return !was_asked_ || !has_several_statements(sql_) || status.message() == not_leader().message;
   }
   if (code != 0) return !was_asked_ && code == SQLITE_BUSY;
   return is_temporary(status) && !(was_asked_ && may_write_);
@@ -181,17 +181,17 @@ RemoteFailure LeaderDatabase::failure_of(const Status& status) {
   const bool is_lost = code == 0 ? is_temporary(status) : code == kNotLeaderFailure;
   if (is_lost && was_asked_ && may_write_ && !may_be_repeated(status)) {
     return {vfs::kLeadershipLost,
-            status.sentence() + ". It may or may not have taken effect: look before it is repeated"};
+            status.message() + ". It may or may not have taken effect: look before it is repeated"};
   }
-  if (is_lost && !(code == 0 && was_asked_)) return {vfs::kNoQuorum, status.sentence()};
-  if (code == 0) return {result_code(status), status.sentence()};
-  std::string sentence = explained(status.sentence());
-  if (was_asked_ && has_several_statements(sql_) && status.sentence() != kStatementTail) {
+  if (is_lost && !(code == 0 && was_asked_)) return {vfs::kNoQuorum, status.message()};
+  if (code == 0) return {result_code(status), status.message()};
+  std::string message = explained(status.message());
+  if (was_asked_ && has_several_statements(sql_) && status.message() != kStatementTail) {
     const bool was_open = may_leave_transaction(sql_) && roll_back().value_or(false);
-    sentence += was_open ? " (what the text had done since its BEGIN was undone)"
-                         : " (the statements before this one in the same text took effect)";
+    message += was_open ? " (what the text had done since its BEGIN was undone)"
+                        : " (the statements before this one in the same text took effect)";
   }
-  return {static_cast<int>(code), sentence};
+  return {static_cast<int>(code), message};
 }
 
 // --- after the last message ---
@@ -226,13 +226,13 @@ std::optional<RemoteFailure> LeaderDatabase::finish() {
 
 void LeaderDatabase::wait_until_seen() {
   if (!own_ || !may_write_ || is_here_) return;
-  const Status seen = run_on_node(kCatchUpRoutine, {target_.address.empty() ? "" : node_->name()}).status();
+  const Status seen = run_on_node(kCatchUpCommand, {target_.address.empty() ? "" : node_->name()}).status();
   if (seen) return;
   own_->connection->set_lacks_own_write(true);
   vfs::report_error(
       handle_, SQLITE_WARNING,
       "the statement took effect, and must not be repeated, but a SELECT on this node may not show it yet: " +
-          seen.sentence());
+          seen.message());
 }
 
 }  // namespace dqlite::extension

@@ -51,7 +51,7 @@ class LeaderDatabase {
 
   Result<Target> find(std::optional<std::string> place);
   [[nodiscard]] std::optional<RemoteFailure> obstacle(const codec::ClientRequest& request) const;
-  Result<SqlRows> run_on_node(const Routine& routine, SqlRow arguments = {});
+  Result<SqlRows> run_on_node(const AdminCommand& routine, SqlRow arguments = {});
   Result<SqlRows> find_route();
   Status connect(Clock::time_point deadline);
   Status ask(const codec::ClientRequest& request, codec::ResponseType expected, ByteView& answer,

@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "codec/base/random.h"
-#include "extension/admin/leader_routines.h"
-#include "extension/admin/position_routines.h"
+#include "extension/admin/leader_commands.h"
+#include "extension/admin/position_commands.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 
@@ -30,8 +30,8 @@ vfs::Connection* writing_connection(const ConnectionNode& node) {
 }
 
 // kNotFound: the node belongs to no cluster.
-Result<LogPlace> place_of_node(const ConnectionNode& node, const RoutineCall& call) {
-  const Result<SqlRows> rows = node.run(kPlaceRoutine, call);
+Result<LogPlace> place_of_node(const ConnectionNode& node, const CommandCall& call) {
+  const Result<SqlRows> rows = node.run(kPlaceCommand, call);
   if (!rows) return rows.status();
   const std::optional<LogPlace> place = LogPlace::parse(rows->empty() ? "" : text_at(rows->front(), 0));
   if (!place) return Status(Code::kNotFound, "this node belongs to no cluster yet");
@@ -41,14 +41,14 @@ Result<LogPlace> place_of_node(const ConnectionNode& node, const RoutineCall& ca
 }  // namespace
 
 // The position is that of the handle's databases, which other nodes reach sooner than the newest entry.
-Result<SqlRows> position_of_connection(const ConnectionNode& node, const RoutineCall& call) {
+Result<SqlRows> position_of_connection(const ConnectionNode& node, const CommandCall& call) {
   if (writing_connection(node) != nullptr) {
     return Status(
         Code::kRefused,
         "a write transaction has no position while it is open: call dqlite_position() after COMMIT");
   }
   if (node.connection->lacks_own_write()) {
-    const Result<SqlRows> seen = node.run(kCatchUpRoutine, call);
+    const Result<SqlRows> seen = node.run(kCatchUpCommand, call);
     if (!seen) return seen.status().in("this node lacks what the connection has written on the leader");
     node.connection->set_lacks_own_write(false);
   }
@@ -60,7 +60,7 @@ Result<SqlRows> position_of_connection(const ConnectionNode& node, const Routine
   return one_value(place->text());
 }
 
-Result<SqlRows> wait_for_position(const ConnectionNode& node, const RoutineCall& call) {
+Result<SqlRows> wait_for_position(const ConnectionNode& node, const CommandCall& call) {
   const auto* text = value_at<std::string>(call.arguments, 0);
   if (text != nullptr ? text->empty() : value_at<std::nullptr_t>(call.arguments, 0) != nullptr)
     return one_value(int64_t{1});
@@ -71,10 +71,10 @@ Result<SqlRows> wait_for_position(const ConnectionNode& node, const RoutineCall&
                       " already, and would keep its snapshot: end the transaction or the statement, "
                       "and call SELECT dqlite_wait(...) by itself");
   }
-  return node.run(kWaitRoutine, call);
+  return node.run(kWaitCommand, call);
 }
 
-Result<SqlRows> name_of_transaction(const ConnectionNode& node, const RoutineCall& call) {
+Result<SqlRows> name_of_transaction(const ConnectionNode& node, const CommandCall& call) {
   vfs::Connection* writing = writing_connection(node);
   if (writing == nullptr) {
     return Status(Code::kRefused,
@@ -93,7 +93,7 @@ Result<SqlRows> name_of_transaction(const ConnectionNode& node, const RoutineCal
   return one_value(LogPlace{place->cluster, named.after, named.name}.text());
 }
 
-Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const RoutineCall& call) {
+Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const CommandCall& call) {
   // The question would end the asker's own transaction.
   const std::optional<LogPlace> place = LogPlace::parse(text_at(call.arguments, 0));
   const bool is_own =
@@ -101,7 +101,7 @@ Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const Routine
   Result<SqlRows> rows =
       is_own
           ? SqlRows{SqlRow{"unknown", "the outcome is unknown: the transaction is open on this connection"}}
-          : node.run(kOutcomeRoutine, call);
+          : node.run(kOutcomeCommand, call);
   const std::string reason = rows && !rows->empty() ? text_at(rows->front(), 1) : "";
   if (!reason.empty()) vfs::report_error(node.connection->handle(), SQLITE_WARNING, reason);
   return rows;

@@ -125,14 +125,14 @@ struct QueryCursor : sqlite3_vtab_cursor {
 
 int QueryCursor::take_rows(const std::optional<RemoteFailure>& failure, ByteView message) {
   auto& table = *static_cast<QueryTable*>(pVtab);
-  if (failure) return table.fail(failure->code, failure->sentence);
+  if (failure) return table.fail(failure->code, failure->message);
   Result<codec::ClientRows> decoded = codec::decode_rows(message);
-  if (!decoded) return table.fail(SQLITE_ERROR, decoded.status().sentence());
+  if (!decoded) return table.fail(SQLITE_ERROR, decoded.status().message());
   rows = std::move(*decoded);
   position = 0;
   if (!rows.is_last) return SQLITE_OK;
   const std::optional<RemoteFailure> unfinished = leader->finish();
-  return unfinished ? table.fail(unfinished->code, unfinished->sentence) : SQLITE_OK;
+  return unfinished ? table.fail(unfinished->code, unfinished->message) : SQLITE_OK;
 }
 
 int QueryCursor::filter(int count, sqlite3_value** values) {
@@ -146,7 +146,7 @@ int QueryCursor::filter(int count, sqlite3_value** values) {
   codec::ClientRequest request{.type = codec::RequestType::kQuerySql, .schema = 1};
   request.text = reinterpret_cast<const char*>(sql);
   Result<std::vector<Value>> parameters = statement_parameters(count, values, 2);
-  if (!parameters) return table.fail(SQLITE_ERROR, parameters.status().sentence());
+  if (!parameters) return table.fail(SQLITE_ERROR, parameters.status().message());
   request.parameters = std::move(*parameters);
   leader = std::make_unique<LeaderDatabase>(table.handle);
   passed = 0;

@@ -4,10 +4,10 @@
 
 namespace dqlite::extension {
 
-int ReadOnlyTable::fail(int code, const std::string& sentence) {
-  vfs::report_error(handle, code, sentence);
+int ReadOnlyTable::fail(int code, const std::string& message) {
+  vfs::report_error(handle, code, message);
   sqlite3_free(zErrMsg);
-  zErrMsg = sqlite3_mprintf("%s", sentence.c_str());
+  zErrMsg = sqlite3_mprintf("%s", message.c_str());
   return code;
 }
 

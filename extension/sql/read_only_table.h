@@ -25,8 +25,8 @@ namespace dqlite::extension {
 struct ReadOnlyTable : sqlite3_vtab {
   explicit ReadOnlyTable(sqlite3* connection) : sqlite3_vtab{}, handle(connection) {}
 
-  // Makes `sentence` the text of the SQL error and of dqlite_last_error(). Returns `code`.
-  int fail(int code, const std::string& sentence);
+  // Makes `message` the text of the SQL error and of dqlite_last_error(). Returns `code`.
+  int fail(int code, const std::string& message);
 
   sqlite3* handle;
 };

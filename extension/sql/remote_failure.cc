@@ -30,10 +30,10 @@ constexpr Hint kHints[] = {
 
 }  // namespace
 
-std::string explained(const std::string& sentence) {
+std::string explained(const std::string& message) {
   const auto* hint = std::find_if(std::begin(kHints), std::end(kHints),
-                                  [&](const Hint& each) { return sentence.starts_with(each.beginning); });
-  return hint == std::end(kHints) ? sentence : sentence + hint->rest;
+                                  [&](const Hint& each) { return message.starts_with(each.beginning); });
+  return hint == std::end(kHints) ? message : message + hint->rest;
 }
 
 }  // namespace dqlite::extension

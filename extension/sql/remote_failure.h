@@ -12,11 +12,11 @@ inline constexpr const char* kStatementTail = "nonempty statement tail";
 
 struct RemoteFailure {
   int code = SQLITE_ERROR;
-  std::string sentence;
+  std::string message;
 };
 
-// Returns `sentence`, the error text from the leader. If a reader on this node would not understand it, the
+// Returns `message`, the error text from the leader. If a reader on this node would not understand it, the
 // text goes on with what it means on the leader and what to do.
-std::string explained(const std::string& sentence);
+std::string explained(const std::string& message);
 
 }  // namespace dqlite::extension

@@ -14,8 +14,8 @@ namespace dqlite::extension {
 namespace {
 
 void fail_remote(sqlite3_context* context, const RemoteFailure& failure) {
-  vfs::report_error(sqlite3_context_db_handle(context), failure.code, failure.sentence);
-  sqlite3_result_error(context, failure.sentence.c_str(), -1);
+  vfs::report_error(sqlite3_context_db_handle(context), failure.code, failure.message);
+  sqlite3_result_error(context, failure.message.c_str(), -1);
   sqlite3_result_error_code(context, failure.code);
 }
 
@@ -28,7 +28,7 @@ void exec_on_leader(sqlite3_context* context, int count, sqlite3_value** values)
   codec::ClientRequest request{.type = codec::RequestType::kExecSql, .schema = 1};
   request.text = reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
   Result<std::vector<codec::Value>> parameters = statement_parameters(count, values, 1);
-  if (!parameters) return fail_remote(context, {SQLITE_ERROR, parameters.status().sentence()});
+  if (!parameters) return fail_remote(context, {SQLITE_ERROR, parameters.status().message()});
   request.parameters = std::move(*parameters);
   LeaderDatabase leader(sqlite3_context_db_handle(context));
   ByteView answer;
@@ -36,7 +36,7 @@ void exec_on_leader(sqlite3_context* context, int count, sqlite3_value** values)
     return fail_remote(context, *failure);
   }
   const Result<codec::ClientResult> result = codec::decode_result(answer);
-  if (!result) return fail_remote(context, {SQLITE_ERROR, result.status().sentence()});
+  if (!result) return fail_remote(context, {SQLITE_ERROR, result.status().message()});
   if (const auto failure = leader.finish()) return fail_remote(context, *failure);
   sqlite3_result_int64(context, static_cast<sqlite3_int64>(result->changes));
 }

@@ -38,7 +38,7 @@ struct Cursor : sqlite3_vtab_cursor {
     if (!computed) {
       const Status& status = computed.status();
       return table.fail(status.code() == Code::kBusy ? SQLITE_INTERRUPT : result_code(status),
-                        status.sentence());
+                        status.message());
     }
     rows = std::move(*computed);
     position = 0;

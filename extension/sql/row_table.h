@@ -4,7 +4,7 @@
 // A failure is an SQL error whose text is the sentence.
 #pragma once
 
-#include "extension/admin/routine.h"
+#include "extension/admin/admin_command.h"
 #include "extension/sql/connection_node.h"
 #include "vfs/os/sqlite_api.h"
 

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "codec/base/clock.h"
-#include "extension/admin/node_routines.h"
-#include "extension/process/attachment.h"
+#include "extension/admin/node_commands.h"
+#include "extension/process/host_watcher.h"
 #include "extension/process/node_registry.h"
 #include "extension/process/process_life.h"
 #include "extension/sql/backup_function.h"
@@ -46,8 +46,8 @@ using Action = Status (*)(sqlite3_context* context, ConnectionNode& node, Argume
 
 void fail(sqlite3_context* context, const Status& status) {
   int code = result_code(status);
-  vfs::report_error(sqlite3_context_db_handle(context), code, status.sentence());
-  sqlite3_result_error(context, status.sentence().c_str(), -1);
+  vfs::report_error(sqlite3_context_db_handle(context), code, status.message());
+  sqlite3_result_error(context, status.message().c_str(), -1);
   sqlite3_result_error_code(context, code);
 }
 
@@ -80,19 +80,19 @@ Status return_first_value(sqlite3_context* context, const Result<SqlRows>& rows)
   return rows.status();
 }
 
-template <const Routine& routine>
-Status run_routine(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
+template <const AdminCommand& routine>
+Status run_command(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
   return return_first_value(context, node.run(routine, {row_of_arguments(arguments)}));
 }
 
 Status leader(sqlite3_context* context, ConnectionNode& node, Arguments) {
-  return node.is_stopped() ? Status::ok() : return_first_value(context, node.run(kLeaderRoutine));
+  return node.is_stopped() ? Status::ok() : return_first_value(context, node.run(kLeaderCommand));
 }
 
 // The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.
 Status checkpoint(sqlite3_context* context, ConnectionNode& node, Arguments) {
   const auto patience = [&node] { return node.connection->ask_busy_handler(); };
-  return return_first_value(context, node.run(kCheckpointRoutine, {.patience = patience}));
+  return return_first_value(context, node.run(kCheckpointCommand, {.patience = patience}));
 }
 
 Status return_interrupt(sqlite3_context* context) {
@@ -102,7 +102,7 @@ Status return_interrupt(sqlite3_context* context) {
 }
 
 // Runs a function of position_functions.h. A blob is passed as a number, since NULL is no mistake there.
-template <Result<SqlRows> (*function)(const ConnectionNode&, const RoutineCall&)>
+template <Result<SqlRows> (*function)(const ConnectionNode&, const CommandCall&)>
 Status interruptible(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
   InterruptProbe probe(sqlite3_context_db_handle(context));
   const bool is_blob = arguments.count != 0 && arguments.type(0) == SQLITE_BLOB;
@@ -185,17 +185,17 @@ Status stop(sqlite3_context*, ConnectionNode& node, Arguments) {
 // Makes a guest the first to take over, as long as the object lives.
 class Serving {
  public:
-  explicit Serving(Attachment* attachment) : attachment_(attachment) {
-    if (attachment_ != nullptr) attachment_->set_serving(true);
+  explicit Serving(HostWatcher* watcher) : watcher_(watcher) {
+    if (watcher_ != nullptr) watcher_->set_serving(true);
   }
   ~Serving() {
-    if (attachment_ != nullptr) attachment_->set_serving(false);
+    if (watcher_ != nullptr) watcher_->set_serving(false);
   }
   Serving(const Serving&) = delete;
   Serving& operator=(const Serving&) = delete;
 
  private:
-  Attachment* attachment_;
+  HostWatcher* watcher_;
 };
 
 Status serve_node(sqlite3_context* context, ConnectionNode& node, Arguments) {
@@ -206,7 +206,7 @@ Status serve_node(sqlite3_context* context, ConnectionNode& node, Arguments) {
             "transaction, and call SELECT dqlite_serve() by itself"};
   }
   InterruptProbe probe(handle);
-  const Serving serving(node.attachment());
+  const Serving serving(node.watcher());
   const EndingSignals signals;
   while (!signals.has_arrived() && !node.is_stopped() && !probe.is_interrupted()) {
     ::poll(nullptr, 0, kServeStepMs);  // a signal to this thread ends the wait
@@ -222,8 +222,8 @@ void version(sqlite3_context* context, int, sqlite3_value**) {
 void last_error(sqlite3_context* context, int, sqlite3_value**) {
   try {
     vfs::pass_on_log_lines();
-    std::string sentence = vfs::last_error(sqlite3_context_db_handle(context));
-    if (!sentence.empty()) return_text(context, sentence);
+    std::string message = vfs::last_error(sqlite3_context_db_handle(context));
+    if (!message.empty()) return_text(context, message);
   } catch (const std::bad_alloc&) {
     sqlite3_result_error_nomem(context);
   }
@@ -243,18 +243,18 @@ struct Function {
 
 constexpr Function kFunctions[] = {
     {"dqlite_version", 0, SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, version},
-    {"dqlite_join", 1, SQLITE_DIRECTONLY, with_node<run_routine<kJoinRoutine>>},
-    {"dqlite_found", 0, SQLITE_DIRECTONLY, with_node<run_routine<kFoundRoutine>>},
+    {"dqlite_join", 1, SQLITE_DIRECTONLY, with_node<run_command<kJoinCommand>>},
+    {"dqlite_found", 0, SQLITE_DIRECTONLY, with_node<run_command<kFoundCommand>>},
     {"dqlite_leader", 0, 0, with_node<leader>},
     {"dqlite_checkpoint", 0, SQLITE_DIRECTONLY, with_node<checkpoint>},
     {"dqlite_backup", 1, SQLITE_DIRECTONLY, with_node<backup>},
     {"dqlite_backup", 2, SQLITE_DIRECTONLY, backup_of_any},
-    {"dqlite_transfer", 0, SQLITE_DIRECTONLY, with_node<run_routine<kTransferRoutine>>},
-    {"dqlite_transfer", 1, SQLITE_DIRECTONLY, with_node<run_routine<kTransferRoutine>>},
-    {"dqlite_remove", 1, SQLITE_DIRECTONLY, with_node<run_routine<kRemoveRoutine>>},
-    {"dqlite_role", 2, SQLITE_DIRECTONLY, with_node<run_routine<kRoleRoutine>>},
-    {"dqlite_recover", 0, SQLITE_DIRECTONLY, with_node<run_routine<kRecoverRoutine>>},
-    {"dqlite_recover", 1, SQLITE_DIRECTONLY, with_node<run_routine<kRecoverRoutine>>},
+    {"dqlite_transfer", 0, SQLITE_DIRECTONLY, with_node<run_command<kTransferCommand>>},
+    {"dqlite_transfer", 1, SQLITE_DIRECTONLY, with_node<run_command<kTransferCommand>>},
+    {"dqlite_remove", 1, SQLITE_DIRECTONLY, with_node<run_command<kRemoveCommand>>},
+    {"dqlite_role", 2, SQLITE_DIRECTONLY, with_node<run_command<kRoleCommand>>},
+    {"dqlite_recover", 0, SQLITE_DIRECTONLY, with_node<run_command<kRecoverCommand>>},
+    {"dqlite_recover", 1, SQLITE_DIRECTONLY, with_node<run_command<kRecoverCommand>>},
     {"dqlite_key", 1, SQLITE_DIRECTONLY, cluster_key},
     {"dqlite_client_key", 2, SQLITE_DIRECTONLY, with_node<client_key>},
     {"dqlite_client_key", 3, SQLITE_DIRECTONLY, with_node<client_key>},

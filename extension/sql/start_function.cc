@@ -6,7 +6,7 @@
 
 #include "codec/base/clock.h"
 #include "extension/node/running_node.h"
-#include "extension/process/attachment.h"
+#include "extension/process/host_watcher.h"
 #include "extension/process/node_registry.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -22,10 +22,10 @@ Status start_node(const SqlRow& arguments) {
   }
   const Result<vfs::OpenedNode> opened = vfs::open_node(*directory);
   if (!opened) return opened.status();
-  if (Attachment* attachment = node_registry().attachment_of(*opened->node)) attachment->set_serving(true);
+  if (HostWatcher* watcher = node_registry().watcher_of(*opened->node)) watcher->set_serving(true);
   RunningNode* node = node_registry().node_of(*opened->node);
   if (!founds || node == nullptr || node->is_meant_to_join() ||
-      node->node().standing() != raft::Standing::kNew)
+      node->node().node_state() != raft::NodeState::kNew)
     return Status::ok();
   return node->cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened->timeout_ms));
 }

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "codec/base/status.h"
-#include "extension/admin/routine.h"
+#include "extension/admin/admin_command.h"
 
 namespace dqlite::extension {
 

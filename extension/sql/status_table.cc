@@ -9,7 +9,7 @@
 #include "codec/base/clock.h"
 #include "extension/node/node_condition.h"
 #include "extension/node/node_health.h"
-#include "extension/process/attachment.h"
+#include "extension/process/host_watcher.h"
 #include "extension/sql/cluster_table.h"
 #include "extension/sql/connection_node.h"
 #include "raft/node.h"
@@ -91,7 +91,7 @@ void add_identity(Rows& rows, RunningNode& node, const raft::NodeStatus& status)
   rows.text("directory", node.directory());
   rows.number("node_id", identity.node_id);
   rows.text("cluster_id", identity.cluster_id.is_set() ? identity.cluster_id.text() : "");
-  rows.text("state", standing_name(status.standing));
+  rows.text("state", state_name(status.node_state));
   rows.text("role", self == nullptr ? "" : role_of(*self));
   rows.number("term", status.term);
   rows.number_or_null("leader", status.leader);
@@ -162,7 +162,7 @@ void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
 
 void add_processes(Rows& rows, RunningNode& node) {
   rows.number_or_null("host_process", node.is_stopped() ? 0 : static_cast<uint64_t>(::getpid()));
-  rows.number("guests", node.lender().guest_count());
+  rows.number("guests", node.lease_server().guest_count());
   rows.text("writer", long_writers(node));
 }
 
@@ -172,7 +172,7 @@ void add_encryption(Rows& rows, const NodeSecurity& security, const raft::NodeSt
   rows.text("tls_library", raft::tls::library_version());
 }
 
-Result<SqlRows> describe_node(RunningNode& node, const RoutineCall&) {
+Result<SqlRows> describe_node(RunningNode& node, const CommandCall&) {
   const HealthFacts facts = health_facts(node);
   return status_rows(node, facts.status, assess_health(facts));
 }
@@ -191,28 +191,27 @@ SqlRows describe_without_host(const ConnectionNode& node, const std::string& fau
   for (const char* name : kStatusNames) status_value(rows, name);
   status_value(rows, "directory") = node.connection->node().directory();
   if (node.is_stopped()) {
-    status_value(rows, "state") = standing_name(raft::Standing::kStopped);
+    status_value(rows, "state") = state_name(raft::NodeState::kStopped);
     return rows;
   }
-  if (const int64_t host = node.attachment()->host_pid(); host != 0)
-    status_value(rows, "host_process") = host;
+  if (const int64_t host = node.watcher()->host_pid(); host != 0) status_value(rows, "host_process") = host;
   status_value(rows, "fault") = fault;
   status_value(rows, "warning") = fault;
   return rows;
 }
 
 Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
-  Attachment* attachment = node.attachment();
+  HostWatcher* watcher = node.watcher();
   // A host is not waited for if the reason for its silence is known.
   std::string fault;
-  const auto has_fault = [&] { return !(fault = attachment->fault()).empty(); };
+  const auto has_fault = [&] { return !(fault = watcher->fault()).empty(); };
   Result<SqlRows> rows =
-      attachment == nullptr ? node.run(kStatusRoutine) : node.run(kStatusRoutine, {.is_given_up = has_fault});
-  if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().sentence() : fault);
+      watcher == nullptr ? node.run(kStatusCommand) : node.run(kStatusCommand, {.is_given_up = has_fault});
+  if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().message() : fault);
   SqlValue& process = status_value(*rows, "process");
   if (!node.is_stopped()) process = node.running() != nullptr ? "host" : "guest";
   status_value(*rows, "host_changes") =
-      static_cast<int64_t>(attachment == nullptr ? 0 : attachment->host_changes());
+      static_cast<int64_t>(watcher == nullptr ? 0 : watcher->host_changes());
   return rows;
 }
 
@@ -231,7 +230,7 @@ SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status, const Hea
   return rows.take();
 }
 
-const Routine kStatusRoutine = {"dqlite_status", describe_node};
+const AdminCommand kStatusCommand = {"dqlite_status", describe_node};
 const RowTable kStatusTable = {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)",
                                rows_of_status};
 

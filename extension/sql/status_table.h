@@ -10,7 +10,7 @@
 
 namespace dqlite::extension {
 
-extern const Routine kStatusRoutine;
+extern const AdminCommand kStatusCommand;
 extern const RowTable kStatusTable;
 
 // Returns the rows that do not depend on the process that asks.

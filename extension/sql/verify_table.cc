@@ -42,7 +42,7 @@ void take_answer(Asked& asked, const Result<Bytes>& answer) {
   if (findings) asked.findings = std::move(*findings);
 }
 
-Status wait_for_answers(const RoutineCall& call, std::vector<Asked>& all) {
+Status wait_for_answers(const CommandCall& call, std::vector<Asked>& all) {
   for (Asked& asked : all) {
     std::optional<Result<Bytes>> answer;
     while (!(answer = asked.pending->wait(Clock::now() + kLook))) {
@@ -64,7 +64,7 @@ SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& findin
   if (finding.status) result = "ok";
   if (finding.status.code() == Code::kCorrupt) result = "differs";
   SqlValue problem;
-  if (!finding.status) problem = finding.status.sentence();
+  if (!finding.status) problem = finding.status.message();
   return {static_cast<int64_t>(member.id),
           member.address,
           finding.name,
@@ -75,7 +75,7 @@ SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& findin
           problem};
 }
 
-Result<SqlRows> verify_copies(RunningNode& node, const RoutineCall& call) {
+Result<SqlRows> verify_copies(RunningNode& node, const CommandCall& call) {
   std::vector<Asked> all = ask_all(node.node(), call.timeout_ms);
   if (Status status = wait_for_answers(call, all); !status) return status;
   std::vector<vfs::CopyFinding*> found;
@@ -89,19 +89,19 @@ Result<SqlRows> verify_copies(RunningNode& node, const RoutineCall& call) {
       rows.push_back(row_of_finding(asked.member, finding));
     if (asked.failure) continue;
     rows.push_back({static_cast<int64_t>(asked.member.id), asked.member.address, nullptr, nullptr, nullptr,
-                    nullptr, std::string("no answer"), asked.failure.sentence()});
+                    nullptr, std::string("no answer"), asked.failure.message()});
   }
   return rows;
 }
 
 Result<SqlRows> verified_rows(sqlite3* handle, const ConnectionNode& node) {
   InterruptProbe probe(handle);
-  return node.run(kVerifyRoutine, {.is_given_up = [&probe] { return probe.is_interrupted(); }});
+  return node.run(kVerifyCommand, {.is_given_up = [&probe] { return probe.is_interrupted(); }});
 }
 
 }  // namespace
 
-const Routine kVerifyRoutine = {"dqlite_verify", verify_copies};
+const AdminCommand kVerifyCommand = {"dqlite_verify", verify_copies};
 const RowTable kVerifyTable = {
     "dqlite_verify",
     "CREATE TABLE dqlite_verify(member INTEGER, address TEXT, database TEXT, log_index INTEGER, pages INTEGER, "

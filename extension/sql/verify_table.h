@@ -6,7 +6,7 @@
 
 namespace dqlite::extension {
 
-extern const Routine kVerifyRoutine;
+extern const AdminCommand kVerifyCommand;
 extern const RowTable kVerifyTable;
 
 }  // namespace dqlite::extension

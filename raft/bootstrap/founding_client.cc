@@ -17,18 +17,18 @@ constexpr uint64_t kLatestMs = 1000;
 constexpr unsigned kSoonRounds = 50;
 
 // Removes the address from a failure's sentence, since the text in front of it names the address already.
-std::string without_address(const std::string& sentence, const std::string& address) {
-  const size_t at = sentence.find(address);
+std::string without_address(const std::string& message, const std::string& address) {
+  const size_t at = message.find(address);
   // In quotes it is a part of the sentence.
-  if (at == std::string::npos || (at > 0 && sentence[at - 1] == '\'')) return sentence;
-  const size_t rest = sentence.find_first_not_of(": ", at + address.size());
-  return rest == std::string::npos ? sentence : sentence.substr(rest);
+  if (at == std::string::npos || (at > 0 && message[at - 1] == '\'')) return message;
+  const size_t rest = message.find_first_not_of(": ", at + address.size());
+  return rest == std::string::npos ? message : message.substr(rest);
 }
 
 Sighting sighting_of(const Result<net::ProbeAnswer>& answer, const std::string& address) {
   Sighting seen;
   if (!answer) {
-    seen.failure = without_address(answer.status().sentence(), address);
+    seen.failure = without_address(answer.status().message(), address);
     return seen;
   }
   const net::Hello& hello = answer->hello;
@@ -81,12 +81,12 @@ void FoundingClient::begin_round() {
     return ask_all();
   }
   lookup_ = std::make_unique<net::Lookup>([this](const Result<std::vector<net::Address>>& found) {
-    lookup_problem_ = found.status().sentence();
+    lookup_problem_ = found.status().message();
     if (found) places_ = net::as_list(*found);
     places_.empty() ? rest() : ask_all();
   });
   if (const Status begun = lookup_->begin(context_.loop, list_.front()); !begun) {
-    lookup_problem_ = begun.sentence();
+    lookup_problem_ = begun.message();
     rest();
   }
 }

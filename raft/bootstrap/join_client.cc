@@ -65,11 +65,11 @@ void JoinClient::answered(Result<net::JoinReply> reply) {
       return;
     }
     case net::JoinCode::kLater:
-      return hold_up({Code::kNoQuorum, reply->sentence}, kSoonMs);
+      return hold_up({Code::kNoQuorum, reply->message}, kSoonMs);
     case net::JoinCode::kNew:
-      return hold_up({Code::kNoQuorum, reply->sentence}, kLaterMs);
+      return hold_up({Code::kNoQuorum, reply->message}, kLaterMs);
     case net::JoinCode::kRefused:
-      return hold_up({Code::kRefused, reply->sentence}, kLaterMs);
+      return hold_up({Code::kRefused, reply->message}, kLaterMs);
   }
 }
 

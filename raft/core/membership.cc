@@ -24,7 +24,7 @@ Status no_member(NodeId id) {
 }  // namespace
 
 Status Core::State::may_change_membership() const {
-  if (fault) return {Code::kPoisoned, fault->sentence()};
+  if (fault) return {Code::kPoisoned, fault->message()};
   if (role != Role::kLeader) return {Code::kNotLeader, "only the leader can change the membership"};
   if (transfer) {
     return {Code::kBusy, "leadership is being handed over to member " + std::to_string(transfer->target)};
@@ -148,7 +148,7 @@ Result<Index> Core::State::remove_member(NodeId id) {
 // before it was lost [C2]. The term rises, since this member may have voted for another one in the present
 // term.
 Result<Index> Core::State::force_new_cluster(uint64_t instance, const std::string& address) {
-  if (fault) return Status(Code::kPoisoned, fault->sentence());
+  if (fault) return Status(Code::kPoisoned, fault->message());
   if (role == Role::kLeader) {
     return Status(Code::kRefused, "this node leads its cluster: there is nothing to recover");
   }

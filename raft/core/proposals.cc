@@ -46,7 +46,7 @@ Status Core::State::admit(const Proposal& proposal) const {
 }
 
 Status Core::State::bootstrap(uint64_t instance, const std::string& address) {
-  if (fault) return {Code::kPoisoned, fault->sentence()};
+  if (fault) return {Code::kPoisoned, fault->message()};
   if (instance == 0) return {Code::kInvalid, "bootstrap: the instance number must not be 0"};
   if (options.self > 1) {
     return {Code::kRefused, "bootstrap: this node is member " + std::to_string(options.self) +

@@ -154,7 +154,7 @@ Status IdentityFile::load() {
     return content.status().code() == Code::kUnsupported
                ? content.status()
                : Status(content.status().code(),
-                        content.status().sentence() + ": the node does not know who it is: " + kJoinAnew);
+                        content.status().message() + ": the node does not know who it is: " + kJoinAnew);
   }
   Result<Identity> identity = decode_identity(content->body, path);
   if (!identity) return identity.status();

@@ -33,7 +33,7 @@ Log::State::State(Disk& the_disk, std::string the_directory, const LogOptions& o
 
 Status Log::State::poison(const Status& cause) {
   std::lock_guard lock(mutex);
-  if (!fault) fault = Status(Code::kPoisoned, cause.sentence());
+  if (!fault) fault = Status(Code::kPoisoned, cause.message());
   return cause;
 }
 

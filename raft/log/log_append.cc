@@ -158,7 +158,7 @@ Status Log::State::rename_live(Segment& segment, uint64_t sequence, Index first)
     return synced;  // the rename was never synced
   segment.path = path;
   segment.sequence = sequence;
-  return synced ? synced : Status(Code::kIo, synced.sentence());
+  return synced ? synced : Status(Code::kIo, synced.message());
 }
 
 // Segments get their names before the footer that leads to them is written, so a footer without a next

@@ -64,7 +64,7 @@ class PosixFile : public File {
   }
 
   Status sync_data() override {
-    if (fdatasync(descriptor_) != 0) return {Code::kIo, failed("sync", path_, errno).sentence()};
+    if (fdatasync(descriptor_) != 0) return {Code::kIo, failed("sync", path_, errno).message()};
     return check_name();
   }
 
@@ -151,7 +151,7 @@ class PosixDisk : public Disk {
     const auto directory = base::open_directory(path);
     if (!directory) return failed("opening", path, errno);
     if (fsync(directory->descriptor()) == 0) return Status::ok();
-    return {Code::kIo, failed("sync", path, errno).sentence()};
+    return {Code::kIo, failed("sync", path, errno).message()};
   }
 
   Result<bool> exists(const std::string& path) override {

@@ -113,7 +113,7 @@ Status Recovery::damage(const std::string& where, const std::string& what, Index
 
 std::string Recovery::describe(const Status& damage) const {
   const Index first = replay_.next_index();
-  return "the log is damaged: " + damage.sentence() + "; entries " +
+  return "the log is damaged: " + damage.message() + "; entries " +
          (doubtful_to_ > first ? std::to_string(first) + " to " + std::to_string(doubtful_to_)
                                : "from " + std::to_string(first) + " on") +
          " are in doubt";
@@ -169,7 +169,7 @@ Result<uint64_t> Recovery::survey(const Segment& segment, uint64_t from, Evidenc
     size_t length = std::min<uint64_t>(SegmentReader::kBufferBytes, segment.header.size_bytes - block);
     Result<ByteView> bytes = reader.view(block, length);
     if (!bytes)
-      return damage(segment.path + ", offset " + std::to_string(block), bytes.status().sentence(), 0);
+      return damage(segment.path + ", offset " + std::to_string(block), bytes.status().message(), 0);
     for (size_t i = 0; i + kRecordAlignment <= length; i += kRecordAlignment) {
       uint64_t word = 0;
       std::memcpy(&word, bytes->data() + i, sizeof(word));

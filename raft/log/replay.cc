@@ -56,7 +56,7 @@ Result<std::optional<Replay::Change>> Replay::read_record(const Segment& segment
                                                           uint64_t offset, Cursor& at) {
   if (offset + kRecordHeaderBytes > segment.header.size_bytes) return std::optional<Change>();
   Result<ByteView> bytes = reader.view(offset, kRecordHeaderBytes);
-  if (!bytes) return Status(Code::kCorrupt, place(segment, offset) + ": " + bytes.status().sentence());
+  if (!bytes) return Status(Code::kCorrupt, place(segment, offset) + ": " + bytes.status().message());
   std::optional<DecodedHeader> decoded = decode_record_header(*bytes, segment.header.salt);
   if (!decoded || !fits(decoded->header, segment, offset, at)) return std::optional<Change>();
   Change change;
@@ -115,7 +115,7 @@ Result<bool> Replay::check_payload(const Segment& segment, SegmentReader& reader
   for (uint32_t done = 0; done < record.payload_length;) {
     size_t size = std::min<size_t>(kPayloadPieceBytes, record.payload_length - done);
     Result<ByteView> piece = reader.view(offset + kRecordHeaderBytes + done, size);
-    if (!piece) return Status(Code::kCorrupt, place(segment, offset) + ": " + piece.status().sentence());
+    if (!piece) return Status(Code::kCorrupt, place(segment, offset) + ": " + piece.status().message());
     running = payload_piece_checksum(*piece, running);
     if (kept != nullptr) kept->insert(kept->end(), piece->begin(), piece->end());
     done += static_cast<uint32_t>(size);

@@ -130,7 +130,7 @@ Result<std::unique_ptr<Segment>> open_segment(Disk& disk, const std::string& pat
 Result<SegmentHeader> read_segment_header(File& file, const std::string& path) {
   Bytes bytes(kSegmentHeaderBytes);
   Result<size_t> got = file.read(0, bytes);
-  if (!got) return Status(Code::kCorrupt, path + ": the header cannot be read: " + got.status().sentence());
+  if (!got) return Status(Code::kCorrupt, path + ": the header cannot be read: " + got.status().message());
   return decode_header(ByteView(bytes).first(*got), path);
 }
 

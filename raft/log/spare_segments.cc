@@ -94,7 +94,7 @@ void SpareSegments::run() {
     lock.lock();
     making_ = false;
     attempts_++;
-    shortage_ = made.status().sentence();
+    shortage_ = made.status().message();
     if (made) ready_.push_back(std::move(*made));
     changed_.notify_all();
     if (!made) changed_.wait_for(lock, kRetry, [this] { return stop_ || try_again_; });
@@ -158,7 +158,7 @@ void SpareSegments::taken_into_use(const Status& outcome) {
   if (outcome && !is_refused_) return;
   std::lock_guard lock(mutex_);
   is_refused_ = !outcome;
-  shortage_ = outcome.sentence();
+  shortage_ = outcome.message();
 }
 
 void SpareSegments::space_came_back() {

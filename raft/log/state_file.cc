@@ -70,7 +70,7 @@ Result<bool> StateFile::load() {
     } else if (content.status().code() == Code::kUnsupported) {
       return content.status();
     } else {
-      reasons += (reasons.empty() ? "" : "; ") + content.status().sentence();
+      reasons += (reasons.empty() ? "" : "; ") + content.status().message();
     }
   }
   if (!slots_[0].file && !slots_[1].file) return false;

@@ -15,13 +15,13 @@ namespace {
 // The report needs memory, and a lack of it is the usual cause. An exception that left the thread would abort
 // the application, so the report is retried until there is memory again.
 void report_exception(const char* name, const std::exception& error, const Thread::Failed& failed) {
-  constexpr std::chrono::milliseconds kRetry{100};
+  constexpr std::chrono::milliseconds kThreadRetryInterval{100};
   while (true) {
     try {
       return failed(
           {Code::kIo, std::string("the thread '") + name + "' ended by an exception: " + error.what()});
     } catch (const std::bad_alloc&) {
-      std::this_thread::sleep_for(kRetry);
+      std::this_thread::sleep_for(kThreadRetryInterval);
     }
   }
 }

@@ -40,10 +40,10 @@ std::optional<Place> HandshakePolicy::place_of(NodeId id) const {
   return found == places_.end() ? std::nullopt : std::optional<Place>(found->second);
 }
 
-std::optional<bool> HandshakePolicy::lends(NodeId id) const {
+std::optional<bool> HandshakePolicy::grants_leases(NodeId id) const {
   if (id == identity_.node_id) return true;
   const auto found = libraries_.find(id);
-  return found == libraries_.end() ? std::nullopt : std::optional<bool>(found->second.lends);
+  return found == libraries_.end() ? std::nullopt : std::optional<bool>(found->second.grants_leases);
 }
 
 std::string HandshakePolicy::version_of(const Member& member) const {
@@ -73,7 +73,7 @@ net::Hello HandshakePolicy::greeting(NodeId to) const {
   if (identity_.node_id != 0 && peer_records_.speak) {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
-    hello.lends = true;
+    hello.grants_leases = true;
     hello.release = DQLITE_VERSION;
   }
   return hello;
@@ -199,8 +199,8 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
                              kJoinAnew};
   }
   places_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
-  libraries_[hello.node_id] = {hello.boot_counter,
-                               hello.release.empty() ? kUnannouncedVersion : hello.release, hello.lends};
+  libraries_[hello.node_id] = {
+      hello.boot_counter, hello.release.empty() ? kUnannouncedVersion : hello.release, hello.grants_leases};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return Status::ok();
 }

@@ -57,7 +57,7 @@ class HandshakePolicy {
   // Location that a member reported since this process started, or this node's own.
   [[nodiscard]] std::optional<Place> place_of(NodeId id) const;
   // True if the version that a member runs lends the write turn. Unset: not heard since this process started.
-  [[nodiscard]] std::optional<bool> lends(NodeId id) const;
+  [[nodiscard]] std::optional<bool> grants_leases(NodeId id) const;
   // Version of the library that a member runs. Empty if its newest known start has not greeted this process.
   [[nodiscard]] std::string version_of(const Member& member) const;
   // True if the leader hears a start of the member that has not exchanged greetings with this process.
@@ -119,7 +119,7 @@ class HandshakePolicy {
   struct Library {
     uint64_t boot_counter = 0;
     std::string version;
-    bool lends = false;
+    bool grants_leases = false;
   };
 
   [[nodiscard]] bool has_left(const ClusterId& cluster) const;

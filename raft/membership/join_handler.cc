@@ -9,10 +9,10 @@ namespace {
 using net::JoinCode;
 using net::JoinReply;
 
-JoinReply without_success(JoinCode code, const std::string& sentence) {
+JoinReply without_success(JoinCode code, const std::string& message) {
   JoinReply reply;
   reply.code = code;
-  reply.sentence = sentence;
+  reply.message = message;
   return reply;
 }
 
@@ -27,7 +27,7 @@ void JoinHandler::handle(net::ConnectionId from, const net::JoinRequest& request
   }
   if (const Member* before = replacement_ == nullptr ? nullptr : replacement_->predecessor(request)) {
     const Status why = replacement_->make_room(*before, request);
-    return network_.reply(from, without_success(JoinCode::kLater, why.sentence()));
+    return network_.reply(from, without_success(JoinCode::kLater, why.message()));
   }
   const Member* existing = core_.configuration().find_instance(request.instance);
   Result<Index> changed = existing == nullptr ? core_.add_member(request.instance, request.address)
@@ -36,7 +36,7 @@ void JoinHandler::handle(net::ConnectionId from, const net::JoinRequest& request
     const bool is_final = failure_class(changed.status().code()) == FailureClass::kCaller &&
                           changed.status().code() != Code::kNotLeader;
     const JoinCode code = is_final ? JoinCode::kRefused : JoinCode::kLater;
-    return network_.reply(from, without_success(code, changed.status().sentence()));
+    return network_.reply(from, without_success(code, changed.status().message()));
   }
   const Member* member = core_.configuration().find_instance(request.instance);
   if (member == nullptr) return network_.reply(from, without_success(JoinCode::kLater, "ask again"));

@@ -144,7 +144,7 @@ Status MemberClient::late(const Ask& ask) const {
             "no leader is known now: a majority of the cluster's voters must be running and reachable"};
   }
   if (ask.last_refusal.code() == Code::kNoQuorum) return ask.last_refusal;
-  return {Code::kTimeout, "the time given was over: " + ask.last_refusal.sentence()};
+  return {Code::kTimeout, "the time given was over: " + ask.last_refusal.message()};
 }
 
 void MemberClient::finish(uint64_t id, const Result<MemberAnswer>& outcome) {

@@ -150,10 +150,10 @@ void MembershipHandler::transfer_ended(const Status& outcome) {
     if (outcome) {
       succeed(asker, 0);
     } else if (core_.role() == Role::kLeader && outcome.code() == Code::kTimeout) {
-      refuse(asker, {Code::kTimeout, outcome.sentence() + ": leadership stays where it is"});
+      refuse(asker, {Code::kTimeout, outcome.message() + ": leadership stays where it is"});
     } else {
       const bool is_final = failure_class(outcome.code()) == FailureClass::kCaller;
-      refuse(asker, is_final ? outcome : Status(Code::kBusy, outcome.sentence()));
+      refuse(asker, is_final ? outcome : Status(Code::kBusy, outcome.message()));
     }
   }
 }

@@ -62,9 +62,9 @@ StrangerLimits::Pool Transport::pool_of(const std::string& host) const {
 
 void Transport::log_refusal(const Status& refusal) {
   const uint64_t now = uv_now(context_.loop);
-  const uint64_t pause_ms = refusal.sentence() == logged_refusal_ ? kSameRefusalMs : kNextRefusalMs;
+  const uint64_t pause_ms = refusal.message() == logged_refusal_ ? kSameRefusalMs : kNextRefusalMs;
   if (!logged_refusal_.empty() && now < logged_refusal_ms_ + pause_ms) return;
-  logged_refusal_ = refusal.sentence();
+  logged_refusal_ = refusal.message();
   logged_refusal_ms_ = now;
   base::queue_log(logged_refusal_);
 }

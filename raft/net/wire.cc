@@ -10,7 +10,7 @@ using codec::Writer;
 constexpr size_t kSmallBody = 128;
 constexpr size_t kPeerRecordBytes = 8 * sizeof(uint64_t);
 constexpr size_t kStartBytes = 2 * sizeof(uint64_t);
-constexpr uint64_t kFeatureLends = 1;
+constexpr uint64_t kFeatureLeases = 1;
 constexpr uint64_t kFeatureTakesEntriesBack = 2;
 
 Status malformed(const char* what) {
@@ -77,7 +77,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
     const MemberStart ended = hello.ended_start.value_or(MemberStart());
     writer.u64(ended.counter);
     writer.u64(ended.nonce);
-    writer.u64((hello.lends ? kFeatureLends : 0) |
+    writer.u64((hello.grants_leases ? kFeatureLeases : 0) |
                (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
     if (!hello.url.empty() || !hello.release.empty()) writer.text(hello.url);
     if (!hello.release.empty()) writer.text(hello.release);
@@ -108,7 +108,7 @@ Result<Hello> read_hello(ByteView body, const char* what) {
   }
   if (hello.peer_record && reader.remaining() >= sizeof(uint64_t)) {
     const uint64_t features = reader.u64();
-    hello.lends = (features & kFeatureLends) != 0;
+    hello.grants_leases = (features & kFeatureLeases) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
     Reader rest = reader;  // what is no text is a later version's
     if (std::string url = rest.text(); !rest.failed()) hello.url = std::move(url);
@@ -151,7 +151,7 @@ Bytes encode(const Refusal& refusal) {
   Bytes frame = begin_frame(kSmallBody);
   Writer writer(frame);
   writer.u8(static_cast<uint8_t>(refusal.reason.code()));
-  writer.text(refusal.reason.sentence());
+  writer.text(refusal.reason.message());
   return seal_frame(FrameType::kRefusal, std::move(frame));
 }
 
@@ -173,7 +173,7 @@ Bytes encode(const JoinReply& reply) {
   write_cluster(writer, reply.cluster_id);
   writer.u64(reply.leader);
   writer.u64(reply.commit);
-  writer.text(reply.sentence);
+  writer.text(reply.message);
   return seal_frame(FrameType::kJoinReply, std::move(frame));
 }
 
@@ -191,7 +191,7 @@ Bytes encode(const ForwardReply& reply) {
   writer.u64(reply.request_id);
   writer.u8(static_cast<uint8_t>(reply.status.code()));
   writer.u64(reply.index);
-  writer.text(reply.status.sentence());
+  writer.text(reply.status.message());
   return seal_frame(FrameType::kForwardReply, std::move(frame));
 }
 
@@ -215,7 +215,7 @@ Bytes encode(const MemberReply& reply) {
   writer.u64(reply.leader);
   writer.text(reply.leader_address);
   writer.u32(reply.member_count);
-  writer.text(reply.status.sentence());
+  writer.text(reply.status.message());
   return seal_frame(FrameType::kMemberReply, std::move(frame));
 }
 
@@ -247,7 +247,7 @@ Bytes encode(const InquiryReply& reply) {
   writer.u64(reply.id);
   writer.u8(static_cast<uint8_t>(reply.status.code()));
   writer.blob(reply.answer);
-  writer.text(reply.status.sentence());
+  writer.text(reply.status.message());
   return seal_frame(FrameType::kInquiryReply, std::move(frame));
 }
 
@@ -264,9 +264,9 @@ Result<HelloAck> decode_hello_ack(ByteView body) {
 Result<Refusal> decode_refusal(ByteView body) {
   Reader reader(body);
   const Code code = code_of(reader.u8());
-  std::string sentence = reader.text();
+  std::string message = reader.text();
   if (!reader.finished() || code == Code::kOk) return malformed("refusal");
-  return Refusal{Status(code, std::move(sentence))};
+  return Refusal{Status(code, std::move(message))};
 }
 
 Result<JoinRequest> decode_join_request(ByteView body) {
@@ -288,7 +288,7 @@ Result<JoinReply> decode_join_reply(ByteView body) {
   reply.cluster_id = read_cluster(reader);
   reply.leader = reader.u64();
   reply.commit = reader.u64();
-  reply.sentence = reader.text();
+  reply.message = reader.text();
   const bool known =
       code >= static_cast<uint8_t>(JoinCode::kMember) && code <= static_cast<uint8_t>(JoinCode::kRefused);
   if (!reader.finished() || !known) return malformed("answer to a request to join");
@@ -314,9 +314,9 @@ Result<ForwardReply> decode_forward_reply(ByteView body) {
   reply.request_id = reader.u64();
   const Code code = code_of(reader.u8());
   reply.index = reader.u64();
-  std::string sentence = reader.text();
+  std::string message = reader.text();
   if (!reader.finished()) return malformed("answer to a forwarded command");
-  if (code != Code::kOk) reply.status = Status(code, std::move(sentence));
+  if (code != Code::kOk) reply.status = Status(code, std::move(message));
   return reply;
 }
 
@@ -347,9 +347,9 @@ Result<MemberReply> decode_member_reply(ByteView body) {
   reply.leader = reader.u64();
   reply.leader_address = reader.text();
   reply.member_count = reader.u32();
-  std::string sentence = reader.text();
+  std::string message = reader.text();
   if (!reader.finished()) return malformed("answer to a request to change the members");
-  if (code != Code::kOk) reply.status = Status(code, std::move(sentence));
+  if (code != Code::kOk) reply.status = Status(code, std::move(message));
   return reply;
 }
 
@@ -370,9 +370,9 @@ Result<InquiryReply> decode_inquiry_reply(ByteView body) {
   const Code code = code_of(reader.u8());
   const ByteView answer = reader.blob();
   reply.answer.assign(answer.begin(), answer.end());
-  std::string sentence = reader.text();
+  std::string message = reader.text();
   if (!reader.finished()) return malformed("answer to an inquiry");
-  if (code != Code::kOk) reply.status = Status(code, std::move(sentence));
+  if (code != Code::kOk) reply.status = Status(code, std::move(message));
   return reply;
 }
 

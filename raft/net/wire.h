@@ -38,7 +38,7 @@ struct MemberStart {
 // adds its peer record (raft/core/peer_record.h): u64 term, index and term of the log's end, index and term
 // of the newest committed entry, the term in which that was known, term and index of the promise; and then
 // u64 counter and nonce of `ended_start`, zeros if there is none; and then u64 features, a bit each:
-// 1 `lends`, 2 `takes_entries_back` of the peer record; and then text url and text release, unless both
+// 1 `grants_leases`, 2 `takes_entries_back` of the peer record; and then text url and text release, unless both
 // are empty. Older versions end before the peer record, the features or the release, and ignore the rest.
 struct Hello {
   uint16_t min_version = kMinProtocolVersion;
@@ -55,9 +55,9 @@ struct Hello {
   std::optional<PeerRecord> peer_record{};
   // The newest start of the greeted member that the sender knows, if nobody hears that process any more.
   std::optional<MemberStart> ended_start{};
-  bool lends = false;     // the sender lends the write turn to other members while it leads
-  std::string url{};      // as the user gave it, see NodeOptions
-  std::string release{};  // version of the sender's library, such as "0.2.0"; empty before that version
+  bool grants_leases = false;  // the sender lends the write turn to other members while it leads
+  std::string url{};           // as the user gave it, see NodeOptions
+  std::string release{};       // version of the sender's library, such as "0.2.0"; empty before that version
 };
 
 // The greeting of the side that accepts.
@@ -108,7 +108,7 @@ struct JoinReply {
   ClusterId cluster_id;
   NodeId leader = 0;
   Index commit = 0;  // the leader's commit index; the joiner has joined when it has applied this
-  std::string sentence;
+  std::string message;
 };
 
 // A command for the leader to propose. Body: u64 request id, blob payload.

@@ -56,14 +56,14 @@ void Driver::on_tick() {
 
 // Gives the reader what is due once a second.
 void Driver::look_around() {
-  constexpr uint64_t kIntervalMs = 900;  // with a tick's delay: two looks within two seconds
+  constexpr uint64_t kPeriodicJobIntervalMs = 900;  // with a tick's delay: two looks within two seconds
   const NodeOptions& options = parts_.options;
   if (life_ms_ < look_due_ms_ || (!options.security.keyring && !options.each_second)) return;
   look_due_ms_ = UINT64_MAX;
   parts_.reader.post([this, &options] {
     if (options.security.keyring) options.security.keyring->look();
     if (options.each_second) options.each_second();
-    loop_.post([this] { look_due_ms_ = life_ms_ + kIntervalMs; });
+    loop_.post([this] { look_due_ms_ = life_ms_ + kPeriodicJobIntervalMs; });
   });
 }
 
@@ -80,7 +80,7 @@ void Driver::on_soon() {
 void Driver::on_turn_end() {
   if (phase_ == Phase::kEnded) return;
   const NodeId leader_before = parts_.shared.leader.load();
-  const Standing before = parts_.shared.standing.load();
+  const NodeState before = parts_.shared.node_state.load();
   if (member_) member_->turn();
   if (phase_ == Phase::kEnded) return;
   maybe_end_new_cluster();
@@ -88,7 +88,7 @@ void Driver::on_turn_end() {
   const size_t voters = member_ ? member_->core().configuration().voter_count() : 0;
   const bool changed = std::exchange(voters_in_details_, voters) != voters ||
                        parts_.shared.leader.load() != leader_before ||
-                       parts_.shared.standing.load() != before;
+                       parts_.shared.node_state.load() != before;
   if (changed || details_are_stale_) refresh_details();
 }
 
@@ -220,10 +220,10 @@ void Driver::transfer_leadership(StatusCompletion completion) {
   completion->complete(Status::ok());
 }
 
-void Driver::set_doubt(const std::string& reason) {
+void Driver::set_corruption(const std::string& reason) {
   // The doubt is kept in every phase: nobody repeats it after this node has left its cluster for one of its
   // own.
-  if (member_) member_->set_doubt(reason);
+  if (member_) member_->set_corruption(reason);
 }
 
 void Driver::durable_point_moved() {
@@ -244,31 +244,31 @@ void Driver::read_committed(Index from, size_t max_bytes, const EntriesCompletio
 
 void Driver::poison(const Status& reason) {
   if (phase_ == Phase::kEnded) return;
-  end(Standing::kPoisoned, Status(Code::kPoisoned, reason.sentence()));
+  end(NodeState::kPoisoned, Status(Code::kPoisoned, reason.message()));
 }
 
 void Driver::disk_full(const Status& status) {
-  parts_.shared.set_warning(status.sentence());
+  parts_.shared.set_warning(status.message());
   if (!status) durable_point_moved();  // the log's own tail may take the space
 }
 
 void Driver::shut_down() {
   const Index commit = phase_ == Phase::kMember ? member_->commit_index() : 0;
-  end(Standing::kStopped,
+  end(NodeState::kStopped,
       Status(Code::kPoisoned,
              "it was ended, by dqlite_stop() or with its process, and starts again with the next one"));
   parts_.writer.close(commit);
   loop_.end();
 }
 
-void Driver::end(Standing standing, const Status& reason) {
+void Driver::end(NodeState node_state, const Status& reason) {
   if (phase_ != Phase::kEnded) {
     refresh_details();
     parts_.applier.poison(reason);
     end_reason_ = reason;
   }
   phase_ = Phase::kEnded;
-  if (standing == Standing::kPoisoned && parts_.options.serves_http) {
+  if (node_state == NodeState::kPoisoned && parts_.options.serves_http) {
     transport_.close_except_http();
   } else {
     transport_.close();
@@ -278,7 +278,7 @@ void Driver::end(Standing standing, const Status& reason) {
   founding_client_.reset();
   probes_.cancel();
   lost_probes_.cancel();
-  parts_.shared.end(standing, reason);
+  parts_.shared.end(node_state, reason);
   if (member_) member_->fail_all(reason);
   for (const IndexCompletion& waiter : join_waiters_) waiter->complete(reason);
   for (const StatusCompletion& waiter : founding_waiters_) waiter->complete(reason);

@@ -92,7 +92,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void read_index(const IndexCompletion& completion);
   void transfer_leadership(StatusCompletion completion);
   void recover(bool force, const NewClusterCompletion& completion);
-  void set_doubt(const std::string& reason);
+  void set_corruption(const std::string& reason);
   void set_weight(uint64_t weight) {
     handshake_.set_place({parts_.options.failure_domain, weight, parts_.options.url});
   }
@@ -160,7 +160,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void store_removal();
   void renumber(uint64_t start);
   void set_identity(const Identity& identity);
-  void publish_standing(Standing standing);
+  void publish_node_state(NodeState node_state);
   void abandon_join(const Status& reason);
   void join_as_member(const Addresses& targets, const IndexCompletion& completion);
   [[nodiscard]] net::JoinReply answer_without_cluster(const net::JoinRequest& request);
@@ -188,7 +188,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
 
   // --- the end ---
   [[nodiscard]] Status refusal_without_cluster() const;
-  void end(Standing standing, const Status& reason);
+  void end(NodeState node_state, const Status& reason);
 
   const Parts parts_;
   UvLoop loop_;

@@ -59,7 +59,7 @@ void Driver::ask_member(const net::Address& member) {
 // caller of `join` gets the reason only at its deadline: another machine of the list may do better.
 void Driver::member_held_up() {
   parts_.shared.set_warning("joining the cluster at " + join_client_->target().text() + ": " +
-                            join_client_->problem().sentence());
+                            join_client_->problem().message());
   if (!join_client_->is_without_effect()) join_may_have_effect_ = true;
   finished_join_client_ = std::move(join_client_);
   founding_client_->go_on();
@@ -136,7 +136,7 @@ void Driver::look_for_members() {
                   const Status same = met(answer);
                   if (same || same.code() != Code::kRefused || parts_.shared.leader.load() != 0) return;
                   has_looking_warning_ = true;
-                  parts_.shared.set_warning("looking for the other members: " + same.sentence());
+                  parts_.shared.set_warning("looking for the other members: " + same.message());
                 });
   }
 }

@@ -204,7 +204,7 @@ void Driver::begin_asking(const Addresses& targets) {
   target_lookup_.reset();
   target_is_one_machine_ = false;
   phase_ = Phase::kJoining;
-  publish_standing(Standing::kJoining);
+  publish_node_state(NodeState::kJoining);
   if (targets.size() > 1) return begin_asking_all(targets);
   join_client_ = std::make_unique<JoinClient>(
       loop_.context(), targets.front(), handshake_.greeting(),
@@ -221,7 +221,7 @@ void Driver::join_held_up() {
   }
   const Status& problem = join_client_->problem();
   parts_.shared.set_warning("joining the cluster at " + join_client_->target().text() + ": " +
-                            problem.sentence());
+                            problem.message());
   if (failure_class(problem.code()) != FailureClass::kCaller) return;
   if (!target_is_one_machine_ && is_service(join_client_->target(), address_)) return look_up_target();
   if (!join_may_have_effect_ && join_client_->is_without_effect()) return abandon_join(problem);
@@ -235,8 +235,8 @@ void Driver::set_identity(const Identity& identity) {
   details_are_stale_ = true;
 }
 
-void Driver::publish_standing(Standing standing) {
-  parts_.shared.standing.store(standing);
+void Driver::publish_node_state(NodeState node_state) {
+  parts_.shared.node_state.store(node_state);
   parts_.shared.changed();
   details_are_stale_ = true;
 }
@@ -254,7 +254,7 @@ void Driver::abandon_join(const Status& reason) {
       if (phase_ != Phase::kEntering) return;
       phase_ = saved ? Phase::kNew : Phase::kJoining;
       if (saved) set_identity(identity);
-      publish_standing(saved ? Standing::kNew : Standing::kJoining);
+      publish_node_state(saved ? NodeState::kNew : NodeState::kJoining);
       for (const IndexCompletion& waiter : join_waiters_) waiter->complete(reason);
       join_waiters_.clear();
     });
@@ -294,7 +294,7 @@ void Driver::join_as_member(const Addresses& targets, const IndexCompletion& com
   const net::Address& target = targets.front();
   if (targets.size() > 1 || target.text() == address_) return completion->complete(member_->commit_index());
   if (const std::optional<Status> link = member_->link_to(target.text())) {
-    if (!*link) return completion->complete(Status(Code::kRefused, link->sentence()));
+    if (!*link) return completion->complete(Status(Code::kRefused, link->message()));
     return completion->complete(member_->commit_index());
   }
   probes_.ask(target, 0, greeting_of_member(), std::nullopt,
@@ -304,7 +304,7 @@ void Driver::join_as_member(const Addresses& targets, const IndexCompletion& com
                 completion->complete(Status(Code::kRefused, "this node is a member of cluster " +
                                                                 identity_.cluster_id.text() +
                                                                 " already and cannot join the one at " +
-                                                                target.text() + ": " + same.sentence()));
+                                                                target.text() + ": " + same.message()));
               });
 }
 
@@ -313,21 +313,21 @@ net::JoinReply Driver::answer_without_cluster(const net::JoinRequest& request) {
   reply.code = net::JoinCode::kRefused;
   if (request.instance == identity_.instance) {
     reached_itself_ = true;
-    reply.sentence = request.target + " is this node itself: name a member of the cluster to join";
+    reply.message = request.target + " is this node itself: name a member of the cluster to join";
   } else if (phase_ == Phase::kJoining && identity_.join_target == request.address) {
-    reply.sentence =
+    reply.message =
         "the nodes at " + request.address + " and " + address_ +
         " are both new and join each other: write on one of them first, then join it from the other";
   } else if (phase_ == Phase::kLeaving) {
     reply.code = net::JoinCode::kLater;
-    reply.sentence = refusal_without_cluster().sentence();
+    reply.message = refusal_without_cluster().message();
   } else if (phase_ == Phase::kJoining || phase_ == Phase::kEntering) {
     reply.code = net::JoinCode::kNew;
-    reply.sentence =
+    reply.message =
         "no cluster at " + request.target + " yet: that node is itself joining " + identity_.join_target;
   } else {
     reply.code = net::JoinCode::kNew;
-    reply.sentence = "no cluster at " + request.target + " yet: write there first";
+    reply.message = "no cluster at " + request.target + " yet: write there first";
   }
   return reply;
 }

@@ -17,11 +17,11 @@ void Driver::recover(bool force, const NewClusterCompletion& completion) {
     case Phase::kJoining:
     case Phase::kEntering:
       return completion->complete(Status(
-          Code::kRefused, refusal_without_cluster().sentence() +
+          Code::kRefused, refusal_without_cluster().message() +
                               ": it holds nothing that could be recovered. If that cluster is lost, name a "
                               "member of another with dqlite_join, or empty this node's directory"));
     case Phase::kLeaving:
-      return completion->complete(Status(Code::kBusy, refusal_without_cluster().sentence() + " already"));
+      return completion->complete(Status(Code::kBusy, refusal_without_cluster().message() + " already"));
     case Phase::kMember:
       break;
   }
@@ -30,7 +30,7 @@ void Driver::recover(bool force, const NewClusterCompletion& completion) {
   if (member_->is_removed()) {
     return completion->complete(Status(
         Code::kRefused,
-        refusal_of_removed().sentence() +
+        refusal_of_removed().message() +
             ". It is not recovered by force, since the cluster went on without it: recover a member. If that whole "
             "cluster is lost, move dqlite-node away: the database file is then the first state of a new one"));
   }
@@ -50,7 +50,7 @@ void Driver::quorum_probed(bool force, const Status& refusal, const NewClusterCo
   if (!force) {
     const std::string text =
         allowed ? text_of_proposal(plan)
-                : "Nothing was changed, and dqlite_recover('force') would be refused: " + allowed.sentence();
+                : "Nothing was changed, and dqlite_recover('force') would be refused: " + allowed.message();
     return completion->complete(NewClusterAnswer{false, text});
   }
   if (!allowed) return completion->complete(allowed);

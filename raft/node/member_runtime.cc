@@ -121,7 +121,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
   services_.applier.begin(log_, apply_sent_);
   services_.shared.caught_up.store(false);
   if (identity.removed) become_removed();
-  services_.shared.standing.store(Standing::kLeaderless);  // member of a cluster from the first moment on
+  services_.shared.node_state.store(NodeState::kLeaderless);  // member of a cluster from the first moment on
 }
 
 // --- inputs ---
@@ -381,7 +381,7 @@ void MemberRuntime::process(Output& output) {
   }
   if (output.transfer) {
     if (*output.transfer) hand_over_seen_at_ = ticks_;
-    services_.shared.standing.store(standing());  // before anybody is told that another member leads
+    services_.shared.node_state.store(node_state());  // before anybody is told that another member leads
     for (const StatusCompletion& waiter : transfers_) waiter->complete(*output.transfer);
     transfers_.clear();
     membership_handler_.transfer_ended(*output.transfer);

@@ -90,7 +90,7 @@ class MemberRuntime {
   void durable_point_moved() { compactor_.ask(); }
   void drop_prefix(BytesCompletion completion) { compactor_.ask(std::move(completion)); }
   void read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion);
-  void set_doubt(const std::string& reason) { doubt_ = reason; }
+  void set_corruption(const std::string& reason) { doubt_ = reason; }
 
   // --- leaving a cluster that has lost its majority (raft/recovery/force_new_cluster.h) ---
   // Finds out whether a majority answers. Ok: none does.
@@ -170,7 +170,7 @@ class MemberRuntime {
   [[nodiscard]] bool has_lag_report() const;
   [[nodiscard]] std::optional<uint64_t> lag_of(const PeerStatus& peer) const;
   [[nodiscard]] Index report_at() const;
-  [[nodiscard]] Standing standing() const;
+  [[nodiscard]] NodeState node_state() const;
 
   const MemberServices services_;
   const std::string own_address_;

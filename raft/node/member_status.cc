@@ -19,10 +19,10 @@ constexpr int kUnfitReportedAfter = 6;
 
 }  // namespace
 
-Standing MemberRuntime::standing() const {
-  if (is_removed() && core_.role() != Role::kLeader) return Standing::kRemoved;
-  if (core_.role() == Role::kLeader) return Standing::kLeader;
-  return core_.leader() != 0 ? Standing::kFollower : Standing::kLeaderless;
+NodeState MemberRuntime::node_state() const {
+  if (is_removed() && core_.role() != Role::kLeader) return NodeState::kRemoved;
+  if (core_.role() == Role::kLeader) return NodeState::kLeader;
+  return core_.leader() != 0 ? NodeState::kFollower : NodeState::kLeaderless;
 }
 
 // True for a spare. A spare gets no log entries, so it counts as caught up with what it has.
@@ -43,7 +43,7 @@ void MemberRuntime::update_shared_state() {
                          (is_spare() && applied >= commit);
   if (core_.leader() != 0 && std::exchange(counted_term_, core_.term()) != core_.term()) leader_changes_++;
   shared.leader_term.store(removed_ || core_.leader() == 0 ? 0 : core_.term());
-  shared.standing.store(standing());
+  shared.node_state.store(node_state());
   shared.commit.store(commit);
   shared.durable.store(durable);
   shared.leader.store(removed_ ? 0 : core_.leader());
@@ -118,7 +118,7 @@ std::string MemberRuntime::own_trouble() const {
 std::string MemberRuntime::problem_of(const Member& member) const {
   if (member.id == core_.self() && !own_trouble().empty()) return own_trouble();
   const Status refused = services_.network.link_refusal(member.id);
-  if (!refused) return refused.sentence();
+  if (!refused) return refused.message();
   const Configuration& configuration = core_.configuration();
   const bool is_second = configuration.members.size() == 2 && configuration.voter_count() == 1 &&
                          services_.options.roles.voters > 2;
@@ -165,7 +165,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
       member.weight = place->weight;
       member.url = place->url;
     }
-    member.lends = services_.handshake.lends(peer.member.id);
+    member.grants_leases = services_.handshake.grants_leases(peer.member.id);
     member.version = services_.handshake.version_of(peer.member);
     member.problem = problem_of(peer.member);
     member.is_refused = !services_.network.link_refusal(peer.member.id);
@@ -181,9 +181,9 @@ void MemberRuntime::fill(NodeStatus& status) const {
   self.member.id = core_.self();
   self.member.address = own_address_;
   self.is_removed = self.is_self = true;
-  self.lends = true;
+  self.grants_leases = true;
   self.version = services_.handshake.version_of(self.member);
-  self.problem = refusal_of_removed().sentence();
+  self.problem = refusal_of_removed().message();
   status.members.push_back(std::move(self));
 }
 

@@ -110,7 +110,7 @@ class RealNode final : public Node {
   Status read_barrier(Deadline deadline) override;
   std::unique_ptr<PendingAnswer> inquire(NodeId member, SharedBytes question,
                                          Clock::duration silence) override;
-  void set_doubt(const std::string& reason) override;
+  void set_corruption(const std::string& reason) override;
   void set_fitness(Fitness fitness) override { shared_.fitness.store(fitness); }
   void set_weight(uint64_t weight) override {
     driver_.loop().post([this, weight] { driver_.set_weight(weight); });
@@ -123,7 +123,7 @@ class RealNode final : public Node {
   Status wait_caught_up(Deadline deadline) override;
   [[nodiscard]] bool is_caught_up() const override { return shared_.caught_up.load(); }
   Status wait_leader(Deadline deadline) override;
-  [[nodiscard]] Standing standing() const override { return shared_.standing.load(); }
+  [[nodiscard]] NodeState node_state() const override { return shared_.node_state.load(); }
   [[nodiscard]] Term leader_term() const override { return shared_.leader_term.load(); }
   [[nodiscard]] Index durable_index() const override { return shared_.durable.load(); }
   [[nodiscard]] NodeStatus status() const override;
@@ -254,8 +254,8 @@ Status RealNode::start_threads() {
   if (started) started = writer_.start();
   // A loop that failed takes no `poison`: everybody who waits for it is told directly.
   const auto loop_failed = [this](const Status& reason) {
-    const Status poisoned(Code::kPoisoned, reason.sentence());
-    shared_.end(Standing::kPoisoned, poisoned);
+    const Status poisoned(Code::kPoisoned, reason.message());
+    shared_.end(NodeState::kPoisoned, poisoned);
     applier_.poison(poisoned);
   };
   if (started) started = driver_.loop().start(options_.tick_ms, loop_failed);
@@ -331,7 +331,7 @@ Result<MemberAnswer> RealNode::change_members(const MemberChange& change, Deadli
   if (!answer) return answer;
   // The change is made. The caller should see it on this node, too, if this node learns of it in time.
   const auto is_seen = [this, &answer] {
-    if (standing() == Standing::kRemoved) return true;
+    if (node_state() == NodeState::kRemoved) return true;
     return answer->index != 0 ? shared_.applied.load() >= answer->index
                               : shared_.leader.load() == answer->leader;
   };
@@ -362,7 +362,7 @@ Result<std::string> RealNode::recover(bool force, Deadline deadline) {
 Result<std::string> RealNode::recover_failed(bool force) {
   if (!failed_plan_) {
     return Status(Code::kRefused,
-                  "this node has failed, and has other members to help it: " + failed_.sentence());
+                  "this node has failed, and has other members to help it: " + failed_.message());
   }
   const NewClusterPlan& plan = *failed_plan_;
   if (!force) return text_of_proposal(plan) + " It would take effect at the next start of this process.";
@@ -414,7 +414,7 @@ bool RealNode::wait_for_threads(Deadline deadline) {
 }
 
 void RealNode::hand_leadership_over(Deadline deadline) {
-  if (standing() != Standing::kLeader || Clock::now() >= deadline) return;
+  if (node_state() != NodeState::kLeader || Clock::now() >= deadline) return;
   auto completion = std::make_shared<Completion<Status>>();
   if (!driver_.loop().post([this, completion] { driver_.transfer_leadership(completion); })) return;
   // The rest of the time is for the disk. Without a successor the others elect a leader by themselves.
@@ -472,7 +472,7 @@ Result<Index> RealNode::read_index(Deadline deadline) {
     const Code code = confirmed->status().code();
     const bool is_passing =
         code == Code::kNotLeader ||
-        (code == Code::kNoQuorum && standing() != Standing::kNew && standing() != Standing::kJoining);
+        (code == Code::kNoQuorum && node_state() != NodeState::kNew && node_state() != NodeState::kJoining);
     if (!is_passing || Clock::now() >= deadline) return *confirmed;
   }
 }
@@ -489,8 +489,8 @@ std::unique_ptr<PendingAnswer> RealNode::inquire(NodeId member, SharedBytes ques
   return std::make_unique<CompletionAnswer>(std::move(completion), shared_);
 }
 
-void RealNode::set_doubt(const std::string& reason) {
-  driver_.loop().post([this, reason] { driver_.set_doubt(reason); });
+void RealNode::set_corruption(const std::string& reason) {
+  driver_.loop().post([this, reason] { driver_.set_corruption(reason); });
 }
 
 void RealNode::durable_point_moved() {
@@ -525,25 +525,26 @@ Status RealNode::wait_caught_up(Deadline deadline) {
 
 Status RealNode::wait_leader(Deadline deadline) {
   const auto is_decided = [this] {
-    return shared_.leader.load() != 0 || standing() == Standing::kNew || standing() == Standing::kRemoved;
+    return shared_.leader.load() != 0 || node_state() == NodeState::kNew ||
+           node_state() == NodeState::kRemoved;
   };
   Status waited = shared_.wait(is_decided, deadline, "a leader was known");
-  if (!waited) return waited.code() == Code::kTimeout ? Status(Code::kNoQuorum, waited.sentence()) : waited;
+  if (!waited) return waited.code() == Code::kTimeout ? Status(Code::kNoQuorum, waited.message()) : waited;
   if (shared_.leader.load() != 0) return Status::ok();
-  if (standing() == Standing::kRemoved) return refusal_of_removed();
+  if (node_state() == NodeState::kRemoved) return refusal_of_removed();
   return {Code::kNoQuorum, "this node belongs to no cluster yet, so there is no leader to wait for"};
 }
 
 NodeStatus RealNode::status() const {
   // The loop refreshes the details first, so that a node that just joined shows who leads. If the loop has
   // ended or is busy, they are those of its last turn.
-  constexpr std::chrono::milliseconds kPatience{100};
+  constexpr std::chrono::milliseconds kStatusTimeout{100};
   auto refreshed = std::make_shared<Completion<bool>>();
   const bool posted = driver_.loop().post([this, refreshed] {
     driver_.refresh_details();
     refreshed->complete(true);
   });
-  if (posted) (void)refreshed->wait(Clock::now() + kPatience);
+  if (posted) (void)refreshed->wait(Clock::now() + kStatusTimeout);
   NodeStatus status = shared_.details();
   status.listening_on = listening_on_;
   status.is_on_network = is_on_network_;
@@ -553,10 +554,10 @@ NodeStatus RealNode::status() const {
   status.messages_sent = shared_.messages_sent.load();
   // The warning gets both: what is wrong with the log, and what else is in the way just now.
   const std::string warning =
-      status.standing == Standing::kRemoved ? refusal_of_removed().sentence() : shared_.warning();
+      status.node_state == NodeState::kRemoved ? refusal_of_removed().message() : shared_.warning();
   if (!warning.empty()) status.warning += (status.warning.empty() ? "" : "; ") + warning;
   const Status reason = shared_.ended();
-  if (!reason) status.fault = reason.sentence();
+  if (!reason) status.fault = reason.message();
   return status;
 }
 

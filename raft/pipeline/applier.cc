@@ -16,7 +16,7 @@ size_t size_of(const std::vector<Entry>& entries) {
 
 Status Applier::start() {
   const auto ended_by_exception = [this](const Status& reason) {
-    machine_.poisoned({Code::kPoisoned, reason.sentence()});
+    machine_.poisoned({Code::kPoisoned, reason.message()});
     events_.failed(reason);
   };
   return executor_->start("dqlite-apply", {[this] { work(); }}, ended_by_exception);

@@ -51,7 +51,7 @@ void Forwarder::try_waiting() {
   for (uint64_t id : late) {
     const Command& command = commands_.at(id);
     const bool is_open = command.proposed || command.sent_to != 0;
-    const std::string reason = command.last_refusal ? "no leader is known" : command.last_refusal.sentence();
+    const std::string reason = command.last_refusal ? "no leader is known" : command.last_refusal.message();
     finish(id, is_open ? Status(Code::kUnknown,
                                 "the leader did not answer in time: the command may or may not take "
                                 "effect")

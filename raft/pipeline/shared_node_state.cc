@@ -32,10 +32,10 @@ Status SharedNodeState::wait(const std::function<bool()>& condition, Deadline de
   return result;
 }
 
-void SharedNodeState::end(Standing final_standing, const Status& reason) {
+void SharedNodeState::end(NodeState final_state, const Status& reason) {
   MutexLock lock(mutex_);
   leader_term.store(0);
-  standing.store(final_standing);
+  node_state.store(final_state);
   if (ended_) ended_ = reason;
   condition_.notify_all();
 }
@@ -64,11 +64,11 @@ void SharedNodeState::set_details(const NodeStatus& details) {
 NodeStatus SharedNodeState::details() const {
   MutexLock lock(mutex_);
   NodeStatus status = details_;
-  status.standing = standing.load();
+  status.node_state = node_state.load();
   status.age_ms = static_cast<uint64_t>((Clock::now() - details_at_) / std::chrono::milliseconds(1));
   // The standing changes within a turn of the loop, and the details at its end.
   const bool names_another = status.leader != 0 && status.leader != status.identity.node_id;
-  if (status.standing == Standing::kFollower && !names_another) status.standing = Standing::kLeaderless;
+  if (status.node_state == NodeState::kFollower && !names_another) status.node_state = NodeState::kLeaderless;
   return status;
 }
 

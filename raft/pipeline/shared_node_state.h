@@ -17,7 +17,7 @@ namespace dqlite::raft {
 
 class SharedNodeState {
  public:
-  std::atomic<Standing> standing{Standing::kNew};
+  std::atomic<NodeState> node_state{NodeState::kNew};
   std::atomic<Index> commit{0};
   std::atomic<Index> durable{0};  // min(durable, committed)
   std::atomic<Index> applied{0};  // written by the applier
@@ -38,7 +38,7 @@ class SharedNodeState {
   Status wait(const std::function<bool()>& condition, Deadline deadline, const std::string& what);
 
   // Called when the node fails or stops, for good. Every waiter gets `reason`.
-  void end(Standing standing, const Status& reason);
+  void end(NodeState node_state, const Status& reason);
   // Ok, or the reason given to `end`.
   [[nodiscard]] Status ended() const;
 

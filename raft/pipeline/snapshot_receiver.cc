@@ -205,7 +205,7 @@ void SnapshotReceiver::finish(const LogStart& start) {
     loop_.post([this, start] { unfinished_ = start; });
     return;
   }
-  const Status outcome = done ? done : Status(Code::kPoisoned, done.sentence());
+  const Status outcome = done ? done : Status(Code::kPoisoned, done.message());
   loop_.post([this, start, outcome] { finished(start, outcome); });
 }
 

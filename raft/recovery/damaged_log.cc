@@ -86,7 +86,7 @@ Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Ide
   }
   Result<OpenedLog> opened = put_aside(disk, options, identity, std::move(*readable), marker);
   if (opened || opened.status().code() != Code::kFull) return opened;
-  const std::string full = opened.status().sentence();
+  const std::string full = opened.status().message();
   readable = open_log(disk, options, identity, OnDamage::kKeepReadable);
   if (!readable) return readable.status();
   return as_far_as_readable(std::move(*readable), "There is no space to repair it (" + full + ")",
@@ -133,7 +133,7 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
   if (!marker) return marker.status();
   Result<std::unique_ptr<Log>> log = open_log(disk, options, identity, OnDamage::kRefuse);
   if (log.status().code() == Code::kCorrupt) {
-    return open_damaged(disk, options, identity, knows_peers, log.status().sentence(), *marker);
+    return open_damaged(disk, options, identity, knows_peers, log.status().message(), *marker);
   }
   if (!log) return log.status();
   if (*marker && (*marker)->is_set_back && (*log)->hard_state().term < (*marker)->mute_below) {

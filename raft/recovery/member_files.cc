@@ -135,7 +135,7 @@ Result<MemberFiles> become_member(Disk& disk, const NodeOptions& options, Identi
   identity.join_target.clear();
   // The disk may have either identity after a failure, so this process must act as neither.
   Status saved = file.save(identity);
-  if (!saved) return Status(Code::kPoisoned, saved.sentence());
+  if (!saved) return Status(Code::kPoisoned, saved.message());
   return open_member_files(disk, options, file, machine);
 }
 

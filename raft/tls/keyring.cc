@@ -61,7 +61,7 @@ void Keyring::look() {
   if (!read) {
     return set_refusal(
         "what is now in " + path_ +
-        " is not taken, and the old key goes on until the next start: " + read.status().sentence());
+        " is not taken, and the old key goes on until the next start: " + read.status().message());
   }
   taken_stamp_ = stamp;
   base::queue_log(path_ + " was read anew: the key in use is " + (*read)->fingerprint(), base::Level::kInfo);

@@ -34,10 +34,10 @@ struct FileCloser {
 };
 
 Status cannot_read(const std::string& path, int error, const std::string& advice) {
-  const std::string sentence = "cannot read " + path + ", tls= in the URI: " + std::strerror(error);
-  if (error == ENOENT) return {Code::kNotFound, sentence + ". " + advice};
-  if (error != EACCES) return {Code::kRefused, sentence};
-  return {Code::kRefused, sentence + ". Give it to the user of this process, " + std::to_string(::geteuid())};
+  const std::string message = "cannot read " + path + ", tls= in the URI: " + std::strerror(error);
+  if (error == ENOENT) return {Code::kNotFound, message + ". " + advice};
+  if (error != EACCES) return {Code::kRefused, message};
+  return {Code::kRefused, message + ". Give it to the user of this process, " + std::to_string(::geteuid())};
 }
 
 // O_NONBLOCK: the open of a named pipe would wait for a writer.

@@ -25,7 +25,7 @@ bool is_refusal(int alert) {
 }
 
 Status cannot_encrypt(const std::string& other) {
-  return {Code::kIo, openssl_failure("encrypt for " + other).sentence()};
+  return {Code::kIo, openssl_failure("encrypt for " + other).message()};
 }
 
 }  // namespace
@@ -115,7 +115,7 @@ Status SecureChannel::start() {
   ssl_.reset(SSL_new(credentials_->context()));
   const BIO_METHOD* method = Callbacks::memory();
   BIO* memory = ssl_ && method != nullptr ? BIO_new(method) : nullptr;
-  if (memory == nullptr) return {Code::kIo, openssl_failure("begin a connection").sentence()};
+  if (memory == nullptr) return {Code::kIo, openssl_failure("begin a connection").message()};
   BIO_set_data(memory, this);
   BIO_set_init(memory, 1);
   SSL_set_bio(ssl_.get(), memory, memory);

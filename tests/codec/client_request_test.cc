@@ -78,7 +78,7 @@ TEST(ClientRequest, types_that_nobody_answers_are_named) {
     end_message(message, begin_message(message, type));
     const Result<ClientRequest> read = decoded(message);
     CHECK(read.status().code() == Code::kUnsupported);
-    CHECK(read.status().sentence() == "unrecognized request type " + std::to_string(type));
+    CHECK(read.status().message() == "unrecognized request type " + std::to_string(type));
   }
 }
 
@@ -105,7 +105,7 @@ TEST(ClientRequest, whatever_the_bytes_are_the_answer_is_a_request_or_a_sentence
     for (int round = 0; round < 2000; round++) {
       const Bytes body = random.mutate(Bytes(message.begin() + kMessageHeaderSize, message.end()));
       const Result<ClientRequest> read = decode_request({body.size(), message[4], message[5]}, body);
-      CHECK_TRUE(read.is_ok() || !read.status().sentence().empty());
+      CHECK_TRUE(read.is_ok() || !read.status().message().empty());
     }
   }
 }

@@ -89,7 +89,7 @@ TEST(ClientResponse, whatever_the_bytes_are_the_answer_is_rows_or_a_sentence) {
   for (int round = 0; round < 20000; round++) {
     const Bytes changed = random.mutate(body);
     const Result<ClientRows> rows = decode_rows(changed);
-    CHECK_TRUE(rows.is_ok() || !rows.status().sentence().empty());
+    CHECK_TRUE(rows.is_ok() || !rows.status().message().empty());
     (void)decode_failure(changed);
     (void)decode_server(changed);
     (void)decode_result(changed);

@@ -75,19 +75,19 @@ bool is_equal(ByteView a, ByteView b) {
 bool is_survived(const Bytes& payload, const Result<Command>& result) {
   if (result) return encode(*result) == payload;
   const Code code = result.status().code();
-  return (code == Code::kCorrupt || code == Code::kUnsupported) && !result.status().sentence().empty();
+  return (code == Code::kCorrupt || code == Code::kUnsupported) && !result.status().message().empty();
 }
 
-// Changes the example's transaction with `spoil`, and expects that decoding fails with `sentence`.
+// Changes the example's transaction with `spoil`, and expects that decoding fails with `message`.
 template <typename Spoil>
-void check_refused(const char* sentence, Spoil spoil) {
+void check_refused(const char* message, Spoil spoil) {
   Transaction transaction{{example_change()}};
   CHECK(decode(encode(transaction)).is_ok());
   spoil(transaction);
   const Bytes payload = encode(transaction);
   const Result<Command> result = decode(payload);
   CHECK(result.status().code() == Code::kCorrupt);
-  STRCMP_CONTAINS(sentence, result.status().sentence().c_str());
+  STRCMP_CONTAINS(message, result.status().message().c_str());
 }
 
 std::vector<Bytes> samples() {
@@ -107,7 +107,7 @@ TEST_GROUP(Command){};
 TEST(Command, the_example_of_the_format_is_written_and_read_as_documented) {
   CHECK(encode(Transaction{{example_change()}}) == kExample);
   const Result<Command> decoded = decode(kExample);
-  CHECK_TEXT(decoded.is_ok(), decoded.status().sentence().c_str());
+  CHECK_TEXT(decoded.is_ok(), decoded.status().message().c_str());
   CHECK(encode(*decoded) == kExample);
 }
 
@@ -130,7 +130,7 @@ TEST(Command, every_field_of_a_transaction_comes_back) {
   const Transaction original = rich_transaction();
   const Bytes payload = encode(original);
   const Result<Command> decoded = decode(payload);
-  CHECK_TEXT(decoded.is_ok(), decoded.status().sentence().c_str());
+  CHECK_TEXT(decoded.is_ok(), decoded.status().message().c_str());
   const auto& transaction = std::get<Transaction>(*decoded);
   LONGS_EQUAL(original.changes.size(), transaction.changes.size());
   for (size_t i = 0; i < original.changes.size(); i++) {
@@ -183,7 +183,7 @@ TEST(Command, an_abort_names_its_set) {
 TEST(Command, a_part_without_a_name_or_pages_is_refused) {
   struct {
     Command command;
-    const char* sentence;
+    const char* message;
   } cases[] = {{TransactionFragment{0, 2, example_change()}, "part 2 of set 0"},
                {TransactionFragment{9, 0, example_change()}, "part 0 of set 9"},
                {Transaction{{example_change()}, 9, 0}, "part 0 of set 9"},
@@ -194,7 +194,7 @@ TEST(Command, a_part_without_a_name_or_pages_is_refused) {
     const Bytes payload = encode(wrong.command);
     const Result<Command> result = decode(payload);
     CHECK(result.status().code() == Code::kCorrupt);
-    STRCMP_CONTAINS(wrong.sentence, result.status().sentence().c_str());
+    STRCMP_CONTAINS(wrong.message, result.status().message().c_str());
   }
 }
 
@@ -208,7 +208,7 @@ TEST(Command, B16_a_version_kind_or_form_this_build_does_not_know_is_unsupported
   struct {
     size_t offset;
     uint8_t value;
-    const char* sentence;
+    const char* message;
   } const cases[] = {{0, 0, "version 0"},    {0, 2, "version 2"},    {0, 255, "version 255"},
                      {1, 0, "kind 0"},       {1, 7, "kind 7"},       {1, 255, "kind 255"},
                      {40, 0, "page form 0"}, {40, 5, "page form 5"}, {40, 255, "page form 255"}};
@@ -217,8 +217,8 @@ TEST(Command, B16_a_version_kind_or_form_this_build_does_not_know_is_unsupported
     payload[wrong.offset] = wrong.value;
     const Result<Command> result = decode(payload);
     CHECK(result.status().code() == Code::kUnsupported);
-    STRCMP_CONTAINS(wrong.sentence, result.status().sentence().c_str());
-    STRCMP_CONTAINS("upgrade this node", result.status().sentence().c_str());
+    STRCMP_CONTAINS(wrong.message, result.status().message().c_str());
+    STRCMP_CONTAINS("upgrade this node", result.status().message().c_str());
   }
 }
 
@@ -309,14 +309,14 @@ TEST(Command, a_count_is_checked_against_the_remaining_bytes_before_memory_is_ta
   for (size_t offset : {12, 13, 14, 15, 32, 33, 34, 35}) pages[offset] = 0xff;  // page count, number of pages
   const Result<Command> too_many_pages = decode(pages);
   CHECK(too_many_pages.status().code() == Code::kCorrupt);
-  STRCMP_CONTAINS("4294967295 pages announced", too_many_pages.status().sentence().c_str());
+  STRCMP_CONTAINS("4294967295 pages announced", too_many_pages.status().message().c_str());
 
   Bytes databases = kExample;
   databases[2] = 0xff;
   databases[3] = 0xff;
   const Result<Command> too_many_databases = decode(databases);
   CHECK(too_many_databases.status().code() == Code::kCorrupt);
-  STRCMP_CONTAINS("65535 databases announced", too_many_databases.status().sentence().c_str());
+  STRCMP_CONTAINS("65535 databases announced", too_many_databases.status().message().c_str());
 }
 
 TEST(Command, nothing_may_follow_a_command) {
@@ -324,7 +324,7 @@ TEST(Command, nothing_may_follow_a_command) {
     payload.push_back(0);
     const Result<Command> result = decode(payload);
     CHECK(result.status().code() == Code::kCorrupt);
-    STRCMP_CONTAINS("1 bytes too many", result.status().sentence().c_str());
+    STRCMP_CONTAINS("1 bytes too many", result.status().message().c_str());
   }
 }
 

@@ -35,7 +35,7 @@ Result<Bytes> decode_one(const Encoded& encoded, const Bytes& previous, size_t p
 // True if a hostile or damaged page was decoded to the right size, or refused with a sentence.
 bool is_survived(const Result<Bytes>& result, size_t page_size) {
   if (result) return result->size() == page_size;
-  return result.status().code() == Code::kCorrupt && !result.status().sentence().empty();
+  return result.status().code() == Code::kCorrupt && !result.status().message().empty();
 }
 
 }  // namespace
@@ -47,7 +47,7 @@ TEST_GROUP(PageDiff) {
   Encoded check_round_trip(const Bytes& page, const Bytes& previous) {
     Encoded encoded = encode_one(page, previous);
     const Result<Bytes> decoded = decode_one(encoded, previous, page.size());
-    CHECK_TEXT(decoded.is_ok(), decoded.status().sentence().c_str());
+    CHECK_TEXT(decoded.is_ok(), decoded.status().message().c_str());
     CHECK(*decoded == page);
     return encoded;
   }
@@ -201,7 +201,7 @@ TEST(PageDiff, the_example_of_the_format_is_read_as_written) {
   std::copy(hello.begin(), hello.end(), expected.end() - 5);
   const Bytes block{0x0f, 0x00, 0x02, 0xff, 0xe9, 0x50, 'h', 'e', 'l', 'l', 'o'};
   const Result<Bytes> decoded = decode_page(PageForm::kDifference, block, before, 512);
-  CHECK_TEXT(decoded.is_ok(), decoded.status().sentence().c_str());
+  CHECK_TEXT(decoded.is_ok(), decoded.status().message().c_str());
   CHECK(*decoded == expected);
 }
 
@@ -222,7 +222,7 @@ TEST(PageDiff, the_two_blocks_of_the_largest_page_stand_on_their_own_stretches) 
     std::fill_n(expected.begin() + 32768 * (half + 1) - 5, 5, half);
   }
   const Result<Bytes> decoded = decode_page(PageForm::kDifference, bytes, before, 65536);
-  CHECK_TEXT(decoded.is_ok(), decoded.status().sentence().c_str());
+  CHECK_TEXT(decoded.is_ok(), decoded.status().message().c_str());
   CHECK(*decoded == expected);
 }
 
@@ -230,7 +230,7 @@ TEST(PageDiff, a_whole_page_of_another_length_is_refused) {
   for (size_t size : {0, 511, 513, 1024}) {
     const Result<Bytes> result = decode_page(PageForm::kWhole, random.bytes(size), {}, 512);
     CHECK(result.status().code() == Code::kCorrupt);
-    STRCMP_CONTAINS("expected 512 bytes", result.status().sentence().c_str());
+    STRCMP_CONTAINS("expected 512 bytes", result.status().message().c_str());
   }
 }
 
@@ -260,7 +260,7 @@ TEST(PageDiff, A4_a_difference_without_a_previous_version_of_its_size_is_refused
     for (const Bytes& bytes : {encoded.bytes, Bytes()}) {  // an empty difference stands for an equal page
       const Result<Bytes> result = decode_page(PageForm::kDifference, bytes, random.bytes(size), 4096);
       CHECK(result.status().code() == Code::kCorrupt);
-      STRCMP_CONTAINS("previous version", result.status().sentence().c_str());
+      STRCMP_CONTAINS("previous version", result.status().message().c_str());
     }
   }
 }
@@ -270,9 +270,9 @@ TEST(PageDiff, A6_a_rotten_previous_version_gives_a_page_with_another_hash) {
   const Bytes before = leaf.bytes();
   leaf.insert(3, 500, random.bytes(100));
   const Encoded encoded = encode_one(leaf.bytes(), before);
-  Bytes rotten = before;
-  rotten[3500] = static_cast<uint8_t>(rotten[3500] ^ 1);
-  const Result<Bytes> decoded = decode_one(encoded, rotten, 4096);
+  Bytes corrupt = before;
+  corrupt[3500] = static_cast<uint8_t>(corrupt[3500] ^ 1);
+  const Result<Bytes> decoded = decode_one(encoded, corrupt, 4096);
   CHECK(decoded.is_ok());
   CHECK(page_hash(2, *decoded) != page_hash(2, leaf.bytes()));
 }

@@ -14,11 +14,11 @@ void each_sharing_message(const auto& visit) {
   visit(sharing::Hello{1, 2, "a", "b", 3}, "01 01000000 02000000 0100000061 0100000062 0300000000000000");
   visit(sharing::Failure{6, "a"}, "02 06000000 0100000061");
   visit(sharing::Done{1, {2}}, "03 0100000000000000 0100000002");
-  visit(sharing::Take{"a", 2, 1, 0}, "04 0100000061 02000000 01000000 00000000");
+  visit(sharing::Acquire{"a", 2, 1, 0}, "04 0100000061 02000000 01000000 00000000");
   visit(sharing::Waiting{"a"}, "05 0100000061");
-  visit(sharing::Turn{1, 2, 3, 4}, "06 0100000000000000 0200000000000000 0300000000000000 0400000000000000");
-  visit(sharing::InUse{1, 0}, "07 01000000 00000000");
-  visit(sharing::Pass{}, "08");
+  visit(sharing::Grant{1, 2, 3, 4}, "06 0100000000000000 0200000000000000 0300000000000000 0400000000000000");
+  visit(sharing::Heartbeat{1, 0}, "07 01000000 00000000");
+  visit(sharing::Release{}, "08");
   visit(sharing::Pages{1, {2, 3}, {4, 5}}, "09 0100000000000000 02000000 02000000 03000000 020000000405");
   visit(sharing::Commit{{{1, 2, 3, 4}}, 5, 6, 7, 8, 9},
         "0a 01000000 0100000000000000 0200000000000000 03000000 04000000 05000000 0600000000000000 "
@@ -82,7 +82,7 @@ TEST(SharingCodec, fields_of_a_later_version_are_passed_over) {
 }
 
 TEST(SharingCodec, fields_that_an_earlier_version_lacks_are_zero) {
-  CHECK_TRUE(framed(*from_kind_and_body<sharing::Turn>("06 0100000000000000")) == framed(sharing::Turn{1}));
+  CHECK_TRUE(framed(*from_kind_and_body<sharing::Grant>("06 0100000000000000")) == framed(sharing::Grant{1}));
 }
 
 TEST(SharingCodec, a_message_may_not_end_within_a_field_or_a_list) {
@@ -92,7 +92,7 @@ TEST(SharingCodec, a_message_may_not_end_within_a_field_or_a_list) {
 }
 
 TEST(SharingCodec, each_flipped_bit_is_noticed) {
-  const Bytes frame = framed(sharing::Take{"app.db", 5000});
+  const Bytes frame = framed(sharing::Acquire{"app.db", 5000});
   for (size_t bit = 0; bit < 8 * frame.size(); bit++) {
     Bytes wrong = frame;
     wrong[bit / 8] ^= 1 << bit % 8;
@@ -107,9 +107,9 @@ TEST(SharingCodec, a_length_beyond_the_limit_is_refused_before_the_body_arrives)
 }
 
 TEST(SharingCodec, a_failure_keeps_its_code_and_never_passes_for_success) {
-  const Status busy = from_kind_and_body<sharing::Turn>("02 06000000 0100000061").status();
+  const Status busy = from_kind_and_body<sharing::Grant>("02 06000000 0100000061").status();
   CHECK_TRUE(busy.code() == Code::kBusy);
-  STRCMP_EQUAL("a", busy.sentence().c_str());
+  STRCMP_EQUAL("a", busy.message().c_str());
   for (const char* hex : {"02", "02 00000000 00000000", "02 00010000 00000000", "03", "ff"})
-    CHECK_TRUE_TEXT(from_kind_and_body<sharing::Turn>(hex).status().code() == Code::kUnsupported, hex);
+    CHECK_TRUE_TEXT(from_kind_and_body<sharing::Grant>(hex).status().code() == Code::kUnsupported, hex);
 }

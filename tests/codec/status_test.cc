@@ -25,8 +25,8 @@ TEST(Status, every_code_belongs_to_its_class) {
 TEST(Status, a_failure_seen_from_further_out_keeps_its_code_and_its_sentence) {
   const Status outer = Status(Code::kIo, "read failed").in("app.db");
   CHECK(outer.code() == Code::kIo);
-  STRCMP_EQUAL("app.db: read failed", outer.sentence().c_str());
-  CHECK(Status::ok().in("app.db").sentence().empty());
+  STRCMP_EQUAL("app.db: read failed", outer.message().c_str());
+  CHECK(Status::ok().in("app.db").message().empty());
 }
 
 TEST(Status, a_result_is_a_value_or_the_reason_why_there_is_none) {

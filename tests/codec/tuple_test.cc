@@ -166,7 +166,7 @@ TEST(Tuple, whatever_the_bytes_are_the_answer_is_values_or_a_sentence) {
     Reader reader(cut);
     const Result<std::vector<Value>> read = read_parameters(reader, ParameterLayout::kNarrow);
     CHECK_FALSE(read.is_ok());
-    CHECK_FALSE(read.status().sentence().empty());
+    CHECK_FALSE(read.status().message().empty());
   }
   test::Random random(1);
   for (int round = 0; round < 20000; round++) {

@@ -33,7 +33,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const ByteView bytes(data, size);
   if (const Result<size_t> whole = frame_size(bytes); whole && *whole <= size)
     (void)open_frame(bytes.first(*whole));
-  read_as_each<Hello, Failure, Done, Take, Waiting, Turn, InUse, Pass, Pages, Commit, Outcome, Map, Read,
-               Wait, Call>({static_cast<Kind>(bytes[0]), bytes.subspan(1)});
+  read_as_each<Hello, Failure, Done, Acquire, Waiting, Grant, Heartbeat, Release, Pages, Commit, Outcome, Map,
+               Read, Wait, Call>({static_cast<Kind>(bytes[0]), bytes.subspan(1)});
   return 0;
 }

@@ -415,16 +415,16 @@ mutation("a withdrawn commit still cuts the database off", MEMORY_WAL,
          "  std::erase_if(shrinks_, [last](const CommitMark& shrink) { return shrink.sequence > last; });\n", "")
 mutation("frames are published over another entry than they stand on", COMMITTER,
          "if (part.database->is_newest(part.base.mark)) continue;", "continue;")
-mutation("a refused proposal stays on the tip", COMMITTER, "  withdraw(*pending, id);\n", "")
-mutation("the outcomes that a snapshot hides count as refusals", COMMITTER, "fate(*pending, true, reason)", "fate(*pending, false, reason)")
+mutation("a refused proposal stays on the tip", COMMITTER, "  discard(*pending, id);\n", "")
+mutation("the outcomes that a snapshot hides count as refusals", COMMITTER, "outcome(*pending, true, reason)", "outcome(*pending, false, reason)")
 mutation("the next writer waits for the commit of the one before", COMMITTER,
          "  }\n  if (Status status = wait(*pending, deadline); !status) return status;\n  for",
          "  if (Status status = wait(*pending, deadline); !status) return status;\n  }\n  for")
 mutation("of two databases one keeps what the other did not take", PARTS,
-         "      withdraw(*pending, id);\n      return base_is_lost();", "      return base_is_lost();")
-mutation("a database that was locked in an old term counts as locked", "vfs/access/own_node.cc",
-         "    is_void |= part.permit.term != term;\n", "")
-READ_FIRST = "vfs/sqlite/connection_read_first.cc"
+         "      discard(*pending, id);\n      return base_is_lost();", "      return base_is_lost();")
+mutation("a database that was locked in an old term counts as locked", "vfs/access/host_access.cc",
+         "    is_void |= part.grant.term != term;\n", "")
+READ_FIRST = "vfs/sqlite/connection_deferred.cc"
 mutation("a snapshot moves beside an older one of another database", READ_FIRST, " || reads_older_state_elsewhere()", "")
 mutation("a transaction on an older snapshot may write page 1", "vfs/pages/allocation.h", "frame.number == 1 ||", "")
 mutation("a transaction stays on its snapshot although the schema has changed", READ_FIRST,
@@ -433,15 +433,15 @@ mutation("COMMIT validates only the database that has changes", READ_FIRST, "if 
 mutation("a COMMIT without changes is not validated", COMMIT, "    rc = validate_without_changes();\n", "")
 mutation("an open statement keeps an older snapshot beyond its COMMIT", READ_FIRST, "if (keeps_snapshot ||", "if ((keeps_snapshot && false) ||")
 mutation("a transaction stays on its snapshot behind a plain database", READ_FIRST,
-         "read_first_.has_conflict || follows_foreign_database()", "read_first_.has_conflict")
+         "deferred_.has_conflict || follows_foreign_database()", "deferred_.has_conflict")
 mutation("a transaction on an older snapshot commits its own size", COMMIT, "write_.tip ? base.mark.page_count : write_.sealed", "write_.sealed")
-mutation("a writer builds on an overdue proposal", "vfs/access/own_node.cc", "if (databases_.committer().has_overdue(database_) &&", "if (false &&")
+mutation("a writer builds on an overdue proposal", "vfs/access/host_access.cc", "if (databases_.committer().has_overdue(database_) &&", "if (false &&")
 mutation("a fetched page does not count as read", "vfs/sqlite/connection_fetch.cc", "  shown_.cached_pages.add(page_number);\n", "")
 mutation("an old snapshot fetches pages of a later checkpoint", "vfs/file/file_versions.cc",
          "return version.is_replaced_.load(std::memory_order_relaxed) ? nullptr : page;", "return (void)version, page;")
-mutation("an early Take counts as silent during the COMMIT before it", "vfs/sharing/stand_in.cc",
+mutation("an early Take counts as silent during the COMMIT before it", "vfs/sharing/link_handler.cc",
          "return std::max(link_.last_heard(), asked_at_);", "return link_.last_heard();")
-mutation("an elected follower keeps what it has asked of itself", "vfs/sharing/stand_in_write.cc", "  lent.writer.stop_borrowing();\n", "")
+mutation("an elected follower keeps what it has asked of itself", "vfs/sharing/link_handler_write.cc", "  lent.writer.cancel_lease();\n", "")
 mutation("what was only read of another database may vanish", COMMIT,
          "precondition ? wait_for_what_was_read(group) : precondition", "precondition")
 mutation("a commit without changes does not wait for what it read", COMMIT,
@@ -449,6 +449,6 @@ mutation("a commit without changes does not wait for what it read", COMMIT,
 mutation("a connection keeps the index of what was not committed", COMMIT,
          "      sibling->write_.proposed_frames = 0;\n      sibling->shown_.must_rebuild = true;\n", "      sibling->write_.proposed_frames = 0;\n")
 mutation("whoever has the turn sees what is not committed, also in a SELECT", "vfs/sqlite/connection_read.cc",
-         "return writing_statement() == turn_.refused_statement;", "return true;")
+         "return writing_statement() == lock_.refused_statement;", "return true;")
 mutation("a ROLLBACK tells of rows that may never be", "vfs/sqlite/connection_write.cc",
          "    writer_->release(this);\n  }\n  wait_for_base();\n", "    writer_->release(this);\n  }\n")

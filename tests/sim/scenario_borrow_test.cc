@@ -7,7 +7,7 @@ using dqlite::Code;
 TEST_GROUP_BASE(SimBorrow, SimScenario) {
   SimHost* leader = nullptr;
   SimHost* follower = nullptr;
-  std::shared_ptr<SimBorrower> borrower;
+  std::shared_ptr<SimBorrower> lease_client;
   SimNetwork& network = cluster.world.network;
   Counters& counters = cluster.world.counters;
 
@@ -18,10 +18,10 @@ TEST_GROUP_BASE(SimBorrow, SimScenario) {
   }
   // Returns when the COMMIT had the time to arrive and be committed, and the borrower still waits.
   void commit_after(std::function<void()> fault) {
-    borrower = SimBorrower::begin(*follower, 10 * kSecond);
-    borrower->before_commit = std::move(fault);
+    lease_client = SimBorrower::begin(*follower, 10 * kSecond);
+    lease_client->before_commit = std::move(fault);
     cluster.run_for(100 * kMillisecond);
-    CHECK_FALSE(borrower->outcome().has_value());
+    CHECK_FALSE(lease_client->outcome().has_value());
   }
   void commit_and_lose_the_answer() {
     commit_after([this] { network.cut_one_way(leader->number(), follower->number()); });
@@ -29,8 +29,8 @@ TEST_GROUP_BASE(SimBorrow, SimScenario) {
     network.heal();
   }
   void check_outcome(Code expected) {
-    CHECK(cluster.run_until([this] { return borrower->outcome().has_value(); }));
-    CHECK(borrower->outcome() == expected);
+    CHECK(cluster.run_until([this] { return lease_client->outcome().has_value(); }));
+    CHECK(lease_client->outcome() == expected);
     network.heal();
     CHECK(cluster.settle());
     check_acked_writes();
@@ -73,7 +73,7 @@ TEST(SimBorrow, G48_a_commit_that_arrives_after_its_repetition_has_no_effect) {
   commit_after([this] { network.clog(follower->number(), leader->number(), 5 * kSecond); });
   network.unclog();
   cluster.run_for(kSecond);
-  CHECK(borrower->outcome() == Code::kOk);
+  CHECK(lease_client->outcome() == Code::kOk);
   LONGS_EQUAL(0, counters[Count::kLateCommits]);
   cluster.run_for(5 * kSecond);
   LONGS_EQUAL(1, counters[Count::kLateCommits]);

@@ -19,16 +19,16 @@ SimBorrower::SimBorrower(SimHost& host, Micros patience)
     : host_(host), world_(host.world), deadline_(host.world.timeline.now() + patience) {}
 
 std::shared_ptr<SimBorrower> SimBorrower::begin(SimHost& host, Micros patience) {
-  auto borrower = std::make_shared<SimBorrower>(host, patience);
-  borrower->borrow();
-  return borrower;
+  auto lease_client = std::make_shared<SimBorrower>(host, patience);
+  lease_client->borrow();
+  return lease_client;
 }
 
 void SimBorrower::send(std::function<void(SimProcess&)> job) {
-  auto* lender = dynamic_cast<SimProcess*>(world_.network.process_at(lender_));
-  if (lender == nullptr) return;
-  if (const std::optional<Micros> delay = world_.network.passage(host_.number(), lender->host()))
-    lender->arrive(*delay, [lender, sent = std::move(job)] { sent(*lender); });
+  auto* lease_server = dynamic_cast<SimProcess*>(world_.network.process_at(lease_server_));
+  if (lease_server == nullptr) return;
+  if (const std::optional<Micros> delay = world_.network.passage(host_.number(), lease_server->host()))
+    lease_server->arrive(*delay, [lease_server, sent = std::move(job)] { sent(*lease_server); });
 }
 
 template <typename T>
@@ -40,7 +40,7 @@ void SimBorrower::ask(std::function<void(SimLender&, SimLender::Answer<T>)> requ
   };
   world_.timeline.after(kAnswerTime, [once] { once(Status(Code::kUnknown, "no answer")); });
   send([this, once, asked = std::move(request)](SimProcess& process) {
-    asked(process.lender(), [this, once, from = process.host()](const Result<T>& answer) {
+    asked(process.lease_server(), [this, once, from = process.host()](const Result<T>& answer) {
       if (const std::optional<Micros> delay = world_.network.passage(from, host_.number()))
         world_.timeline.after(*delay, [once, answer] { once(answer); });
     });
@@ -54,17 +54,18 @@ void SimBorrower::borrow_soon() {
 void SimBorrower::borrow() {
   if (world_.timeline.now() >= deadline_)
     return finish(Status(request_.sent_term == 0 ? Code::kNotCommitted : Code::kUnknown, "the time is over"));
-  lender_ = host_.is_running() ? host_.process()->leader_address() : "";
-  if (lender_.empty()) return borrow_soon();
-  ask<Turn>([](SimLender& lender, SimLender::Answer<Turn> answer) { lender.take(std::move(answer)); },
-            [this](const Result<Turn>& turn) {
-              if (!turn) return borrow_soon();
-              if (request_.name != 0) return commit(*turn);
-              catch_up(*turn, world_.timeline.now() + kCatchUpTime);
-            });
+  lease_server_ = host_.is_running() ? host_.process()->leader_address() : "";
+  if (lease_server_.empty()) return borrow_soon();
+  ask<Grant>(
+      [](SimLender& lease_server, SimLender::Answer<Grant> answer) { lease_server.take(std::move(answer)); },
+      [this](const Result<Grant>& turn) {
+        if (!turn) return borrow_soon();
+        if (request_.name != 0) return commit(*turn);
+        catch_up(*turn, world_.timeline.now() + kCatchUpTime);
+      });
 }
 
-void SimBorrower::catch_up(const Turn& turn, Micros until) {
+void SimBorrower::catch_up(const Grant& turn, Micros until) {
   if (host_.is_running() && host_.process()->machine().newest(kLentStream).index >= turn.newest) {
     request_.name = world_.checker.new_write();
     request_.base_content = content_after(host_.process()->machine().newest(kLentStream));
@@ -74,17 +75,17 @@ void SimBorrower::catch_up(const Turn& turn, Micros until) {
     world_.timeline.after(2 * kMillisecond,
                           [self = shared_from_this(), turn, until] { self->catch_up(turn, until); });
   } else {
-    send([loan = turn.loan](SimProcess& process) { process.lender().pass(loan); });
+    send([lease = turn.lease](SimProcess& process) { process.lease_server().pass(lease); });
     borrow_soon();
   }
 }
 
-void SimBorrower::commit(const Turn& turn) {
-  request_.loan = turn.loan;
+void SimBorrower::commit(const Grant& turn) {
+  request_.lease = turn.lease;
   world_.trace.note(host_.number(), "named commit", request_.name, turn.term);
   ask<Index>(
-      [request = request_](SimLender& lender, SimLender::Answer<Index> answer) {
-        lender.commit(request, std::move(answer));
+      [request = request_](SimLender& lease_server, SimLender::Answer<Index> answer) {
+        lease_server.commit(request, std::move(answer));
       },
       [this, turn](const Result<Index>& outcome) {
         const Code code = outcome.status().code();

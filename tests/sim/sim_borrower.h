@@ -1,4 +1,4 @@
-// Model of one transaction that borrows the leader's write turn (vfs/access/borrower_commit.cc). It runs
+// Model of one transaction that borrows the leader's write turn (vfs/access/lease_client_commit.cc). It runs
 // beside the node of its host, and outlives that node's process as a guest does.
 //
 // It borrows the turn, waits until its own node has the tip, and sends a COMMIT with a name. Without an
@@ -30,15 +30,15 @@ class SimBorrower : public std::enable_shared_from_this<SimBorrower> {
   void send(std::function<void(SimProcess&)> job);
   void borrow();
   void borrow_soon();
-  void catch_up(const Turn& turn, Micros until);
-  void commit(const Turn& turn);
+  void catch_up(const Grant& turn, Micros until);
+  void commit(const Grant& turn);
   void finish(const Result<Index>& outcome);
 
   SimHost& host_;
   World& world_;
   const Micros deadline_;
-  std::string lender_;   // its address
-  NamedCommit request_;  // without a name: the transaction has not run yet
+  std::string lease_server_;  // its address
+  NamedCommit request_;       // without a name: the transaction has not run yet
   std::optional<Code> outcome_;
 };
 

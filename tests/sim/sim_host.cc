@@ -109,9 +109,9 @@ Status SimHost::open_process() {
 
 Status SimHost::judge_damage(const MemberFiles& files) {
   if (files.damage.empty() && files.failed) return Status::ok();
-  const std::string& sentence = files.damage.empty() ? files.failed.sentence() : files.damage;
+  const std::string& message = files.damage.empty() ? files.failed.message() : files.damage;
   if (!is_damaged())
-    world.checker.fail("h" + std::to_string(number_) + " takes a sound log for damaged: " + sentence);
+    world.checker.fail("h" + std::to_string(number_) + " takes a sound log for damaged: " + message);
   world.trace.note(number_, "damage");
   process_->machine().expect_replay();
   if (!std::exchange(is_found_, true)) world.counters[Count::kDamageFound]++;
@@ -142,13 +142,13 @@ Status SimHost::judge_start(const Status& status) {
   }
   disk.crash_at(0);
   if (status) return status;
-  world.trace.line(number_, status.sentence());
+  world.trace.line(number_, status.message());
   // The next process tries again: it waits for space.
   if (is_full_ && status.code() == Code::kFull) return status;
   if (is_damaged_) {
     is_lost_ = is_lost_ || !is_full_;
   } else {
-    world.checker.fail("h" + std::to_string(number_) + " does not start: " + status.sentence());
+    world.checker.fail("h" + std::to_string(number_) + " does not start: " + status.message());
   }
   return status;
 }
@@ -214,7 +214,7 @@ void SimHost::run(uint64_t life, const std::function<void()>& event) {
 // a snapshot, and the state is replaced by then, so there is no way back.
 bool SimHost::may_be_poisoned(const Status& reason) const {
   const bool has_no_way_back =
-      is_full_ && reason.sentence().find("installing a snapshot") != std::string::npos;
+      is_full_ && reason.message().find("installing a snapshot") != std::string::npos;
   return has_no_way_back || disk_failed_ || is_damaged_ || is_stopping_ || disk.is_off();
 }
 
@@ -304,7 +304,7 @@ void SimHost::prove_durable(const Log& log) {
       Log::open(*copy, kDirectory, log_options(options, identity.cluster_id));
   const std::string who = "h" + std::to_string(number_);
   world.counters[Count::kDurabilityProofs]++;
-  if (!opened) return world.checker.fail(who + " would not start now: " + opened.status().sentence());
+  if (!opened) return world.checker.fail(who + " would not start now: " + opened.status().message());
   if ((*opened)->last_index() != log.last_index() || (*opened)->hard_state() != log.hard_state() ||
       (*opened)->term_at(log.last_index()) != log.term_at(log.last_index())) {
     world.checker.fail(who + " believes more durable than is: entry " + std::to_string(log.last_index()) +

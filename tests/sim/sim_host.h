@@ -30,7 +30,7 @@ struct World {
   InvariantChecker checker;
   SimNetwork network;
   uint64_t next_life = 1;
-  uint64_t next_loan = 1;
+  uint64_t next_lease = 1;
 };
 
 // Speed of a host's parts. An action takes up to twice the time given here, and one in a hundred ten times as

@@ -28,24 +28,24 @@ void SimLender::serve_line() {
   if (line_.empty()) return;
   const SimMachine& machine = process_.machine();
   if (machine.leads() == 0) {
-    for (const Answer<Turn>& answer : std::exchange(line_, {})) answer(ask_again());
+    for (const Answer<Grant>& answer : std::exchange(line_, {})) answer(ask_again());
     return;
   }
-  if ((lent_.loan != 0 && world_.timeline.now() < lent_at_ + kLoanTime) || !is_drained()) return;
-  lent_ = {world_.next_loan++, machine.leads(), machine.state().last.index,
+  if ((lent_.lease != 0 && world_.timeline.now() < granted_at_ + kLoanTime) || !is_drained()) return;
+  lent_ = {world_.next_lease++, machine.leads(), machine.state().last.index,
            machine.newest(kLentStream).index};
-  lent_at_ = world_.timeline.now();
+  granted_at_ = world_.timeline.now();
   process_.tell_commit();
   line_.front()(lent_);
   line_.pop_front();
 }
 
-void SimLender::pass(uint64_t loan) {
-  if (loan == lent_.loan) lent_ = {};
+void SimLender::pass(uint64_t lease) {
+  if (lease == lent_.lease) lent_ = {};
 }
 
 void SimLender::commit(const NamedCommit& request, Answer<Index> answer) {
-  if (request.loan != lent_.loan) {
+  if (request.lease != lent_.lease) {
     world_.counters[Count::kLateCommits]++;
     return answer(ask_again());
   }
@@ -86,14 +86,14 @@ void SimLender::applied(const Entry& entry) {
   if (name != 0) outcomes_.announced(vfs::Outcomes::name_of(name), entry.index, entry.term);
 }
 
-void SimLender::decided(uint64_t write, const Result<Index>& fate) {
+void SimLender::decided(uint64_t write, const Result<Index>& outcome) {
   const auto item = proposed_.extract(write);
   if (item.empty()) return;
   const Proposed& proposed = item.mapped();
   process_.tell_commit();
   // A refused transaction may still fit the tip of the next leader.
-  const bool is_refused = !fate && fate.status().code() != Code::kUnknown;
-  proposed.answer(is_refused && proposed.term != process_.machine().leads() ? ask_again() : fate);
+  const bool is_refused = !outcome && outcome.status().code() != Code::kUnknown;
+  proposed.answer(is_refused && proposed.term != process_.machine().leads() ? ask_again() : outcome);
 }
 
 }  // namespace dqlite::raft::sim

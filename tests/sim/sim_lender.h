@@ -1,4 +1,4 @@
-// Model of a leader that lends its write turn (vfs/sharing/stand_in_write.cc), for one database. It belongs
+// Model of a leader that lends its write turn (vfs/sharing/link_handler_write.cc), for one database. It belongs
 // to a process. The names of transactions are remembered by the production code.
 #pragma once
 
@@ -19,14 +19,14 @@ inline uint64_t content_after(EntryId newest) {
 }
 
 // The messages of codec/sharing.h.
-struct Turn {
-  uint64_t loan = 0;
+struct Grant {
+  uint64_t lease = 0;
   Term term = 0;
   Index applied = 0;
   Index newest = 0;
 };
 struct NamedCommit {
-  uint64_t loan = 0;
+  uint64_t lease = 0;
   uint64_t name = 0;
   uint64_t base_content = 0;
   Term sent_term = 0;  // not 0: it was sent before, without an answer
@@ -41,8 +41,8 @@ class SimLender {
 
   SimLender(World& world, SimProcess& process) : world_(world), process_(process) {}
 
-  void take(Answer<Turn> answer) { line_.push_back(std::move(answer)); }
-  void pass(uint64_t loan);
+  void take(Answer<Grant> answer) { line_.push_back(std::move(answer)); }
+  void pass(uint64_t lease);
   void commit(const NamedCommit& request, Answer<Index> answer);
   // Lends the turn if it is free. Called in each turn of the loop.
   void serve_line();
@@ -50,7 +50,7 @@ class SimLender {
   // --- told by the state machine ---
   void applied(const Entry& entry);
   void installed(Index last) { outcomes_.skipped_to(last); }
-  void decided(uint64_t write, const Result<Index>& fate);
+  void decided(uint64_t write, const Result<Index>& outcome);
 
  private:
   struct Proposed {
@@ -64,9 +64,9 @@ class SimLender {
   World& world_;
   SimProcess& process_;
   vfs::Outcomes outcomes_;
-  std::deque<Answer<Turn>> line_;
-  Turn lent_;  // without a loan: the turn is free
-  Micros lent_at_ = 0;
+  std::deque<Answer<Grant>> line_;
+  Grant lent_;  // without a loan: the turn is free
+  Micros granted_at_ = 0;
   std::map<uint64_t, Proposed> proposed_;  // by write
 };
 

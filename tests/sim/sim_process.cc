@@ -48,7 +48,7 @@ SimProcess::SimProcess(SimHost& host)
            [this](uint64_t write, const Status& reason) { handle_own_fate(write, Result<Index>(reason)); },
            [this] {
              host_.world.counters[Count::kSnapshotsInstalled]++;
-             lender_.installed(machine_.state().last.index);
+             lease_server_.installed(machine_.state().last.index);
            }}),
       reader_(executor(reader_executor_, [this] { return host_.latency(host_.plan.read); })),
       writer_(executor(writer_executor_, [this] { return host_.disk_latency(); }),
@@ -121,7 +121,7 @@ void SimProcess::turn() {
   if (!poisoned_) member_->turn();
   if (!poisoned_) member_->wake_threads();
   settle_questions();
-  lender_.serve_line();
+  lease_server_.serve_line();
   if (!poisoned_) observe();
 }
 
@@ -150,11 +150,11 @@ void SimProcess::jump_clock(int ticks) {
 void SimProcess::poison(const Status& reason) {
   if (poisoned_) return;
   host_.world.trace.note(host(), "poisoned");
-  host_.world.trace.line(host(), reason.sentence());
+  host_.world.trace.line(host(), reason.message());
   if (!host_.may_be_poisoned(reason))
-    host_.world.checker.fail("h" + std::to_string(host()) + " is poisoned: " + reason.sentence());
+    host_.world.checker.fail("h" + std::to_string(host()) + " is poisoned: " + reason.message());
   host_.world.counters[Count::kPoisoned]++;
-  poisoned_ = Status(Code::kPoisoned, reason.sentence());
+  poisoned_ = Status(Code::kPoisoned, reason.message());
   applier_.poison(*poisoned_);
   if (member_) member_->fail_all(*poisoned_);
 }
@@ -291,7 +291,7 @@ void SimProcess::handle_frame(net::ConnectionId from, NodeId sender, const net::
   if (!member_) return;
   if (frame.type == net::FrameType::kRaft) {
     const Result<Message> message = net::decode_message(frame.body);
-    if (!message) return checker.fail("a message cannot be read: " + message.status().sentence());
+    if (!message) return checker.fail("a message cannot be read: " + message.status().message());
     if (message->from == sender) member_->step(*message);
   } else if (frame.type == net::FrameType::kBootReport) {
     const Result<net::BootReport> report = net::decode_boot_report(frame.body);

@@ -94,7 +94,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   // --- borrowed write turns ---
   void propose(const Proposal& proposal);
   void tell_commit();
-  [[nodiscard]] SimLender& lender() { return lender_; }
+  [[nodiscard]] SimLender& lease_server() { return lease_server_; }
   [[nodiscard]] std::string leader_address() const;  // empty: none is known
 
   [[nodiscard]] const MemberRuntime* member() const { return member_.get(); }
@@ -127,7 +127,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void ask_to_join(const std::string& target);
   void handle_join_reply(const net::JoinReply& reply);
   void enter(const net::JoinReply& reply);
-  void handle_own_fate(uint64_t write, const Result<Index>& fate);
+  void handle_own_fate(uint64_t write, const Result<Index>& outcome);
   void handle_applied(const Entry& entry);
   void log_progressed();
   void settle_questions();
@@ -160,7 +160,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   std::vector<Read> reads_;
   std::vector<StatusCompletion> transfers_;
   std::vector<MemberCompletion> changes_;
-  SimLender lender_{host_.world, *this};
+  SimLender lease_server_{host_.world, *this};
 
   // --- what was observed ---
   std::map<Index, Term> logged_;

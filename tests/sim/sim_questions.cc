@@ -107,16 +107,16 @@ void SimProcess::make_checkpoint() {
 
 // --- answers ---
 
-void SimProcess::handle_own_fate(uint64_t write, const Result<Index>& fate) {
+void SimProcess::handle_own_fate(uint64_t write, const Result<Index>& outcome) {
   if (write == 0) return;
-  lender_.decided(write, fate);
+  lease_server_.decided(write, outcome);
   InvariantChecker& checker = host_.world.checker;
   Counters& counters = host_.world.counters;
-  const Code code = fate.status().code();
+  const Code code = outcome.status().code();
   host_.world.trace.note(host(), "fate", write, static_cast<uint64_t>(code));
-  if (fate) {
+  if (outcome) {
     counters[Count::kWritesAcked]++;
-    checker.acked(write, *fate);
+    checker.acked(write, *outcome);
   } else if (code == Code::kUnknown || code == Code::kPoisoned || code == Code::kTimeout) {
     counters[Count::kWritesUnknown]++;
   } else {
@@ -131,7 +131,7 @@ void SimProcess::handle_applied(const Entry& entry) {
                              text(entry.id()));
   host_.world.checker.committed(host(), entry.id(), core().term());
   host_.world.checker.applied(host(), entry, machine_.state().hash);
-  lender_.applied(entry);
+  lease_server_.applied(entry);
 }
 
 void SimProcess::settle_questions() {
@@ -197,7 +197,7 @@ void SimProcess::observe() {
   const bool is_due =
       ++turns_ % kInvariantsInterval == 0 || core.term() != seen_term_ || core.role() != seen_role_;
   if (const Status status = is_due ? core.check_invariants() : Status::ok(); !status)
-    checker.fail(status.sentence());
+    checker.fail(status.message());
   const std::string who = "h" + std::to_string(host()) + ": ";
   if (core.term() < seen_term_) checker.fail(who + "the term went back");
   if (core.commit_index() < seen_commit_) checker.fail(who + "the commit index went back");

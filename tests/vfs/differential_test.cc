@@ -116,7 +116,7 @@ TEST_GROUP(Differential) {
       int our_code = ours.attempt(sql);
       if (code != our_code) {
         FAIL((where + ": stock " + std::to_string(code) + ", ours " + std::to_string(our_code) + " " +
-              ours.sentence())
+              ours.message())
                  .c_str());
       }
       CHECK_EQUAL(sqlite3_get_autocommit(stock.handle()), sqlite3_get_autocommit(ours.handle()));

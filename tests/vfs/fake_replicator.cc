@@ -130,7 +130,7 @@ uint64_t FakeReplicator::append(const LogEntry& entry, uint64_t own) {
 uint64_t FakeReplicator::append_proposal(const ReplicatedProposal& proposal) {
   proposals_++;
   Status status;
-  if (standing_ != Standing::kLeader || (proposal.term != 0 && proposal.term != term_)) {
+  if (standing_ != NodeState::kLeader || (proposal.term != 0 && proposal.term != term_)) {
     status = {Code::kNotLeader, "not the leader of that term"};
   }
   if (log_full_ && proposal.term != 0) status = {Code::kFull, "no space is left for the log"};
@@ -178,7 +178,7 @@ void FakeReplicator::truncate_to_applied() {
 
 // --- Replicator ---
 
-Standing FakeReplicator::standing() {
+NodeState FakeReplicator::node_state() {
   std::lock_guard lock(mutex_);
   return standing_;
 }
@@ -209,7 +209,7 @@ void FakeReplicator::expect_entry(uint64_t) {
 Status FakeReplicator::confirm_leadership(uint64_t term, Deadline) {
   confirmations_++;
   std::lock_guard lock(mutex_);
-  if (refuse_confirmation_ || standing_ != Standing::kLeader || term != term_) {
+  if (refuse_confirmation_ || standing_ != NodeState::kLeader || term != term_) {
     return {Code::kNotLeader, "a newer term has begun"};
   }
   return Status::ok();
@@ -254,7 +254,7 @@ Status FakeReplicator::wait_caught_up(Deadline deadline) {
 
 Status FakeReplicator::wait_leader(Deadline deadline) {
   std::unique_lock lock(mutex_);
-  if (changed_.wait_until(lock, deadline, [&] { return standing_ != Standing::kLeaderless; }))
+  if (changed_.wait_until(lock, deadline, [&] { return standing_ != NodeState::kLeaderless; }))
     return Status::ok();
   return {Code::kNoQuorum, "no leader is known"};
 }
@@ -288,7 +288,7 @@ void FakeReplicator::gain_leadership() {
   queue_.push_back({0, 0, [this, term, &gained] {
                       {
                         std::lock_guard inner(mutex_);
-                        standing_ = Standing::kLeader;
+                        standing_ = NodeState::kLeader;
                       }
                       changed_.notify_all();
                       databases_.leadership_gained(term);
@@ -301,15 +301,15 @@ void FakeReplicator::gain_leadership() {
 
 void FakeReplicator::lose_leadership(bool keep) {
   std::lock_guard lock(mutex_);
-  standing_ = Standing::kFollower;
+  standing_ = NodeState::kFollower;
   queue_.push_front({0, 0, [this] { databases_.leadership_lost(); }});
   if (!keep) truncate_to_applied();
   changed_.notify_all();
 }
 
-void FakeReplicator::set_standing(Standing standing) {
+void FakeReplicator::set_standing(NodeState node_state) {
   std::lock_guard lock(mutex_);
-  standing_ = standing;
+  standing_ = node_state;
   changed_.notify_all();
 }
 
@@ -319,7 +319,7 @@ void FakeReplicator::commit_foreign(SharedBytes payload) {
 }
 
 void FakeReplicator::follow(const std::vector<LogEntry>& log) {
-  if (standing() == Standing::kLeader) lose_leadership(false);
+  if (node_state() == NodeState::kLeader) lose_leadership(false);
   std::lock_guard lock(mutex_);
   for (size_t i = log_.size(); i < log.size(); i++) {
     term_ = log[i].term;
@@ -403,14 +403,14 @@ size_t FakeReplicator::proposals() {
   return proposals_;
 }
 
-void FakeReplicator::copy_in_doubt(const std::string& reason) {
+void FakeReplicator::report_corrupt_copy(const std::string& reason) {
   std::lock_guard lock(mutex_);
   doubts_.push_back(reason);
 }
 
 void FakeReplicator::copy_differs(const Status& reason) {
   std::lock_guard lock(mutex_);
-  difference_ = reason.sentence();
+  difference_ = reason.message();
 }
 
 Result<Bytes> FakeReplicator::ask_others(const Bytes& question, Deadline deadline) {

@@ -37,7 +37,7 @@ class FakeReplicator : public Replicator {
   ~FakeReplicator() override;
 
   // --- Replicator ---
-  Standing standing() override;
+  NodeState node_state() override;
   Status bootstrap(bool adopted, Deadline deadline) override;
   void propose(ReplicatedProposal proposal) override;
   void expect_entry(uint64_t index) override;
@@ -50,7 +50,7 @@ class FakeReplicator : public Replicator {
   Status wait_leader(Deadline deadline) override;
   Result<uint64_t> request_checkpoint(Deadline deadline) override;
   void checkpoint_done() override;
-  void copy_in_doubt(const std::string& reason) override;
+  void report_corrupt_copy(const std::string& reason) override;
   void copy_differs(const Status& reason) override;
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
   std::string fault() override { return "a test"; }
@@ -72,7 +72,7 @@ class FakeReplicator : public Replicator {
   // overwrites them.
   void lose_leadership(bool keep);
   void gain_leadership();  // in a new term; returns when its first entry is committed
-  void set_standing(Standing standing);
+  void set_standing(NodeState node_state);
   void refuse_confirmation(bool refuse);
   // Runs `action` in the next read barrier, once. Commits of another node may arrive there.
   void at_barrier(std::function<Status()> action);
@@ -132,7 +132,7 @@ class FakeReplicator : public Replicator {
   std::deque<Step> queue_;
   std::vector<LogEntry> log_;          // log_[0] is entry 1
   std::map<uint64_t, Newest> newest_;  // for each database its newest entry, committed or not
-  Standing standing_ = Standing::kNew;
+  NodeState standing_ = NodeState::kNew;
   uint64_t term_ = 0;
   uint64_t committed_ = 0;  // newest entry that the applier has begun
   uint64_t applied_ = 0;    // newest entry that it has completed

@@ -58,7 +58,7 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   std::string node_directory = directory_ + "/dqlite-node";
   std::filesystem::create_directories(node_directory);
   Result<std::unique_ptr<DatabaseSet>> databases = DatabaseSet::open(files, {directory_, node_directory});
-  if (!databases) FAIL(databases.status().sentence().c_str());
+  if (!databases) FAIL(databases.status().message().c_str());
   databases_ = std::move(*databases);
   databases_->limits() = limits;
   // Tests pause the cluster for any time, and go on writing. A test of overdue proposals sets its own limit.
@@ -67,7 +67,7 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   replicator_ = std::make_unique<FakeReplicator>(*databases_, std::move(log), dropped);
   databases_->checkpointer().set_quiet(kPatience);
   databases_->begin_reading();
-  access_ = std::make_unique<OwnNode>(*databases_);
+  access_ = std::make_unique<HostAccess>(*databases_);
   TestProvider::instance().add(this);
 }
 
@@ -80,13 +80,13 @@ TestNode::~TestNode() {
 CheckpointReport TestNode::checkpoint() {
   Result<CheckpointReport> report =
       databases_->checkpoint_cluster(std::chrono::steady_clock::now() + kPatience);
-  if (!report) FAIL(report.status().sentence().c_str());
+  if (!report) FAIL(report.status().message().c_str());
   return *report;
 }
 
 Database& TestNode::database(const std::string& name) {
   Result<Database*> found = databases_->open_database(name, false);
-  if (!found) FAIL(found.status().sentence().c_str());
+  if (!found) FAIL(found.status().message().c_str());
   return **found;
 }
 
@@ -122,7 +122,7 @@ Result<OpenedNode> TestProvider::open(const OpenRequest& request, bool create) {
   }
   const OpenedNode opened{find(request.path.directory), request.parameters.timeout_ms.value_or(kPatienceMs)};
   if (opened.node == nullptr) return Status(Code::kNotFound, "no test node in " + request.path.directory);
-  auto* own = dynamic_cast<OwnNode*>(opened.node);
+  auto* own = dynamic_cast<HostAccess*>(opened.node);
   if (own == nullptr) return opened;
   Status status = open_on_node(own->databases(), request, create, opened.timeout_ms, [&](Database& database) {
     return database_opened(own->databases(), database);
@@ -142,7 +142,7 @@ NodeAccess* TestProvider::find(const std::string& directory) {
 
 Status TestProvider::database_opened(DatabaseSet& databases, Database& database) {
   if (database.id() != 0 || database.versions().file().found().empty) return Status::ok();
-  if (databases.replicator().standing() != Standing::kNew) {
+  if (databases.replicator().node_state() != NodeState::kNew) {
     return {Code::kRefused, database.name() + " has content and the node belongs to a cluster already"};
   }
   if (Status status = databases.adopt(database.name()); !status) return status;
@@ -171,12 +171,13 @@ Sql::~Sql() {
 }
 
 void Sql::run(const std::string& sql) {
-  char* message = nullptr;
-  int rc = sqlite3_exec(handle_, sql.c_str(), nullptr, nullptr, &message);
+  char* error_message = nullptr;
+  int rc = sqlite3_exec(handle_, sql.c_str(), nullptr, nullptr, &error_message);
   if (rc != SQLITE_OK) {
-    std::string sentence = sql + ": " + std::to_string(rc) + " " + (message != nullptr ? message : "");
-    sqlite3_free(message);
-    FAIL(sentence.c_str());
+    std::string message =
+        sql + ": " + std::to_string(rc) + " " + (error_message != nullptr ? error_message : "");
+    sqlite3_free(error_message);
+    FAIL(message.c_str());
   }
 }
 
@@ -198,9 +199,9 @@ std::string Sql::rows(const std::string& sql) {
     result += '\n';
   }
   if (rc != SQLITE_DONE) {
-    std::string sentence = sql + ": " + sqlite3_errmsg(handle_);
+    std::string message = sql + ": " + sqlite3_errmsg(handle_);
     sqlite3_finalize(statement);
-    FAIL(sentence.c_str());
+    FAIL(message.c_str());
   }
   sqlite3_finalize(statement);
   return result;

@@ -11,7 +11,7 @@
 
 #include "tests/lib/temporary_directory.h"
 #include "tests/vfs/fake_replicator.h"
-#include "vfs/access/own_node.h"
+#include "vfs/access/host_access.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -30,7 +30,7 @@ class TestNode {
   ~TestNode();
 
   [[nodiscard]] DatabaseSet& databases() { return *databases_; }
-  [[nodiscard]] OwnNode& access() { return *access_; }
+  [[nodiscard]] HostAccess& access() { return *access_; }
   [[nodiscard]] FakeReplicator& cluster() { return *replicator_; }
   [[nodiscard]] const std::string& directory() const { return directory_; }
   // Checkpoints everything that is committed; fails the test if that fails.
@@ -41,7 +41,7 @@ class TestNode {
   std::string directory_;
   std::unique_ptr<DatabaseSet> databases_;
   std::unique_ptr<FakeReplicator> replicator_;
-  std::unique_ptr<OwnNode> access_;
+  std::unique_ptr<HostAccess> access_;
 };
 
 // Gives the VFS the nodes that tests have created.
@@ -91,7 +91,7 @@ class Sql {
   [[nodiscard]] std::string error() { return sqlite3_errmsg(handle_); }
   [[nodiscard]] int open_result() const { return open_result_; }
   // Returns the text of dqlite_last_error().
-  [[nodiscard]] std::string sentence() { return last_error(handle_); }
+  [[nodiscard]] std::string message() { return last_error(handle_); }
   void busy_timeout(int milliseconds) { sqlite3_busy_timeout(handle_, milliseconds); }
 
  private:

@@ -165,29 +165,29 @@ TEST_GROUP(MachineCrash) {
     Ledger ledger;
     bool in_time = false;
     {
-      Life life(disk, directory.path(), {});
+      Life generation(disk, directory.path(), {});
       {
-        Sql sql(life.node());
+        Sql sql(generation.node());
         sql.run("PRAGMA page_size=1024; CREATE TABLE t(id INTEGER PRIMARY KEY, x); CREATE TABLE filler(x)");
-        Sql second(life.node(), "second.db");
+        Sql second(generation.node(), "second.db");
         second.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
-        Sql third(life.node(), "third.db");
+        Sql third(generation.node(), "third.db");
         third.run("CREATE TABLE t(x)");
       }
       disk.fail_call(call, Fault::kStop);
-      Workload(life.node(), disk, ledger).run();
-      life.node().cluster().wait_idle();
+      Workload(generation.node(), disk, ledger).run();
+      generation.node().cluster().wait_idle();
       in_time = disk.stopped();
-      log = life.node().cluster().log();
-      durable = life.node().cluster().droppable();
+      log = generation.node().cluster().log();
+      durable = generation.node().cluster().droppable();
     }
     power ? disk.lose_power() : disk.kill_processes();
     {
-      Life life(disk, directory.path(), log, durable);
+      Life generation(disk, directory.path(), log, durable);
       FaultDisk calm;
       Life reference(calm, other_directory.path(), log);
-      check_equal(life.node(), reference.node());
-      Sql sql(life.node());
+      check_equal(generation.node(), reference.node());
+      Sql sql(generation.node());
       const std::set<std::string> found = lines_of(sql.rows("SELECT id FROM t"));
       for (const std::string& id : ledger.acknowledged) CHECK_TRUE(found.contains(id));
       for (const std::string& id : found) {
@@ -195,7 +195,7 @@ TEST_GROUP(MachineCrash) {
       }
       // The database can still be written.
       sql.run("INSERT INTO t VALUES(1000, 'later')");
-      life.node().checkpoint();
+      generation.node().checkpoint();
     }
     return in_time;
   }
@@ -238,18 +238,18 @@ TEST(MachineCrash, B10_a_first_copy_stopped_at_any_call_leaves_a_node_that_takes
     for (const bool is_power : {true, false}) {
       FaultDisk disk(call);
       {
-        Life life(disk, directory.path(), {});
-        CHECK_TRUE(life.node().databases().open_database("app.db", true).is_ok());
+        Life generation(disk, directory.path(), {});
+        CHECK_TRUE(generation.node().databases().open_database("app.db", true).is_ok());
         disk.fail_call(call, Fault::kStop);
-        const Status installed = install(life.node());
+        const Status installed = install(generation.node());
         in_time = disk.stopped();
         CHECK_TRUE(in_time || installed.is_ok());
       }
       is_power ? disk.lose_power() : disk.kill_processes();
-      Life life(disk, directory.path(), {});
-      const Status again = install(life.node());
-      if (!again) FAIL(again.sentence().c_str());
-      check_equal(life.node(), sender);
+      Life generation(disk, directory.path(), {});
+      const Status again = install(generation.node());
+      if (!again) FAIL(again.message().c_str());
+      check_equal(generation.node(), sender);
     }
   }
   CHECK(call > 20);
@@ -292,19 +292,19 @@ TEST(MachineCrash, B10_an_installation_stopped_at_any_call_leaves_a_node_that_ta
   for (uint64_t call = 1; in_time; call += every_call() ? 1 : 3) {
     FaultDisk disk(call);
     {
-      Life life(disk, directory.path(), old_log);
-      life.node().checkpoint();
+      Life generation(disk, directory.path(), old_log);
+      generation.node().checkpoint();
       disk.fail_call(call, Fault::kStop);
-      const Status installed = install(life.node());
+      const Status installed = install(generation.node());
       in_time = disk.stopped();
       if (in_time) stops++;
       CHECK_TRUE(in_time || installed.is_ok());
     }
     call % 2 == 0 ? disk.kill_processes() : disk.lose_power();
-    Life life(disk, directory.path(), {});
-    const Status again = install(life.node());
-    if (!again) FAIL(again.sentence().c_str());
-    check_equal(life.node(), sender);
+    Life generation(disk, directory.path(), {});
+    const Status again = install(generation.node());
+    if (!again) FAIL(again.message().c_str());
+    check_equal(generation.node(), sender);
   }
   CHECK(stops > 20);
 }

@@ -72,8 +72,8 @@ TEST(OutOfMemory, V_A5_a_transaction_that_spills_fails_whole_or_succeeds) {
 }
 
 TEST(OutOfMemory, P11_a_transaction_that_is_validated_at_commit_fails_whole_or_succeeds) {
-  const uint32_t short_thought_us =
-      WritePredictor::short_thought_us.exchange(0);  // it reads without the turn
+  const uint32_t short_think_time_us =
+      WritePredictor::short_think_time_us.exchange(0);  // it reads without the turn
   Sql sql(*node);
   Sql other(*node);
   other.run("CREATE TABLE u(x); INSERT INTO u VALUES(0); CREATE TABLE log(x)");
@@ -94,7 +94,7 @@ TEST(OutOfMemory, P11_a_transaction_that_is_validated_at_commit_fails_whole_or_s
     CHECK_EQUAL(done, std::stoi(other.value("SELECT x FROM u")));
   }
   STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
-  WritePredictor::short_thought_us = short_thought_us;
+  WritePredictor::short_think_time_us = short_think_time_us;
 }
 
 TEST(OutOfMemory, a_commit_of_two_databases_fails_in_both_or_succeeds) {
@@ -127,7 +127,7 @@ TEST(OutOfMemory, B13_a_commit_in_parts_fails_whole_or_succeeds) {
 TEST(OutOfMemory, what_stands_on_a_proposal_fails_whole_or_succeeds) {
   Sql sql(*node);
   Sql other(*node);
-  WriteTurn& turn = node->database().turn();
+  WriteLock& write_lock = node->database().write_lock();
   const std::string text = "INSERT INTO t(x) SELECT count(*) FROM t";
   for (int granted = 0;; granted++) {
     node->cluster().pause();
@@ -135,7 +135,7 @@ TEST(OutOfMemory, what_stands_on_a_proposal_fails_whole_or_succeeds) {
     auto under_way =
         std::async(std::launch::async, [&] { return other.attempt("INSERT INTO t(x) VALUES(1)"); });
     node->cluster().wait_proposed(before + 1);
-    while (!turn.holds(nullptr)) std::this_thread::yield();
+    while (!write_lock.holds(nullptr)) std::this_thread::yield();
     // Commits go on when this transaction is proposed, too, or after a while: if it fails, it may wait for
     // what it has read.
     auto resumed = std::async(std::launch::async, [&] {

@@ -18,7 +18,7 @@ constexpr int kWriters = 8;
 constexpr int kReaders = 2;
 constexpr int kTransfers = 60;  // by each writer
 
-enum class Fate : uint8_t { kCommitted, kRefused, kUnknown };
+enum class Outcome : uint8_t { kCommitted, kRefused, kUnknown };
 
 struct Transfer {
   int id = 0;
@@ -64,16 +64,16 @@ struct Bank {
   TestNode node;
   Complaints complaints;
   std::mutex mutex;
-  std::map<int, Fate> fates;  // by the transfer's id
+  std::map<int, Outcome> fates;  // by the transfer's id
   std::atomic<size_t> committed{0};
   std::atomic<size_t> unknown{0};
   std::atomic<int> writers_left{kWriters};
 
-  void note(int id, Fate fate) {
+  void note(int id, Outcome outcome) {
     std::lock_guard lock(mutex);
-    fates[id] = fate;
-    if (fate == Fate::kCommitted) committed++;
-    if (fate == Fate::kUnknown) unknown++;
+    fates[id] = outcome;
+    if (outcome == Outcome::kCommitted) committed++;
+    if (outcome == Outcome::kUnknown) unknown++;
   }
 };
 
@@ -100,19 +100,19 @@ class Writer {
   int pick(int end) { return static_cast<int>(random_() % static_cast<uint64_t>(end)); }
 
   // Tries a transfer again while it is certainly not committed, as an application would.
-  Fate book(const Transfer& transfer) {
+  Outcome book(const Transfer& transfer) {
     int way = pick(6);
     for (;;) {
       int code = attempt(way, transfer);
       if (sqlite3_get_autocommit(sql_.handle()) == 0) sql_.attempt("ROLLBACK");
-      if (code == kLeadershipLost) return Fate::kUnknown;
-      if (code == SQLITE_OK) return way == 5 ? Fate::kRefused : Fate::kCommitted;
+      if (code == kLeadershipLost) return Outcome::kUnknown;
+      if (code == SQLITE_OK) return way == 5 ? Outcome::kRefused : Outcome::kCommitted;
       int primary = code & 0xff;
       if (primary != SQLITE_BUSY && code != kNotCommitted && code != kNotLeader) {
-        bank_.complaints.add("a transfer failed with " + std::to_string(code) + ": " + sql_.sentence());
-        return Fate::kRefused;
+        bank_.complaints.add("a transfer failed with " + std::to_string(code) + ": " + sql_.message());
+        return Outcome::kRefused;
       }
-      if (code == kNotCommitted && pick(2) == 0) return Fate::kRefused;
+      if (code == kNotCommitted && pick(2) == 0) return Outcome::kRefused;
       std::this_thread::yield();
     }
   }
@@ -224,10 +224,10 @@ TEST_GROUP(Stress) {
     std::set<int> present;
     std::istringstream ids(sql.rows("SELECT id FROM transfer"));
     for (int id = 0; ids >> id;) present.insert(id);
-    for (const auto& [id, fate] : bank.fates) {
+    for (const auto& [id, outcome] : bank.fates) {
       bool found = present.erase(id) > 0;
-      if (fate == Fate::kCommitted && !found) FAIL("an acknowledged transaction is lost");
-      if (fate == Fate::kRefused && found) FAIL("a refused transaction is there");
+      if (outcome == Outcome::kCommitted && !found) FAIL("an acknowledged transaction is lost");
+      if (outcome == Outcome::kRefused && found) FAIL("a refused transaction is there");
     }
     CHECK_TRUE(present.empty());
     // Transfers took effect as a whole or not at all: the balances follow from those that are in the table.

@@ -63,24 +63,24 @@ void write_on(MixedWork& shared, int writer) {
   for (int i = 0; i < kOfEachWriter; i++) {
     const int id = writer * 1000 + i + 1;
     const std::string text = mixed_transaction(static_cast<int>(random() % 6), id);
-    MixedFate fate = MixedFate::kRefused;
+    MixedFate outcome = MixedFate::kRefused;
     for (;;) {
       const int code = sql.attempt(text);
       if (sqlite3_get_autocommit(sql.handle()) == 0) sql.attempt("ROLLBACK");
-      if (code == SQLITE_OK) fate = MixedFate::kCommitted;
-      if (code == kLeadershipLost) fate = MixedFate::kUnknown;
-      if (fate != MixedFate::kRefused) break;
+      if (code == SQLITE_OK) outcome = MixedFate::kCommitted;
+      if (code == kLeadershipLost) outcome = MixedFate::kUnknown;
+      if (outcome != MixedFate::kRefused) break;
       if ((code & 0xff) == SQLITE_BUSY || code == kNotLeader) continue;
       if (code == kNotCommitted && random() % 2 == 0) continue;
       if (code == kNotCommitted) break;
       std::lock_guard lock(shared.mutex);
-      shared.complaints += text + ": " + std::to_string(code) + " " + sql.sentence() + "\n";
+      shared.complaints += text + ": " + std::to_string(code) + " " + sql.message() + "\n";
       break;
     }
     // This statement is not repeated, whatever its outcome.
     sql.attempt("INSERT INTO two.t(id) VALUES(-" + std::to_string(id) + ")");
     std::lock_guard lock(shared.mutex);
-    shared.fates[id] = fate;
+    shared.fates[id] = outcome;
     shared.decided++;
   }
   shared.writers_left--;
@@ -121,10 +121,10 @@ TEST_GROUP(TwoDatabaseStress) {
     std::set<int> present;
     std::istringstream ids(sql.rows("SELECT id FROM t"));
     for (int id = 0; ids >> id;) present.insert(id);
-    for (const auto& [id, fate] : shared.fates) {
+    for (const auto& [id, outcome] : shared.fates) {
       const bool found = present.contains(id);
-      if (fate == MixedFate::kCommitted && !found) FAIL("an acknowledged transaction is lost");
-      if (fate == MixedFate::kRefused && found) FAIL("a refused transaction is there");
+      if (outcome == MixedFate::kCommitted && !found) FAIL("an acknowledged transaction is lost");
+      if (outcome == MixedFate::kRefused && found) FAIL("a refused transaction is there");
     }
     STRCMP_EQUAL("",
                  sql.rows("SELECT id, other FROM main.t WHERE other NOT IN (SELECT id FROM two.t)").c_str());

@@ -1,4 +1,4 @@
-// A node as the connections of this process see it: it runs here (OwnNode), or in another process of the
+// A node as the connections of this process see it: it runs here (HostAccess), or in another process of the
 // machine (GuestNode). Any thread; an object outlives its connections.
 #pragma once
 
@@ -10,7 +10,7 @@
 #include "codec/base/clock.h"
 #include "vfs/access/state_access.h"
 #include "vfs/access/write_access.h"
-#include "vfs/lock/host_threads.h"
+#include "vfs/lock/app_threads.h"
 #include "vfs/pages/frame_list.h"
 
 namespace dqlite::vfs {
@@ -26,7 +26,7 @@ struct DatabaseAccess {
 class NodeAccess {
  public:
   // Lets the application's busy handler wait for a moment. False: there is none, or it has no patience left.
-  using Patience = std::function<bool()>;
+  using BusyHandler = std::function<bool()>;
 
   virtual ~NodeAccess() = default;
 
@@ -37,7 +37,7 @@ class NodeAccess {
   [[nodiscard]] virtual bool knows(const std::string& name) = 0;
   // Returns an empty list for the frames of a transaction.
   [[nodiscard]] virtual FrameList frame_list() = 0;
-  [[nodiscard]] virtual HostThreads& host_threads() = 0;
+  [[nodiscard]] virtual AppThreads& app_threads() = 0;
   // The node to which connections move at their next snapshot, since this process has become the host or
   // has resigned; or null.
   [[nodiscard]] virtual NodeAccess* successor() = 0;
@@ -46,11 +46,11 @@ class NodeAccess {
 
   // True if nothing has to be borrowed: this process is the host, and its node leads.
   [[nodiscard]] virtual bool leads_here() = 0;
-  // True if it makes sense to ask for a permit. `borrows`: also for one of another node.
-  [[nodiscard]] virtual bool is_writable(bool borrows) = 0;
+  // True if it makes sense to ask for a permit. `may_lease`: also for one of another node.
+  [[nodiscard]] virtual bool is_writable(bool may_lease) = 0;
   // Makes a new node a cluster of one, and with `patience` waits for a leader while none is known. Else
   // kNotLeader, kNoQuorum or kPoisoned, with the reason.
-  virtual Status become_writable(bool borrows, int timeout_ms, const Patience& patience) = 0;
+  virtual Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& patience) = 0;
   virtual void await_leader(Deadline deadline) = 0;
   // Commits all parts as one entry, and fills in `after`; if none has frames, confirms that what they read
   // was the newest. Passes the write turns on, whatever the outcome. Codes: see Committer::commit.
@@ -59,7 +59,7 @@ class NodeAccess {
   // Returns when this node shows all that was committed anywhere before the call.
   virtual Status read_barrier(Deadline deadline) = 0;
   // Returns when this node has carried out a checkpoint of the whole cluster.
-  virtual Status checkpoint(Deadline deadline, const Patience& patience) = 0;
+  virtual Status checkpoint(Deadline deadline, const BusyHandler& patience) = 0;
 };
 
 }  // namespace dqlite::vfs

@@ -17,7 +17,7 @@ class OwnState final : public StateAccess {
   OwnState& operator=(const OwnState&) = delete;
 
   Status has_state() override { return databases_.has_state(database_); }
-  bool waited_in_vain() override { return databases_.waited_in_vain(timeout_); }
+  bool wait_timed_out() override { return databases_.wait_timed_out(timeout_); }
   Status availability() override { return database_.availability(); }
   DatabaseView committed() override { return database_.committed(); }
   Result<SharedPage> newest_page(uint32_t page_number) override { return database_.newest_page(page_number); }

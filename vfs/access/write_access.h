@@ -16,43 +16,43 @@
 
 #include "codec/base/clock.h"
 #include "vfs/commit/committer.h"
-#include "vfs/lock/write_turn.h"
+#include "vfs/lock/write_lock.h"
 
 namespace dqlite::vfs {
 
-class Loan;
+class Lease;
 
 // The right to commit on the tip. A loan ends with the last copy of its permit.
-struct Permit {
+struct WriteGrant {
   uint64_t term = 0;
-  std::shared_ptr<Loan> loan{};  // null: this process leads
+  std::shared_ptr<Lease> lease{};  // null: this process leads
 };
 
 class WriteAccess {
  public:
   virtual ~WriteAccess() = default;
   [[nodiscard]] virtual const std::string& name() const = 0;
-  [[nodiscard]] virtual WriteTurn& turn() = 0;
-  // Says who keeps `turn` for long, or nothing.
+  [[nodiscard]] virtual WriteLock& write_lock() = 0;
+  // Says who keeps `write_lock` for long, or nothing.
   [[nodiscard]] std::string why_busy() {
-    const std::string holder = turn().long_holder();
+    const std::string holder = write_lock().long_holder();
     return holder.empty() ? holder : name() + " is locked by a write transaction of " + holder;
   }
 
-  // Returns a permit for the holder of `turn`; the tip is there to be read then. Waits until `deadline`, and
-  // for a first answer a moment longer (Loan::kFirstAnswer). kTimeout: not yet, and the place in line stays;
+  // Returns a permit for the holder of `write_lock`; the tip is there to be read then. Waits until `deadline`, and
+  // for a first answer a moment longer (Lease::kFirstAnswer). kTimeout: not yet, and the place in line stays;
   // the sentence may be empty. `timeout_ms`: the connection's.
-  virtual Result<Permit> ask(Deadline deadline, int timeout_ms) = 0;
+  virtual Result<WriteGrant> ask(Deadline deadline, int timeout_ms) = 0;
   // Called when a transaction begins to write under that permit: the next `ask` borrows anew.
-  virtual void claim(const Permit& permit) = 0;
-  // Releases `turn`, and a loan that nobody here has a use for.
-  virtual void release(WriteTurn::Owner owner) = 0;
+  virtual void claim(const WriteGrant& grant) = 0;
+  // Releases `write_lock`, and a loan that nobody here has a use for.
+  virtual void release(WriteLock::Owner owner) = 0;
 };
 
 // One database of a transaction.
 struct CommitPart {
   WriteAccess* access = nullptr;
-  Permit permit{};
+  WriteGrant grant{};
   DatabaseCommit change{};  // without frames if the database was only locked
   // The state after the commit. Its sequence is 0 if its frames cannot be found on this node.
   CommitMark after{};

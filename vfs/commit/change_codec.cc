@@ -41,7 +41,7 @@ Status cut_checksum(Database& database, PageOf page_of, uint32_t from_count, uin
   return Status::ok();
 }
 
-std::string difference_sentence(const Database& database, const std::string& what) {
+std::string difference_message(const Database& database, const std::string& what) {
   return "this node's copy of " + database.name() + " differs from the cluster's: " + what;
 }
 
@@ -134,8 +134,8 @@ Result<codec::DatabaseChange> ChangeEncoder::close() {
 Status check_base(Database& database, const codec::DatabaseChange& change, uint64_t index,
                   uint64_t checksum) {
   if (checksum == change.checksum_before) return Status::ok();
-  return {Code::kCorrupt, difference_sentence(database, "the checksums before entry " +
-                                                            std::to_string(index) + " are not equal")};
+  return {Code::kCorrupt, difference_message(database, "the checksums before entry " + std::to_string(index) +
+                                                           " are not equal")};
 }
 
 Status decode_pages(Database& database, const codec::DatabaseChange& change, uint64_t index,
@@ -147,9 +147,9 @@ Status decode_pages(Database& database, const codec::DatabaseChange& change, uin
     if (!previous) return previous.status();
     uint64_t previous_hash = hash_of(page.page_number, *previous);
     if (codec::needs_previous(page.form) && previous_hash != page.previous_hash) {
-      return {Code::kCorrupt, difference_sentence(database, "page " + std::to_string(page.page_number) +
-                                                                " is not the version that entry " +
-                                                                std::to_string(index) + " changes")};
+      return {Code::kCorrupt, difference_message(database, "page " + std::to_string(page.page_number) +
+                                                               " is not the version that entry " +
+                                                               std::to_string(index) + " changes")};
     }
     Result<Bytes> bytes = codec::decode_page(page.form, page.bytes, view_of(*previous), page_size);
     if (!bytes) return bytes.status();
@@ -162,8 +162,8 @@ Status decode_pages(Database& database, const codec::DatabaseChange& change, uin
 Status check_checksum_after(Database& database, const codec::DatabaseChange& change, uint64_t index,
                             uint64_t checksum) {
   if (checksum == change.checksum_after) return Status::ok();
-  return {Code::kCorrupt, difference_sentence(database, "the checksums after entry " + std::to_string(index) +
-                                                            " are not equal")};
+  return {Code::kCorrupt, difference_message(database, "the checksums after entry " + std::to_string(index) +
+                                                           " are not equal")};
 }
 
 Result<CommitMark> check_change(Database& database, const codec::DatabaseChange& change, uint64_t index,

@@ -32,26 +32,26 @@ namespace {
 constexpr int kDescriptorsOfNew = 2;
 
 // Passes the write turns on when it is destroyed.
-class HeldTurns {
+class HeldLocks {
  public:
-  HeldTurns(const std::vector<DatabaseCommit>& parts, const std::vector<HeldTurn>& unchanged)
+  HeldLocks(const std::vector<DatabaseCommit>& parts, const std::vector<HeldLock>& unchanged)
       : parts_(parts), unchanged_(unchanged) {}
-  ~HeldTurns() {
-    for (const DatabaseCommit& part : parts_) part.database->turn().release(part.holder);
-    for (const HeldTurn& held : unchanged_) held.turn->release(held.holder);
+  ~HeldLocks() {
+    for (const DatabaseCommit& part : parts_) part.database->write_lock().release(part.holder);
+    for (const HeldLock& held : unchanged_) held.write_lock->release(held.holder);
   }
-  HeldTurns(const HeldTurns&) = delete;
-  HeldTurns& operator=(const HeldTurns&) = delete;
+  HeldLocks(const HeldLocks&) = delete;
+  HeldLocks& operator=(const HeldLocks&) = delete;
 
  private:
   const std::vector<DatabaseCommit>& parts_;
-  const std::vector<HeldTurn>& unchanged_;
+  const std::vector<HeldLock>& unchanged_;
 };
 
 }  // namespace
 
 Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, uint64_t term,
-                                           Deadline deadline, const std::vector<HeldTurn>& unchanged,
+                                           Deadline deadline, const std::vector<HeldLock>& unchanged,
                                            uint64_t name, std::function<Status()> admit) {
   // Allocated before anything is proposed: after that, a lack of memory must not look like a refusal.
   const auto pending = std::make_shared<Pending>();
@@ -61,9 +61,9 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
   pending->name = name;
   pending->admit = std::move(admit);
   {
-    const HeldTurns turns(pending->parts, unchanged);
+    const HeldLocks turns(pending->parts, unchanged);
     pending->counted.count(size_bytes_, pending->parts);
-    Status status = check_places(pending->parts, deadline);
+    Status status = check_paths(pending->parts, deadline);
     if (status) status = create_missing(pending->parts, term, deadline);
     if (status) status = check_page_sizes(pending->parts);
     // A codec::Transaction has its changes in this order.
@@ -93,12 +93,12 @@ void Committer::Counted::count(std::atomic<uint64_t>& total, const std::vector<D
 
 // Checks that no database file was deleted or replaced. Waits half of the time at most for a deleted one to
 // be written anew: the rest is for the cluster, where a time-out leaves the outcome unknown.
-Status Committer::check_places(const std::vector<DatabaseCommit>& parts, Deadline deadline) {
+Status Committer::check_paths(const std::vector<DatabaseCommit>& parts, Deadline deadline) {
   const Deadline now = std::chrono::steady_clock::now();
   const Deadline half = now + (deadline - now) / 2;
   for (const DatabaseCommit& part : parts) {
-    if (Status placed = part.database->keep_place(half); !placed)
-      return {Code::kNotCommitted, placed.sentence()};
+    if (Status placed = part.database->ensure_path(half); !placed)
+      return {Code::kNotCommitted, placed.message()};
   }
   return Status::ok();
 }
@@ -131,7 +131,7 @@ Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t te
     Status status = propose(pending, std::move(proposal));
     if (status) status = wait(*pending, deadline);
     // One more empty database is no effect that anybody sees.
-    if (status.code() == Code::kUnknown) return {Code::kNotCommitted, status.sentence()};
+    if (status.code() == Code::kUnknown) return {Code::kNotCommitted, status.message()};
     if (!status) return status;
     DatabaseView created = part.database->committed();
     if (created.database == 0 || created.page_size != page_size || created.mark.page_count != 0) {
@@ -146,10 +146,10 @@ Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t te
 // Returns the number of writers in line whose proposals may share a batch with this one.
 size_t Committer::writers_to_wait_for(const Pending& pending) {
   if (pending.parts.size() != 1 || pending.closed_set != 0) return 0;
-  WriteTurn& turn = pending.parts[0].database->turn();
-  const size_t in_line = turn.sleeping();
+  WriteLock& write_lock = pending.parts[0].database->write_lock();
+  const size_t in_line = write_lock.sleeping();
   // A guest in line would wait for a proposal of this process (GuestDatabase::ask).
-  return in_line == 0 || pending.parts[0].is_lent || !turn.has_stand_ins() ? in_line : 0;
+  return in_line == 0 || pending.parts[0].is_remote || !write_lock.has_remote_owners() ? in_line : 0;
 }
 
 Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
@@ -242,11 +242,11 @@ void Committer::drop(uint64_t id, const Status& reason) {
   Handle pending = found->second;
   pending_.erase(found);
   lock.unlock();
-  withdraw(*pending, id);
+  discard(*pending, id);
   lock.lock();
   // A snapshot may have replaced the state before this node learnt the outcome: then nobody may be told that
   // the transaction certainly had no effect.
-  finish(pending, fate(*pending, reason.code() == Code::kUnknown, reason));
+  finish(pending, outcome(*pending, reason.code() == Code::kUnknown, reason));
   lock.unlock();
   if (pending->closed_set != 0) give_up(pending->closed_set);
 }
@@ -256,29 +256,29 @@ void Committer::drop_unsent(uint64_t id) {
   std::lock_guard lock(mutex_);
   const auto found = pending_.extract(id);
   if (!found) return;
-  withdraw(*found.mapped(), id);
+  discard(*found.mapped(), id);
   finish(found.mapped(), {Code::kNotCommitted, "no memory"});
 }
 
-Status Committer::fate(const Pending& pending, bool unknown, const Status& reason) {
+Status Committer::outcome(const Pending& pending, bool unknown, const Status& reason) {
   if (unknown && !pending.is_of_set) {
-    return {Code::kUnknown, "the outcome of the transaction is unknown: " + reason.sentence()};
+    return {Code::kUnknown, "the outcome of the transaction is unknown: " + reason.message()};
   }
   // A borrower sends its transaction again if it was refused only since leadership is handed over.
   const bool keeps_code = reason.code() == Code::kFull || (reason.code() == Code::kBusy && pending.name != 0);
   return {keeps_code ? reason.code() : Code::kNotCommitted,
-          "the transaction was not committed: " + reason.sentence()};
+          "the transaction was not committed: " + reason.message()};
 }
 
 void Committer::drop_all(const Status& reason) {
   std::map<uint64_t, Handle> all;
   std::lock_guard lock(mutex_);
   all.swap(pending_);
-  for (auto& [id, pending] : all) finish(pending, fate(*pending, true, reason));
+  for (auto& [id, pending] : all) finish(pending, outcome(*pending, true, reason));
 }
 
-void Committer::withdraw(const Pending& pending, uint64_t proposal) {
-  for (const DatabaseCommit& part : pending.parts) part.database->withdraw(proposal);
+void Committer::discard(const Pending& pending, uint64_t proposal) {
+  for (const DatabaseCommit& part : pending.parts) part.database->discard(proposal);
 }
 
 void Committer::finish(const Handle& pending, Status status) {

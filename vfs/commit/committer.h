@@ -39,18 +39,18 @@ namespace dqlite::vfs {
 // What one connection brings to a COMMIT for one database.
 struct DatabaseCommit {
   Database* database = nullptr;
-  WriteTurn::Owner holder = nullptr;  // of the database's write turn
+  WriteLock::Owner holder = nullptr;  // of the database's write turn
   DatabaseView base;                  // the state that the frames stand on: the tip
   std::vector<PageImage> frames;
   uint32_t page_count = 0;
-  bool is_lent = false;  // see CommitMark
+  bool is_remote = false;  // see CommitMark
 };
 
 // A write turn that the transaction holds on a database which it did not change. It is passed on with the
 // others.
-struct HeldTurn {
-  WriteTurn* turn = nullptr;
-  WriteTurn::Owner holder = nullptr;
+struct HeldLock {
+  WriteLock* write_lock = nullptr;
+  WriteLock::Owner holder = nullptr;
 };
 
 // The error of a transaction that cannot be committed any more, whatever it does.
@@ -82,7 +82,7 @@ class Committer {
   // `name`: see vfs/commit/outcomes.h; 0: none. With a name, kBusy is without effect, too. `admit`, if
   // set, may refuse the transaction at the last moment. It is called under the mutex that `close_name` takes.
   Result<After> commit(std::vector<DatabaseCommit> parts, uint64_t term, Deadline deadline,
-                       const std::vector<HeldTurn>& unchanged = {}, uint64_t name = 0,
+                       const std::vector<HeldLock>& unchanged = {}, uint64_t name = 0,
                        std::function<Status()> admit = {});
 
   // Holds no proposal back any longer, since the caller is about to wait for one.
@@ -153,7 +153,7 @@ class Committer {
   class FragmentSender;
 
   Status create_missing(std::vector<DatabaseCommit>& parts, uint64_t term, Deadline deadline);
-  static Status check_places(const std::vector<DatabaseCommit>& parts, Deadline deadline);
+  static Status check_paths(const std::vector<DatabaseCommit>& parts, Deadline deadline);
   static Status check_page_sizes(const std::vector<DatabaseCommit>& parts);
   // Proposes a transaction of any size (committer_proposals.cc), after which the turns may be passed on. Moves
   // `deadline` when fragments make progress.
@@ -167,8 +167,8 @@ class Committer {
   void drop_unsent(uint64_t id);
   void give_up(uint64_t set);
   void propose_abort(uint64_t set);
-  static void withdraw(const Pending& pending, uint64_t proposal);
-  static Status fate(const Pending& pending, bool unknown, const Status& reason);
+  static void discard(const Pending& pending, uint64_t proposal);
+  static Status outcome(const Pending& pending, bool unknown, const Status& reason);
   void finish(const Handle& pending, Status status);  // call with mutex_ held
 
   ProposalBatch batch_;

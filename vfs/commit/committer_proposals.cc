@@ -117,7 +117,7 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
                               .page_count = part.page_count,
                               .checksum = whole->checksum_after,
                               .changes_schema = encoder.changes_schema(),
-                              .is_lent = part.is_lent});
+                              .is_remote = part.is_remote});
     proposal.bases.push_back(
         {part.base.database, base.index, base.term, base.is_proposed() ? base.proposal : 0});
     transaction.changes.push_back(std::move(*whole));
@@ -160,14 +160,14 @@ Status Committer::propose_on_tips(const Handle& pending, ReplicatedProposal prop
       const DatabaseCommit& part = pending->parts[i];
       pending->marks[i].proposal = id;
       if (part.database->put_on_tip(part.base.mark, part.frames, pending->marks[i], write_term_)) continue;
-      withdraw(*pending, id);
+      discard(*pending, id);
       return base_is_lost();
     }
     Status proposed = propose(pending, std::move(proposal));
-    if (!proposed) withdraw(*pending, id);
+    if (!proposed) discard(*pending, id);
     return proposed;
   } catch (...) {
-    withdraw(*pending, id);
+    discard(*pending, id);
     throw;
   }
 }
@@ -177,7 +177,7 @@ void Committer::close_name(uint64_t name) {
   const auto is_it = [name](const auto& each) { return each.second->name == name; };
   if (std::lock_guard lock(mutex_); std::any_of(pending_.begin(), pending_.end(), is_it)) return;
   try {
-    propose_abort(Outcomes::closing_of(name));
+    propose_abort(Outcomes::abort_record_of(name));
   } catch (const std::bad_alloc&) {
     // The next bar causes another attempt.
   }

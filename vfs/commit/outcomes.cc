@@ -8,8 +8,8 @@ void Outcomes::announced(uint64_t set, uint64_t index, uint64_t term) {
   if ((set & kNameBit) != 0) {
     announced_ = {set, index + 1};
     announced_term_ = term;
-  } else if (set >= kClosingBit) {
-    remember({name_of(set), index, is_bar(set) ? Fate::kBarred : Fate::kClosed});
+  } else if (set >= kAbortBit) {
+    remember({name_of(set), index, is_fence(set) ? Outcome::kFenced : Outcome::kClosed});
   }
 }
 
@@ -36,15 +36,15 @@ Outcomes::Finding Outcomes::look_up(uint64_t name, uint64_t after) {
   std::lock_guard lock(mutex_);
   Finding found{.is_complete = after >= horizon_};
   for (auto named = remembered_.rbegin(); named != remembered_.rend() && named->index > after; ++named) {
-    if (named->name == name && named->fate > found.fate)
-      found = {named->fate, named->index, found.is_complete};
+    if (named->name == name && named->outcome > found.outcome)
+      found = {named->outcome, named->index, found.is_complete};
   }
   return found;
 }
 
 Result<uint64_t> Outcomes::find(uint64_t name, uint64_t after) {
   const Finding found = look_up(name, after);
-  if (found.fate == Fate::kCommitted) return found.index;
+  if (found.outcome == Outcome::kCommitted) return found.index;
   if (found.is_complete) return Status(Code::kNotFound, "");
   return Status(Code::kUnknown,
                 "the transaction was sent, and the leader's memory does not reach back to its outcome. Look "
@@ -53,9 +53,9 @@ Result<uint64_t> Outcomes::find(uint64_t name, uint64_t after) {
 
 Status Outcomes::admit(const TransactionName& named) {
   const Finding found = look_up(named.name, named.after);
-  if (found.fate == Fate::kOpen && found.is_complete) return Status::ok();
+  if (found.outcome == Outcome::kOpen && found.is_complete) return Status::ok();
   return {Code::kNotCommitted, std::string("the transaction was not committed: ") +
-                                   (found.fate != Fate::kOpen
+                                   (found.outcome != Outcome::kOpen
                                         ? "dqlite_outcome() was asked about it before its COMMIT had arrived"
                                         : "the leader's memory does not reach back to dqlite_transaction()") +
                                    "; do it again"};

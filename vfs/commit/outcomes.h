@@ -32,20 +32,20 @@ struct TransactionName {
 class Outcomes {
  public:
   static constexpr uint64_t kNameBit = uint64_t{1} << 63;  // which is the set of its preface
-  static constexpr uint64_t kBarBit = uint64_t{1} << 62;
-  static constexpr uint64_t kClosingBit = uint64_t{1} << 61;
+  static constexpr uint64_t kFenceBit = uint64_t{1} << 62;
+  static constexpr uint64_t kAbortBit = uint64_t{1} << 61;
   static constexpr size_t kRemembered = 1 << 16;
 
   // Returns the name that belongs to the set of a bar or a closing, or to a random number.
-  static uint64_t name_of(uint64_t bits) { return kNameBit | (bits & (kClosingBit - 1)); }
-  static uint64_t bar_of(uint64_t name) { return (name & ~kNameBit) | kBarBit; }
-  static uint64_t closing_of(uint64_t name) { return (name & ~kNameBit) | kClosingBit; }
-  static bool is_bar(uint64_t set) { return (set & (kNameBit | kBarBit)) == kBarBit; }
+  static uint64_t name_of(uint64_t bits) { return kNameBit | (bits & (kAbortBit - 1)); }
+  static uint64_t fence_of(uint64_t name) { return (name & ~kNameBit) | kFenceBit; }
+  static uint64_t abort_record_of(uint64_t name) { return (name & ~kNameBit) | kAbortBit; }
+  static bool is_fence(uint64_t set) { return (set & (kNameBit | kFenceBit)) == kFenceBit; }
 
   // Each one says more than those before it.
-  enum class Fate : uint8_t { kOpen, kBarred, kClosed, kCommitted };
+  enum class Outcome : uint8_t { kOpen, kFenced, kClosed, kCommitted };
   struct Finding {
-    Fate fate = Fate::kOpen;
+    Outcome outcome = Outcome::kOpen;
     uint64_t index = 0;        // of the entry that says so
     bool is_complete = false;  // false: entries that are not remembered may say more [G13]
   };
@@ -76,7 +76,7 @@ class Outcomes {
   struct Named {
     uint64_t name = 0;
     uint64_t index = 0;
-    Fate fate = Fate::kCommitted;
+    Outcome outcome = Outcome::kCommitted;
   };
 
   void remember(const Named& named);

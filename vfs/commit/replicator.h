@@ -34,7 +34,7 @@ struct ReplicatedProposal {
   SharedBytes preface{};  // null, or a command for the entry right before it: both are appended, or neither
 };
 
-enum class Standing : uint8_t {
+enum class NodeState : uint8_t {
   kNew,         // member of no cluster: the first write creates one
   kJoining,     // a join has begun: no write may create a cluster
   kLeader,      // ordered events tell the DatabaseSet whether this node may write
@@ -51,7 +51,7 @@ class Replicator {
  public:
   virtual ~Replicator() = default;
 
-  [[nodiscard]] virtual Standing standing() = 0;  // cheap
+  [[nodiscard]] virtual NodeState node_state() = 0;  // cheap
   // Makes a new node a cluster of one. `adopted`: an existing database file becomes its first state [B8].
   virtual Status bootstrap(bool adopted, Deadline deadline) = 0;
   // Proposes an entry and does not wait; the outcome arrives at the DatabaseSet. If it throws, nothing was
@@ -81,7 +81,7 @@ class Replicator {
   virtual void checkpoint_done() = 0;
   // Called when a copy of this node has rotten pages, which are being repaired, and with an empty sentence
   // when it has none any more. Such a node should not lead [B9]. Never waits.
-  virtual void copy_in_doubt(const std::string& reason) = 0;
+  virtual void report_corrupt_copy(const std::string& reason) = 0;
   // Stops the node: one of its copies is not what it should be, and nobody knows where, or its disk does not
   // keep what is written. Never waits.
   virtual void copy_differs(const Status& reason) = 0;

@@ -113,8 +113,8 @@ Status TransactionStage::put(FrameList& frames, uint32_t page_number, Bytes page
 Status TransactionStage::wait_for_space(const std::function<Status()>& attempt) {
   Status status = attempt();
   if (status.code() != Code::kFull) return status;
-  set_waiting_for(status.sentence());
-  base::queue_log("what the cluster commits is applied here when there is space: " + status.sentence());
+  set_waiting_for(status.message());
+  base::queue_log("what the cluster commits is applied here when there is space: " + status.message());
   while (status.code() == Code::kFull && goes_on_()) {
     std::this_thread::sleep_for(limits_.space_interval);
     status = attempt();

@@ -58,7 +58,7 @@ Result<SharedPage> Database::newest_page(uint32_t page_number) {
 
 Result<SharedPage> Database::tip_page(uint32_t page_number) {
   // A follower's transaction is encoded against these pages, and a file that is lost reads as zeros.
-  if (Status served = availability(); !served) return Status(Code::kNotCommitted, served.sentence());
+  if (Status served = availability(); !served) return Status(Code::kNotCommitted, served.message());
   return page_at(&MemoryWal::tip, page_number);
 }
 
@@ -94,15 +94,15 @@ Status Database::check_page(uint32_t page_number) {
   std::lock_guard work(file_work_);
   DatabaseFile& file = versions_.file();
   // Whatever is read after a failure may come from the kernel's cache, and not from the disk.
-  if (!file.failure()) return {Code::kPoisoned, file.failure().sentence()};
-  if (Status placed = keep_place_now(); placed.code() == Code::kCorrupt) return placed;
+  if (!file.failure()) return {Code::kPoisoned, file.failure().message()};
+  if (Status placed = ensure_path_now(); placed.code() == Code::kCorrupt) return placed;
   Bytes page(file.record().page_size);
   return file.read(page_number, page);
 }
 
 Status Database::repair(const std::vector<PageImage>& pages) {
   std::lock_guard work(file_work_);
-  if (Status placed = keep_place_now(); placed.code() == Code::kCorrupt) return placed;
+  if (Status placed = ensure_path_now(); placed.code() == Code::kCorrupt) return placed;
   return versions_.file().repair(pages);
 }
 
@@ -133,15 +133,15 @@ Status Database::adopt(uint64_t id, uint64_t term) {
   return Status::ok();
 }
 
-Status Database::keep_place(std::chrono::steady_clock::time_point deadline) {
+Status Database::ensure_path(std::chrono::steady_clock::time_point deadline) {
   constexpr std::chrono::steady_clock::duration kBetweenLooks = std::chrono::seconds(1);
   const int64_t now = std::chrono::steady_clock::now().time_since_epoch().count();
   int64_t next = next_look_.load(std::memory_order_relaxed);
   const bool looks = now >= next && next_look_.compare_exchange_strong(next, now + kBetweenLooks.count());
-  if (looks && id() != 0 && (is_displaced_ || !versions_.file().has_place())) {
+  if (looks && id() != 0 && (is_displaced_ || !versions_.file().has_path())) {
     const std::unique_lock work(file_work_, std::try_to_lock);
-    Status lost = versions_.file().look_at_place();
-    if (lost && work.owns_lock()) return keep_place_now();  // quick, since the file has its name
+    Status lost = versions_.file().check_path();
+    if (lost && work.owns_lock()) return ensure_path_now();  // quick, since the file has its name
     // Another thread is at work with the file, and may just have given it its name back.
     if (!work.owns_lock() && lost.code() != Code::kNotFound) {
       lost = Status(Code::kBusy, name_ + " is being written: try again");
@@ -151,7 +151,7 @@ Status Database::keep_place(std::chrono::steady_clock::time_point deadline) {
       const bool is_taken = lost.code() == Code::kRefused;
       if (work.owns_lock() || !is_displaced_) set_displaced(std::move(lost), !is_taken);
     }
-    place_watcher_();
+    path_watcher_();
   }
   if (!is_displaced_.load(std::memory_order_acquire)) return Status::ok();
   std::unique_lock lock(mutex_);
@@ -167,27 +167,27 @@ bool Database::is_overwritten() {
 void Database::bring_back() {
   if (!is_displaced_) return;
   std::lock_guard work(file_work_);
-  (void)keep_place_now();
+  (void)ensure_path_now();
 }
 
 void Database::set_displaced(Status reason, bool is_returning) {
-  if (!reason && reason.sentence() != displaced_.sentence()) base::queue_log(reason.sentence());
+  if (!reason && reason.message() != displaced_.message()) base::queue_log(reason.message());
   displaced_ = std::move(reason);
   is_displaced_ = !displaced_;
   is_returning_ = is_returning;
   if (!is_returning) returned_.notify_all();
 }
 
-Status Database::keep_place_at_end() {
+Status Database::ensure_path_at_exit() {
   std::unique_lock work(file_work_, std::try_to_lock);
   if (!work.owns_lock() && !is_displaced_) return Status::ok();  // a checkpoint does the same
   if (!work.owns_lock()) work.lock();
-  return keep_place_now();
+  return ensure_path_now();
 }
 
-Status Database::keep_place_now() {
+Status Database::ensure_path_now() {
   if (id() == 0) return Status::ok();
-  const Result<bool> kept = versions_.file().keep_place();
+  const Result<bool> kept = versions_.file().ensure_path();
   if (kept && *kept) {
     base::queue_log(versions_.file().path() +
                     " was deleted while the node runs: it was written anew, with all that it held");
@@ -202,7 +202,7 @@ void Database::publish(const std::vector<PageImage>& frames, const CommitMark& m
   std::lock_guard lock(mutex_);
   append(frames, mark);
   changed();
-  thin_out();
+  prune();
 }
 
 void Database::append(const std::vector<PageImage>& frames, const CommitMark& mark) {
@@ -217,8 +217,8 @@ void Database::append(const std::vector<PageImage>& frames, const CommitMark& ma
 Status Database::replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source,
                          std::chrono::steady_clock::time_point deadline) {
   std::lock_guard work(file_work_);
-  if (Status placed = keep_place_now(); placed.code() == Code::kRefused)
-    return {Code::kBusy, placed.sentence()};
+  if (Status placed = ensure_path_now(); placed.code() == Code::kRefused)
+    return {Code::kBusy, placed.message()};
   if (is_overwritten() || versions_.file().is_lost()) {
     if (Status status = versions_.file().begin_replacing(); !status) return status;
   }
@@ -231,8 +231,8 @@ Status Database::replace(const CheckpointRecord& record, const DatabaseFile::Pag
 Status Database::take(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes,
                       std::chrono::steady_clock::time_point deadline) {
   std::lock_guard work(file_work_);
-  if (Status placed = keep_place_now(); placed.code() == Code::kRefused)
-    return {Code::kBusy, placed.sentence()};
+  if (Status placed = ensure_path_now(); placed.code() == Code::kRefused)
+    return {Code::kBusy, placed.message()};
   if (Status taken = versions_.take(record, path, std::move(hashes), deadline); !taken) return taken;
   replaced_by(record);
   return Status::ok();
@@ -241,8 +241,8 @@ Status Database::take(const CheckpointRecord& record, const std::string& path, s
 Status Database::replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
                                std::chrono::steady_clock::time_point deadline) {
   std::lock_guard work(file_work_);
-  if (Status placed = keep_place_now(); placed.code() == Code::kRefused)
-    return {Code::kBusy, placed.sentence()};
+  if (Status placed = ensure_path_now(); placed.code() == Code::kRefused)
+    return {Code::kBusy, placed.message()};
   DatabaseFile& file = versions_.file();
   if (is_overwritten() || file.is_lost()) {
     if (Status status = file.begin_replacing(); !status) return status;
@@ -254,7 +254,7 @@ Status Database::replace_state(const CheckpointRecord& record, const std::vector
     if (Status status = file.repair(pages); !status) return status;
   }
   replaced_by(record);
-  (void)keep_place_now();  // so that commits need not wait for the next look
+  (void)ensure_path_now();  // so that commits need not wait for the next look
   return Status::ok();
 }
 

@@ -25,8 +25,8 @@
 #include "codec/base/mutex.h"
 #include "vfs/database/database_observer.h"
 #include "vfs/file/file_versions.h"
+#include "vfs/lock/write_lock.h"
 #include "vfs/lock/write_predictor.h"
-#include "vfs/lock/write_turn.h"
 #include "vfs/pages/memory_wal.h"
 #include "vfs/pages/page_set.h"
 
@@ -80,7 +80,7 @@ class Database {
 
   [[nodiscard]] const std::string& name() const { return name_; }
   [[nodiscard]] uint64_t id();
-  [[nodiscard]] WriteTurn& turn() { return turn_; }
+  [[nodiscard]] WriteLock& write_lock() { return write_lock_; }
   [[nodiscard]] WritePredictor& write_predictor() { return write_predictor_; }
   [[nodiscard]] FileVersions& versions() { return versions_; }
 
@@ -188,9 +188,9 @@ class Database {
                   const std::atomic<uint64_t>& write_term);
   // Removes a proposal that was refused, overwritten or never sent, and all that stand on it. Does nothing if
   // it is not there.
-  void withdraw(uint64_t proposal);
+  void discard(uint64_t proposal);
   // Removes all proposals, since this node does not lead any more: what becomes of them is unknown here.
-  void withdraw_all();
+  void discard_all();
   // True if `mark` is the newest commit.
   [[nodiscard]] bool is_newest(const CommitMark& mark);
   // Commits the proposal of `mark`, whose base is the newest commit, as the log entry that `mark` names;
@@ -206,17 +206,17 @@ class Database {
   // first connection.
   void watch_waits(std::function<void()> watcher) { wait_watcher_ = std::move(watcher); }
 
-  // Ok if the database file has its name, else why not (DatabaseFile::keep_place): nothing may be committed
+  // Ok if the database file has its name, else why not (DatabaseFile::ensure_path): nothing may be committed
   // then. Looks once a second at most. A deleted file is written anew by another thread, since it may be
   // large; this call waits for that until `deadline`. Any thread.
-  Status keep_place(std::chrono::steady_clock::time_point deadline = {});
+  Status ensure_path(std::chrono::steady_clock::time_point deadline = {});
   // Sets who is told, on any thread, to call `bring_back`. Called before the first connection.
-  void watch_place(std::function<void()> watcher) { place_watcher_ = std::move(watcher); }
+  void watch_path(std::function<void()> watcher) { path_watcher_ = std::move(watcher); }
   void bring_back();
   // Gives the file its name back when the process ends: what is only in a deleted file would be lost. Takes
   // as long as writing the file anew. Waits for no running checkpoint, which does the same, unless the name
   // is known to be lost.
-  Status keep_place_at_end();
+  Status ensure_path_at_exit();
   // True if the last look found that another program wrote over the file.
   [[nodiscard]] bool is_overwritten();
 
@@ -286,8 +286,8 @@ class Database {
     if (observer_ != nullptr) observer_->visit_readers(std::ref(visit));
   }
   void release_frames();
-  void thin_out();
-  void forget_withdrawn();
+  void prune();
+  void forget_discarded();
   void tell_decided();
   // Waits until `condition` holds, which commits and withdrawals may change. False: it does not by
   // `deadline`.
@@ -302,7 +302,7 @@ class Database {
   void replaced_by(const CheckpointRecord& record);
 
   // Call with file_work_ held.
-  Status keep_place_now();
+  Status ensure_path_now();
   void set_displaced(Status reason, bool is_returning);  // call with mutex_ held
 
   // What a checkpoint up to `durable_index` moves now, and who reads older states. Found with mutex_ held.
@@ -330,7 +330,7 @@ class Database {
   void spill_frames();
 
   // Smaller WALs are not worth a search.
-  static constexpr uint64_t kThinOutFrom = 16 << 20;
+  static constexpr uint64_t kPruneFrom = 16 << 20;
 
   // What readers check without the mutex, apart from what changes with every lock. A reader first says that
   // it is active, and then compares; whoever changes the state does that first, and then looks at the
@@ -343,7 +343,7 @@ class Database {
   const std::string name_;
   ReadState read_state_;
   FileVersions versions_;
-  WriteTurn turn_;
+  WriteLock write_lock_;
   WritePredictor write_predictor_;
   std::mutex file_work_;
   std::mutex mutex_;
@@ -357,7 +357,7 @@ class Database {
   Status displaced_;                  // guarded by mutex_, as are changes of is_displaced_
   bool is_returning_ = false;         // the file may have its name back soon
   std::condition_variable returned_;  // it has, or cannot get it
-  std::function<void()> place_watcher_ = [] {};
+  std::function<void()> path_watcher_ = [] {};
   std::function<void()> wait_watcher_ = [] {};
   std::vector<ReadSnapshot*> readers_;
   std::shared_ptr<DatabaseObserver> observer_;
@@ -372,7 +372,7 @@ class Database {
   // Since when checkpoints have failed; 0: the last one did not.
   std::chrono::steady_clock::time_point blocked_since_;
   std::string blocked_by_;
-  uint64_t thin_out_at_ = kThinOutFrom;  // bytes of frames in memory
+  uint64_t prune_at_ = kPruneFrom;  // bytes of frames in memory
 };
 
 }  // namespace dqlite::vfs

@@ -94,9 +94,9 @@ Status Database::refuse_checkpoint(const CommitMark& target) {
 
 Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time deadline) {
   std::lock_guard work(file_work_);
-  if (Status served = availability(); !served) return Status(Code::kBusy, served.sentence());
-  if (Status placed = keep_place_now(); !placed) {
-    return Status(placed.code() == Code::kCorrupt ? Code::kCorrupt : Code::kBusy, placed.sentence());
+  if (Status served = availability(); !served) return Status(Code::kBusy, served.message());
+  if (Status placed = ensure_path_now(); !placed) {
+    return Status(placed.code() == Code::kCorrupt ? Code::kCorrupt : Code::kBusy, placed.message());
   }
   CheckpointPlan plan;
   const CheckpointRecord record = versions_.file().record();
@@ -117,7 +117,7 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time dea
     cost = Status(Code::kFull, "out of memory");  // needs no allocation itself
   }
   // The file must have its name before the log may drop what is in it.
-  if (cost) (void)keep_place_now();
+  if (cost) (void)ensure_path_now();
   {
     std::lock_guard lock(mutex_);
     checkpoint_target_ = 0;
@@ -130,7 +130,7 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time dea
       wal_.checkpointed_at(plan.target);
       changed();
       release_frames();
-      thin_out_at_ = std::min(thin_out_at_, std::max(kThinOutFrom, 2 * wal_.memory_bytes()));
+      prune_at_ = std::min(prune_at_, std::max(kPruneFrom, 2 * wal_.memory_bytes()));
       return DatabaseCheckpoint{*cost, plan.is_last ? durable_index : plan.target.index};
     }
   }
@@ -168,7 +168,7 @@ void Database::note_outcome(const Status& outcome) {
     return;
   }
   if (blocked_since_ == Time{}) blocked_since_ = steady_clock::now();
-  blocked_by_ = outcome.sentence();
+  blocked_by_ = outcome.message();
 }
 
 // Moves frames that take too much memory to a spill file, while no checkpoint can be made. They stay in

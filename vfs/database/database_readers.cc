@@ -155,8 +155,8 @@ void Database::release_frames() {
 
 // Called with each commit. Searches only when the frames in memory have doubled since the last time, so that
 // a commit costs little on average.
-void Database::thin_out() {
-  if (wal_.memory_bytes() < thin_out_at_) return;
+void Database::prune() {
+  if (wal_.memory_bytes() < prune_at_) return;
   std::vector<MemoryWal::Sight> sights;
   uint64_t all_after = UINT64_MAX;
   try {
@@ -176,8 +176,8 @@ void Database::thin_out() {
   } catch (const std::bad_alloc&) {
     return;
   }
-  wal_.thin_out(sights, all_after);
-  thin_out_at_ = std::max(kThinOutFrom, 2 * wal_.memory_bytes());
+  wal_.prune(sights, all_after);
+  prune_at_ = std::max(kPruneFrom, 2 * wal_.memory_bytes());
 }
 
 }  // namespace dqlite::vfs

@@ -105,19 +105,19 @@ bool Database::put_on_tip(const CommitMark& base, const std::vector<PageImage>& 
   return true;
 }
 
-void Database::withdraw(uint64_t proposal) {
+void Database::discard(uint64_t proposal) {
   std::lock_guard lock(mutex_);
-  if (wal_.withdraw(proposal)) forget_withdrawn();
+  if (wal_.discard(proposal)) forget_discarded();
 }
 
-void Database::withdraw_all() {
+void Database::discard_all() {
   std::lock_guard lock(mutex_);
-  if (wal_.has_proposed() && wal_.withdraw(wal_.oldest_proposed().proposal)) forget_withdrawn();
+  if (wal_.has_proposed() && wal_.discard(wal_.oldest_proposed().proposal)) forget_discarded();
 }
 
 // Begins a new epoch, since the same sequences will come again with other frames [B11]. Readers that still
 // hold withdrawn frames read none of them any more.
-void Database::forget_withdrawn() {
+void Database::forget_discarded() {
   epoch_++;
   changed();
   const uint64_t last = wal_.tip().sequence;
@@ -141,7 +141,7 @@ void Database::commit(const std::vector<PageImage>& frames, CommitMark& mark) {
   }
   changed();
   mark.sequence = wal_.newest().sequence;
-  thin_out();
+  prune();
 }
 
 void Database::tell_decided() {

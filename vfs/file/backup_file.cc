@@ -13,9 +13,9 @@ std::string directory_of(const std::string& path) {
 
 Status not_written(const std::string& path, const Status& reason) {
   if (reason.code() == Code::kFull) {
-    return {Code::kFull, "there is no space for the backup " + path + ": " + reason.sentence()};
+    return {Code::kFull, "there is no space for the backup " + path + ": " + reason.message()};
   }
-  return {Code::kRefused, "the backup " + path + " cannot be written: " + reason.sentence()};
+  return {Code::kRefused, "the backup " + path + " cannot be written: " + reason.message()};
 }
 
 }  // namespace

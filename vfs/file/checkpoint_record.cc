@@ -190,7 +190,7 @@ Status RecordStore::load_slot(RecordSlot slot, FoundRecords& found) {
     if (record.status().code() == Code::kUnsupported)
       return record.status().in("the checkpoint record " + path(slot));
     // A record gets its name when it is complete and synced, so this is damage and no torn write.
-    found.damage = record.status().in("the checkpoint record " + path(slot) + " is damaged").sentence();
+    found.damage = record.status().in("the checkpoint record " + path(slot) + " is damaged").message();
     return Status::ok();
   }
   if (record->database != database_) {

@@ -115,8 +115,8 @@ bool DatabaseFile::read_run(uint32_t first_page, std::span<uint8_t> out) {
   return state_->read_run(first_page, out);
 }
 
-void DatabaseFile::watch_rot(RotWatcher watcher) {
-  state_->rot_watcher = std::move(watcher);
+void DatabaseFile::watch_corruption(CorruptionWatcher watcher) {
+  state_->corruption_watcher = std::move(watcher);
 }
 
 void DatabaseFile::release() {
@@ -204,7 +204,7 @@ Status DatabaseFile::State::read(uint32_t page_number, std::span<uint8_t> out, P
                    std::to_string(codec::page_hash(page_number, out)) + ", expected " +
                    std::to_string(expected) + "; this copy of the database needs to be fetched anew"};
     }
-    if (fault.code() == Code::kCorrupt || fault.code() == Code::kIo) rot_watcher(page_number, fault);
+    if (fault.code() == Code::kCorrupt || fault.code() == Code::kIo) corruption_watcher(page_number, fault);
     return fault;
   }
 }

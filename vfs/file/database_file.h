@@ -119,8 +119,8 @@ class DatabaseFile {
   // Called for every page that a read finds rotten: it is not what the last checkpoint wrote (kCorrupt), or
   // cannot be read from the disk (kIo). Runs on the reading thread; must neither block nor throw. Set before
   // the first read.
-  using RotWatcher = std::function<void(uint32_t page_number, const Status& fault)>;
-  void watch_rot(RotWatcher watcher);
+  using CorruptionWatcher = std::function<void(uint32_t page_number, const Status& fault)>;
+  void watch_corruption(CorruptionWatcher watcher);
 
   // Reads one page as of the last checkpoint, in canonical form; zeros above the end. `out` is one page long.
   Status read(uint32_t page_number, std::span<uint8_t> out);
@@ -163,14 +163,14 @@ class DatabaseFile {
       std::chrono::steady_clock::time_point deadline, const std::function<void()>& before_copy = [] {});
 
   // False if the file was deleted, truncated or overwritten, or if another file has its name. Any thread.
-  bool has_place();
+  bool has_path();
   // Looks only whether the file has its name, and not at the content. kNotFound: it was deleted or moved.
   // kRefused: another file has the name, or this one has just got it back. Any thread.
-  Status look_at_place();
+  Status check_path();
   // Gives the database its name back if need be: true if the file was deleted, and has been written anew.
   // kRefused: another file has the name, and is left alone, or the directory is gone. kCorrupt: another
   // program wrote into the file. The sentence says what to do.
-  Result<bool> keep_place();
+  Result<bool> ensure_path();
   // Unlocks the file for the next host. Only reads may follow: a page that it has changed is kBusy [G30].
   void release();
 

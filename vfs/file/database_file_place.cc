@@ -28,7 +28,7 @@ bool is_overwritten(const FileHeader& header, uint64_t size, uint32_t stamp) {
 
 }  // namespace
 
-bool DatabaseFile::has_place() {
+bool DatabaseFile::has_path() {
   State& state = *state_;
   std::shared_ptr<DataFile> file;
   uint64_t size = 0;
@@ -45,7 +45,7 @@ bool DatabaseFile::has_place() {
   return !header || !is_overwritten(*header, size, stamp);
 }
 
-Status DatabaseFile::look_at_place() {
+Status DatabaseFile::check_path() {
   const State& state = *state_;
   std::shared_ptr<DataFile> file;
   {
@@ -59,8 +59,8 @@ Status DatabaseFile::look_at_place() {
           state.path + " was deleted while the node runs, and is being written anew: try again"};
 }
 
-Result<bool> DatabaseFile::keep_place() {
-  return state_->is_released ? false : state_->keep_place();
+Result<bool> DatabaseFile::ensure_path() {
+  return state_->is_released ? false : state_->ensure_path();
 }
 
 // True also where the system cannot tell.
@@ -71,7 +71,7 @@ bool DatabaseFile::State::is_in_place(DataFile& opened) const {
   return !own || own->inode == there->inode;  // as SQLite compares them (os_unix.c, fileHasMoved)
 }
 
-Result<bool> DatabaseFile::State::keep_place() {
+Result<bool> DatabaseFile::State::ensure_path() {
   if (is_in_place(*file)) {
     if (has_copy) (void)files.remove(records->copy_path());  // if it stays, the next start removes it
     has_copy = false;
@@ -81,7 +81,7 @@ Result<bool> DatabaseFile::State::keep_place() {
   if (Status saved = has_copy ? Status::ok() : save_copy(); !saved) {
     return Status(Code::kRefused,
                   path + " was deleted or moved away while the node runs, and cannot be written anew (" +
-                      saved.sentence() + "). If its directory was moved, put it back");
+                      saved.message() + "). If its directory was moved, put it back");
   }
   has_copy = true;
   if (Status put = put_copy_back(); !put) return put;
@@ -102,7 +102,7 @@ Status DatabaseFile::State::check_kept() {
       "another program wrote over " + path +
           " while the node runs, and what the node had there is gone. Nothing is committed here until it has the "
           "pages again, from other members; if there are none, end the process and put the file back");
-  rot_watcher(1, fault);  // so that all pages are read and fetched again
+  corruption_watcher(1, fault);  // so that all pages are read and fetched again
   return fault;
 }
 

@@ -89,7 +89,7 @@ struct DatabaseFile::State {
 
   // Restoring the name of a file that others deleted or replaced (database_file_place.cc).
   bool is_in_place(DataFile& opened) const;
-  Result<bool> keep_place();
+  Result<bool> ensure_path();
   Status check_kept();
   Status remove_if_empty();
   Status save_copy(bool restamps = false);
@@ -99,8 +99,8 @@ struct DatabaseFile::State {
 
   // Replacing an empty file by another one (database_file_take.cc).
   Status prepare(DataFile& arrived, const std::string& arrived_path, const CheckpointRecord& next);
-  Status change_places(const CheckpointRecord& next, const std::string& arrived_path,
-                       const std::function<void()>& before_copy);
+  Status exchange_paths(const CheckpointRecord& next, const std::string& arrived_path,
+                        const std::function<void()>& before_copy);
 
   // The first record (database_file_adopt.cc).
   Status adopt(const CheckpointRecord& first);
@@ -114,7 +114,7 @@ struct DatabaseFile::State {
   Status read(uint32_t page_number, std::span<uint8_t> out, PageCache* cache = nullptr);
   bool read_run(uint32_t first_page, std::span<uint8_t> out);
 
-  DatabaseFile::RotWatcher rot_watcher = [](uint32_t, const Status&) {};
+  DatabaseFile::CorruptionWatcher corruption_watcher = [](uint32_t, const Status&) {};
   // Taken here, so that the cache exists before the destructor needs it: there, a lack of memory could not be
   // handled.
   PageCache& page_cache = PageCache::shared();

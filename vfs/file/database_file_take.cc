@@ -33,14 +33,14 @@ Status DatabaseFile::take(const CheckpointRecord& next, const std::string& path,
   PageSums sums(std::move(hashes));
   if (Status status = state.check_sums(next, sums); !status) return status;
   if (Status status = state.files.copy_owner(state.path, path); !status)
-    return cannot_take(state.path, status.sentence());
+    return cannot_take(state.path, status.message());
   auto arrived = state.files.open_database(path, false);
   if (!arrived) return arrived.status();
   auto arrived_lock = std::make_unique<FileLock>(*arrived);
   if (Status status = arrived_lock->take_reserved(deadline); !status) return status;
   if (Status status = state.prepare(**arrived, path, next); !status) return status;
   if (Status status = state.lock->take_exclusive(deadline); !status) return status;
-  if (Status status = state.change_places(next, path, before_copy); !status) return status;
+  if (Status status = state.exchange_paths(next, path, before_copy); !status) return status;
   {
     std::unique_lock<std::shared_mutex> guard(state.reads);
     state.file = std::move(*arrived);
@@ -59,14 +59,14 @@ Status DatabaseFile::State::prepare(DataFile& arrived, const std::string& arrive
 }
 
 // Called with EXCLUSIVE on the old file. After a failure all is as it was, or the object has failed.
-Status DatabaseFile::State::change_places(const CheckpointRecord& next, const std::string& arrived_path,
-                                          const std::function<void()>& before_copy) {
+Status DatabaseFile::State::exchange_paths(const CheckpointRecord& next, const std::string& arrived_path,
+                                           const std::function<void()>& before_copy) {
   Status done = records->write(other(slot), next);
   if (done && file->is_open_elsewhere()) done = cannot_take(path, "somebody has opened it just now");
   if (done) {
     before_copy();
     if (Status renamed = files.rename(arrived_path, path); !renamed)
-      done = cannot_take(path, renamed.sentence());
+      done = cannot_take(path, renamed.message());
   }
   if (!done) {
     Status undone = records->remove(other(slot));

@@ -217,7 +217,7 @@ Result<FoundJournal> inspect_journal(Files& files, const std::string& path) {
   Status whole = check_whole(**file, path, header, info->size_bytes, found.mark);
   if (!whole && whole.code() != Code::kCorrupt) return whole;
   found.state = whole ? JournalState::kWhole : JournalState::kDamaged;
-  found.damage = whole.sentence();
+  found.damage = whole.message();
   return found;
 }
 

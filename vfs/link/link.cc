@@ -124,7 +124,7 @@ Status Link::fill(size_t size, Deadline deadline) {
   return Status::ok();
 }
 
-Result<sharing::Hello> Link::receive_greeting(Deadline deadline) {
+Result<sharing::Hello> Link::receive_hello(Deadline deadline) {
   if (Status status = fill(sharing::kPreamble.size(), deadline); !status) return status;
   if (!std::equal(sharing::kPreamble.begin(), sharing::kPreamble.end(), input_.data() + begin_))
     return broken("it speaks another protocol");
@@ -136,10 +136,10 @@ Result<sharing::Hello> Link::receive_greeting(Deadline deadline) {
 Result<sharing::Frame> Link::receive(Deadline deadline) {
   if (Status status = fill(sharing::kFrameHeadBytes, deadline); !status) return status;
   const Result<size_t> size = sharing::frame_size(ByteView(input_).subspan(begin_, end_ - begin_));
-  if (!size) return broken(size.status().sentence());
+  if (!size) return broken(size.status().message());
   if (Status status = fill(*size, deadline); !status) return status;
   Result<sharing::Frame> frame = sharing::open_frame(ByteView(input_).subspan(begin_, *size));
-  if (!frame) return broken(frame.status().sentence());
+  if (!frame) return broken(frame.status().message());
   begin_ += *size;
   return frame;
 }

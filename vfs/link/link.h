@@ -33,7 +33,7 @@ class Link {
     return flush(deadline);
   }
 
-  Result<sharing::Hello> receive_greeting(Deadline deadline);
+  Result<sharing::Hello> receive_hello(Deadline deadline);
   // Returns the next frame, which is valid until the next call. What has arrived is returned even after
   // `deadline`.
   Result<sharing::Frame> receive(Deadline deadline);

@@ -25,7 +25,7 @@ Result<std::unique_ptr<Link>> LinkPool::take(Deadline deadline) {
     if (link && dialer_.peer() != peer && Clock::now() < deadline) continue;  // it may lead to either
     if (link) (*link)->peer = peer;
     if (failure_class(link.status().code()) != FailureClass::kTemporary) return link;
-    if (Clock::now() >= deadline) return Status(Code::kTimeout, link.status().sentence());
+    if (Clock::now() >= deadline) return Status(Code::kTimeout, link.status().message());
   }
 }
 

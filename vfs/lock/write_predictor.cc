@@ -10,16 +10,16 @@ constexpr size_t kTextThatCounts = 2000;  // bytes
 
 constexpr int kAll = 65535;
 constexpr int kManyRefused = kAll / 5;
-constexpr uint32_t kFirstSpell = 32;  // transactions
-constexpr int kMostSpellDoublings = 10;
-constexpr uint32_t kLongestSpellUs = 5'000'000;
+constexpr uint32_t kFirstPeriod = 32;  // transactions
+constexpr int kMaxPeriodDoublings = 10;
+constexpr uint32_t kLongestPeriodUs = 5'000'000;
 constexpr uint8_t kGoodTrial = 2;  // transactions that pass
 
 }  // namespace
 
-std::atomic<uint32_t> WritePredictor::short_thought_us{500};
+std::atomic<uint32_t> WritePredictor::short_think_time_us{500};
 
-size_t WritePredictor::opening(const char* sql) {
+size_t WritePredictor::fingerprint(const char* sql) {
   if (sql == nullptr) return 0;
   uint32_t hash = 2166136261;  // FNV-1a
   bool in_literal = false;
@@ -31,72 +31,72 @@ size_t WritePredictor::opening(const char* sql) {
       hash = (hash ^ byte) * 16777619;
     }
   }
-  return 1 + hash % (std::tuple_size_v<decltype(habits_)> - 1);
+  return 1 + hash % (std::tuple_size_v<decltype(stats_)> - 1);
 }
 
-std::chrono::milliseconds WritePredictor::time_to_write(size_t opening) const {
-  return std::min(kLongestThought, std::chrono::milliseconds(2 * habits_[opening].thought_us / 1000));
+std::chrono::milliseconds WritePredictor::time_to_write(size_t fingerprint) const {
+  return std::min(kMaxThinkTime, std::chrono::milliseconds(2 * stats_[fingerprint].think_time_us / 1000));
 }
 
 // Updates by two threads at once may count as one, here and below: an estimate is enough.
-void WritePredictor::wrote(size_t opening, std::chrono::steady_clock::duration thought) {
-  Habit& habit = habits_[opening];
-  habit.patience = kPatience;
-  const auto time = std::chrono::duration_cast<std::chrono::microseconds>(thought);
-  constexpr std::chrono::microseconds kLongest = kLongestThought;
+void WritePredictor::wrote(size_t fingerprint, std::chrono::steady_clock::duration think_time) {
+  Stats& stats = stats_[fingerprint];
+  stats.patience = kPatience;
+  const auto time = std::chrono::duration_cast<std::chrono::microseconds>(think_time);
+  constexpr std::chrono::microseconds kLongest = kMaxThinkTime;
   const auto now = static_cast<uint32_t>(std::clamp(time, std::chrono::microseconds(1), kLongest).count());
-  const uint32_t before = habit.thought_us;
-  habit.thought_us = now > before ? now : before - (before - now) / 8;
-  habit.usual_us = (7 * habit.usual_us + now) / 8;
-  if (time >= kLongThought) habit.turns_left = 0;  // the average would take several more to tell
+  const uint32_t before = stats.think_time_us;
+  stats.think_time_us = now > before ? now : before - (before - now) / 8;
+  stats.usual_us = (7 * stats.usual_us + now) / 8;
+  if (time >= kLongThinkTime) stats.pessimistic_left = 0;  // the average would take several more to tell
 }
 
-bool WritePredictor::wants_turn(size_t opening) const {
-  const Habit& habit = habits_[opening];
-  const uint32_t usual = habit.usual_us;
-  constexpr std::chrono::microseconds kLong = kLongThought;
-  return usual < short_thought_us || (habit.turns_left != 0 && usual < kLong.count());
+bool WritePredictor::wants_lock(size_t fingerprint) const {
+  const Stats& stats = stats_[fingerprint];
+  const uint32_t usual = stats.usual_us;
+  constexpr std::chrono::microseconds kLong = kLongThinkTime;
+  return usual < short_think_time_us || (stats.pessimistic_left != 0 && usual < kLong.count());
 }
 
-void WritePredictor::went_without(size_t opening, bool was_refused) {
-  Habit& habit = habits_[opening];
-  const int before = habit.refused;
+void WritePredictor::went_without(size_t fingerprint, bool was_refused) {
+  Stats& stats = stats_[fingerprint];
+  const int before = stats.refused;
   const int share = before + ((was_refused ? kAll : 0) - before) / 32;
-  habit.refused = static_cast<uint16_t>(share);
-  if (habit.turns_left != 0) return;  // it began before the spell
+  stats.refused = static_cast<uint16_t>(share);
+  if (stats.pessimistic_left != 0) return;  // it began before the spell
   if (!was_refused) {
-    if (habit.passed < kGoodTrial) habit.passed++;
-    if (share <= kManyRefused / 2) habit.doublings = 0;
+    if (stats.passed < kGoodTrial) stats.passed++;
+    if (share <= kManyRefused / 2) stats.doublings = 0;
     return;
   }
-  const int step = habit.passed.exchange(0) >= kGoodTrial ? -1 : 1;
+  const int step = stats.passed.exchange(0) >= kGoodTrial ? -1 : 1;
   if (share <= kManyRefused) return;
-  const int doublings = habit.doublings;
-  habit.turns_left = static_cast<uint16_t>(kFirstSpell << std::min(doublings, kMostSpellDoublings));
-  habit.doublings = static_cast<uint8_t>(std::clamp(doublings + step, 0, kMostSpellDoublings));
+  const int doublings = stats.doublings;
+  stats.pessimistic_left = static_cast<uint16_t>(kFirstPeriod << std::min(doublings, kMaxPeriodDoublings));
+  stats.doublings = static_cast<uint8_t>(std::clamp(doublings + step, 0, kMaxPeriodDoublings));
 }
 
-void WritePredictor::had_turn(size_t opening) {
-  Habit& habit = habits_[opening];
-  const uint32_t left = std::min<uint32_t>(habit.turns_left, kLongestSpellUs / (habit.usual_us + 1));
-  habit.turns_left = static_cast<uint16_t>(std::max(left, 1U) - 1);
+void WritePredictor::had_lock(size_t fingerprint) {
+  Stats& stats = stats_[fingerprint];
+  const uint32_t left = std::min<uint32_t>(stats.pessimistic_left, kLongestPeriodUs / (stats.usual_us + 1));
+  stats.pessimistic_left = static_cast<uint16_t>(std::max(left, 1U) - 1);
 }
 
 void WritePredictor::learn_from(const WritePredictor& other) {
-  for (size_t i = 1; i < habits_.size(); i++) {
+  for (size_t i = 1; i < stats_.size(); i++) {
     if (writes_later(i) || !other.writes_later(i)) continue;
-    habits_[i].thought_us = other.habits_[i].thought_us.load();
-    habits_[i].usual_us = other.habits_[i].usual_us.load();
-    habits_[i].refused = other.habits_[i].refused.load();
-    habits_[i].doublings = other.habits_[i].doublings.load();
-    habits_[i].turns_left = other.habits_[i].turns_left.load();
-    habits_[i].patience = other.habits_[i].patience.load();
+    stats_[i].think_time_us = other.stats_[i].think_time_us.load();
+    stats_[i].usual_us = other.stats_[i].usual_us.load();
+    stats_[i].refused = other.stats_[i].refused.load();
+    stats_[i].doublings = other.stats_[i].doublings.load();
+    stats_[i].pessimistic_left = other.stats_[i].pessimistic_left.load();
+    stats_[i].patience = other.stats_[i].patience.load();
   }
 }
 
-void WritePredictor::only_read(size_t opening) {
-  const uint8_t left = habits_[opening].patience;
-  if (left != 0) habits_[opening].patience = static_cast<uint8_t>(left - 1);
+void WritePredictor::only_read(size_t fingerprint) {
+  const uint8_t left = stats_[fingerprint].patience;
+  if (left != 0) stats_[fingerprint].patience = static_cast<uint8_t>(left - 1);
 }
 
 }  // namespace dqlite::vfs

@@ -24,40 +24,40 @@ class WritePredictor {
  public:
   // Returns a number from 1 for the text of a statement, whatever its literals, blanks and semicolons; 0 for
   // null.
-  static size_t opening(const char* sql);
+  static size_t fingerprint(const char* sql);
 
   // How long the turn may be kept for a transaction that has read and not written yet: others wait meanwhile.
-  static constexpr std::chrono::milliseconds kLongestThought{500};
+  static constexpr std::chrono::milliseconds kMaxThinkTime{500};
 
   // Transactions that usually write this soon after they have read hardly keep others waiting. Tests raise
   // it.
-  static std::atomic<uint32_t> short_thought_us;
+  static std::atomic<uint32_t> short_think_time_us;
   // Transactions that usually take this long get no turn before they read, however often they are refused.
   // One that does ends a spell.
-  static constexpr std::chrono::milliseconds kLongThought{100};
+  static constexpr std::chrono::milliseconds kLongThinkTime{100};
 
-  [[nodiscard]] bool writes_later(size_t opening) const {
-    return opening != 0 && habits_[opening].patience != 0;
+  [[nodiscard]] bool writes_later(size_t fingerprint) const {
+    return fingerprint != 0 && stats_[fingerprint].patience != 0;
   }
   // True if any transaction of this kind has written, however long ago.
-  [[nodiscard]] bool has_written(size_t opening) const { return habits_[opening].thought_us != 0; }
+  [[nodiscard]] bool has_written(size_t fingerprint) const { return stats_[fingerprint].think_time_us != 0; }
   // Notes that a transaction begins. True: it is the first of its kind.
-  bool is_first(size_t opening) {
-    std::atomic<bool>& was_seen = habits_[opening].was_seen;
+  bool is_first(size_t fingerprint) {
+    std::atomic<bool>& was_seen = stats_[fingerprint].was_seen;
     return !was_seen && !was_seen.exchange(true);
   }
   // True if such a transaction should get the write turn before it reads.
-  [[nodiscard]] bool wants_turn(size_t opening) const;
+  [[nodiscard]] bool wants_lock(size_t fingerprint) const;
   // How long the transaction may take from its first read to its first write: twice what others that began
   // alike have taken.
-  [[nodiscard]] std::chrono::milliseconds time_to_write(size_t opening) const;
-  // Notes a first write. `thought`: the time since the first read.
-  void wrote(size_t opening, std::chrono::steady_clock::duration thought);
-  void only_read(size_t opening);
+  [[nodiscard]] std::chrono::milliseconds time_to_write(size_t fingerprint) const;
+  // Notes a first write. `think_time`: the time since the first read.
+  void wrote(size_t fingerprint, std::chrono::steady_clock::duration think_time);
+  void only_read(size_t fingerprint);
   // Notes that a transaction had no turn before it read, and whether its write was refused for that.
-  void went_without(size_t opening, bool was_refused);
+  void went_without(size_t fingerprint, bool was_refused);
   // Notes that a transaction had the turn before it read.
-  void had_turn(size_t opening);
+  void had_lock(size_t fingerprint);
   // Takes over what `other` knows of transactions that are not expected to write here.
   void learn_from(const WritePredictor& other);
 
@@ -66,18 +66,18 @@ class WritePredictor {
   // others waiting for a moment; a missing one costs somebody an error.
   static constexpr uint8_t kPatience = 4;
 
-  struct Habit {
+  struct Stats {
     std::atomic<uint8_t> patience{0};
     std::atomic<uint8_t> doublings{0};  // of the next spell
     std::atomic<uint8_t> passed{0};     // without the turn, since the last refusal
     std::atomic<bool> was_seen{false};
-    std::atomic<uint32_t> thought_us{0};  // the longest of late, from first read to first write; 0: none
-    std::atomic<uint32_t> usual_us{0};    // the average
-    std::atomic<uint16_t> refused{0};     // share of those without the turn, in 65536ths
-    std::atomic<uint16_t> turns_left{0};  // of the present spell
+    std::atomic<uint32_t> think_time_us{0};  // the longest of late, from first read to first write; 0: none
+    std::atomic<uint32_t> usual_us{0};       // the average
+    std::atomic<uint16_t> refused{0};        // share of those without the turn, in 65536ths
+    std::atomic<uint16_t> pessimistic_left{0};  // of the present spell
   };
 
-  std::array<Habit, 1024> habits_{};
+  std::array<Stats, 1024> stats_{};
 };
 
 }  // namespace dqlite::vfs

@@ -111,7 +111,7 @@ ParameterMistake drop_values_of_drivers(UriParameters& uri) {
     const Status read = read_parameters(uri.only(name), unused);
     if (read) continue;
     uri.drop_inexact(name);
-    if (!mistake.is_severe) mistake = {read.sentence(), is_essential_parameter(name)};
+    if (!mistake.is_severe) mistake = {read.message(), is_essential_parameter(name)};
   }
   return mistake;
 }
@@ -176,7 +176,7 @@ Status check_plain_uri(const char* file_name) {
 
 Status naming_variable(const Status& status, const OpenRequest& request) {
   constexpr std::string_view kInUri = " in the URI";
-  std::string message = status.sentence();
+  std::string message = status.message();
   const size_t at = message.find(kInUri);
   if (at == std::string::npos) return status;
   const std::string head = " " + message.substr(0, at);
@@ -200,7 +200,7 @@ Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
   if (ParameterMistake other = uri.doubt(); other.is_severe || mistake.message.empty())
     mistake = std::move(other);
   request.parameters.doubt = std::move(mistake.message);
-  request.parameters.is_doubt_severe = mistake.is_severe;
+  request.parameters.is_parameter_error_severe = mistake.is_severe;
   Status status = read_parameters(uri, request);
   if (status) status = check_modes(file_name);
   if (status) status = check_name(request.path.name);

@@ -36,7 +36,7 @@ struct OpenParameters {
   // What looks like a mistake (UriParameters::doubt), or empty. The node opens with a warning, unless it is new
   // and the mistake is severe: that may change which cluster it belongs to, or who can reach it.
   std::string doubt;
-  bool is_doubt_severe = false;
+  bool is_parameter_error_severe = false;
 };
 
 struct Path {

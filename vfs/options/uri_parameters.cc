@@ -166,14 +166,14 @@ Result<std::optional<int>> UriParameters::size_mb(std::string_view name, int low
 ParameterMistake UriParameters::doubt() const {
   ParameterMistake first;
   for (const Parameter& parameter : parameters_) {
-    ParameterMistake mistake = doubt_of(parameter);
+    ParameterMistake mistake = parameter_error_of(parameter);
     if (mistake.is_severe) return mistake;
     if (first.message.empty()) first = std::move(mistake);
   }
   return first;
 }
 
-ParameterMistake UriParameters::doubt_of(const Parameter& parameter) const {
+ParameterMistake UriParameters::parameter_error_of(const Parameter& parameter) const {
   const std::string& name = parameter.name;
   const std::string typed = name + "=" + parameter.value;
   const std::string_view swallowed = parameter.is_variable ? "" : swallowed_parameter(typed);

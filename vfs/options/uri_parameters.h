@@ -78,7 +78,7 @@ class UriParameters {
     bool is_variable = false;  // of the environment
   };
 
-  [[nodiscard]] ParameterMistake doubt_of(const Parameter& parameter) const;
+  [[nodiscard]] ParameterMistake parameter_error_of(const Parameter& parameter) const;
   [[nodiscard]] Result<std::optional<int>> measure(std::string_view name, int lowest, int highest,
                                                    std::span<const Unit> units, const char* examples) const;
 

@@ -37,12 +37,12 @@ Status failed_call(const char* call, const std::string& path, int error) {
 
 Status failed_open(const std::string& path, int error) {
   Status status = failed_call("open", path, error);
-  return error == ENOMEM ? Status(Code::kFull, status.sentence()) : status;
+  return error == ENOMEM ? Status(Code::kFull, status.message()) : status;
 }
 
 Status failed_call_at(const char* call, const std::string& path, uint64_t offset, int error) {
   Status status = failed_call(call, path, error);
-  return {status.code(), status.sentence() + " at offset " + std::to_string(offset)};
+  return {status.code(), status.message() + " at offset " + std::to_string(offset)};
 }
 
 FileInfo info_from(const struct stat& info) {
@@ -351,7 +351,7 @@ class PosixFiles : public Files {
     if (::fsync(directory->descriptor()) == 0) return Status::ok();
     const int error = errno;
     const bool is_unsupported = error == EINVAL || error == ENOTSUP;
-    return {is_unsupported ? Code::kUnsupported : Code::kIo, failed_call("fsync", path, error).sentence()};
+    return {is_unsupported ? Code::kUnsupported : Code::kIo, failed_call("fsync", path, error).message()};
   }
 
   void close_after_fork() override {

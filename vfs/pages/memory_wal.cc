@@ -70,7 +70,7 @@ void MemoryWal::commit_oldest(uint64_t index, uint64_t term) {
   proposed_--;
 }
 
-bool MemoryWal::withdraw(uint64_t proposal) {
+bool MemoryWal::discard(uint64_t proposal) {
   const auto first = std::find_if(marks_.end() - static_cast<ptrdiff_t>(proposed_), marks_.end(),
                                   [proposal](const CommitMark& mark) { return mark.proposal == proposal; });
   if (first == marks_.end()) return false;
@@ -234,7 +234,7 @@ bool MemoryWal::page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& 
 }
 
 // Allocates nothing: it runs with each commit, which must not fail here.
-void MemoryWal::thin_out(const std::vector<Sight>& sights, uint64_t all_after) {
+void MemoryWal::prune(const std::vector<Sight>& sights, uint64_t all_after) {
   const uint64_t last = newest().sequence;
   const auto is_seen = [&](const Frame& frame) {
     if (frame.sequence > std::min(last, all_after)) return true;

@@ -45,7 +45,7 @@ struct CommitMark {
   uint64_t proposal = 0;
   // These two are known only for proposals.
   bool changes_schema = false;
-  bool is_lent = false;  // another process has made it, and sends it again if it is lost
+  bool is_remote = false;  // another process has made it, and sends it again if it is lost
 
   [[nodiscard]] bool is_proposed() const { return index == kProposed; }
 };
@@ -86,7 +86,7 @@ class MemoryWal {
   // Turns the oldest proposal into a commit, as this log entry.
   void commit_oldest(uint64_t index, uint64_t term);
   // Removes a proposal and all after it. False if it is not there.
-  bool withdraw(uint64_t proposal);
+  bool discard(uint64_t proposal);
 
   // The newest commit; proposals may follow it.
   [[nodiscard]] const CommitMark& newest() const { return marks_[marks_.size() - 1 - proposed_]; }
@@ -151,7 +151,7 @@ class MemoryWal {
   };
   // Frees frames that neither these readers see, nor anybody who begins to read later. Frames after
   // `all_after` stay.
-  void thin_out(const std::vector<Sight>& sights, uint64_t all_after);
+  void prune(const std::vector<Sight>& sights, uint64_t all_after);
   // Commits below this sequence may lack frames: no reader may begin there, and no checkpoint may end there.
   [[nodiscard]] uint64_t whole_since() const { return whole_since_; }
 

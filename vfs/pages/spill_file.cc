@@ -24,7 +24,7 @@ Result<std::shared_ptr<SpillFile>> SpillFile::create(Files& files, const std::st
       Result<bool> is_there = files.exists(path);
       if (is_there && *is_there) continue;  // left over, or of a forked child
       // Anything else, such as a missing permission, counts as a lack of space: the operator can mend both.
-      return Status(Code::kFull, file.status().sentence());
+      return Status(Code::kFull, file.status().message());
     }
     if (Status status = files.remove(path); !status) return status;
     return std::shared_ptr<SpillFile>(new SpillFile(std::move(*file), page_size));

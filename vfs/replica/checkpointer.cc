@@ -152,7 +152,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
   const uint64_t durable = std::min(replicator_.durable_index(), applied);
   report.index = durable;
   Status failure;
-  const uint64_t rotten_pages = databases_.repairer().pages_found();
+  const uint64_t corrupt_pages = databases_.repairer().pages_found();
   for (Database* database : databases_.databases()) {
     Result<DatabaseCheckpoint> done = database->checkpoint(durable, steady_clock::now() + kLockWait);
     if (!done) {
@@ -163,7 +163,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
     report.pages += done->cost.pages;
     report.bytes += done->cost.bytes;
   }
-  databases_.repairer().maybe_read_again(rotten_pages);
+  databases_.repairer().maybe_read_again(corrupt_pages);
   report.duration_us =
       std::chrono::duration_cast<std::chrono::microseconds>(steady_clock::now() - begin).count();
   if (report.pages > 0) replicator_.checkpoint_done();
@@ -227,9 +227,9 @@ void Checkpointer::work() {
         retry_at_ = now + kDurableWait;
       } else {
         // The verifier finds out whether the copy is rotten, and where. It is asked once for each failure.
-        const bool is_rotten = result.status().code() == Code::kCorrupt;
-        if (is_rotten && waiting_for_ != result.status().sentence()) databases_.verifier().suspect();
-        waiting_for_ = result.status().sentence();
+        const bool is_corrupt = result.status().code() == Code::kCorrupt;
+        if (is_corrupt && waiting_for_ != result.status().message()) databases_.verifier().suspect();
+        waiting_for_ = result.status().message();
         base::queue_log(waiting_for_);
         retry_at_ = now + kRetryInterval;
       }

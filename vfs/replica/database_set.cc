@@ -60,7 +60,7 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
     }
     const DatabaseFile& opened = **file;
     set->databases_[name] = std::make_unique<Database>(name, std::move(*file));
-    if (opened.is_lost()) set->databases_[name]->quarantine(loss_of(opened).sentence());
+    if (opened.is_lost()) set->databases_[name]->quarantine(loss_of(opened).message());
     if (opened.is_lost() && opened.aside_path().empty()) set->permissions_.restore(name);
     set->permissions_.remember(name);
   }
@@ -90,29 +90,29 @@ void DatabaseSet::release_files() {
   for (Database* database : databases()) database->versions().file().release();
 }
 
-bool DatabaseSet::waited_in_vain(std::chrono::milliseconds patience) {
+bool DatabaseSet::wait_timed_out(std::chrono::milliseconds patience) {
   if (replicator_->is_caught_up()) return false;
   const Deadline now = Clock::now();
   const Deadline first = first_of(first_wait_, now);
-  const Standing standing = replicator_->standing();
-  const bool is_led = standing == Standing::kLeader || standing == Standing::kFollower;
+  const NodeState node_state = replicator_->node_state();
+  const bool is_led = node_state == NodeState::kLeader || node_state == NodeState::kFollower;
   const Deadline deadline = (is_led ? now : first) + patience;
   return deadline > now && !replicator_->wait_caught_up(deadline);
 }
 
 Status DatabaseSet::has_state(Database& database) {
   if (!replicator_->awaits_first_state() || database.committed().mark.page_count != 0) return Status::ok();
-  const std::string in_the_way = replicator_->standing() == Standing::kJoining ? replicator_->fault() : "";
+  const std::string in_the_way = replicator_->node_state() == NodeState::kJoining ? replicator_->fault() : "";
   return {Code::kBusy, "this node joins a cluster and has not got its data yet" +
                            (in_the_way.empty() ? "" : ": " + in_the_way)};
 }
 
 bool DatabaseSet::may_lead_soon() {
-  const Standing standing = replicator_->standing();
-  return write_term() == 0 && (standing == Standing::kLeaderless || standing == Standing::kLeader);
+  const NodeState node_state = replicator_->node_state();
+  return write_term() == 0 && (node_state == NodeState::kLeaderless || node_state == NodeState::kLeader);
 }
 
-void DatabaseSet::wait_for_leader(std::chrono::milliseconds patience, const HostPatience& host) {
+void DatabaseSet::wait_for_leader(std::chrono::milliseconds patience, const AppBusyHandler& host) {
   if (!may_lead_soon()) return leaderless_.store(Deadline::min());
   const Deadline now = Clock::now();
   const Deadline deadline = first_of(leaderless_, now) + patience;
@@ -135,11 +135,11 @@ void DatabaseSet::await_leader(Deadline deadline) {
 // Rotten pages are found by whoever reads them: a connection, the applier, a checkpoint, a snapshot, a backup
 // or a verification.
 void DatabaseSet::watch(Database& database) {
-  database.versions().file().watch_rot([this, &database](uint32_t page_number, const Status& fault) {
+  database.versions().file().watch_corruption([this, &database](uint32_t page_number, const Status& fault) {
     repairer_.begin(database, page_number, fault);
   });
   database.watch_waits([this] { committer_->hurry(); });
-  database.watch_place([this] { checkpointer_->file_lost(); });
+  database.watch_path([this] { checkpointer_->file_lost(); });
 }
 
 Database* DatabaseSet::find_name(const std::string& name) {
@@ -244,7 +244,7 @@ Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
     status = apply_fragment(index, term, *fragment, own_proposal.has_value());
   } else if (const auto* abort = std::get_if<codec::TransactionAbort>(&*command)) {
     outcomes_.announced(abort->set, index, term);
-    if (Outcomes::is_bar(abort->set)) committer_->close_name(Outcomes::name_of(abort->set));
+    if (Outcomes::is_fence(abort->set)) committer_->close_name(Outcomes::name_of(abort->set));
     stage_.end(abort->set);
   }
   if (status && own_proposal) committer_->settled_elsewhere(*own_proposal);
@@ -327,7 +327,7 @@ Result<DecodedChange> DatabaseSet::decode(Database& database, const codec::Trans
 }
 
 void DatabaseSet::quarantine(Database& database, const Status& reason) {
-  database.quarantine(reason.sentence());
+  database.quarantine(reason.message());
   repairer_.resync(database, reason);
 }
 
@@ -380,7 +380,7 @@ void DatabaseSet::applied(uint64_t index, uint64_t term) {
 }
 
 void DatabaseSet::leadership_gained(uint64_t term) {
-  if (outcomes_.has_seen_names()) precedence_.begin();
+  if (outcomes_.has_seen_names()) failover_grace_.begin();
   {
     std::lock_guard lock(leading_);
     write_term_.store(term);
@@ -393,8 +393,8 @@ void DatabaseSet::leadership_gained(uint64_t term) {
 void DatabaseSet::leadership_lost() {
   write_term_.store(0);  // first: see Database::put_on_tip
   for (Database* database : databases()) {
-    database->withdraw_all();
-    database->turn().end_term();
+    database->discard_all();
+    database->write_lock().end_term();
   }
 }
 
@@ -455,9 +455,9 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, const Database
   // Compares with the file, and not with what is published: the log that could rebuild the rest goes with the
   // old state.
   if (record.index <= (*database)->committed().file->record().index) return false;
-  const uint64_t rotten_pages = repairer_.pages_found();
+  const uint64_t corrupt_pages = repairer_.pages_found();
   Status replaced = (*database)->replace(record, source, Clock::now() + kInstallPatience);
-  repairer_.maybe_read_again(rotten_pages);
+  repairer_.maybe_read_again(corrupt_pages);
   if (!replaced) return replaced;
   return true;
 }
@@ -476,8 +476,8 @@ void DatabaseSet::installed(Point last) {
   applied(last.index, last.term);
 }
 
-Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline, const HostPatience& host) {
-  if (replicator_->standing() == Standing::kNew) return CheckpointReport{};  // nothing was written yet
+Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline, const AppBusyHandler& host) {
+  if (replicator_->node_state() == NodeState::kNew) return CheckpointReport{};  // nothing was written yet
   Result<uint64_t> index = replicator_->request_checkpoint(deadline);
   if (!index) return index.status();
   if (!host) return checkpointer_->wait(*index, deadline);
@@ -499,7 +499,7 @@ Status DatabaseSet::checkpoint_locally(Deadline deadline) {
   // Checks the names of the files first: there may be nothing to checkpoint, which would check them as well.
   Status displaced;
   for (Database* database : databases()) {
-    Status placed = database->keep_place_at_end();
+    Status placed = database->ensure_path_at_exit();
     if (displaced) displaced = std::move(placed);
   }
   uint64_t bound = checkpoint_bound();
@@ -522,7 +522,7 @@ std::vector<DatabaseStatus> DatabaseSet::status() {
     DatabaseView view = database->committed();
     all.push_back({database->name(), view.database, view.file->record().index, database->wal_frames(),
                    database->wal_bytes(), view.page_size, view.mark.page_count, view.mark.checksum,
-                   database->turn().waiting()});
+                   database->write_lock().waiting()});
   }
   return all;
 }

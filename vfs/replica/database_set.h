@@ -24,8 +24,8 @@
 #include "vfs/commit/transaction_limits.h"
 #include "vfs/commit/transaction_stage.h"
 #include "vfs/database/database.h"
-#include "vfs/lock/host_threads.h"
-#include "vfs/lock/precedence.h"
+#include "vfs/lock/app_threads.h"
+#include "vfs/lock/failover_grace.h"
 #include "vfs/replica/checkpointer.h"
 #include "vfs/replica/copy_modes.h"
 #include "vfs/replica/node_permissions.h"
@@ -78,9 +78,9 @@ class DatabaseSet {
   [[nodiscard]] Replicator& replicator() { return *replicator_; }
   [[nodiscard]] Committer& committer() { return *committer_; }
   [[nodiscard]] Outcomes& outcomes() { return outcomes_; }
-  [[nodiscard]] Precedence& precedence() { return precedence_; }
+  [[nodiscard]] FailoverGrace& failover_grace() { return failover_grace_; }
   [[nodiscard]] Checkpointer& checkpointer() { return *checkpointer_; }
-  [[nodiscard]] HostThreads& host_threads() { return host_threads_; }
+  [[nodiscard]] AppThreads& app_threads() { return app_threads_; }
   [[nodiscard]] Verifier& verifier() { return verifier_; }
   [[nodiscard]] Repairer& repairer() { return repairer_; }
   [[nodiscard]] NodePermissions& permissions() { return permissions_; }
@@ -107,11 +107,11 @@ class DatabaseSet {
   // The term in which this node may write, or 0.
   [[nodiscard]] uint64_t write_term() const { return write_term_.load(std::memory_order_acquire); }
   // Lets the application's busy handler wait for a moment. False: there is none, or it has no patience left.
-  using HostPatience = std::function<bool()>;
+  using AppBusyHandler = std::function<bool()>;
   // Lets a write wait while no leader is known, as after a restart or a failure: in its busy handler, and
   // without one here. The time counts from the first write that waited, so those that come later learn at
   // once that nobody leads.
-  void wait_for_leader(std::chrono::milliseconds patience, const HostPatience& host);
+  void wait_for_leader(std::chrono::milliseconds patience, const AppBusyHandler& host);
   // Waits until this node may write, or another one leads.
   void await_leader(Deadline deadline);
 
@@ -131,7 +131,7 @@ class DatabaseSet {
   // --- any thread ---
   // Asks for a checkpoint of the whole cluster, and waits until this node has carried it out. With `host` it
   // waits in the busy handler; once that has no patience left, it does not wait for readers any more.
-  Result<CheckpointReport> checkpoint_cluster(Deadline deadline, const HostPatience& host = {});
+  Result<CheckpointReport> checkpoint_cluster(Deadline deadline, const AppBusyHandler& host = {});
   // Moves what this node has applied and holds durably into its own files, without asking the cluster: for an
   // orderly end, after which stock SQLite finds it there. A database file that has lost its name does not
   // keep the others from that; the failure is returned.
@@ -139,7 +139,7 @@ class DatabaseSet {
   // Waits after a restart until this node knows as much as it had acknowledged before, for at most `patience`
   // [A2]. While nobody leads, that time is granted once and not to every caller, since SQLite repeats a
   // refused statement as long as its busy handler likes. True if there was something to wait for, in vain.
-  bool waited_in_vain(std::chrono::milliseconds patience);
+  bool wait_timed_out(std::chrono::milliseconds patience);
   // Returns kBusy while this node joins a cluster and has not got the data of `database` yet.
   [[nodiscard]] Status has_state(Database& database);
   // Disk space that the next checkpoint may take at most, for its journal and the growth of the files.
@@ -178,7 +178,7 @@ class DatabaseSet {
  private:
   DatabaseSet(Files& files, NodePaths paths)
       : files_(files), paths_(std::move(paths)), stage_(files_, paths_.node_directory, limits_, [this] {
-          return replicator_->standing() != Standing::kFailed;
+          return replicator_->node_state() != NodeState::kFailed;
         }) {}
 
   Status apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command);
@@ -206,9 +206,9 @@ class DatabaseSet {
   TransactionStage stage_;
   std::atomic<uint64_t> others_transactions_{0};
   Outcomes outcomes_;
-  Precedence precedence_;
+  FailoverGrace failover_grace_;
   Replicator* replicator_ = nullptr;
-  HostThreads host_threads_;
+  AppThreads app_threads_;
   std::unique_ptr<Committer> committer_;
   std::unique_ptr<Checkpointer> checkpointer_;
   std::atomic<uint64_t> write_term_{0};
@@ -216,7 +216,7 @@ class DatabaseSet {
   std::condition_variable led_;
   // Since when writes have waited for a leader; min: none does.
   std::atomic<Deadline> leaderless_{Deadline::min()};
-  std::atomic<Deadline> first_wait_{Deadline::min()};  // when waited_in_vain() first had to wait; min: never
+  std::atomic<Deadline> first_wait_{Deadline::min()};  // when wait_timed_out() first had to wait; min: never
   std::mutex applying_;                                // taken before the others here
   std::mutex opening_;  // held while a file is opened that is not in databases_ yet; before mutex_
   std::mutex mutex_;    // guards databases_ and applied_

@@ -25,7 +25,7 @@ constexpr std::chrono::milliseconds kRepairBatchTime{500};
 void Repairer::begin(Database& database, uint32_t page_number, const Status& fault) noexcept {
   try {
     if (!add({&database, page_number})) return;
-    base::queue_log(fault.sentence());
+    base::queue_log(fault.message());
     databases_.verifier().suspect();
   } catch (const std::bad_alloc&) {
     // Pages that are known already are repaired all the same.
@@ -38,8 +38,8 @@ bool Repairer::add(const Page& page) {
   pages_found_++;
   start_thread();
   if (pages_.size() > 1) return false;
-  is_in_doubt_ = true;
-  tell_doubt();
+  has_corrupt_copy_ = true;
+  report_corruption();
   return true;
 }
 
@@ -64,7 +64,7 @@ void Repairer::start_thread() {
 }
 
 void Repairer::resync(Database& database, const Status& reason) {
-  if (add_difference(database, reason)) base::queue_log(reason.sentence());
+  if (add_difference(database, reason)) base::queue_log(reason.message());
 }
 
 bool Repairer::add_difference(Database& database, const Status& reason) {
@@ -74,27 +74,27 @@ bool Repairer::add_difference(Database& database, const Status& reason) {
   known->second.reports++;
   if (!is_new) return false;
   start_thread();
-  is_in_doubt_ = true;
-  tell_doubt();
+  has_corrupt_copy_ = true;
+  report_corruption();
   return true;
 }
 
-void Repairer::tell_doubt() {
+void Repairer::report_corruption() {
   if (!differences_.empty()) {
     const auto& [database, difference] = *differences_.begin();
-    databases_.replicator().copy_in_doubt(
+    databases_.replicator().report_corrupt_copy(
         database->versions().file().path() +
-        " is not served here, and is being got anew from another member: " + difference.reason.sentence());
+        " is not served here, and is being got anew from another member: " + difference.reason.message());
     return;
   }
   if (pages_.empty()) {
-    databases_.replicator().copy_in_doubt("");
-    is_in_doubt_ = false;
+    databases_.replicator().report_corrupt_copy("");
+    has_corrupt_copy_ = false;
     return;
   }
   const auto& [database, number] = *pages_.begin();
   const size_t others = pages_.size() - 1;
-  databases_.replicator().copy_in_doubt(
+  databases_.replicator().report_corrupt_copy(
       "page " + std::to_string(number) + " of " + database->versions().file().path() +
       " is not what the last checkpoint wrote, or cannot be read" +
       (others == 0 ? "" : ", and so are " + std::to_string(others) + " more pages") +
@@ -124,7 +124,7 @@ void Repairer::run() {
 bool Repairer::wait_for_work() {
   std::unique_lock lock(mutex_);
   const auto is_called = [this] { return stopping_ || has_news_; };
-  if (!is_in_doubt_) {
+  if (!has_corrupt_copy_) {
     wake_.wait(lock, is_called);
   } else {
     wake_.wait_for(lock, kRetryInterval, is_called);
@@ -140,7 +140,7 @@ void Repairer::repair_all() {
     resync_all();
   }
   std::lock_guard lock(mutex_);
-  if (!stopping_ && is_in_doubt_) tell_doubt();
+  if (!stopping_ && has_corrupt_copy_) report_corruption();
 }
 
 void Repairer::resync_all() {
@@ -180,7 +180,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
     databases_.verifier().suspect();  // whatever damaged the file may have gone on while pages travelled
     return true;
   }
-  base::queue_log(path + " could not be got anew yet: " + resynced.sentence());
+  base::queue_log(path + " could not be got anew yet: " + resynced.message());
   const auto now = std::chrono::steady_clock::now();
   // A leader may fetch a file that was lost before its start, so it need not wait for a successor (Resync).
   const bool needs_successor = databases_.write_term() != 0 && !database.versions().file().is_lost();
@@ -189,7 +189,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
                            now - kLeadingPatience >= difference.leads_since;
   if (is_hopeless) {
     const Status reason(Code::kCorrupt,
-                        difference.reason.sentence() + "; it cannot be got anew: " + resynced.sentence());
+                        difference.reason.message() + "; it cannot be got anew: " + resynced.message());
     databases_.replicator().copy_differs(reason);
   }
   return false;

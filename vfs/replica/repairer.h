@@ -84,7 +84,7 @@ class Repairer {
   void start_thread();  // call with mutex_ held
   void resync_all();
   bool resync_copy(Database& database, Difference& difference);
-  void tell_doubt();  // call with mutex_ held
+  void report_corruption();  // call with mutex_ held
 
   DatabaseSet& databases_;
   std::mutex mutex_;  // guards what follows; taken last, but for the replicator's own
@@ -92,7 +92,7 @@ class Repairer {
   std::set<Page> pages_;
   uint64_t pages_found_ = 0;
   std::map<Database*, Difference> differences_;
-  bool is_in_doubt_ = false;  // as the replicator knows, or is about to learn
+  bool has_corrupt_copy_ = false;  // as the replicator knows, or is about to learn
   bool has_news_ = false;
   bool stopping_ = false;
   std::thread thread_;

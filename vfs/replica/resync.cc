@@ -27,7 +27,7 @@ Status Resync::run() {
     Status status = ask_for_export();
     // A leader may have commits of its own under way. It is in doubt, so another member will take the lead.
     if (status && was_served() && databases_.write_term() != 0) return {Code::kBusy, "this node leads"};
-    if (status && rotten_.empty()) status = find_rotten();
+    if (status && corrupt_.empty()) status = find_corrupt();
     if (status) status = fetch_missing();
     if (!status) return status;
     if (!applying.owns_lock()) applying.lock();
@@ -66,11 +66,11 @@ Status Resync::ask_for_export() {
 
 // Finds pages that are not in the file as their hashes say. Another program may have written over it, and no
 // member may have the old pages any more.
-Status Resync::find_rotten() {
+Status Resync::find_corrupt() {
   const DatabaseView view = database_.committed();
   const CheckpointRecord& record = view.file->record();
   DatabaseFile& file = database_.versions().file();
-  std::vector<bool> rotten(uint64_t{record.page_count} + 1);
+  std::vector<bool> corrupt(uint64_t{record.page_count} + 1);
   const size_t size = record.page_size;
   const uint64_t pages_at_once = std::max<uint64_t>(1, kFetchBytes / std::max<size_t>(1, size));
   Bytes run(pages_at_once * size);
@@ -79,18 +79,18 @@ Status Resync::find_rotten() {
     const uint64_t count = std::min(pages_at_once, record.page_count - first + 1);
     if (file.read_run(static_cast<uint32_t>(first), std::span(run).first(count * size))) continue;
     for (uint64_t number = first; number < first + count; number++) {
-      rotten[number] = !file.read_run(static_cast<uint32_t>(number), std::span(run).first(size));
+      corrupt[number] = !file.read_run(static_cast<uint32_t>(number), std::span(run).first(size));
     }
   }
   // An older copy of the same database may differ in page 1 only by its stamp, which no hash covers.
-  if (record.page_count != 0 && database_.is_overwritten()) rotten[1] = true;
-  rotten_ = std::move(rotten);
+  if (record.page_count != 0 && database_.is_overwritten()) corrupt[1] = true;
+  corrupt_ = std::move(corrupt);
   return Status::ok();
 }
 
 bool Resync::has(uint32_t page_number, uint64_t hash) const {
   const auto fetched = fetched_.find(page_number);
-  if (fetched == fetched_.end() && page_number < rotten_.size() && rotten_[page_number]) return false;
+  if (fetched == fetched_.end() && page_number < corrupt_.size() && corrupt_[page_number]) return false;
   const uint64_t here = fetched != fetched_.end() ? (fetched->second.is_zeros() ? 0 : fetched->second.hash())
                                                   : database_.versions().file().expected_hash(page_number);
   return here == hash;

@@ -38,7 +38,7 @@ class Resync {
   [[nodiscard]] bool was_served() const;
   [[nodiscard]] uint64_t needed_index() const;
   Status ask_for_export();
-  Status find_rotten();
+  Status find_corrupt();
   Status fetch_missing();
   Status fetch(const std::vector<uint32_t>& page_numbers, FrameList& list);
   [[nodiscard]] bool has(uint32_t page_number, uint64_t hash) const;
@@ -50,7 +50,7 @@ class Resync {
   uint64_t export_id_ = 0;
   StateSums sums_;
   // True for each page, by number, that is not in the file as its hash says; empty: not known yet.
-  std::vector<bool> rotten_;
+  std::vector<bool> corrupt_;
   std::map<uint32_t, PageImage> fetched_;
 };
 

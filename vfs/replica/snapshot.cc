@@ -222,7 +222,7 @@ Status SnapshotWriter::install() {
     Status removed = IncomingStream::remove_complete(databases_.files(), directory_of(databases_));
     if (removed) return status;
   }
-  return {Code::kPoisoned, status.sentence() + "; the installation goes on when the process starts again"};
+  return {Code::kPoisoned, status.message() + "; the installation goes on when the process starts again"};
 }
 
 Status discard_kept_stream(DatabaseSet& databases) {

@@ -47,7 +47,7 @@ Status StateExport::begin(uint64_t at_least) {
   uint64_t index = 0;
   uint64_t term = 0;
   (void)database_.begin_file_read(reader_, index, term);
-  if (Status served = database_.availability(); !served) return {Code::kNotFound, served.sentence()};
+  if (Status served = database_.availability(); !served) return {Code::kNotFound, served.message()};
   view_ = database_.committed_changes(changes_);
   if (view_.mark.index < at_least) {
     return {Code::kNotFound,

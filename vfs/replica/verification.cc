@@ -53,7 +53,7 @@ CopyFinding verify_once(Database& database, const std::function<Status()>& pause
     const std::string others =
         finding.wrong_pages == 1 ? ""
                                  : ", and so are " + std::to_string(finding.wrong_pages - 1) + " more pages";
-    finding.status = {Code::kCorrupt, first_fault.sentence() + others};
+    finding.status = {Code::kCorrupt, first_fault.message() + others};
   } else if (finding.found != finding.expected) {
     finding.status = {Code::kCorrupt, "the pages of " + database.name() + " add up to " +
                                           std::to_string(finding.found) + " at index " +
@@ -174,7 +174,7 @@ Bytes encode_findings(const std::vector<CopyFinding>& findings) {
     writer.u64(finding.found);
     writer.u32(finding.wrong_pages);
     writer.u8(static_cast<uint8_t>(finding.status.code()));
-    writer.text(finding.status.sentence());
+    writer.text(finding.status.message());
   }
   return bytes;
 }
@@ -194,9 +194,9 @@ Result<std::vector<CopyFinding>> decode_findings(ByteView answer) {
     finding.found = reader.u64();
     finding.wrong_pages = reader.u32();
     const uint8_t code = reader.u8();
-    std::string sentence = reader.text();
+    std::string message = reader.text();
     if (code > static_cast<uint8_t>(Code::kPoisoned)) return unknown_answer();
-    if (code != 0) finding.status = Status(static_cast<Code>(code), std::move(sentence));
+    if (code != 0) finding.status = Status(static_cast<Code>(code), std::move(message));
     findings.push_back(std::move(finding));
   }
   if (!reader.finished()) return unknown_answer();

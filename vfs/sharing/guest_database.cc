@@ -14,22 +14,23 @@ std::atomic<int> GuestDatabase::host_commit_ms{10};
 
 // A proposal of the host's own threads may be lost with the host, and nobody would send it again. So a
 // transaction does not stand on one before it is committed, or has had the time to leave that process.
-Result<Permit> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
-  std::shared_ptr<Loan> loan = node_.borrower().offer(*this, timeout_ms);
-  const Result<sharing::Turn> turn = loan->await(deadline);
-  if (!turn) return turn.status();
+Result<WriteGrant> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
+  std::shared_ptr<Lease> lease = node_.lease_client().offer(*this, timeout_ms);
+  const Result<sharing::Grant> granted = lease->await(deadline);
+  if (!granted) return granted.status();
   node_.note_answer();
   const std::shared_ptr<Mapping> known = newest();
-  known->wait_until(
-      loan->lent_at() + std::chrono::milliseconds(host_commit_ms.load()), [&](const PublishedState& state) {
-        return state.newest.sequence >= std::min(state.tip.sequence, known->published().own_until.load());
-      });
-  return Permit{turn->term, std::move(loan)};  // the term comes with the turn [G66]
+  known->wait_until(lease->granted_at() + std::chrono::milliseconds(host_commit_ms.load()),
+                    [&](const PublishedState& state) {
+                      return state.newest.sequence >=
+                             std::min(state.tip.sequence, known->published().own_until.load());
+                    });
+  return WriteGrant{granted->term, std::move(lease)};  // the term comes with the turn [G66]
 }
 
-void GuestDatabase::release(WriteTurn::Owner owner) {
-  turn_.release(owner);
-  node_.borrower().tend(*this);
+void GuestDatabase::release(WriteLock::Owner owner) {
+  write_lock_.release(owner);
+  node_.lease_client().tend(*this);
 }
 
 std::shared_ptr<Mapping> GuestDatabase::newest() {
@@ -46,10 +47,11 @@ Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline d
   if (!mapped) return mapped.status();
   silent_at_ = UINT64_MAX;
   const std::shared_ptr<Mapping>& next = *mapped;
-  const bool is_older = next->link()->life() < newest_->link()->life() || next->published().is_retired != 0;
+  const bool is_older =
+      next->link()->generation() < newest_->link()->generation() || next->published().is_retired != 0;
   if (newest_ != outdated && (newest_->is_current() || is_older)) return Status::ok();  // another was faster
   // A life that this process has missed may have shown more than the one before.
-  const bool follows = next->link()->life() <= newest_->link()->life() + 1;
+  const bool follows = next->link()->generation() <= newest_->link()->generation() + 1;
   if (follows && !newest_->may_be_behind && newest_->published().is_retired == 0) next->may_be_behind = false;
   next->published().writable.write_predictor.learn_from(shown_->published().writable.write_predictor);
   shown_->pin_file_in(next);
@@ -81,7 +83,7 @@ std::shared_ptr<Mapping> GuestDatabase::move_on() {
 
 std::shared_ptr<Mapping> GuestDatabase::mapping(int timeout_ms) {
   const std::shared_ptr<Mapping> known = newest();
-  const uint64_t signs = node_.signs_of_life();
+  const uint64_t signs = node_.answer_count();
   if (!known->is_current() && silent_at_ != signs) {
     const Deadline deadline = Clock::now() + std::max(std::chrono::milliseconds(timeout_ms), kFollowTime);
     if (!renew(known, deadline) && Clock::now() >= deadline) silent_at_ = signs;
@@ -92,7 +94,7 @@ std::shared_ptr<Mapping> GuestDatabase::mapping(int timeout_ms) {
   return move_on();
 }
 
-bool GuestDatabase::waited_in_vain(int timeout_ms) {
+bool GuestDatabase::wait_timed_out(int timeout_ms) {
   const std::shared_ptr<Mapping> known = newest();
   if (!known->may_be_behind) return false;
   const Status status = wait_caught_up(known, timeout_ms);

@@ -25,17 +25,17 @@ class GuestDatabase final : public WriteAccess {
       : node_(node), name_(std::move(name)), shown_(mapping), newest_(std::move(mapping)) {}
 
   [[nodiscard]] const std::string& name() const override { return name_; }
-  [[nodiscard]] WriteTurn& turn() override { return turn_; }
-  Result<Permit> ask(Deadline deadline, int timeout_ms) override;
-  void claim(const Permit& permit) override { node_.borrower().claim(permit.loan); }
-  void release(WriteTurn::Owner owner) override;
+  [[nodiscard]] WriteLock& write_lock() override { return write_lock_; }
+  Result<WriteGrant> ask(Deadline deadline, int timeout_ms) override;
+  void claim(const WriteGrant& grant) override { node_.lease_client().claim(grant.lease); }
+  void release(WriteLock::Owner owner) override;
 
   // Returns where the next snapshot begins. Waits for a new host that does not answer, but only once.
   std::shared_ptr<Mapping> mapping(int timeout_ms);
   // Returns why the memory of a host that answers cannot be read. The old one may lack its commits.
   Status refusal();
-  // See DatabaseSet::waited_in_vain.
-  bool waited_in_vain(int timeout_ms);
+  // See DatabaseSet::wait_timed_out.
+  bool wait_timed_out(int timeout_ms);
   // Maps a new life ahead of the connections, and frees old ones. False: there is more to do later.
   bool follow(const std::shared_ptr<ReadLink>& link);
 
@@ -52,8 +52,8 @@ class GuestDatabase final : public WriteAccess {
 
   GuestNode& node_;
   const std::string name_;
-  WriteTurn turn_;
-  std::atomic<uint64_t> silent_at_{UINT64_MAX};  // GuestNode::signs_of_life before the last wait in vain
+  WriteLock write_lock_;
+  std::atomic<uint64_t> silent_at_{UINT64_MAX};  // GuestNode::answer_count before the last wait in vain
   std::mutex mutex_;                             // guards what follows
   std::shared_ptr<Mapping> shown_;
   std::shared_ptr<Mapping> newest_;

@@ -20,7 +20,7 @@ Status guest_is_stopped() {
 }  // namespace
 
 GuestNode::GuestNode(Files& files, NodePaths paths, Dialer& host)
-    : files_(files), paths_(std::move(paths)), host_(host), borrower_(host) {}
+    : files_(files), paths_(std::move(paths)), host_(host), lease_client_(host) {}
 
 GuestNode::~GuestNode() = default;
 
@@ -54,7 +54,7 @@ void GuestNode::connection_left() {
   if (--connections_ != 0) return;
   if (read_link_ != nullptr) read_link_->shut_down();
   for (const auto& [name, database] : databases_) database->discard();
-  borrower_.links().clear();
+  lease_client_.links().clear();
 }
 
 void GuestNode::supersede(NodeAccess& own) {
@@ -67,7 +67,7 @@ void GuestNode::supersede(NodeAccess& own) {
 
 void GuestNode::stop() {
   is_stopped_ = true;
-  borrower_.links().clear();
+  lease_client_.links().clear();
   std::lock_guard lock(mutex_);
   if (read_link_ != nullptr) read_link_->shut_down();
   for (const auto& [name, database] : databases_) database->stop_guarding();
@@ -91,10 +91,11 @@ Result<std::shared_ptr<ReadLink>> GuestNode::read_link(Deadline deadline) {
   for (;; LinkPool::pause(deadline)) {
     std::lock_guard lock(mutex_);
     if (is_stopped_ || connections_ == 0) return guest_is_stopped();
-    if (read_link_ != nullptr && read_link_->life() == life() && !read_link_->wait_ended(Clock::now()))
+    if (read_link_ != nullptr && read_link_->generation() == generation() &&
+        !read_link_->wait_ended(Clock::now()))
       return read_link_;
-    if (std::exchange(read_link_, nullptr) != nullptr) borrower_.links().clear();
-    Result<std::unique_ptr<Link>> link = borrower_.links().take(Clock::now());
+    if (std::exchange(read_link_, nullptr) != nullptr) lease_client_.links().clear();
+    Result<std::unique_ptr<Link>> link = lease_client_.links().take(Clock::now());
     if (link) {
       (void)(*link)->flush(Clock::now());  // the greeting; a link that has ended says so later
       return read_link_ = std::make_shared<ReadLink>(std::move(*link));
@@ -123,7 +124,7 @@ bool GuestNode::follow(const std::shared_ptr<ReadLink>& link) {
   return is_settled;
 }
 
-bool GuestNode::free_old_lives() {
+bool GuestNode::free_old_generations() {
   const Result<std::shared_ptr<ReadLink>> link = read_link(Clock::now());
   return link ? follow(*link) : link.status().code() == Code::kPoisoned;  // no connection is left
 }
@@ -147,7 +148,7 @@ bool GuestNode::is_in_touch() {
 template <typename Request>
 Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline,
                                      const std::function<bool()>& goes_on) {
-  LinkPool& links = borrower_.links();
+  LinkPool& links = lease_client_.links();
   std::unique_ptr<Link> link;
   Status waiting;
   do {
@@ -193,26 +194,26 @@ Status GuestNode::wait(sharing::Wait::What what, const std::string& database, De
     const sharing::Wait request{what, static_cast<uint32_t>(std::max<int64_t>(left, 0)), database};
     Status status = ask(request, end, goes_on).status();
     if (status.code() != Code::kUnknown) return status;
-    if (Clock::now() >= end || (goes_on && !goes_on())) return {Code::kTimeout, status.sentence()};
+    if (Clock::now() >= end || (goes_on && !goes_on())) return {Code::kTimeout, status.message()};
   }
 }
 
-Status GuestNode::become_writable(bool, int, const Patience&) {
+Status GuestNode::become_writable(bool, int, const BusyHandler&) {
   return is_stopped_ ? guest_is_stopped() : Status::ok();
 }
 
 Status GuestNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
   if (is_stopped_) {
     for (CommitPart& part : parts) part.access->release(part.change.holder);
-    return {Code::kNotCommitted, guest_is_stopped().sentence()};
+    return {Code::kNotCommitted, guest_is_stopped().message()};
   }
-  Status status = borrower_.commit(parts, terms);
+  Status status = lease_client_.commit(parts, terms);
   if (status) note_answer();
   return status;
 }
 
 // The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.
-Status GuestNode::checkpoint(Deadline deadline, const Patience& patience) {
+Status GuestNode::checkpoint(Deadline deadline, const BusyHandler& patience) {
   bool has_patience = static_cast<bool>(patience);
   return wait(sharing::Wait::kCheckpoint, "", deadline, [&] {
     has_patience = has_patience && patience();

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "vfs/access/borrower.h"
+#include "vfs/access/lease_client.h"
 #include "vfs/access/node_access.h"
 #include "vfs/replica/database_set.h"
 
@@ -27,7 +27,7 @@ class GuestNode final : public NodeAccess {
   ~GuestNode() override;
 
   // --- for the extension ---
-  // Has LenderService::call answer `request`, and waits for a host if there is none. kTimeout: there was none
+  // Has LeaseService::call answer `request`, and waits for a host if there is none. kTimeout: there was none
   // by `deadline`, or it did not answer by then or while `goes_on`, which is asked every 20 ms. kUnknown: it
   // ended before it answered.
   Result<Bytes> call(ByteView request, Deadline deadline, const std::function<bool()>& goes_on = {});
@@ -43,7 +43,7 @@ class GuestNode final : public NodeAccess {
   void inherit_names(NodeAccess& former) { former_ = &former; }
   // Takes the place of `watch_host` after `supersede`. False: a read of an old life is still open, and keeps
   // the file pinned until a call after its end.
-  bool free_old_lives();
+  bool free_old_generations();
   // Takes this process out of the node, as dqlite_stop() does: writes are refused, reads go on as far as they
   // can, and the files are not guarded.
   void stop();
@@ -54,21 +54,21 @@ class GuestNode final : public NodeAccess {
   FrameList frame_list() override {
     return {files_, paths_.node_directory, TransactionLimits{}.memory_bytes};
   }
-  HostThreads& host_threads() override { return host_threads_; }
+  AppThreads& app_threads() override { return app_threads_; }
   NodeAccess* successor() override { return successor_; }
   bool leads_here() override { return false; }
   bool is_writable(bool) override { return !is_stopped_; }
-  Status become_writable(bool borrows, int timeout_ms, const Patience& patience) override;
+  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& patience) override;
   void await_leader(Deadline) override {}  // the stand-in does
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
   Status read_barrier(Deadline deadline) override { return wait(sharing::Wait::kReadBarrier, "", deadline); }
-  Status checkpoint(Deadline deadline, const Patience& patience) override;
+  Status checkpoint(Deadline deadline, const BusyHandler& patience) override;
 
   // --- for its databases ---
-  [[nodiscard]] Borrower& borrower() { return borrower_; }
-  [[nodiscard]] uint64_t life() { return host_.peer(); }
+  [[nodiscard]] LeaseClient& lease_client() { return lease_client_; }
+  [[nodiscard]] uint64_t generation() { return host_.peer(); }
   // A number that rises with each new host and each answer: a host that was silent is worth asking again.
-  [[nodiscard]] uint64_t signs_of_life() { return life() + answers_; }
+  [[nodiscard]] uint64_t answer_count() { return generation() + answers_; }
   void note_answer() { answers_++; }
   Result<std::shared_ptr<Mapping>> map(const std::string& name, Deadline deadline);
   // Asks the host, and the next one if that ends meanwhile. kTimeout: none answered.
@@ -87,7 +87,7 @@ class GuestNode final : public NodeAccess {
   Files& files_;
   const NodePaths paths_;
   Dialer& host_;
-  HostThreads host_threads_;
+  AppThreads app_threads_;
   NodeAccess* former_ = nullptr;
   std::atomic<NodeAccess*> successor_{nullptr};
   std::atomic<bool> is_stopped_{false};
@@ -95,8 +95,8 @@ class GuestNode final : public NodeAccess {
   std::mutex mutex_;  // guards the next three
   std::shared_ptr<ReadLink> read_link_;
   std::map<std::string, std::unique_ptr<GuestDatabase>> databases_;
-  int connections_ = 1;  // and 1 until `supersede`
-  Borrower borrower_;    // last: its thread uses the databases' turns
+  int connections_ = 1;       // and 1 until `supersede`
+  LeaseClient lease_client_;  // last: its thread uses the databases' turns
 };
 
 }  // namespace dqlite::vfs

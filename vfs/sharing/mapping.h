@@ -40,7 +40,7 @@ class Mapping {
   [[nodiscard]] bool needs_host() const { return needs_host_; }
   // True if nothing newer can have been committed on this node than is shown here. Cheap, unless `needs_host`.
   [[nodiscard]] bool is_current() const {
-    return !is_superseded && published_.is_retired == 0 && link_->life() == host_.peer() &&
+    return !is_superseded && published_.is_retired == 0 && link_->generation() == host_.peer() &&
            !(needs_host_ && link_->wait_ended(Clock::now()));
   }
   // No other mapping of this process has an epoch near this one [G9].

@@ -132,7 +132,7 @@ bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is
   const bool is_decision =
       wal.newest().index != state_.newest.index || wal.tip().sequence < state_.tip.sequence;
   add_frames(wal);
-  if (wal.tip().is_proposed() && !wal.tip().is_lent) published_.own_until = wal.tip().sequence;
+  if (wal.tip().is_proposed() && !wal.tip().is_remote) published_.own_until = wal.tip().sequence;
   state_.number++;
   state_.newest = wal.newest();
   state_.tip = wal.tip();

@@ -14,7 +14,7 @@ class ReadLink {
  public:
   explicit ReadLink(std::unique_ptr<Link> link) : link_(std::move(link)) {}
 
-  [[nodiscard]] uint64_t life() const { return link_->peer; }
+  [[nodiscard]] uint64_t generation() const { return link_->peer; }
   bool wait_ended(Deadline deadline) { return link_->wait_ended(deadline); }
   void shut_down() { link_->shut_down(); }
   // kTimeout: the host is gone or silent.

@@ -59,10 +59,10 @@ Status SharedState::has_state() {
   return *said_of_state_;
 }
 
-bool SharedState::waited_in_vain() {
+bool SharedState::wait_timed_out() {
   if (mapping().is_current() && !mapping().may_be_behind) return false;
   follow_host();
-  return database_.waited_in_vain(timeout_ms_);
+  return database_.wait_timed_out(timeout_ms_);
 }
 
 Status SharedState::availability() {

@@ -19,7 +19,7 @@ class SharedState final : public StateAccess {
   SharedState(Presence node, GuestDatabase& database, int timeout_ms);
 
   Status has_state() override;
-  bool waited_in_vain() override;
+  bool wait_timed_out() override;
   Status availability() override;
   DatabaseView committed() override;
   Result<SharedPage> newest_page(uint32_t page_number) override;

@@ -60,10 +60,10 @@ uint32_t Connection::page_size() const {
   return options_.page_size != 0 ? options_.page_size : kDefaultPageSize;
 }
 
-// Keeps `sentence` for dqlite_last_error(), and returns `code`.
-int Connection::fail(int code, const std::string& sentence) {
+// Keeps `message` for dqlite_last_error(), and returns `code`.
+int Connection::fail(int code, const std::string& message) {
   has_failed_ = true;
-  report_error(handle(), code, sentence);
+  report_error(handle(), code, message);
   return code;
 }
 
@@ -75,7 +75,7 @@ int Connection::read(void* out, int amount, sqlite3_int64 offset) {
   int rc = SQLITE_OK;
   if (read_held_) {
     if (shown_.is_lost) return fail_lost_frame();
-    touch_loan();
+    touch_lease();
     rc = read_page(shown_.view, bytes, offset, done);
   } else {
     rc = read_page(state_->committed(), bytes, offset, done);
@@ -103,10 +103,10 @@ int Connection::read_page(const DatabaseView& view, std::span<uint8_t> out, sqli
   int rc = SQLITE_OK;
   if (!read_held_) {
     Result<SharedPage> page = state_->newest_page(page_number);
-    if (!page) return fail(SQLITE_IOERR_READ, page.status().sentence());
+    if (!page) return fail(SQLITE_IOERR_READ, page.status().message());
     if (*page == nullptr) return SQLITE_OK;
     std::memcpy(part.data(), (*page)->data() + within, part.size());
-  } else if (shown_.cached_pages.add(page_number); read_first_.by_number_until != 0) {
+  } else if (shown_.cached_pages.add(page_number); deferred_.by_number_until != 0) {
     rc = read_by_number(page_number, within, part);
   } else {
     if (page_number > view.file_page_count) return SQLITE_OK;
@@ -129,7 +129,7 @@ int Connection::read_file(const DatabaseView& view, uint32_t page_number, size_t
     std::memcpy(out.data(), page.data() + within, out.size());
   }
   if (status) return SQLITE_OK;
-  return fail(status.code() == Code::kBusy ? kSnapshotLost : SQLITE_IOERR_READ, status.sentence());
+  return fail(status.code() == Code::kBusy ? kSnapshotLost : SQLITE_IOERR_READ, status.message());
 }
 
 // Returns the size as of the snapshot; without one, that of the newest commit.

@@ -4,12 +4,12 @@
 // There is no WAL file. Frames come from the database's memory (vfs/pages/memory_wal.h). The wal-index
 // belongs to this connection alone: its header says which state SQLite sees, and moves to a newer one
 // when SQLite takes a read lock (README.md in this folder) or commits. A transaction that has read may also
-// be moved to the tip at its first write (connection_read_first.cc).
+// be moved to the tip at its first write (connection_deferred.cc).
 //
 // Calls of a write transaction, in their order:
 //
 //   xShmLock READ       move_snapshot     SQLite is shown the newest state that it may see
-//   xShmLock WRITE      take_turn         takes the write turn, or answers SQLITE_BUSY
+//   xShmLock WRITE      acquire_write         takes the write turn, or answers SQLITE_BUSY
 //   xWrite on the WAL   wal_write         keeps each frame in `pending_`
 //   unlock of WRITE     unlock_write      SQLite has committed (the transaction is sealed) or rolled back
 //   COMMIT_PHASETWO     commit_phase_two  proposes the frames to the cluster, and waits for the outcome
@@ -31,7 +31,7 @@
 #include "codec/base/clock.h"
 #include "vfs/access/node_access.h"
 #include "vfs/commit/outcomes.h"
-#include "vfs/database/read_first.h"
+#include "vfs/database/deferred.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/pages/frame_list.h"
@@ -106,7 +106,7 @@ class Connection {
   [[nodiscard]] NodeAccess& node() { return *node_; }
   [[nodiscard]] const std::string& name() const { return writer_->name(); }
   // Makes writes fail unless this node leads, as the clients of the gateway expect.
-  void write_on_leader_only() { borrows_ = false; }
+  void write_on_leader_only() { may_lease_ = false; }
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
   [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
 
@@ -139,7 +139,7 @@ class Connection {
  private:
   // A transaction that reads first does not wait for a writer that has had the turn for so long: the writer's
   // application may be busy between two statements.
-  static constexpr std::chrono::seconds kLongTurn{1};
+  static constexpr std::chrono::seconds kLongHold{1};
   // How long a transaction that has the write turn waits until what it reads is committed. Enough for some
   // round trips between distant sites.
   static constexpr std::chrono::seconds kCommitWait{1};
@@ -181,7 +181,7 @@ class Connection {
   };
 
   // This connection and the write turn. Predictions come from WritePredictor.
-  struct TurnState {
+  struct LockState {
     bool was_refused = false;  // SQLite got SQLITE_BUSY for WRITE: there may be a ticket or a reservation
     sqlite3_stmt* refused_statement = nullptr;  // only compared; null: unknown which one asked
     bool was_wanted = false;                    // SQLite asked for WRITE in this snapshot
@@ -192,7 +192,7 @@ class Connection {
     // The transaction reads first, and others that began alike wrote in the end. False once it writes.
     bool writes_later = false;
     bool did_without = false;  // the transaction reads without the turn, since it may take long
-    size_t opening = 0;        // kind of the transaction's first statement (WritePredictor); 0: unknown
+    size_t fingerprint = 0;    // kind of the transaction's first statement (WritePredictor); 0: unknown
     std::chrono::steady_clock::time_point reads_since;  // without the time that was spent waiting for commits
   };
 
@@ -200,7 +200,7 @@ class Connection {
   struct WriteState {
     WritePhase phase = WritePhase::kNone;
     WalIndexHeader header_before{};
-    Permit permit{};
+    WriteGrant grant{};
     // Set if the transaction writes on an older snapshot: the state on which COMMIT puts its pages.
     std::optional<DatabaseView> tip{};
     bool has_conflict = false;  // COMMIT was refused for that reason
@@ -242,7 +242,7 @@ class Connection {
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] uint32_t page_size() const;
   int pragma(char** arguments);
-  int fail(int code, const std::string& sentence);
+  int fail(int code, const std::string& message);
   int read_page(const DatabaseView& view, std::span<uint8_t> out, sqlite3_int64 offset, size_t& done);
   int read_file(const DatabaseView& view, uint32_t page_number, size_t within, std::span<uint8_t> out);
 
@@ -258,7 +258,7 @@ class Connection {
   int unlock_read();
   bool show(const DatabaseView& view);
   bool shows(const DatabaseView& view) const;
-  void grant(const DatabaseView& view);
+  void grant_read(const DatabaseView& view);
   bool show_same();
   void end_snapshot();
   [[nodiscard]] bool is_renumbering_due(const DatabaseView& view) const;
@@ -269,8 +269,8 @@ class Connection {
   int wait_newest();
   bool expects_to_write();
   void predict_write();
-  void take_turn_before_snapshot();
-  [[nodiscard]] std::vector<Connection*> others_with_turn() const;
+  void lock_before_snapshot();
+  [[nodiscard]] std::vector<Connection*> others_with_lock() const;
   [[nodiscard]] bool is_about_to_write() const;
   DatabaseView take_view();
   void wait_for_base();
@@ -288,7 +288,7 @@ class Connection {
   void show_schema(uint32_t cookie);
   void note_schema_was_read();
 
-  // connection_read_first.cc: transactions that read first and write later
+  // connection_deferred.cc: transactions that read first and write later
   void wait_for_frame(uint64_t sequence);
   int write_after_reading();
   void queue_next_attempt();
@@ -307,20 +307,20 @@ class Connection {
   int read_whole_by_number(uint32_t page_number, std::span<uint8_t> page);
 
   // connection_wait.cc: waiting for the write turn and for a leader
-  void expect_turn(bool lacked_permit = false);
+  void expect_lock(bool lacked_grant = false);
   static void expect_nothing();
   void forget_expected() const;
   [[nodiscard]] bool has_slept() const;
-  bool look_for_turn();
-  bool wait_for_turn();
+  bool try_reserve_lock();
+  bool wait_for_lock();
   [[nodiscard]] std::optional<Deadline> short_patience() const;
   bool wait_for_leader_in_host();
-  Result<Permit> wait_for_permit(Deadline end);
+  Result<WriteGrant> wait_for_grant(Deadline end);
 
   // connection_write.cc: the write turn, the WAL file, checkpoints
   int lock_write();
-  int take_turn();
-  void begin_writing(Permit permit);
+  int acquire_write();
+  void begin_writing(WriteGrant grant);
   int unlock_write();
   [[nodiscard]] bool is_sealed() const;
   [[nodiscard]] uint32_t sealed_frames() const;
@@ -329,7 +329,7 @@ class Connection {
   int refuse_write(const Status& reason);
   int refuse_busy(const Status& reason);
   Status become_writable();
-  void touch_loan() const;
+  void touch_lease() const;
   int read_frame(const PageImage& frame, std::span<uint8_t> out);
   int fail_lost_frame();
   int write_to_wal(const void* data, int amount, sqlite3_int64 offset);
@@ -371,7 +371,7 @@ class Connection {
   NodeAccess* node_;
   std::unique_ptr<StateAccess> state_;
   WriteAccess* writer_;
-  bool borrows_ = true;  // the write turn from the leader, on a follower
+  bool may_lease_ = true;  // the write turn from the leader, on a follower
   std::atomic<bool> is_inherited_{false};
   const ConnectionOptions options_;
   std::atomic<sqlite3**> handle_{nullptr};    // from SQLITE_FCNTL_PDB; SQLite may change what it points to
@@ -383,9 +383,9 @@ class Connection {
   ShownState shown_;
   SchemaState schema_;
   bool read_held_ = false;           // SQLite holds a read lock
-  ReadFirst read_first_;             // how pages are read in this snapshot
+  Deferred deferred_;                // how pages are read in this snapshot
   std::vector<SharedPage> fetched_;  // pages that SQLite reads in place
-  TurnState turn_;
+  LockState lock_;
   WriteState write_;
   FrameList pending_;               // frames of the open write transaction
   uint32_t pending_page_size_ = 0;  // from SQLite's WAL header, for a database without pages

@@ -41,7 +41,7 @@ CommitPart Connection::commit_part(std::vector<PageImage> frames) {
   const DatabaseView& base = write_.tip ? *write_.tip : shown_.view;
   const uint32_t page_count = write_.tip ? base.mark.page_count : write_.sealed_page_count;
   return {writer_,
-          {write_.permit.term, std::move(write_.permit.loan)},
+          {write_.grant.term, std::move(write_.grant.lease)},
           {nullptr, this, base, std::move(frames), page_count}};
 }
 
@@ -71,7 +71,7 @@ void Connection::committed(const CommitMark& mark) {
     // SQLite has added its frames to the wal-index under other numbers than the database has for them. The
     // next snapshot removes them. A statement that reads on until then gets its pages by page number [P9].
     shown_.has_own_frames = true;
-    read_first_.by_number_until = mark.sequence;
+    deferred_.by_number_until = mark.sequence;
   } else {
     shown_.indexed = mark.sequence;
   }
@@ -98,7 +98,7 @@ int Connection::commit_group(const std::vector<Connection*>& group, const std::v
   int rc = status ? SQLITE_OK : fail(status);
   for (size_t i = 0; i < group.size(); i++) {
     Connection* sibling = group[i];
-    sibling->write_.permit.loan.reset();
+    sibling->write_.grant.lease.reset();
     if (status) {
       sibling->committed(parts[i].after);
     } else {
@@ -148,7 +148,7 @@ Status Connection::propose_group(const std::vector<Connection*>& group,
     if (sibling->write_.named.name != 0) named = sibling->write_.named;
     parts.push_back(sibling->commit_part({}));
   }
-  const HostThreads::Waiting waiting(node_->host_threads());
+  const AppThreads::Waiting waiting(node_->app_threads());
   return commit_parts(parts, named);
 }
 
@@ -156,7 +156,7 @@ Status Connection::commit_parts(std::span<CommitPart> parts, const TransactionNa
   Status status = node_->commit(
       parts, {.timeout_ms = options_.timeout_ms, .name = named.name, .named_after = named.after});
   // A named transaction gets kBusy while leadership is handed over, and only a borrower repeats it.
-  if (named.name != 0 && status.code() == Code::kBusy) return {Code::kNotCommitted, status.sentence()};
+  if (named.name != 0 && status.code() == Code::kBusy) return {Code::kNotCommitted, status.message()};
   return status;
 }
 
@@ -174,7 +174,7 @@ uint64_t Connection::position() {
 // Answers COMMIT_PHASETWO, which SQLite sends for one database after the other. The first call commits all of
 // them, and the others return its outcome.
 int Connection::commit_phase_two() {
-  node_->host_threads().called();
+  node_->app_threads().called();
   checkpoint_.follows_commit = true;
   if (!write_.is_decided) commit_transaction();
   write_.is_decided = false;
@@ -218,8 +218,7 @@ void Connection::commit_transaction() {
 // only on the databases that it changes, so it could be committed although such a proposal is refused.
 Status Connection::wait_for_what_was_read(const std::vector<Connection*>& group) {
   for (Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (!sibling->read_held_ || sibling->read_first_.only_committed ||
-        !sibling->shown_.view.mark.is_proposed())
+    if (!sibling->read_held_ || sibling->deferred_.only_committed || !sibling->shown_.view.mark.is_proposed())
       continue;
     if (std::find(group.begin(), group.end(), sibling) != group.end()) continue;
     if (sibling->state_->wait_committed(deadline())) continue;
@@ -252,7 +251,7 @@ int Connection::confirm_leadership() {
   return fail(kNotCommitted,
               "the transaction changed nothing, but the leader could not confirm that it leads, so what was "
               "read may be old: " +
-                  status.sentence());
+                  status.message());
 }
 
 int Connection::fail(const Status& status) {
@@ -277,7 +276,7 @@ int Connection::fail(const Status& status) {
       code = SQLITE_IOERR_READ;
       break;
   }
-  return fail(code, status.sentence());
+  return fail(code, status.message());
 }
 
 // --- beside databases of other VFSes ---

@@ -29,7 +29,7 @@ void Connection::allow_fetch(sqlite3* new_handle) {
 
 // SQLite asks only for pages that have no frame in its wal-index (pager.c, getPageMMap).
 const void* Connection::fetch(sqlite3_int64 offset, int amount) {
-  const bool reads_as_shown = read_held_ && !shown_.is_lost && read_first_.by_number_until == 0;
+  const bool reads_as_shown = read_held_ && !shown_.is_lost && deferred_.by_number_until == 0;
   if (!reads_as_shown || write_.phase != WritePhase::kNone) return nullptr;
   const auto page_number =
       static_cast<uint32_t>(offset >> std::countr_zero(static_cast<unsigned>(amount))) + 1;

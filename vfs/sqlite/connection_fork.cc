@@ -12,7 +12,7 @@ namespace dqlite::vfs {
 
 void Connection::reset_thread_after_fork() {
   expect_nothing();
-  HostThreads::reset_after_fork();
+  AppThreads::reset_after_fork();
 }
 
 Status Connection::check_reopen() const {
@@ -30,7 +30,7 @@ Status Connection::check_reopen() const {
 void Connection::leak_inherited() {
   std::construct_at(&state_);
   std::construct_at(&shown_.view.file);
-  std::construct_at(&write_.permit.loan);
+  std::construct_at(&write_.grant.lease);
 }
 
 void Connection::reopen(DatabaseAccess access) {
@@ -38,9 +38,9 @@ void Connection::reopen(DatabaseAccess access) {
   node_ = access.node;
   state_ = std::move(access.state);
   writer_ = access.write;
-  turn_ = {};
+  lock_ = {};
   write_ = {};
-  read_first_ = {};
+  deferred_ = {};
   pending_.clear();
   shown_.has_moved = false;
   shown_.must_rebuild = true;

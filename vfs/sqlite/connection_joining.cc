@@ -97,7 +97,7 @@ int Connection::wait_for_state() {
 
 int Connection::refuse_without_state() {
   const Status there = state_->has_state();
-  return fail(kNoQuorum, there ? "this node has got its data just now: try again" : there.sentence());
+  return fail(kNoQuorum, there ? "this node has got its data just now: try again" : there.message());
 }
 
 // Shows SQLite a schema version, or with 0 the database as it is. SQLite reads page 1 again only if the

@@ -93,7 +93,7 @@ bool Connection::show(const DatabaseView& view) {
 
 // Lets SQLite read `view`, which its wal-index shows already. A checkpoint may have moved frames to the file
 // since.
-void Connection::grant(const DatabaseView& view) {
+void Connection::grant_read(const DatabaseView& view) {
   index_.set_backfill(private_number(view.backfill));
   shown_.view = view;
   shown_.last_frame = private_number(view.mark.sequence);
@@ -104,7 +104,7 @@ void Connection::grant(const DatabaseView& view) {
 // Waits after a restart until this node knows that all it had acknowledged is committed [A2]. If no leader is
 // found in time, SQLite reads what there is, and a line in SQLite's error log says so.
 void Connection::wait_caught_up() {
-  if (is_second_attempt() || !state_->waited_in_vain()) return;
+  if (is_second_attempt() || !state_->wait_timed_out()) return;
   base::queue_log(
       "no leader was found yet after the start of this node: what is read may be older than what it knew before");
 }
@@ -117,28 +117,28 @@ int Connection::wait_newest() {
   Status status = node_->read_barrier(deadline());
   if (status) return SQLITE_OK;
   // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
-  return fail(kReadUnconfirmed, "read=linearizable: " + status.sentence());
+  return fail(kReadUnconfirmed, "read=linearizable: " + status.message());
 }
 
 // True if a write would be possible. On a new leader that takes a moment (Precedence).
 bool Connection::expects_to_write() {
-  return node_->is_writable(borrows_) || (node_->leads_here() && become_writable());
+  return node_->is_writable(may_lease_) || (node_->leads_here() && become_writable());
 }
 
 // Decides for a transaction that reads first whether it stands in line before it reads.
 void Connection::predict_write() {
-  WriteTurn& turn = writer_->turn();
+  WriteLock& write_lock = writer_->write_lock();
   WritePredictor& predictor = state_->write_predictor();
-  const bool is_repeated = turn.was_passed_over(this);
-  turn_.opening = WritePredictor::opening(sqlite3_sql(next_running(handle())));
-  turn_.writes_later = predictor.writes_later(turn_.opening) && expects_to_write();
-  turn_.did_without = !is_repeated && !turn.holds(this) && !predictor.wants_turn(turn_.opening);
-  const bool gets_turn = turn_.writes_later && !turn_.did_without;
-  if (gets_turn && !turn.holds(this)) turn.step_back(this);
+  const bool is_repeated = write_lock.was_skipped(this);
+  lock_.fingerprint = WritePredictor::fingerprint(sqlite3_sql(next_running(handle())));
+  lock_.writes_later = predictor.writes_later(lock_.fingerprint) && expects_to_write();
+  lock_.did_without = !is_repeated && !write_lock.holds(this) && !predictor.wants_lock(lock_.fingerprint);
+  const bool gets_lock = lock_.writes_later && !lock_.did_without;
+  if (gets_lock && !write_lock.holds(this)) write_lock.step_back(this);
   // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause needless
   // conflicts [P8]. They stay for a kind that has never written, and for one that gets the turn first.
-  shown_.drops_cache |= predictor.is_first(turn_.opening) || is_repeated ||
-                        (predictor.has_written(turn_.opening) && !gets_turn);
+  shown_.drops_cache |= predictor.is_first(lock_.fingerprint) || is_repeated ||
+                        (predictor.has_written(lock_.fingerprint) && !gets_lock);
 }
 
 // Takes the write turn before the snapshot, for two kinds of transactions [V-B4, B1]:
@@ -150,39 +150,40 @@ void Connection::predict_write() {
 //   reads.
 //
 // A second attempt does not wait again.
-void Connection::take_turn_before_snapshot() {
+void Connection::lock_before_snapshot() {
   if (handle() == nullptr || is_second_attempt()) return;
   const bool explicit_transaction = sqlite3_get_autocommit(handle()) == 0;
-  if ((!turn_.was_refused && !explicit_transaction) || transaction_is_open()) return;
-  WriteTurn& turn = writer_->turn();
+  if ((!lock_.was_refused && !explicit_transaction) || transaction_is_open()) return;
+  WriteLock& write_lock = writer_->write_lock();
   const bool writes_at_once = writing_statement() != nullptr;
   if (!explicit_transaction && !writes_at_once) return;
-  const bool reads_first = explicit_transaction && !writes_at_once;
-  if (reads_first) predict_write();
-  if (turn.was_passed_over(this)) {
-    bool has_turn = reads_first ? wait_for_turn() : look_for_turn();
-    if (has_turn && node_->is_writable(borrows_)) {
-      has_turn = wait_for_permit(steady_clock::now() + (reads_first ? kLongTurn : kLongTurn * 0)).is_ok();
-      if (!has_turn && reads_first) writer_->release(this);
+  const bool is_deferred = explicit_transaction && !writes_at_once;
+  if (is_deferred) predict_write();
+  if (write_lock.was_skipped(this)) {
+    bool has_lock = is_deferred ? wait_for_lock() : try_reserve_lock();
+    if (has_lock && node_->is_writable(may_lease_)) {
+      has_lock = wait_for_grant(steady_clock::now() + (is_deferred ? kLongHold : kLongHold * 0)).is_ok();
+      if (!has_lock && is_deferred) writer_->release(this);
     }
-    turn_.reserved_until_end = has_turn && explicit_transaction;
+    lock_.reserved_until_end = has_lock && explicit_transaction;
   }
-  turn_.reads_since = steady_clock::now();
+  lock_.reads_since = steady_clock::now();
 }
 
 // Returns the other connections of this handle that have the write turns of their databases.
-std::vector<Connection*> Connection::others_with_turn() const {
+std::vector<Connection*> Connection::others_with_lock() const {
   std::vector<Connection*> siblings = ConnectionRegistry::of(handle());
   std::erase_if(siblings, [this](Connection* sibling) {
-    return sibling == this || !sibling->writer_->turn().holds(sibling);
+    return sibling == this || !sibling->writer_->write_lock().holds(sibling);
   });
   return siblings;
 }
 
 // True if the statement that was refused the write turn runs again, and its connection has the turn by now.
 bool Connection::is_about_to_write() const {
-  if (!turn_.was_refused || turn_.refused_statement == nullptr || !writer_->turn().holds(this)) return false;
-  return writing_statement() == turn_.refused_statement;
+  if (!lock_.was_refused || lock_.refused_statement == nullptr || !writer_->write_lock().holds(this))
+    return false;
+  return writing_statement() == lock_.refused_statement;
 }
 
 // Chooses the state that SQLite is shown:
@@ -193,23 +194,23 @@ bool Connection::is_about_to_write() const {
 //   [B1];
 // - the newest commit for all others.
 DatabaseView Connection::take_view() {
-  WriteTurn& turn = writer_->turn();
-  read_first_ = {};
+  WriteLock& write_lock = writer_->write_lock();
+  deferred_ = {};
   if (is_about_to_write()) return state_->begin_write(steady_clock::now() + kCommitStep);
-  if (turn_.reserved_until_end) {
+  if (lock_.reserved_until_end) {
     const Deadline end = steady_clock::now() + kCommitWait;
-    while (turn.keep(this) && steady_clock::now() < end) {
+    while (write_lock.keep(this) && steady_clock::now() < end) {
       const auto ahead = state_->begin_read_ahead(steady_clock::now() + kCommitStep);
       if (!ahead) continue;
-      read_first_.only_committed = true;
+      deferred_.only_committed = true;
       return *ahead;
     }
-  } else if (turn_.was_refused && turn_.refused_statement == nullptr && turn.holds(this)) {
+  } else if (lock_.was_refused && lock_.refused_statement == nullptr && write_lock.holds(this)) {
     // This connection has the turn, but nobody knows whether this statement will write. If the proposals are
     // committed soon, the newest commit is the tip, and a write can follow.
     state_->wait_drained(steady_clock::now() + kCommitStep);
-  } else if (turn_.was_refused && !turn.holds(this) && !turn.has_ticket(this)) {
-    turn_.was_refused = false;
+  } else if (lock_.was_refused && !write_lock.holds(this) && !write_lock.has_ticket(this)) {
+    lock_.was_refused = false;
   }
   return state_->begin_read();
 }
@@ -218,7 +219,7 @@ DatabaseView Connection::take_view() {
 // statement failed because of what it had read: the application acts on such an answer, which cannot be taken
 // back [B15, V-A4].
 void Connection::wait_for_base() {
-  if (shown_.view.mark.is_proposed() && !read_first_.only_committed) state_->wait_committed(deadline());
+  if (shown_.view.mark.is_proposed() && !deferred_.only_committed) state_->wait_committed(deadline());
 }
 
 // Grants a read lock without the database's mutex, which most reads need not take. False, and nothing is
@@ -227,10 +228,10 @@ void Connection::wait_for_base() {
 bool Connection::show_same() {
   const bool has_other_header =
       shown_.must_rebuild || shown_.drops_cache || shown_.has_own_frames || shown_.cached_uncommitted != 0;
-  if (has_other_header || turn_.was_refused || turn_.reserved_until_end ||
+  if (has_other_header || lock_.was_refused || lock_.reserved_until_end ||
       !state_->begin_same_read(shown_.view))
     return false;
-  read_first_ = {};
+  deferred_ = {};
   shown_.has_moved = false;
   return true;
 }
@@ -264,7 +265,7 @@ void Connection::follow_node() {
   node_ = access->node;
   state_ = std::move(access->state);
   writer_ = access->write;
-  turn_ = {};
+  lock_ = {};
   shown_.must_rebuild = true;  // the same epoch and sequence may be another state there [G9]
 }
 
@@ -286,14 +287,14 @@ int Connection::move_snapshot() {
     return fail(kSnapshotLost, "this process has given the node of " + node_->directory() +
                                    " to another one, and cannot use it there yet: read again");
   }
-  turn_.was_wanted = false;
+  lock_.was_wanted = false;
   checkpoint_.follows_commit = false;
   if (int rc = look_without_state(); rc != SQLITE_OK) return rc;
-  node_->host_threads().called();
+  node_->app_threads().called();
   wait_caught_up();
   if (int rc = wait_newest(); rc != SQLITE_OK) return rc;
-  if (Status served = state_->availability(); !served) return fail(kSnapshotLost, served.sentence());
-  take_turn_before_snapshot();
+  if (Status served = state_->availability(); !served) return fail(kSnapshotLost, served.message());
+  lock_before_snapshot();
   read_held_ = true;
   if (show_same()) return SQLITE_OK;
   if (is_second_attempt()) {
@@ -301,7 +302,7 @@ int Connection::move_snapshot() {
     // one by now. Otherwise steady commits would make SQLite begin again until it gives up with
     // SQLITE_PROTOCOL [V-B5].
     if (std::optional<DatabaseView> again = state_->begin_read_again(shown_.view)) {
-      grant(*again);
+      grant_read(*again);
       return SQLITE_OK;
     }
   }
@@ -310,12 +311,12 @@ int Connection::move_snapshot() {
     // A connection that sees only its own commits needs no new header for them, but frame numbers must begin
     // again.
     if (shows(view) && !is_renumbering_due(view)) {
-      grant(view);
+      grant_read(view);
       return SQLITE_OK;
     }
     shown_.has_moved = show(view);
     if (shown_.has_moved) return SQLITE_OK;
-    if (Status served = state_->availability(); !served) return fail(kSnapshotLost, served.sentence());
+    if (Status served = state_->availability(); !served) return fail(kSnapshotLost, served.message());
   }
 }
 
@@ -325,23 +326,23 @@ int Connection::unlock_read() {
   if (!read_held_ || write_.phase == WritePhase::kOpen) return SQLITE_OK;
   read_held_ = false;
   if (write_.phase == WritePhase::kSealed) abandon();
-  write_.permit.loan.reset();
+  write_.grant.lease.reset();
   if (std::exchange(write_.is_early, false)) {
     // Committed in phase one, and then a plain file failed: SQLite has rolled back what it could [V-A3].
     report_error(handle(), SQLITE_WARNING,
                  "COMMIT failed for a plain file that took part in the transaction; in " + writer_->name() +
                      " the transaction is committed");
   }
-  if ((turn_.reserved_until_end || turn_.writes_later) && sqlite3_get_autocommit(handle()) != 0) {
+  if ((lock_.reserved_until_end || lock_.writes_later) && sqlite3_get_autocommit(handle()) != 0) {
     // The transaction is over and has written nothing, whether it had the turn or not.
-    turn_.reserved_until_end = false;
-    turn_.writes_later = false;
-    state_->write_predictor().only_read(turn_.opening);
+    lock_.reserved_until_end = false;
+    lock_.writes_later = false;
+    state_->write_predictor().only_read(lock_.fingerprint);
     writer_->release(this);
   }
   // After a changed header, SQLite releases the lock without having read anything.
   if (!shown_.has_moved) note_schema_was_read();
-  if (!shown_.has_moved && !turn_.was_wanted) wait_for_base();
+  if (!shown_.has_moved && !lock_.was_wanted) wait_for_base();
   end_snapshot();
   return SQLITE_OK;
 }

@@ -20,12 +20,12 @@ using std::chrono::steady_clock;
 // How long one look at the turn may wait.
 constexpr std::chrono::milliseconds kMoment{5};
 // How long a connection that was passed over waits for the turn before it reads.
-constexpr std::chrono::milliseconds kPassedOverWait{50};
+constexpr std::chrono::milliseconds kSkippedWait{50};
 // A shorter wait if this connection already has the write turn of another database: the connection that has
 // this one may be waiting for that one (deadlock).
 constexpr std::chrono::milliseconds kCrossingWait{2};
-// Another process is waited for longer than kLongTurn: one that is stopped loses the turn before.
-constexpr std::chrono::seconds kLongLoan{3};
+// Another process is waited for longer than kLongHold: one that is stopped loses the turn before.
+constexpr std::chrono::seconds kLongLease{3};
 
 // What this thread waits for in xSleep: a write turn or a leader. Turns live as long as the process.
 struct Expected {
@@ -33,11 +33,11 @@ struct Expected {
   WriteAccess* writer = nullptr;      // null: it waits for a leader
   const Connection* owner = nullptr;  // of the ticket; only compared
   int timeout_ms = 0;
-  bool borrows = false;
-  bool has_turn = false;       // of this process: only the permit is missing
-  bool lacked_permit = false;  // at the last attempt, which had the turn
+  bool may_lease = false;
+  bool has_lock = false;      // of this process: only the permit is missing
+  bool lacked_grant = false;  // at the last attempt, which had the turn
   // Set for a transaction that reads first, which can do without the turn. The wait ends then, unless it is
-  // known that other threads of the host run meanwhile (HostThreads).
+  // known that other threads of the host run meanwhile (AppThreads).
   std::optional<Deadline> trial_end = std::nullopt;
   bool is_in_vain = false;  // the last wait should not be repeated
   bool has_slept = false;
@@ -45,9 +45,9 @@ struct Expected {
 thread_local Expected awaited;
 
 // Waits for the turn of another process, or for an overdue proposal. Whatever comes of it, the next attempt asks again.
-void await_permit(Deadline end) {
+void await_grant(Deadline end) {
   try {
-    if (awaited.node->is_writable(awaited.borrows)) (void)awaited.writer->ask(end, awaited.timeout_ms);
+    if (awaited.node->is_writable(awaited.may_lease)) (void)awaited.writer->ask(end, awaited.timeout_ms);
   } catch (const std::exception&) {
   }
 }
@@ -56,9 +56,9 @@ void await_permit(Deadline end) {
 
 // Makes xSleep on this thread wait for this database's write turn, and then for a permit where that may take
 // time.
-void Connection::expect_turn(bool lacked_permit) {
-  awaited = {node_, writer_, this, options_.timeout_ms, borrows_};
-  awaited.lacked_permit = lacked_permit;
+void Connection::expect_lock(bool lacked_grant) {
+  awaited = {node_, writer_, this, options_.timeout_ms, may_lease_};
+  awaited.lacked_grant = lacked_grant;
 }
 
 // Makes xSleep on this thread an ordinary sleep again.
@@ -70,7 +70,7 @@ void Connection::forget_expected() const {
   if (awaited.owner == this) expect_nothing();
 }
 
-// True if this connection has waited in xSleep since `expect_turn`.
+// True if this connection has waited in xSleep since `expect_lock`.
 bool Connection::has_slept() const {
   return awaited.owner == this && awaited.has_slept;
 }
@@ -82,31 +82,31 @@ bool Connection::sleep(int microseconds) {
     awaited.node->await_leader(end);
     return true;
   }
-  if (awaited.has_turn) {
-    await_permit(end);
+  if (awaited.has_lock) {
+    await_grant(end);
     return true;
   }
-  WriteTurn& turn = awaited.writer->turn();
-  if (!turn.has_ticket(awaited.owner)) return false;
+  WriteLock& write_lock = awaited.writer->write_lock();
+  if (!write_lock.has_ticket(awaited.owner)) return false;
   awaited.has_slept = true;
-  HostThreads& threads = awaited.node->host_threads();
-  const bool may_block_holder = awaited.trial_end.has_value() && !turn.is_lent();
+  AppThreads& threads = awaited.node->app_threads();
+  const bool may_block_holder = awaited.trial_end.has_value() && !write_lock.is_remote();
   const bool is_trial = may_block_holder && !threads.go_on();
   if (is_trial) end = std::min(end, *awaited.trial_end);
   // If all other threads wait in line as well, the transaction that has the turn may need this one [P17].
-  const bool is_last = may_block_holder && HostThreads::is_last();
+  const bool is_last = may_block_holder && AppThreads::is_last();
   if (is_last) end = std::min(end, steady_clock::now() + kMoment);
-  const HostThreads::Waiting waiting(threads);
-  const HostThreads::InLine in_line;
-  const bool has_turn = turn.await(awaited.owner, end);
-  if (has_turn && !awaited.trial_end && (awaited.lacked_permit || !awaited.node->leads_here())) {
-    turn.hold_on(awaited.owner);
-    await_permit(end);
-    turn.reserve_again(awaited.owner);
+  const AppThreads::Waiting waiting(threads);
+  const AppThreads::InLine in_line;
+  const bool has_lock = write_lock.await(awaited.owner, end);
+  if (has_lock && !awaited.trial_end && (awaited.lacked_grant || !awaited.node->leads_here())) {
+    write_lock.hold_on(awaited.owner);
+    await_grant(end);
+    write_lock.reserve_again(awaited.owner);
   }
   const bool was_trial = is_trial && !threads.go_on() && steady_clock::now() >= *awaited.trial_end;
-  awaited.is_in_vain = !has_turn && (was_trial || is_last) && !turn.is_lent();
-  if (awaited.is_in_vain) threads.waited_in_vain();
+  awaited.is_in_vain = !has_lock && (was_trial || is_last) && !write_lock.is_remote();
+  if (awaited.is_in_vain) threads.wait_timed_out();
   return true;
 }
 
@@ -127,71 +127,73 @@ bool Connection::ask_busy_handler() {
 
 // Reserves the turn for a connection that was passed over in line, if the turn is free or becomes free in a
 // moment.
-bool Connection::look_for_turn() {
-  WriteTurn& turn = writer_->turn();
+bool Connection::try_reserve_lock() {
+  WriteLock& write_lock = writer_->write_lock();
   // While others sleep in line, the turn goes from one to the next and is never free, so this connection
   // waits with them. They sleep inside calls of SQLite, which shows that this host lets several threads in.
-  const Deadline end = steady_clock::now() + (turn.sleeping() != 0 ? kMoment : kMoment * 0);
-  return turn.take_before_snapshot(this, end, state_->write_predictor().time_to_write(turn_.opening));
+  const Deadline end = steady_clock::now() + (write_lock.sleeping() != 0 ? kMoment : kMoment * 0);
+  return write_lock.take_before_snapshot(this, end,
+                                         state_->write_predictor().time_to_write(lock_.fingerprint));
 }
 
 // Waits for the turn in the busy handler, for a transaction that reads first: before it reads, or before its
 // first write. SQLite itself calls no busy handler at these points, since readers need not wait, and after a
 // read a wait would not help. With stock SQLite this call would return at once, and other threads of the host
-// could run. So the wait ends early where it would keep them from that (HostThreads).
-bool Connection::wait_for_turn() {
+// could run. So the wait ends early where it would keep them from that (AppThreads).
+bool Connection::wait_for_lock() {
   const std::optional<Deadline> end = short_patience();
-  WriteTurn& turn = writer_->turn();
-  expect_turn();
-  awaited.trial_end = steady_clock::now() + node_->host_threads().trial();
-  bool has_turn = look_for_turn();
-  while (!has_turn && !awaited.is_in_vain && !turn.is_held_by_this_thread() &&
-         steady_clock::now() < end.value_or(turn.held_since() + (turn.is_lent() ? kLongLoan : kLongTurn)) &&
+  WriteLock& write_lock = writer_->write_lock();
+  expect_lock();
+  awaited.trial_end = steady_clock::now() + node_->app_threads().trial();
+  bool has_lock = try_reserve_lock();
+  while (!has_lock && !awaited.is_in_vain && !write_lock.is_held_by_this_thread() &&
+         steady_clock::now() <
+             end.value_or(write_lock.held_since() + (write_lock.is_remote() ? kLongLease : kLongHold)) &&
          ask_busy_handler()) {
-    has_turn = look_for_turn();
+    has_lock = try_reserve_lock();
   }
   expect_nothing();
-  return has_turn;
+  return has_lock;
 }
 
 // Waits for a permit in the same way, with the turn of this one, which is reserved
 // afterwards. kTimeout at `end`, or when the busy handler gives up.
-Result<Permit> Connection::wait_for_permit(Deadline end) {
+Result<WriteGrant> Connection::wait_for_grant(Deadline end) {
   if (node_->leads_here()) {
-    Result<Permit> at_once = writer_->ask({}, options_.timeout_ms);
+    Result<WriteGrant> at_once = writer_->ask({}, options_.timeout_ms);
     if (at_once.status().code() != Code::kTimeout) return at_once;
   }
   end = std::min(end, short_patience().value_or(end));
-  WriteTurn& turn = writer_->turn();
-  turn.hold_on(this);
-  Result<Permit> permit = Status(Code::kTimeout, "");
+  WriteLock& write_lock = writer_->write_lock();
+  write_lock.hold_on(this);
+  Result<WriteGrant> grant = Status(Code::kTimeout, "");
   try {
     for (bool goes_on = true; goes_on;) {
       const Status writable = end == Deadline::max() ? become_writable() : Status::ok();
-      permit = writable ? writer_->ask({}, options_.timeout_ms) : writable;
-      expect_turn();
-      awaited.has_turn = true;
-      if (!node_->is_writable(borrows_)) awaited = {node_};
-      goes_on = permit.status().code() == Code::kTimeout && steady_clock::now() < end && ask_busy_handler();
+      grant = writable ? writer_->ask({}, options_.timeout_ms) : writable;
+      expect_lock();
+      awaited.has_lock = true;
+      if (!node_->is_writable(may_lease_)) awaited = {node_};
+      goes_on = grant.status().code() == Code::kTimeout && steady_clock::now() < end && ask_busy_handler();
     }
   } catch (const std::exception&) {
-    permit = Status(Code::kFull, "no resources");  // memory or a thread; needs no allocation itself
+    grant = Status(Code::kFull, "no resources");  // memory or a thread; needs no allocation itself
   }
   expect_nothing();
-  turn.keep(this);
-  return permit;
+  write_lock.keep(this);
+  return grant;
 }
 
-// The time at which `wait_for_turn` gives up. None: it waits while the busy handler does and the turn passes
+// The time at which `wait_for_lock` gives up. None: it waits while the busy handler does and the turn passes
 // between others.
 std::optional<Deadline> Connection::short_patience() const {
   const Deadline now = steady_clock::now();
-  const std::vector<Connection*> others = others_with_turn();
+  const std::vector<Connection*> others = others_with_lock();
   // Lock order: a transaction that takes the turns out of the order of their names waits only briefly, so
   // that two transactions cannot block each other [G21].
   const auto comes_later = [this](const Connection* other) { return name() < other->name(); };
   if (std::any_of(others.begin(), others.end(), comes_later)) return now + kCrossingWait;
-  if (!turn_.writes_later || !others.empty()) return now + kPassedOverWait;
+  if (!lock_.writes_later || !others.empty()) return now + kSkippedWait;
   return std::nullopt;
 }
 

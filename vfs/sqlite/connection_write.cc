@@ -7,7 +7,7 @@
 
 #include "codec/big_endian.h"
 #include "codec/page.h"
-#include "vfs/access/loan.h"
+#include "vfs/access/lease.h"
 #include "vfs/sqlite/connection.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
@@ -79,40 +79,40 @@ int Connection::refuse_write(const Status& reason) {
   writer_->release(this);
   switch (reason.code()) {
     case Code::kNoQuorum:
-      return fail(kNoQuorum, reason.sentence());
+      return fail(kNoQuorum, reason.message());
     case Code::kFull:
-      return fail(SQLITE_FULL, reason.sentence());
+      return fail(SQLITE_FULL, reason.message());
     default:
       return fail(failure_class(reason.code()) == FailureClass::kFatal ? kNodeFailed : kNotLeader,
-                  reason.sentence());
+                  reason.message());
   }
 }
 
 // Returns SQLITE_BUSY, and names whoever keeps the write turn for long, here or in another process. An ordinary
 // wait is no error, and gets a sentence only to replace an outdated one.
 int Connection::refuse_busy(const Status& reason) {
-  const std::string sentence = reason.sentence().empty() ? writer_->why_busy() : reason.sentence();
-  if (!sentence.empty()) return fail(SQLITE_BUSY, sentence);
+  const std::string message = reason.message().empty() ? writer_->why_busy() : reason.message();
+  if (!message.empty()) return fail(SQLITE_BUSY, message);
   if (std::exchange(has_failed_, false))
     report_error(handle(), SQLITE_BUSY, "another transaction writes to " + name());
   return SQLITE_BUSY;
 }
 
 Status Connection::become_writable() {
-  if (node_->is_writable(borrows_)) return Status::ok();
+  if (node_->is_writable(may_lease_)) return Status::ok();
   // A transaction that has another turn does not wait for a leader, since it would block those in line there.
-  NodeAccess::Patience patience;
-  if (others_with_turn().empty()) patience = [this] { return wait_for_leader_in_host(); };
-  return node_->become_writable(borrows_, options_.timeout_ms, patience);
+  NodeAccess::BusyHandler patience;
+  if (others_with_lock().empty()) patience = [this] { return wait_for_leader_in_host(); };
+  return node_->become_writable(may_lease_, options_.timeout_ms, patience);
 }
 
-void Connection::touch_loan() const {
-  if (write_.permit.loan != nullptr) write_.permit.loan->touch();
+void Connection::touch_lease() const {
+  if (write_.grant.lease != nullptr) write_.grant.lease->touch();
 }
 
 int Connection::lock_write() {
   try {
-    return take_turn();
+    return acquire_write();
   } catch (const std::exception&) {  // no memory, or no thread
     writer_->release(this);
     return SQLITE_NOMEM;
@@ -120,47 +120,47 @@ int Connection::lock_write() {
 }
 
 // Answers the WRITE lock. Grants it if this connection has the write turn and SQLite sees the tip.
-int Connection::take_turn() {
+int Connection::acquire_write() {
   // Under the checkpoint lock SQLite takes WRITE in every mode but PASSIVE, so this is no automatic
   // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
   if (checkpoint_.is_locked) return checkpoint_now() == SQLITE_OK ? SQLITE_OK : SQLITE_BUSY_TIMEOUT;
   if (write_.phase == WritePhase::kOpen) return SQLITE_OK;
-  node_->host_threads().called();
-  turn_.is_prompt |= has_slept();
+  node_->app_threads().called();
+  lock_.is_prompt |= has_slept();
   expect_nothing();
-  write_.permit.loan.reset();
-  WriteTurn& turn = writer_->turn();
-  turn_.reserved_until_end = false;
-  turn_.was_wanted = true;
+  write_.grant.lease.reset();
+  WriteLock& write_lock = writer_->write_lock();
+  lock_.reserved_until_end = false;
+  lock_.was_wanted = true;
   if (Status writable = become_writable(); !writable) return refuse_write(writable);
   if (transaction_is_open()) return write_after_reading();
-  const bool taken = turn.take(this, turn_.is_prompt) || turn.take_after_early_loan(this);
-  Result<Permit> permit = taken ? writer_->ask({}, options_.timeout_ms) : Status(Code::kTimeout, "");
-  if (!permit && permit.status().code() != Code::kTimeout) return refuse_write(permit.status());
+  const bool taken = write_lock.take(this, lock_.is_prompt) || write_lock.take_after_early_loan(this);
+  Result<WriteGrant> grant = taken ? writer_->ask({}, options_.timeout_ms) : Status(Code::kTimeout, "");
+  if (!grant && grant.status().code() != Code::kTimeout) return refuse_write(grant.status());
   // The cookie is 0 unless SQLite is shown a stand-in for the schema (connection_joining.cc).
-  if (permit && !shown_.must_rebuild && schema_.cookie == 0 && state_->is_tip(shown_.view.mark)) {
-    begin_writing(std::move(*permit));
+  if (grant && !shown_.must_rebuild && schema_.cookie == 0 && state_->is_tip(shown_.view.mark)) {
+    begin_writing(std::move(*grant));
     return SQLITE_OK;
   }
   // After SQLITE_BUSY SQLite drops its snapshot, calls the busy handler, which waits in `sleep`, and begins
   // anew. If the turn was taken, only the snapshot was too old: the turn stays reserved, and `sleep` returns
   // at once.
-  if (taken) turn.reserve_again(this);
-  expect_turn(taken && !permit);
-  turn_.is_prompt = false;
-  turn_.was_refused = true;
-  turn_.refused_statement = writing_statement();
-  return permit ? SQLITE_BUSY : refuse_busy(permit.status());
+  if (taken) write_lock.reserve_again(this);
+  expect_lock(taken && !grant);
+  lock_.is_prompt = false;
+  lock_.was_refused = true;
+  lock_.refused_statement = writing_statement();
+  return grant ? SQLITE_BUSY : refuse_busy(grant.status());
 }
 
-void Connection::begin_writing(Permit permit) {
-  writer_->claim(permit);
-  turn_.was_refused = false;
-  turn_.writes_later = false;
-  read_first_.only_committed = false;
+void Connection::begin_writing(WriteGrant grant) {
+  writer_->claim(grant);
+  lock_.was_refused = false;
+  lock_.writes_later = false;
+  deferred_.only_committed = false;
   write_ = {.phase = WritePhase::kOpen,
             .header_before = index_.header(),
-            .permit = std::move(permit),
+            .grant = std::move(grant),
             .was_locked = true};
   pending_.clear();
   state_->begin_writing();
@@ -218,7 +218,7 @@ void Connection::abandon() {
   }
   wait_for_base();
   // A borrowed turn is kept for a moment: if this is a COMMIT without changes, it is confirmed under it.
-  if (write_.permit.loan != nullptr) write_.permit.loan->finish();
+  if (write_.grant.lease != nullptr) write_.grant.lease->finish();
 }
 
 // --- the WAL file ---
@@ -239,15 +239,15 @@ int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
   // [V-D3].
   if (within < kFrameHeaderBytes && size < page) return SQLITE_OK;
   if (shown_.is_lost) return fail_lost_frame();
-  touch_loan();
+  touch_lease();
   PageImage frame;
   uint32_t truncate = 0;
   if (number <= shown_.last_frame) {
     const uint64_t sequence = number + shown_.offset;
-    if (read_first_.only_committed && read_first_.by_number_until == 0) wait_for_frame(sequence);
+    if (deferred_.only_committed && deferred_.by_number_until == 0) wait_for_frame(sequence);
     const uint32_t page_number = index_.page_number(static_cast<uint32_t>(number));
     shown_.cached_pages.add(page_number);
-    if (read_first_.by_number_until != 0 && within == kFrameHeaderBytes && size <= page) {
+    if (deferred_.by_number_until != 0 && within == kFrameHeaderBytes && size <= page) {
       return read_by_number(page_number, 0, {bytes, size});
     }
     if (sequence > shown_.view.committed)
@@ -287,14 +287,14 @@ int Connection::read_frame(const PageImage& frame, std::span<uint8_t> out) {
   Status status = frame.read(out);
   if (status) return SQLITE_OK;
   if (status.code() == Code::kCorrupt) state_->suspect_disk();
-  return fail(SQLITE_IOERR_READ, status.sentence());
+  return fail(SQLITE_IOERR_READ, status.message());
 }
 
 // Keeps what SQLite writes to the WAL. A new frame comes as two writes, its header and its page (wal.c,
 // walWriteOneFrame). A page that changes again within the transaction is written over its frame, without a
 // header. Before it commits, SQLite may also write headers again, with new checksums (walRewriteChecksums).
 int Connection::wal_write(const void* data, int amount, sqlite3_int64 offset) {
-  touch_loan();
+  touch_lease();
   int rc = SQLITE_IOERR_NOMEM;
   try {
     rc = write_to_wal(data, amount, offset);
@@ -363,7 +363,7 @@ int Connection::write_to_wal(const void* data, int amount, sqlite3_int64 offset)
 // Turns the outcome of keeping a frame into a result code.
 int Connection::result_of_write(const Status& status) {
   if (status) return SQLITE_OK;
-  return fail(status.code() == Code::kFull ? SQLITE_FULL : SQLITE_IOERR_WRITE, status.sentence());
+  return fail(status.code() == Code::kFull ? SQLITE_FULL : SQLITE_IOERR_WRITE, status.message());
 }
 
 // --- PRAGMA wal_checkpoint and sqlite3_wal_checkpoint_v2 ---
@@ -390,7 +390,7 @@ int Connection::checkpoint_now() {
   if (checkpoint_.is_done) return SQLITE_OK;
   expect_nothing();
   const Status done = node_->checkpoint(deadline(), [this] { return ask_busy_handler(); });
-  if (!done) return fail(SQLITE_BUSY, done.sentence());
+  if (!done) return fail(SQLITE_BUSY, done.message());
   checkpoint_.is_done = true;
   return SQLITE_OK;
 }

@@ -15,7 +15,7 @@ namespace {
 
 struct Failure {
   uint64_t number = 0;  // in the order in which they were reported
-  std::string sentence;
+  std::string message;
 };
 
 struct Errors {
@@ -31,15 +31,15 @@ constexpr std::chrono::milliseconds kLastWordsTime{500};
 
 std::atomic<bool> log_has_ended{false};
 
-void log(int code, const std::string& sentence) {
-  if (!log_has_ended.load()) sqlite3_log(code, "dqlite: %s", sentence.c_str());
+void log(int code, const std::string& message) {
+  if (!log_has_ended.load()) sqlite3_log(code, "dqlite: %s", message.c_str());
 }
 
-void log_failure(int code, const std::string& sentence) {
+void log_failure(int code, const std::string& message) {
   try {
-    if (code == SQLITE_CANTOPEN) return log_refused_open(sentence);
+    if (code == SQLITE_CANTOPEN) return log_refused_open(message);
     base::log_event(base::Level::kWarning, "a statement has failed",
-                    {{"code", static_cast<uint64_t>(code)}, {"why", sentence}});
+                    {{"code", static_cast<uint64_t>(code)}, {"why", message}});
   } catch (const std::bad_alloc&) {
     // The application still gets the code.
   }
@@ -64,27 +64,27 @@ Errors& errors() {
 
 }  // namespace
 
-void report_error(sqlite3* connection, int code, const std::string& sentence) {
+void report_error(sqlite3* connection, int code, const std::string& message) {
   const bool may_repeat = connection != nullptr && (code & 0xff) == SQLITE_BUSY;
   bool is_news = !may_repeat || is_new_run(connection);
   try {
     std::lock_guard lock(errors().mutex);
     Failure& kept = connection != nullptr ? errors().by_connection[connection] : errors().of_process;
-    is_news |= kept.sentence != sentence;
-    kept.sentence = sentence;
+    is_news |= kept.message != message;
+    kept.message = message;
     kept.number = ++errors().count;
     if (is_news) errors().by_code[code]++;
   } catch (const std::bad_alloc&) {
     // The application still gets the code, which says more than "out of memory" would.
   }
-  if (is_news) log(code, sentence);
+  if (is_news) log(code, message);
   // SQLITE_BUSY is the everyday business of writers.
   if (is_news && code != SQLITE_BUSY && code != SQLITE_BUSY_SNAPSHOT && base::is_logging())
-    log_failure(code, sentence);
+    log_failure(code, message);
 }
 
-void log_refused_open(const std::string& sentence) {
-  base::log_event(base::Level::kError, "an open was refused", {{"why", sentence}});
+void log_refused_open(const std::string& message) {
+  base::log_event(base::Level::kError, "an open was refused", {{"why", message}});
   base::flush_events(Clock::now() + kLastWordsTime);
 }
 
@@ -98,7 +98,7 @@ std::string last_error(sqlite3* connection) {
   const Failure& of_process = errors().of_process;
   auto found = errors().by_connection.find(connection);
   bool is_newer = found != errors().by_connection.end() && found->second.number > of_process.number;
-  return is_newer ? found->second.sentence : of_process.sentence;
+  return is_newer ? found->second.message : of_process.message;
 }
 
 void forget_errors(sqlite3* connection) {

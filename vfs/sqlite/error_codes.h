@@ -33,9 +33,9 @@ constexpr int kReadUnconfirmed = SQLITE_IOERR | (45 << 8);
 //
 // Failures of a statement that SQLite repeats, since the busy handler waits, get one line in the log, and another
 // one when the sentence changes.
-void report_error(sqlite3* connection, int code, const std::string& sentence);
+void report_error(sqlite3* connection, int code, const std::string& message);
 // Tells the operator's log alone. `report_error` does so for SQLITE_CANTOPEN.
-void log_refused_open(const std::string& sentence);
+void log_refused_open(const std::string& message);
 // Returns how many failures this process has reported, by their code.
 std::map<int, uint64_t> error_counts();
 // Returns the newest sentence of `connection` or of the process, which may be about an ATTACH of this

@@ -59,7 +59,7 @@ int guarded(Function&& function) noexcept {
 [[gnu::cold]] bool reopen_or_report(sqlite3* handle) {
   return guarded([&] {
            const Status status = reopen_inherited(handle);
-           if (!status) report_error(handle, SQLITE_IOERR, status.sentence());
+           if (!status) report_error(handle, SQLITE_IOERR, status.message());
            return status ? SQLITE_OK : SQLITE_IOERR;
          }) == SQLITE_OK;
 }
@@ -259,8 +259,8 @@ bool belongs_to_database(const char* path, std::string_view suffix) {
 
 // --- opening ---
 
-int refuse_open(int code, const std::string& sentence) {
-  report_error(nullptr, code, sentence);
+int refuse_open(int code, const std::string& message) {
+  report_error(nullptr, code, message);
   return code;
 }
 
@@ -274,7 +274,7 @@ bool is_passed_on(const char* name) {
 
 // Lets SQLite complete or undo what another program left unfinished in a file, before a new node adopts it.
 Status settle_found_file(DatabaseSet& databases, const std::string& name) {
-  if (databases.knows(name) || databases.replicator().standing() != Standing::kNew) return Status::ok();
+  if (databases.knows(name) || databases.replicator().node_state() != NodeState::kNew) return Status::ok();
   return settle_with_sqlite(databases.paths().directory + "/" + name);
 }
 
@@ -302,7 +302,7 @@ Status open_main(const char* name, int flags, Connection** out) {
     options.max_transaction_mb = static_cast<uint64_t>(*request->max_transaction_mb);
   }
   request->parameters.doubt.clear();  // was logged
-  request->parameters.is_doubt_severe = false;
+  request->parameters.is_parameter_error_severe = false;
   *out = new Connection(std::move(*access), options, std::move(*request));
   return Status::ok();
 }
@@ -311,7 +311,7 @@ int open_replicated(const char* name, sqlite3_file* file, int flags, int* out_fl
   note_replicated_open(name);
   Connection* opened = nullptr;
   Status status = open_main(name, flags, &opened);
-  if (!status) return refuse_open(SQLITE_CANTOPEN, status.sentence());
+  if (!status) return refuse_open(SQLITE_CANTOPEN, status.message());
   *reinterpret_cast<ConnectionFile*>(file) = {{&kMainMethods}, opened, sqlite3_filename_wal(name)};
   if (out_flags != nullptr) *out_flags = flags;
   return SQLITE_OK;
@@ -340,7 +340,7 @@ int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int
       return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
     if (!is_passed_on(name)) return open_replicated(name, file, flags, out_flags);
     if (const Status meant = check_plain_uri(name); !meant)
-      return refuse_open(SQLITE_CANTOPEN, meant.sentence());
+      return refuse_open(SQLITE_CANTOPEN, meant.message());
     return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
   });
 }
@@ -430,7 +430,7 @@ Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool cre
   }
   Result<Database*> database = databases.open_database(request.path.name, create);
   if (!database) return database.status();
-  const Status placed = (*database)->keep_place(Clock::now() + std::chrono::milliseconds(timeout_ms));
+  const Status placed = (*database)->ensure_path(Clock::now() + std::chrono::milliseconds(timeout_ms));
   return placed ? opened(**database) : placed;
 }
 

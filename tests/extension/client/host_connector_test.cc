@@ -67,17 +67,17 @@ TEST_GROUP(HostConnector) {
   // Checks that a connection to `addresses` ends at `port`.
   void reaches(const Port& port, std::vector<sockaddr_storage> addresses) {
     const Result<int> connected = connect_to_any("db1:9001", std::move(addresses), Clock::now() + kLong, {});
-    CHECK_TEXT(connected.is_ok(), connected.status().sentence().c_str());
+    CHECK_TEXT(connected.is_ok(), connected.status().message().c_str());
     sockets.push_back(*connected);
     sockaddr_in peer{};
     socklen_t size = sizeof(peer);
     CHECK(getpeername(*connected, reinterpret_cast<sockaddr*>(&peer), &size) == 0);
     LONGS_EQUAL(reinterpret_cast<const sockaddr_in&>(port.address).sin_port, peer.sin_port);
   }
-  void fails(Code code, const char* sentence, const Result<int>& result) {
+  void fails(Code code, const char* message, const Result<int>& result) {
     CHECK(!result);
     LONGS_EQUAL(static_cast<int>(code), static_cast<int>(result.status().code()));
-    STRCMP_CONTAINS(sentence, result.status().sentence().c_str());
+    STRCMP_CONTAINS(message, result.status().message().c_str());
   }
 };
 

@@ -13,23 +13,23 @@ using dqlite::extension::HealthFacts;
 using dqlite::extension::joined;
 using dqlite::raft::Fitness;
 using dqlite::raft::MemberRole;
-using dqlite::raft::Standing;
+using dqlite::raft::NodeState;
 namespace http = dqlite::extension::http;
 
 namespace {
 
 // Returns the facts of member a:1 of three healthy voters. If it follows, b:1 leads.
-HealthFacts healthy_member(Standing standing) {
+HealthFacts healthy_member(NodeState node_state) {
   HealthFacts facts;
   facts.is_caught_up = true;
-  facts.status.standing = standing;
+  facts.status.node_state = node_state;
   for (const char* address : {"a:1", "b:1", "c:1"}) {
     dqlite::raft::MemberStatus& member = facts.status.members.emplace_back();
     member.member.address = address;
     member.member.role = MemberRole::kVoter;
     member.is_self = facts.status.members.size() == 1;
-    member.is_leader = member.member.address == (standing == Standing::kLeader ? "a:1" : "b:1") &&
-                       standing != Standing::kLeaderless;
+    member.is_leader = member.member.address == (node_state == NodeState::kLeader ? "a:1" : "b:1") &&
+                       node_state != NodeState::kLeaderless;
     if (member.is_leader) facts.status.leader_address = address;
   }
   return facts;
@@ -38,14 +38,14 @@ HealthFacts healthy_member(Standing standing) {
 enum class Serves : uint8_t { kAll, kReads, kNothing, kHasEnded };
 
 struct HealthRow {
-  Standing standing;
+  NodeState node_state;
   void (*change)(HealthFacts&);
   Serves serves;
   const char* warning;  // a part of it; empty if there must be none
   Fitness fitness = Fitness::kFit;
 };
 
-using enum Standing;
+using enum NodeState;
 using enum Serves;
 
 // clang-format off
@@ -86,7 +86,7 @@ const HealthRow kHealthRows[] = {
   {kFollower, [](HealthFacts& f) { f.status.members[2].silent_ms = 9000; }, kAll, ""},
   {kFollower, [](HealthFacts& f) { f.status.members[1].silent_ms = 2000; }, kNothing, "b:1, does not answer"},
   {kFollower, [](HealthFacts& f) { f.status.is_leader_unfit = true; }, kReads, "b:1, cannot commit"},
-  {kFollower, [](HealthFacts& f) { f.status.members[1].lends = false; }, kReads, "takes no writes"},
+  {kFollower, [](HealthFacts& f) { f.status.members[1].grants_leases = false; }, kReads, "takes no writes"},
 
   {kLeader, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kAll, "expired", Fitness::kUnfit},
   {kFollower, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kReads, "expired", Fitness::kUnfit},
@@ -117,14 +117,14 @@ TEST_GROUP(Health){};
 TEST(Health, every_row_of_the_table_holds) {
   for (size_t i = 0; i < std::size(kHealthRows); i++) {
     const HealthRow& row = kHealthRows[i];
-    HealthFacts facts = healthy_member(row.standing);
+    HealthFacts facts = healthy_member(row.node_state);
     row.change(facts);
     const Health health = assess_health(facts);
     const std::string warning = joined(health.warnings);
     const bool names_cause = *row.warning != '\0' && warning.find(row.warning) != std::string::npos;
     const std::string expected =
         health_outcome(i, row.serves != kHasEnded, row.serves == kAll,
-                       row.standing == kFollower && row.serves <= kReads, row.fitness, row.warning);
+                       row.node_state == kFollower && row.serves <= kReads, row.fitness, row.warning);
     const std::string found = health_outcome(i, http::check_health(facts.status, health).code == 200,
                                              http::check_readiness(facts.status, health, {}).code == 200,
                                              http::check_replica(facts.status, health, {}).code == 200,

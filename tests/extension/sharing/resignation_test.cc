@@ -4,32 +4,32 @@
 
 using dqlite::extension::ResignationBackoff;
 using dqlite::extension::ResignationCause;
-using dqlite::raft::Standing;
+using dqlite::raft::NodeState;
 using dqlite::raft::net::Reachability;
 
 TEST_GROUP(Resignation){};
 
 TEST(Resignation, a_host_resigns_for_the_network_only_if_it_needs_other_members) {
   struct Row {
-    Standing standing;
+    NodeState node_state;
     size_t members;
     Reachability reachability;
     ResignationCause cause;
   };
   for (const Row& row : {
-           Row{Standing::kLeaderless, 3, Reachability::kUnreachable, ResignationCause::kUnreachable},
-           Row{Standing::kLeaderless, 0, Reachability::kUnreachable, ResignationCause::kUnreachable},
-           Row{Standing::kLeaderless, 3, Reachability::kNeverCalled, ResignationCause::kNeverCalled},
-           Row{Standing::kJoining, 0, Reachability::kNeverCalled, ResignationCause::kNeverCalled},
-           Row{Standing::kLeaderless, 3, Reachability::kCalled, ResignationCause::kNone},
-           Row{Standing::kLeaderless, 3, Reachability::kStarting, ResignationCause::kNone},
-           Row{Standing::kLeaderless, 1, Reachability::kNeverCalled, ResignationCause::kNone},
-           Row{Standing::kLeader, 2, Reachability::kNeverCalled, ResignationCause::kNone},
-           Row{Standing::kNew, 0, Reachability::kNeverCalled, ResignationCause::kNone},
-           Row{Standing::kRemoved, 3, Reachability::kNeverCalled, ResignationCause::kNone},
+           Row{NodeState::kLeaderless, 3, Reachability::kUnreachable, ResignationCause::kUnreachable},
+           Row{NodeState::kLeaderless, 0, Reachability::kUnreachable, ResignationCause::kUnreachable},
+           Row{NodeState::kLeaderless, 3, Reachability::kNeverCalled, ResignationCause::kNeverCalled},
+           Row{NodeState::kJoining, 0, Reachability::kNeverCalled, ResignationCause::kNeverCalled},
+           Row{NodeState::kLeaderless, 3, Reachability::kCalled, ResignationCause::kNone},
+           Row{NodeState::kLeaderless, 3, Reachability::kStarting, ResignationCause::kNone},
+           Row{NodeState::kLeaderless, 1, Reachability::kNeverCalled, ResignationCause::kNone},
+           Row{NodeState::kLeader, 2, Reachability::kNeverCalled, ResignationCause::kNone},
+           Row{NodeState::kNew, 0, Reachability::kNeverCalled, ResignationCause::kNone},
+           Row{NodeState::kRemoved, 3, Reachability::kNeverCalled, ResignationCause::kNone},
        }) {
     dqlite::raft::NodeStatus status;
-    status.standing = row.standing;
+    status.node_state = row.node_state;
     status.members.resize(row.members);
     status.reachability = row.reachability;
     CHECK(dqlite::extension::resignation_cause(status, false) == row.cause);

@@ -113,7 +113,7 @@ void Cluster::observe(TestMember& m) {
   const bool leads = core.role() == Role::kLeader;
   if (leads && !m.seen_leading) observer.became_leader(m);
   m.seen_leading = leads;
-  if (Status status = core.check_invariants(); !status) observer.fail(name(m) + ": " + status.sentence());
+  if (Status status = core.check_invariants(); !status) observer.fail(name(m) + ": " + status.message());
 }
 
 void Cluster::route(TestMember& m, Message message) {

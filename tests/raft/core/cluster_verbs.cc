@@ -105,7 +105,7 @@ Status Cluster::try_propose(NodeId id, Proposal proposal) {
 
 EntryId Cluster::propose(NodeId id, const std::string& text) {
   const Status status = try_propose(id, {.id = 1, .payload = command(text)});
-  STRCMP_EQUAL("", status.sentence().c_str());
+  STRCMP_EQUAL("", status.message().c_str());
   return member(id).proposals.front().entry;
 }
 

@@ -29,7 +29,7 @@ TEST_GROUP(Configuration){};
 TEST(Configuration, what_is_encoded_comes_back) {
   const Configuration configuration = three();
   CHECK(decode_configuration(encode(configuration)).value() == configuration);
-  CHECK(decode_configuration(encode({})).value() == Configuration{});
+  CHECK(decode_configuration(encode(Configuration{})).value() == Configuration{});
 }
 
 TEST(Configuration, finds_members_and_counts_voters) {

@@ -18,7 +18,7 @@ LogWindow window(EntryId start, const std::vector<Term>& terms) {
 }
 
 void check(const LogWindow& log) {
-  STRCMP_EQUAL("", log.check_invariants().sentence().c_str());
+  STRCMP_EQUAL("", log.check_invariants().message().c_str());
 }
 
 }  // namespace

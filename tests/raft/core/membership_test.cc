@@ -266,7 +266,7 @@ TEST(Membership, a_repeated_join_gets_the_same_id_and_another_ones_address_is_re
   CHECK(moved.status().code() == Code::kRefused);
   const Result<Index> twin = cluster.core(1).add_member(78, "new77:1");
   CHECK(twin.status().code() == Code::kRefused);
-  CHECK(twin.status().sentence().find("new77:1") != std::string::npos);
+  CHECK(twin.status().message().find("new77:1") != std::string::npos);
 }
 
 TEST(Membership, C3_an_address_changes_without_changing_who_votes) {

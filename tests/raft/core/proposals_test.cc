@@ -34,7 +34,7 @@ TEST(Proposals, a_follower_refuses_and_names_the_leader) {
   cluster.tick_all(3);
   const Status refused = cluster.try_propose(1, {.id = 9, .payload = command("a")});
   CHECK(refused.code() == Code::kNotLeader);
-  CHECK(refused.sentence().find("member 2") != std::string::npos);
+  CHECK(refused.message().find("member 2") != std::string::npos);
   CHECK_EQUAL(9, cluster.member(1).proposals.front().id);
 }
 

@@ -350,7 +350,7 @@ void Simulation::check_outcomes(TestMember& m) {
   m.reads.clear();
   if (m.transfer && m.transfer->is_ok()) counts_.transfers_done++;
   m.transfer.reset();
-  if (m.poisoned) observer.fail("member " + std::to_string(m.id) + " is poisoned: " + m.poisoned->sentence());
+  if (m.poisoned) observer.fail("member " + std::to_string(m.id) + " is poisoned: " + m.poisoned->message());
 }
 
 void Simulation::step() {

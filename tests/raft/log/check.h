@@ -21,10 +21,10 @@
 // clang-format on
 
 // Fails the test if the call fails; the message is the sentence.
-#define OK(expression)                                                 \
-  do {                                                                 \
-    dqlite::Status status_of_it = (expression);                        \
-    CHECK_TEXT(status_of_it.is_ok(), status_of_it.sentence().c_str()); \
+#define OK(expression)                                                \
+  do {                                                                \
+    dqlite::Status status_of_it = (expression);                       \
+    CHECK_TEXT(status_of_it.is_ok(), status_of_it.message().c_str()); \
   } while (false)
 
 // Fails the test unless the call fails with this code and a sentence that contains `words`.
@@ -32,8 +32,8 @@
   do {                                                                                         \
     dqlite::Status status_of_it = (expression);                                                \
     LONGS_EQUAL_TEXT(static_cast<long>(expected_code), static_cast<long>(status_of_it.code()), \
-                     status_of_it.sentence().c_str());                                         \
-    STRCMP_CONTAINS(words, status_of_it.sentence().c_str());                                   \
+                     status_of_it.message().c_str());                                          \
+    STRCMP_CONTAINS(words, status_of_it.message().c_str());                                    \
   } while (false)
 
 // Both need a LogFixture named `node`.

@@ -45,10 +45,10 @@ class FaultDisk::FaultFile : public File {
   Result<size_t> read(uint64_t offset, std::span<uint8_t> out) override {
     std::lock_guard lock(disk_.mutex_);
     if (disk_.crashed_ || generation_ != disk_.generation_)
-      return disk_.failure(Fate::kDead, "read of " + path_);
+      return disk_.failure(Outcome::kDead, "read of " + path_);
     for (auto [from, length] : inode_->unreadable) {
       if (offset < from + length && from < offset + out.size()) {
-        return disk_.failure(Fate::kFail, "read of " + path_);
+        return disk_.failure(Outcome::kFail, "read of " + path_);
       }
     }
     disk_.largest_read_ = std::max(disk_.largest_read_, out.size());
@@ -61,49 +61,49 @@ class FaultDisk::FaultFile : public File {
 
   Status write(uint64_t offset, ByteView bytes) override {
     std::lock_guard lock(disk_.mutex_);
-    Fate fate = fate_of_call();
-    if (fate == Fate::kDead) return disk_.failure(fate, "write to " + path_);
-    if (inode_->forgets_writes && fate == Fate::kNormal) return Status::ok();
+    Outcome outcome = fate_of_call();
+    if (outcome == Outcome::kDead) return disk_.failure(outcome, "write to " + path_);
+    if (inode_->forgets_writes && outcome == Outcome::kNormal) return Status::ok();
     uint64_t more = growth(offset + bytes.size());
     bool fits = more == 0 || disk_.used_space() + more <= disk_.space_;
-    bool whole = fate == Fate::kCrash || (fate == Fate::kNormal && fits);
+    bool whole = outcome == Outcome::kCrash || (outcome == Outcome::kNormal && fits);
     put(offset, whole ? bytes : bytes.first(fits ? bytes.size() / 2 : 0));
-    if (fate != Fate::kNormal) return disk_.failure(fate, "write to " + path_);
+    if (outcome != Outcome::kNormal) return disk_.failure(outcome, "write to " + path_);
     return fits ? Status::ok() : Status(Code::kFull, "write to " + path_ + " failed: no space left");
   }
 
   Status sync_data() override {
     std::lock_guard lock(disk_.mutex_);
-    Fate fate = fate_of_call();
-    if (fate == Fate::kNormal) disk_.sync_calls_++;
-    if (fate == Fate::kNormal) make_durable(*inode_);
-    if (fate == Fate::kFail) {  // the pages count as clean, but are not on the disk
+    Outcome outcome = fate_of_call();
+    if (outcome == Outcome::kNormal) disk_.sync_calls_++;
+    if (outcome == Outcome::kNormal) make_durable(*inode_);
+    if (outcome == Outcome::kFail) {  // the pages count as clean, but are not on the disk
       inode_->dirty.clear();
       inode_->length_changed = false;
     }
-    if (fate == Fate::kNormal) return Status::ok();
-    return {Code::kIo, disk_.failure(fate, "sync of " + path_).sentence()};
+    if (outcome == Outcome::kNormal) return Status::ok();
+    return {Code::kIo, disk_.failure(outcome, "sync of " + path_).message()};
   }
 
   Status truncate(uint64_t size) override {
     std::lock_guard lock(disk_.mutex_);
-    Fate fate = fate_of_call();
-    if (fate == Fate::kNormal || fate == Fate::kCrash) {
+    Outcome outcome = fate_of_call();
+    if (outcome == Outcome::kNormal || outcome == Outcome::kCrash) {
       inode_->cached.resize(size);
       inode_->length_changed = true;
     }
-    return fate == Fate::kNormal ? Status::ok() : disk_.failure(fate, "truncation of " + path_);
+    return outcome == Outcome::kNormal ? Status::ok() : disk_.failure(outcome, "truncation of " + path_);
   }
 
   Result<uint64_t> size() override {
     std::lock_guard lock(disk_.mutex_);
     if (disk_.crashed_ || generation_ != disk_.generation_)
-      return disk_.failure(Fate::kDead, "stat of " + path_);
+      return disk_.failure(Outcome::kDead, "stat of " + path_);
     return inode_->cached.size();
   }
 
  private:
-  Fate fate_of_call() { return generation_ == disk_.generation_ ? disk_.next_call() : Fate::kDead; }
+  Outcome fate_of_call() { return generation_ == disk_.generation_ ? disk_.next_call() : Outcome::kDead; }
 
   [[nodiscard]] uint64_t growth(uint64_t end) const {
     return end > inode_->cached.size() ? end - inode_->cached.size() : 0;
@@ -131,7 +131,7 @@ class FaultDisk::FaultFile : public File {
 
 Result<std::unique_ptr<File>> FaultDisk::open(const std::string& path, bool create) {
   std::unique_lock lock(mutex_);
-  if (crashed_) return failure(Fate::kDead, "opening of " + path);
+  if (crashed_) return failure(Outcome::kDead, "opening of " + path);
   auto found = names_.find(path);
   if (create) {
     if (found != names_.end()) return Status(Code::kRefused, path + " exists");
@@ -155,7 +155,7 @@ Status FaultDisk::make_directory(const std::string& path) {
 
 Result<std::vector<std::string>> FaultDisk::list(const std::string& directory) {
   std::lock_guard lock(mutex_);
-  if (crashed_) return failure(Fate::kDead, "listing of " + directory);
+  if (crashed_) return failure(Outcome::kDead, "listing of " + directory);
   std::vector<std::string> result;
   for (const auto& [path, inode] : names_) {
     if (parent_of(path) == directory) result.push_back(path.substr(directory.size() + 1));
@@ -187,8 +187,8 @@ Status FaultDisk::remove(const std::string& path) {
 
 Status FaultDisk::sync_directory(const std::string& path) {
   std::lock_guard lock(mutex_);
-  Fate fate = next_call();
-  if (fate != Fate::kNormal) return failure(fate, "sync of " + path);
+  Outcome outcome = next_call();
+  if (outcome != Outcome::kNormal) return failure(outcome, "sync of " + path);
   if (!is_root(path) && !names_.contains(path)) return {Code::kNotFound, path + " does not exist"};
   sync_calls_++;
   for (const NameChange& change : pending_) {
@@ -200,34 +200,34 @@ Status FaultDisk::sync_directory(const std::string& path) {
 
 Result<bool> FaultDisk::exists(const std::string& path) {
   std::lock_guard lock(mutex_);
-  if (crashed_) return failure(Fate::kDead, "stat of " + path);
+  if (crashed_) return failure(Outcome::kDead, "stat of " + path);
   return names_.contains(path);
 }
 
-FaultDisk::Fate FaultDisk::next_call() {
-  if (crashed_) return Fate::kDead;
+FaultDisk::Outcome FaultDisk::next_call() {
+  if (crashed_) return Outcome::kDead;
   calls_++;
   if (calls_ == crash_call_) {
     crashed_ = true;
-    return Fate::kCrash;
+    return Outcome::kCrash;
   }
-  return calls_ == fail_call_ ? Fate::kFail : Fate::kNormal;
+  return calls_ == fail_call_ ? Outcome::kFail : Outcome::kNormal;
 }
 
-Status FaultDisk::failure(Fate fate, const std::string& what) const {
-  if (fate == Fate::kFail) return {fail_code_, what + " failed: injected fault"};
+Status FaultDisk::failure(Outcome outcome, const std::string& what) const {
+  if (outcome == Outcome::kFail) return {fail_code_, what + " failed: injected fault"};
   return {Code::kIo, what + " failed: the power is off"};
 }
 
 Status FaultDisk::change_names(const std::string& what, NameChange change) {
-  Fate fate = next_call();
-  if (fate == Fate::kDead || fate == Fate::kFail) return failure(fate, what);
+  Outcome outcome = next_call();
+  if (outcome == Outcome::kDead || outcome == Outcome::kFail) return failure(outcome, what);
   if (!is_root(change.directory) && !names_.contains(change.directory)) {
     return {Code::kNotFound, change.directory + " does not exist"};
   }
   apply(change, names_);
   pending_.push_back(std::move(change));
-  return fate == Fate::kNormal ? Status::ok() : failure(fate, what);
+  return outcome == Outcome::kNormal ? Status::ok() : failure(outcome, what);
 }
 
 void FaultDisk::apply(const NameChange& change, Names& names) {

@@ -96,12 +96,12 @@ class FaultDisk : public Disk {
     std::string to;                // added name, or empty
     std::shared_ptr<Inode> inode;  // of a created name
   };
-  enum class Fate : uint8_t { kNormal, kFail, kCrash, kDead };
+  enum class Outcome : uint8_t { kNormal, kFail, kCrash, kDead };
   class FaultFile;
   friend class FaultFile;
 
-  Fate next_call();
-  [[nodiscard]] Status failure(Fate fate, const std::string& what) const;
+  Outcome next_call();
+  [[nodiscard]] Status failure(Outcome outcome, const std::string& what) const;
   Status change_names(const std::string& what, NameChange change);
   static void apply(const NameChange& change, Names& names);
   static void make_durable(Inode& inode);

@@ -315,7 +315,7 @@ TEST(Identity, B6_a_second_process_is_refused_with_the_firsts_pid) {
   std::string pid = "pid " + std::to_string(getpid());
   int code = in_child([&] {
     Status status = IdentityFile::open(posix_disk(), directory.path()).status();
-    return status.code() == Code::kBusy && status.sentence().ends_with("in use by " + pid) ? 7 : 1;
+    return status.code() == Code::kBusy && status.message().ends_with("in use by " + pid) ? 7 : 1;
   });
   LONGS_EQUAL(7, code);
 }

@@ -210,7 +210,7 @@ TEST_GROUP(LogCrash) {
   // Opens the log, compares it with the allowed states, and returns its text.
   std::string check(FaultDisk & disk, const Workload& work) {
     Result<std::unique_ptr<Log>> log = Log::open(disk, kDirectory, LogFixture().options);
-    CHECK_TEXT(log.is_ok(), (where + ": " + log.status().sentence()).c_str());
+    CHECK_TEXT(log.is_ok(), (where + ": " + log.status().message()).c_str());
     std::string found = describe(**log);
     bool is_allowed = std::find(work.allowed().begin(), work.allowed().end(), found) != work.allowed().end();
     CHECK_TEXT(is_allowed, (where + ": found\n  " + found + "\nallowed" + joined(work.allowed())).c_str());
@@ -225,7 +225,7 @@ TEST_GROUP(LogCrash) {
   void check_it_stays(FaultDisk & disk, const std::string& found) {
     disk.power_loss(Survival::kNothing);
     Result<std::unique_ptr<Log>> log = Log::open(disk, kDirectory, LogFixture().options);
-    CHECK_TEXT(log.is_ok(), (where + ": " + log.status().sentence()).c_str());
+    CHECK_TEXT(log.is_ok(), (where + ": " + log.status().message()).c_str());
     STRCMP_EQUAL_TEXT(found.c_str(), describe(**log).c_str(), where.c_str());
     // The log takes new entries, and they stay.
     Persist persist;
@@ -235,7 +235,7 @@ TEST_GROUP(LogCrash) {
     log->reset();
     disk.power_loss(Survival::kNothing);
     log = Log::open(disk, kDirectory, LogFixture().options);
-    CHECK_TEXT(log.is_ok(), (where + ": " + log.status().sentence()).c_str());
+    CHECK_TEXT(log.is_ok(), (where + ": " + log.status().message()).c_str());
     STRCMP_EQUAL_TEXT(longer.c_str(), describe(**log).c_str(), where.c_str());
   }
 

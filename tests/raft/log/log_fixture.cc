@@ -24,7 +24,7 @@ std::string describe(Log& log) {
                      " |";
   for (Index at = start.last.index + 1; at <= log.last_index();) {
     Result<std::vector<Entry>> entries = log.read(at, log.last_index(), 64 << 10);
-    if (!entries) return text + " UNREADABLE: " + entries.status().sentence();
+    if (!entries) return text + " UNREADABLE: " + entries.status().message();
     for (const Entry& entry : *entries) {
       if (entry.index != at++) return text + " OUT OF ORDER";
       if (log.term_at(entry.index) != entry.term) return text + " WRONG TERM";
@@ -54,7 +54,7 @@ Status LogFixture::try_open() {
 
 bool LogFixture::open() {
   Status status = try_open();
-  failure = status.sentence();
+  failure = status.message();
   return status.is_ok();
 }
 

@@ -16,7 +16,7 @@ TEST_GROUP(Log) {
 
   std::string read(Index from, Index to, size_t max_bytes = 1 << 20) {
     Result<std::vector<Entry>> entries = node.log->read(from, to, max_bytes);
-    if (!entries) return entries.status().sentence();
+    if (!entries) return entries.status().message();
     std::string text;
     for (const Entry& entry : *entries) text += std::to_string(entry.index) + " ";
     return text;
@@ -342,11 +342,11 @@ TEST(Log, D11_fsync_EIO_poisons_no_ack_no_retry) {
   LONGS_EQUAL(static_cast<long>(Code::kIo), static_cast<long>(first.code()));
   LONGS_EQUAL(1, node.log->last_index());
   uint64_t calls = node.disk.calls();
-  for (int i = 0; i < 3; i++) FAILS(Code::kPoisoned, first.sentence().c_str(), node.write(1));
-  FAILS(Code::kPoisoned, first.sentence().c_str(), node.vote(9, 9));
-  FAILS(Code::kPoisoned, first.sentence().c_str(), node.compact_to(1));
-  FAILS(Code::kPoisoned, first.sentence().c_str(), node.reset_to({9, 9}));
-  FAILS(Code::kPoisoned, first.sentence().c_str(), node.log->append_commit(1));
+  for (int i = 0; i < 3; i++) FAILS(Code::kPoisoned, first.message().c_str(), node.write(1));
+  FAILS(Code::kPoisoned, first.message().c_str(), node.vote(9, 9));
+  FAILS(Code::kPoisoned, first.message().c_str(), node.compact_to(1));
+  FAILS(Code::kPoisoned, first.message().c_str(), node.reset_to({9, 9}));
+  FAILS(Code::kPoisoned, first.message().c_str(), node.log->append_commit(1));
   LONGS_EQUAL(calls, node.disk.calls());  // the disk was not called
   STRCMP_EQUAL("1 ", read(1, 1).c_str());
 }

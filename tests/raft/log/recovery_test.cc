@@ -514,7 +514,7 @@ TEST(Recovery, B16_an_unknown_record_type_stops_the_node) {
     node.disk.put(last.path, last.offset + record_bytes(100), bytes);
     Status status = node.try_open();
     LONGS_EQUAL(static_cast<long>(Code::kUnsupported), static_cast<long>(status.code()));
-    STRCMP_CONTAINS("newer build", status.sentence().c_str());
+    STRCMP_CONTAINS("newer build", status.message().c_str());
   }
 }
 

@@ -15,7 +15,7 @@ constexpr NodeId kHandler = 1;
 constexpr NodeId kOther = 2;
 
 // Passes all join requests on to the handler.
-class Door final : public NullDelegate {
+class GuestListener final : public NullDelegate {
  public:
   void handle_request(net::ConnectionId from, net::Request request) override {
     handler->handle(from, std::get<net::JoinRequest>(request));
@@ -48,7 +48,7 @@ CoreOptions options_of_handler() {
 TEST_GROUP(JoinHandler) {
   uv_loop_t loop;
   net::Context context;
-  Door door;
+  GuestListener door;
   net::Address address;
   std::unique_ptr<net::Transport> transport;
   Core core{options_of_handler(), of_two_voters()};

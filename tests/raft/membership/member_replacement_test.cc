@@ -64,7 +64,7 @@ TEST_GROUP(MemberReplacement) {
       why = replacement->make_room(*before, request);
       cluster.settle();
     }
-    return why.sentence();
+    return why.message();
   }
 };
 

@@ -7,7 +7,7 @@ using namespace dqlite::raft;
 
 TEST_GROUP(AddressList){static std::string read(const char* given){
     const Result<std::vector<net::Address>> list = net::parse_address_list(given);
-return list ? net::text(*list) : list.status().sentence();
+return list ? net::text(*list) : list.status().message();
 }
 }
 ;

@@ -15,8 +15,8 @@ STRCMP_EQUAL(text, address->text().c_str());
 void refuses(const char* text) {
   Result<Address> address = parse_address(text);
   CHECK_TEXT(!address.is_ok(), text);
-  STRCMP_CONTAINS("is not host:port, for example 127.0.0.1:9001", address.status().sentence().c_str());
-  STRCMP_CONTAINS(text, address.status().sentence().c_str());
+  STRCMP_CONTAINS("is not host:port, for example 127.0.0.1:9001", address.status().message().c_str());
+  STRCMP_CONTAINS(text, address.status().message().c_str());
 }
 }
 ;
@@ -56,8 +56,8 @@ TEST(Address, what_people_type_is_completed) {
 }
 
 TEST(Address, what_is_missing_or_could_be_two_things_is_said) {
-  const auto refused = [](const char* typed, const char* sentence) {
-    STRCMP_CONTAINS(sentence, complete_address(typed).status().sentence().c_str());
+  const auto refused = [](const char* typed, const char* message) {
+    STRCMP_CONTAINS(message, complete_address(typed).status().message().c_str());
   };
   refused("7000", "'7000' is a port without a host");
   refused(":7000", "for example 10.0.0.1:7000");

@@ -36,7 +36,7 @@ TEST_GROUP(Lookup) {
 
   void look_up(const std::string& host) {
     Lookup lookup([this](const Result<std::vector<Address>>& addresses) { found = addresses; });
-    STRCMP_EQUAL("", lookup.begin(&loop, {host, 9001}).sentence().c_str());
+    STRCMP_EQUAL("", lookup.begin(&loop, {host, 9001}).message().c_str());
     uv_run(&loop, UV_RUN_DEFAULT);
   }
 };
@@ -51,13 +51,13 @@ TEST(Lookup, finds_the_addresses_of_a_name) {
 TEST(Lookup, says_that_there_is_no_such_name) {
   look_up("no..name");
   CHECK(found.has_value() && !*found);
-  STRCMP_CONTAINS("cannot be resolved", found->status().sentence().c_str());
+  STRCMP_CONTAINS("cannot be resolved", found->status().message().c_str());
 }
 
 TEST(Lookup, a_destroyed_one_is_not_answered) {
   {
     Lookup lookup([this](const Result<std::vector<Address>>& addresses) { found = addresses; });
-    STRCMP_EQUAL("", lookup.begin(&loop, {kName, 9001}).sentence().c_str());
+    STRCMP_EQUAL("", lookup.begin(&loop, {kName, 9001}).message().c_str());
   }
   uv_run(&loop, UV_RUN_DEFAULT);
   CHECK(!found.has_value());

@@ -22,7 +22,7 @@ class End final : public TransportDelegate {
       : id_(id), cluster_{cluster, 1}, transport(context, *this) {
     const Address any = *parse_address("127.0.0.1:0");
     Status listening = transport.listen(any, resolve_blocking(any)->front(), address);
-    CHECK_TEXT(listening.is_ok(), listening.sentence().c_str());
+    CHECK_TEXT(listening.is_ok(), listening.message().c_str());
   }
 
   Hello greeting(NodeId) override {

@@ -45,8 +45,8 @@ TEST(Transport, M12_another_cluster_is_refused_and_the_sentence_comes_back) {
   a.know(b);
   a.send_to(b, TimeoutNow{});
   CHECK(eventually([&] { return a.lost > 0; }, {&a.transport, &b.transport}));
-  STRCMP_CONTAINS("another cluster", a.transport.link_failure(2).sentence().c_str());
-  STRCMP_CONTAINS(b.address.text().c_str(), a.transport.link_failure(2).sentence().c_str());
+  STRCMP_CONTAINS("another cluster", a.transport.link_failure(2).message().c_str());
+  STRCMP_CONTAINS(b.address.text().c_str(), a.transport.link_failure(2).message().c_str());
   LONGS_EQUAL(0, b.messages.size());
 }
 
@@ -55,8 +55,8 @@ TEST(Transport, whoever_answers_must_be_the_member_that_was_meant) {
   a.transport.set_peer(3, b.address);
   a.send_to(c, TimeoutNow{});
   CHECK(eventually([&] { return a.lost > 0; }, {&a.transport, &b.transport}));
-  STRCMP_CONTAINS("somebody else", a.transport.link_failure(3).sentence().c_str());
-  STRCMP_CONTAINS("somebody else", a.transport.link_refusal(3).sentence().c_str());
+  STRCMP_CONTAINS("somebody else", a.transport.link_failure(3).message().c_str());
+  STRCMP_CONTAINS("somebody else", a.transport.link_refusal(3).message().c_str());
   LONGS_EQUAL(0, b.messages.size());
   a.transport.set_peer(3, c.address);  // nothing bad is known about this address
   CHECK(a.transport.link_refusal(3).is_ok());
@@ -323,7 +323,7 @@ TEST(Transport, an_address_in_use_is_named) {
   Address bound;
   const Status listening = second.listen(a.address, resolve_blocking(a.address)->front(), bound);
   CHECK(listening.code() == Code::kBusy);
-  STRCMP_CONTAINS("cannot listen on 127.0.0.1:", listening.sentence().c_str());
+  STRCMP_CONTAINS("cannot listen on 127.0.0.1:", listening.message().c_str());
 }
 
 TEST(Transport, a_name_is_resolved_at_each_connect) {

@@ -58,7 +58,7 @@ TEST_GROUP_BASE(TransportTls, TransportFixture) {
     const NodeId id = to.greeting(0).node_id;
     CHECK(comes([&] { return from.send_to(to, SnapshotAck{}), !from.transport.link_refusal(id); }));
     CHECK(to.messages.empty());
-    return from.transport.link_refusal(id).sentence();
+    return from.transport.link_refusal(id).message();
   }
   Bytes client_hello() const {
     return tls::fixtures::ChannelEnd(keys.open("key"), tls::SecureChannel::Side::kConnector, {}).output();
@@ -139,7 +139,7 @@ TEST(TransportTls, K14_K24_who_closes_or_answers_in_plain_text_gets_nothing_in_p
   CHECK(comes([&] { return hear(3); }));
   CHECK_EQUAL(
       at.text() + " closed the connection when it was asked for TLS: it is down, or a version without tls=",
-      a.transport.link_refusal(2).sentence());
+      a.transport.link_refusal(2).message());
   answer = encode(HelloAck{});
   CHECK(comes([&] { return hear(6); }));
   for (const Bytes& first : heard) CHECK(first.front() == tls::kHandshakeRecord);

@@ -111,7 +111,7 @@ std::vector<Sample> all_samples() {
 TEST_GROUP(Wire){// The message that comes out is the message that went in, if its bytes are the same.
                  void survives(const Message& original){const Bytes frame = encode(original);
 Result<Message> decoded = decode_message(ByteView(frame).subspan(kFrameHeaderSize));
-CHECK_TEXT(decoded.is_ok(), decoded.status().sentence().c_str());
+CHECK_TEXT(decoded.is_ok(), decoded.status().message().c_str());
 CHECK(encode(*decoded) == frame);
 LONGS_EQUAL(original.body.index(), decoded->body.index());
 }
@@ -154,12 +154,12 @@ TEST(Wire, a_greeting_that_ends_before_the_features_offers_none) {
   Hello hello;
   hello.peer_record = PeerRecord();
   hello.peer_record->takes_entries_back = true;
-  hello.lends = true;
+  hello.grants_leases = true;
   Bytes body = body_of(encode(hello));
-  CHECK(decode_hello(body)->lends);
+  CHECK(decode_hello(body)->grants_leases);
   CHECK(decode_hello(body)->peer_record == hello.peer_record);
   body.resize(body.size() - sizeof(uint64_t));
-  CHECK_FALSE(decode_hello(body)->lends);
+  CHECK_FALSE(decode_hello(body)->grants_leases);
   CHECK(decode_hello(body)->peer_record == PeerRecord());
 }
 
@@ -207,7 +207,7 @@ TEST(Wire, greetings_and_answers_keep_each_field) {
   const Result<ForwardReply> reply =
       decode_forward_reply(body_of(encode(ForwardReply{5, {Code::kBusy, "later"}, 8})));
   CHECK(reply->status.code() == Code::kBusy);
-  STRCMP_EQUAL("later", reply->status.sentence().c_str());
+  STRCMP_EQUAL("later", reply->status.message().c_str());
   LONGS_EQUAL(8, reply->index);
 }
 
@@ -223,7 +223,7 @@ TEST(Wire, a_request_to_change_the_members_and_its_answer_keep_each_field) {
       decode_member_reply(body_of(encode(MemberReply{5, {Code::kNotLeader, "ask"}, 8, 9, "b:2", 3})));
   LONGS_EQUAL(5, reply->request_id);
   CHECK(reply->status.code() == Code::kNotLeader);
-  STRCMP_EQUAL("ask", reply->status.sentence().c_str());
+  STRCMP_EQUAL("ask", reply->status.message().c_str());
   LONGS_EQUAL(8, reply->index);
   LONGS_EQUAL(9, reply->leader);
   STRCMP_EQUAL("b:2", reply->leader_address.c_str());
@@ -238,7 +238,7 @@ TEST(Wire, an_inquiry_and_its_answer_keep_each_field) {
       decode_inquiry_reply(body_of(encode(InquiryReply{6, {Code::kRefused, "no"}, {4, 5}})));
   LONGS_EQUAL(6, reply->id);
   CHECK(reply->status.code() == Code::kRefused);
-  STRCMP_EQUAL("no", reply->status.sentence().c_str());
+  STRCMP_EQUAL("no", reply->status.message().c_str());
   CHECK(reply->answer == Bytes({4, 5}));
 }
 
@@ -304,7 +304,7 @@ TEST(Wire, B16_an_entry_of_an_unknown_kind_is_refused_and_not_skipped) {
   append.entries = {{1, 1, static_cast<EntryKind>(9), shared("?")}};
   const Result<Message> decoded = decode_message(body_of(encode(message(append))));
   CHECK(decoded.status().code() == Code::kUnsupported);
-  STRCMP_CONTAINS("unknown kind 9", decoded.status().sentence().c_str());
+  STRCMP_CONTAINS("unknown kind 9", decoded.status().message().c_str());
 }
 
 TEST_GROUP(Frame) {
@@ -370,7 +370,7 @@ TEST(Frame, N5_every_flipped_bit_is_found) {
 TEST(Frame, N6_a_length_beyond_the_limit_is_refused_with_its_header) {
   const Status status = feed(long_one, 100);
   CHECK(status.code() == Code::kCorrupt);
-  STRCMP_CONTAINS("where at most 100 are allowed", status.sentence().c_str());
+  STRCMP_CONTAINS("where at most 100 are allowed", status.message().c_str());
 }
 
 TEST(Frame, N6_a_claimed_length_is_not_allocated) {
@@ -389,7 +389,7 @@ TEST(Frame, N8_an_unknown_version_is_refused_with_a_sentence) {
   for (int i = 0; i < 4; i++) newer[12 + static_cast<size_t>(i)] = static_cast<uint8_t>(checksum >> (8 * i));
   const Status status = feed(newer);
   CHECK(status.code() == Code::kUnsupported);
-  STRCMP_CONTAINS("protocol version 9, this node knows 1 to 2", status.sentence().c_str());
+  STRCMP_CONTAINS("protocol version 9, this node knows 1 to 2", status.message().c_str());
 }
 
 TEST(Frame, the_first_word_tells_nodes_from_others) {

@@ -258,7 +258,7 @@ TEST(NodeDamage, D3_a_node_that_is_alone_shows_what_is_readable_and_says_what_ca
   rot(a, name(6));
   const Bytes before = content_of(place.path);
   a.start();
-  CHECK(a.node->standing() == Standing::kPoisoned);
+  CHECK(a.node->node_state() == NodeState::kPoisoned);
   const std::string fault = a.node->status().fault;
   STRCMP_CONTAINS((place.path + ", offset " + std::to_string(place.offset)).c_str(), fault.c_str());
   STRCMP_CONTAINS("No other member could repair it", fault.c_str());
@@ -285,7 +285,7 @@ TEST(NodeDamage, D10_a_node_without_term_and_vote_is_there_to_be_read_and_takes_
     for (uint64_t at = 0; at < bytes.size(); at += 4096) flip_byte(path, at + 40);
   }
   c.start();
-  CHECK(c.node->standing() == Standing::kPoisoned);
+  CHECK(c.node->node_state() == NodeState::kPoisoned);
   STRCMP_CONTAINS("term and vote cannot be read", c.node->status().fault.c_str());
   STRCMP_CONTAINS("let it join again", c.node->status().fault.c_str());
   LONGS_EQUAL(5, c.machine->commands().size());
@@ -293,7 +293,7 @@ TEST(NodeDamage, D10_a_node_without_term_and_vote_is_there_to_be_read_and_takes_
   TestNode& leader = leader_of({&a, &b});
   TestNode& other = &leader == &a ? b : a;
   leader.kill();
-  CHECK(eventually([&] { return other.node->standing() == Standing::kLeaderless; }));
+  CHECK(eventually([&] { return other.node->node_state() == NodeState::kLeaderless; }));
   FAILS_WITH(Code::kNoQuorum, "", other.node->wait_leader(a_while()));
   leader.start();
   write_somewhere({&a, &b}, "without c");

@@ -24,7 +24,7 @@ bool times_out_with(const TestNode& node, const std::string& target, const std::
   return eventually([&] {
     const Status asked = node.node->join(target, soon());
     CHECK(asked.code() == Code::kTimeout);
-    return asked.sentence().find(reason) != std::string::npos;
+    return asked.message().find(reason) != std::string::npos;
   });
 }
 
@@ -74,7 +74,7 @@ TEST(NodeJoin, B7_a_join_waits_for_a_target_that_is_new_until_somebody_writes_th
   a.start();
   b.start();
   CHECK(times_out_with(b, a.address(), "yet: write there first"));
-  CHECK(b.node->standing() == Standing::kJoining);
+  CHECK(b.node->node_state() == NodeState::kJoining);
   a.found();
   a.write("x");
   b.join(a);
@@ -98,7 +98,7 @@ TEST(NodeJoin, B7_a_join_cut_off_by_a_crash_goes_on_by_itself) {
   FAILS_WITH(Code::kTimeout, a.address().c_str(), b.node->join(a.address(), soon()));
   b.kill();
   b.start();
-  CHECK(b.node->standing() == Standing::kJoining);
+  CHECK(b.node->node_state() == NodeState::kJoining);
   a.found();
   a.write("x");
   CHECK(b.machine->wait_commands(1));
@@ -161,7 +161,7 @@ TEST(NodeJoin, B7_a_second_target_that_cannot_be_stored_leaves_the_join_with_the
   std::filesystem::rename(file, file + ".aside");
   std::filesystem::create_directory(file);  // a directory of this name makes the write fail
   FAILS_WITH(Code::kIo, "storing the target", b.node->join("127.0.0.1:1", patience()));
-  CHECK(b.node->standing() == Standing::kJoining);
+  CHECK(b.node->node_state() == NodeState::kJoining);
   std::filesystem::remove(file);
   std::filesystem::rename(file + ".aside", file);
   a.start();
@@ -175,7 +175,7 @@ TEST(NodeJoin, B7_a_join_given_up_before_its_answer_came_may_have_had_an_effect)
   b.start();
   FAILS_WITH(Code::kTimeout, "no answer yet", b.node->join(listener.address(), soon()));
   FAILS_WITH(Code::kRefused, "is this node itself", b.node->join(b.address(), patience()));
-  CHECK(b.node->standing() == Standing::kJoining);
+  CHECK(b.node->node_state() == NodeState::kJoining);
   FAILS_WITH(Code::kRefused, "began to join", b.node->bootstrap(false, soon()));
 }
 
@@ -277,7 +277,7 @@ TEST(NodeJoin, B7_a_copy_gets_no_vote_also_from_a_member_that_never_met_the_orig
     return c.node->status().warning.find("is older than the node's start") != std::string::npos;
   }));
   // The copy must not vote, or there would be a leader.
-  CHECK(eventually([this] { return b.node->standing() == Standing::kLeaderless; }));
+  CHECK(eventually([this] { return b.node->node_state() == NodeState::kLeaderless; }));
   FAILS_WITH(Code::kNoQuorum, "", b.node->wait_leader(soon()));
 }
 
@@ -301,7 +301,7 @@ TEST(NodeJoin, C10_a_member_without_its_log_must_not_vote_again) {
     if (name.starts_with("log-") || name.starts_with("state-")) std::filesystem::remove(item.path());
   }
   a.start();
-  CHECK(a.node->standing() == Standing::kPoisoned);
+  CHECK(a.node->node_state() == NodeState::kPoisoned);
   STRCMP_CONTAINS("its log is gone", a.node->status().fault.c_str());
   FAILS_WITH(Code::kPoisoned, "its log is gone", a.node->bootstrap(false, soon()));
 }

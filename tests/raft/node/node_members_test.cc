@@ -37,7 +37,7 @@ MemberAnswer done(const TestNode& asked, const MemberChange& wanted) {
 }
 
 bool is_removed(const TestNode& node) {
-  return eventually([&] { return node.node->standing() == Standing::kRemoved; });
+  return eventually([&] { return node.node->node_state() == NodeState::kRemoved; });
 }
 
 }  // namespace
@@ -89,7 +89,7 @@ TEST(NodeMembers, C10_one_that_was_removed_while_it_was_away_is_told_and_remembe
   a.stop();
   b.stop();
   c.start();
-  CHECK(c.node->standing() == Standing::kRemoved);
+  CHECK(c.node->node_state() == NodeState::kRemoved);
 }
 
 TEST(NodeMembers, C10_one_without_a_vote_is_told_too) {
@@ -268,7 +268,7 @@ TEST(NodeMembers, without_a_leader_it_ends_at_the_deadline) {
   const NodeId id = id_of(b);
   a.kill();
   b.kill();
-  CHECK(eventually([this] { return c.node->standing() == Standing::kLeaderless; }));
+  CHECK(eventually([this] { return c.node->node_state() == NodeState::kLeaderless; }));
   FAILS_WITH(Code::kNoQuorum, "no leader is known",
              c.node->change_members(removal_of(id), Clock::now() + std::chrono::milliseconds(200)).status());
 }

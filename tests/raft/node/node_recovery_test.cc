@@ -50,7 +50,7 @@ void rot_votes(const TestNode& node) {
 
 std::string recovered_text(TestNode& node, bool force) {
   Result<std::string> text = node.node->recover(force, patience());
-  CHECK_TEXT(text.is_ok(), text.status().sentence().c_str());
+  CHECK_TEXT(text.is_ok(), text.status().message().c_str());
   return *text;
 }
 
@@ -115,7 +115,7 @@ TEST(NodeRecovery, C2_without_the_word_force_nothing_is_changed) {
   write_everywhere("x");
   a.kill();
   b.kill();
-  CHECK(eventually([this] { return c.node->standing() == Standing::kLeaderless; }));
+  CHECK(eventually([this] { return c.node->node_state() == NodeState::kLeaderless; }));
   const std::string before = cluster_of(c);
   const std::string text = recovered_text(c, false);
   STRCMP_CONTAINS("Nothing was changed", text.c_str());
@@ -141,7 +141,7 @@ TEST(NodeRecovery, C2_what_only_the_lost_majority_may_have_acknowledged_is_kept)
   const Index before = leader.node->status().last_index;
   leader.propose("perhaps acknowledged", leader.node->status().term);
   CHECK(eventually([&] { return leader.node->status().last_index > before; }));
-  CHECK(eventually([&] { return leader.node->standing() == Standing::kLeaderless; }));
+  CHECK(eventually([&] { return leader.node->node_state() == NodeState::kLeaderless; }));
   const std::string report = recovered_text(leader, true);
   STRCMP_CONTAINS("also what it does not know to be committed", report.c_str());
   CHECK(leader.machine->wait_one_of({"applied perhaps acknowledged"}) ||
@@ -174,7 +174,7 @@ TEST(NodeRecovery, C2_a_node_that_holds_nothing_is_not_recovered) {
   change.action = MemberAction::kRemove;
   change.id = b.node->status().identity.node_id;
   WORKS(a.node->change_members(change, patience()).status());
-  CHECK(eventually([this] { return b.node->standing() == Standing::kRemoved; }));
+  CHECK(eventually([this] { return b.node->node_state() == NodeState::kRemoved; }));
   a.kill();
   FAILS_WITH(Code::kRefused, "was removed from its cluster", b.node->recover(true, patience()).status());
 }
@@ -200,7 +200,7 @@ TEST(NodeRecovery, C2_a_damaged_log_without_other_members_is_cut_at_the_damage) 
   a.stop();
   rot_command(a, "command 6");
   a.start();
-  CHECK(a.node->standing() == Standing::kPoisoned);
+  CHECK(a.node->node_state() == NodeState::kPoisoned);
   STRCMP_CONTAINS("dqlite_recover('force')", a.node->status().fault.c_str());
   const std::string proposal = recovered_text(a, false);
   STRCMP_CONTAINS("Nothing was changed", proposal.c_str());
@@ -285,12 +285,12 @@ TEST(NodeRecovery, B7_a_copy_on_another_machine_does_not_lead_until_it_is_told) 
   std::filesystem::copy(a.options.directory, b.options.directory);
   came_from_elsewhere(b);
   b.start();
-  CHECK(b.node->standing() == Standing::kPoisoned);
+  CHECK(b.node->node_state() == NodeState::kPoisoned);
   STRCMP_CONTAINS("was copied, restored or moved", b.node->status().fault.c_str());
   CHECK(b.machine->has_event("applied original"));
   b.stop();
   b.start();
-  CHECK(b.node->standing() == Standing::kPoisoned);
+  CHECK(b.node->node_state() == NodeState::kPoisoned);
   recovered_text(b, true);
   b.stop();
   b.start();
@@ -329,7 +329,7 @@ TEST(NodeRecovery, D3_C2_a_damaged_survivor_goes_on_with_what_it_can_read) {
   const std::string report = recovered_text(c, true);
   STRCMP_CONTAINS("takes effect at the next start", report.c_str());
   STRCMP_CONTAINS("are in doubt", report.c_str());
-  CHECK(eventually([this] { return c.node->standing() == Standing::kPoisoned; }));
+  CHECK(eventually([this] { return c.node->node_state() == NodeState::kPoisoned; }));
   c.stop();
   c.start();
   leader_of({&c}).write("after");

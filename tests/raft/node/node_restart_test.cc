@@ -307,14 +307,14 @@ TEST(NodeRestart, a_preface_is_applied_before_its_entry_and_is_no_own_proposal) 
 
 TEST(NodeRestart, a_member_knows_who_lends_and_which_term_is_led_only_from_the_others) {
   found_two();
-  for (const MemberStatus& member : b.node->status().members) CHECK(member.lends == true);
+  for (const MemberStatus& member : b.node->status().members) CHECK(member.grants_leases == true);
   CHECK(eventually([this] { return b.node->leader_term() == a.node->status().term; }));
   a.kill();
   b.kill();
   b.start();
   LONGS_EQUAL(0, b.node->leader_term());
   for (const MemberStatus& member : b.node->status().members)
-    CHECK_EQUAL(member.is_self, member.lends.has_value());
+    CHECK_EQUAL(member.is_self, member.grants_leases.has_value());
 }
 
 TEST(NodeRestart, a_node_that_has_left_gives_its_directory_and_address_to_the_next) {
@@ -331,7 +331,7 @@ TEST(NodeRestart, a_node_that_has_left_gives_its_directory_and_address_to_the_ne
   LONGS_EQUAL(10, a.machine->commands().size());
   former->release_directory();
   former->tell_commit();
-  CHECK(former->status().standing == Standing::kStopped);
+  CHECK(former->status().node_state == NodeState::kStopped);
   LONGS_EQUAL(0, former->leader_term());
   FAILS_WITH(Code::kPoisoned, "ended", former->read_barrier(patience()));
 }

@@ -65,7 +65,7 @@ TEST(NodeSetBack, A13_it_gives_no_vote_until_it_has_everything_again) {
   c.start();
   CHECK(eventually([&] { return says(c, "older than what the node had confirmed"); }));
   STRCMP_CONTAINS("neither votes nor campaigns", c.node->status().warning.c_str());
-  CHECK(eventually([&] { return left.node->standing() == Standing::kLeaderless; }));
+  CHECK(eventually([&] { return left.node->node_state() == NodeState::kLeaderless; }));
   FAILS_WITH(Code::kNoQuorum, "", left.node->wait_leader(a_while()));
   // The member remembers this after a restart, when nobody tells it again.
   c.kill();

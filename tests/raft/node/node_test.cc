@@ -24,7 +24,7 @@ TEST_GROUP(Node) {
 
 TEST(Node, a_new_node_belongs_to_no_cluster_and_proposes_nothing) {
   a.start();
-  CHECK(a.node->standing() == Standing::kNew);
+  CHECK(a.node->node_state() == NodeState::kNew);
   CHECK(a.node->is_caught_up());
   const ProposalId id = a.propose("x");
   CHECK(a.machine->wait_event("dropped " + std::to_string(id)));
@@ -159,7 +159,7 @@ TEST(Node, a_command_may_be_proposed_anywhere) {
 TEST(Node, a_command_without_a_leader_waits_for_one_until_its_deadline) {
   found_two();
   a.kill();
-  CHECK(eventually([this] { return b.node->standing() == Standing::kLeaderless; }));
+  CHECK(eventually([this] { return b.node->node_state() == NodeState::kLeaderless; }));
   const std::string text = "x";
   const Result<Index> index = b.node->propose_anywhere(
       std::make_shared<const Bytes>(text.begin(), text.end()), Clock::now() + std::chrono::milliseconds(100));
@@ -243,7 +243,7 @@ TEST(Node, a_stopped_node_tells_its_state_machine_and_refuses_everything) {
   a.found();
   a.node->stop(patience());
   CHECK(a.machine->wait_event("poisoned"));
-  CHECK(a.node->standing() == Standing::kStopped);
+  CHECK(a.node->node_state() == NodeState::kStopped);
   CHECK(!a.node->bootstrap(false, patience()));
   CHECK(!a.node->wait_applied(1000, patience()));
   CHECK(!a.node->confirm_leadership(0, patience()));
@@ -255,7 +255,7 @@ TEST(Node, B6_a_stop_never_waits_beyond_its_deadline) {
   a.machine->close_gate();
   a.propose("x");
   a.node->stop(Clock::now() + std::chrono::milliseconds(50));
-  CHECK(a.node->standing() == Standing::kStopped || a.node->standing() == Standing::kLeader);
+  CHECK(a.node->node_state() == NodeState::kStopped || a.node->node_state() == NodeState::kLeader);
 }
 
 TEST(Node, a_failing_apply_poisons_the_node_and_says_why) {
@@ -264,7 +264,7 @@ TEST(Node, a_failing_apply_poisons_the_node_and_says_why) {
   a.machine->fail_with({Code::kIo, "the disk is on fire"});
   a.propose("x");
   CHECK(a.machine->wait_event("poisoned"));
-  CHECK(eventually([this] { return a.node->standing() == Standing::kPoisoned; }));
+  CHECK(eventually([this] { return a.node->node_state() == NodeState::kPoisoned; }));
   STRCMP_CONTAINS("the disk is on fire", a.node->status().fault.c_str());
   FAILS_WITH(Code::kPoisoned, "the disk is on fire", a.node->wait_applied(1000, patience()));
 }

@@ -53,7 +53,7 @@ class TestNode {
   void checkpoint();
 
   [[nodiscard]] std::string address() const { return node->status().listening_on; }
-  [[nodiscard]] bool leads() const { return node->standing() == Standing::kLeader; }
+  [[nodiscard]] bool leads() const { return node->node_state() == NodeState::kLeader; }
   [[nodiscard]] size_t voters() const;
 
   TemporaryDirectory directory;
@@ -80,10 +80,10 @@ TestNode& leader_of(const std::vector<TestNode*>& nodes);
 void write_somewhere(const std::vector<TestNode*>& nodes, const std::string& command);
 
 // Checks that the call succeeds; the message is its sentence.
-#define WORKS(expression)                                              \
-  do {                                                                 \
-    dqlite::Status status_of_it = (expression);                        \
-    CHECK_TEXT(status_of_it.is_ok(), status_of_it.sentence().c_str()); \
+#define WORKS(expression)                                             \
+  do {                                                                \
+    dqlite::Status status_of_it = (expression);                       \
+    CHECK_TEXT(status_of_it.is_ok(), status_of_it.message().c_str()); \
   } while (false)
 
 // Checks that the call fails with this code, and that its sentence contains `words`.
@@ -91,8 +91,8 @@ void write_somewhere(const std::vector<TestNode*>& nodes, const std::string& com
   do {                                                                                         \
     dqlite::Status status_of_it = (expression);                                                \
     LONGS_EQUAL_TEXT(static_cast<long>(expected_code), static_cast<long>(status_of_it.code()), \
-                     status_of_it.sentence().c_str());                                         \
-    STRCMP_CONTAINS(words, status_of_it.sentence().c_str());                                   \
+                     status_of_it.message().c_str());                                          \
+    STRCMP_CONTAINS(words, status_of_it.message().c_str());                                    \
   } while (false)
 
 }  // namespace dqlite::raft

@@ -9,15 +9,15 @@ TEST_GROUP(SharedNodeState){};
 
 TEST(SharedNodeState, a_follower_is_never_shown_without_its_leader) {
   SharedNodeState shared;
-  shared.standing.store(Standing::kFollower);
+  shared.node_state.store(NodeState::kFollower);
   NodeStatus details;
   details.identity.node_id = 1;
   for (const NodeId leader_before : {0U, 1U}) {
     details.leader = leader_before;
     shared.set_details(details);
-    CHECK(shared.details().standing == Standing::kLeaderless);
+    CHECK(shared.details().node_state == NodeState::kLeaderless);
   }
   details.leader = 2;
   shared.set_details(details);
-  CHECK(shared.details().standing == Standing::kFollower);
+  CHECK(shared.details().node_state == NodeState::kFollower);
 }

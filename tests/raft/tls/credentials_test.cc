@@ -31,7 +31,7 @@ TEST_GROUP(Credentials) {
     ChannelPair both = pair(connector, acceptor, options);
     CHECK_FALSE(both.meet());
     CHECK(both.connector.failure.code() == Code::kRefused && both.acceptor.failure.code() == Code::kRefused);
-    return {both.connector.failure.sentence(), both.acceptor.failure.sentence()};
+    return {both.connector.failure.message(), both.acceptor.failure.message()};
   }
   Rights rights_of(const std::string& connector, const std::string& acceptor) const {
     ChannelPair both = pair(connector, acceptor);
@@ -305,11 +305,11 @@ TEST(Credentials, each_block_is_read_in_the_forms_that_yaml_variables_and_editor
     CHECK_TEXT(file && file->certificates.size() == 3, form.c_str());
   }
   LONGS_EQUAL(1, read("# " + replacing("\n# ") + "\n" + block)->certificates.size());
-  STRCMP_CONTAINS("other text precedes -----BEGIN", read(block + "CA=" + block).status().sentence().c_str());
-  STRCMP_CONTAINS("is cut off or damaged", read(block.substr(40) + block).status().sentence().c_str());
+  STRCMP_CONTAINS("other text precedes -----BEGIN", read(block + "CA=" + block).status().message().c_str());
+  STRCMP_CONTAINS("is cut off or damaged", read(block.substr(40) + block).status().message().c_str());
   STRCMP_CONTAINS(
       "openssl pkcs7",
-      read(block + "-----BEGIN PKCS7-----\nAAAA\n-----END PKCS7-----\n").status().sentence().c_str());
+      read(block + "-----BEGIN PKCS7-----\nAAAA\n-----END PKCS7-----\n").status().message().c_str());
 }
 
 TEST(Credentials, K16_the_group_may_read_a_key_and_others_may_not) {
@@ -335,18 +335,17 @@ TEST(Credentials, K14_keys_that_are_not_made) {
       keys.path("key") +
           " exists, and a key is never replaced: remove the file first, or put the new key before the "
           "old one",
-      Credentials::write_cluster_key(keys.path("key")).status().sentence());
+      Credentials::write_cluster_key(keys.path("key")).status().message());
   const std::shared_ptr<const Credentials> credentials = keys.open("key")->current();
   CHECK_FALSE(credentials->write_client_key(keys.path("key"), "web1", Rights::kClient).is_ok());
   CHECK_EQUAL(before, keys.read("key"));
-  STRCMP_CONTAINS("1 to 64 characters",
-                  credentials->write_client_key(keys.path("a"), std::string(65, 'x'), Rights::kClient)
-                      .sentence()
-                      .c_str());
+  STRCMP_CONTAINS(
+      "1 to 64 characters",
+      credentials->write_client_key(keys.path("a"), std::string(65, 'x'), Rights::kClient).message().c_str());
   make_signed("folder");
   CHECK_EQUAL(
       std::string(
           "this node has a certificate of its own: let its authority sign one for the client, for clientAuth alone"),
-      keys.open("folder")->current()->write_client_key(keys.path("a"), "a", Rights::kClient).sentence());
+      keys.open("folder")->current()->write_client_key(keys.path("a"), "a", Rights::kClient).message());
   CHECK_FALSE(std::filesystem::exists(keys.path("a")));
 }

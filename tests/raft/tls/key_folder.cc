@@ -12,7 +12,7 @@ namespace dqlite::raft::tls::fixtures {
 namespace {
 
 void check_done(const Status& status) {
-  CHECK_TEXT(status.is_ok(), status.sentence().c_str());
+  CHECK_TEXT(status.is_ok(), status.message().c_str());
 }
 
 void extend(X509* certificate, int nid, const std::string& value) {
@@ -91,7 +91,7 @@ std::shared_ptr<Keyring> KeyFolder::open(const std::string& name) const {
 }
 
 std::string KeyFolder::refusal_of(const std::string& name) const {
-  return Keyring::open(path(name), Credentials::Use::kNode).status().sentence();
+  return Keyring::open(path(name), Credentials::Use::kNode).status().message();
 }
 
 ChannelEnd::ChannelEnd(const std::shared_ptr<Keyring>& keyring, SecureChannel::Side side,

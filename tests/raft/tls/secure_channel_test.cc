@@ -105,7 +105,7 @@ TEST(SecureChannel, K23_tls_1_2_is_refused) {
   RawClient client(keys.path("folder"),
                    [](SSL_CTX* context) { SSL_CTX_set_max_proto_version(context, TLS1_2_VERSION); });
   client.exchange_with(*node);
-  STRCMP_CONTAINS("unsupported protocol", node->failure.sentence().c_str());
+  STRCMP_CONTAINS("unsupported protocol", node->failure.message().c_str());
 }
 
 TEST(SecureChannel, K23_there_is_no_ticket_and_early_data_is_refused) {
@@ -144,7 +144,7 @@ TEST(SecureChannel, K20_a_megabyte_of_certificates_is_refused) {
     for (int i = 0; i < 3000; i++) SSL_CTX_add1_chain_cert(context, SSL_CTX_get0_certificate(context));
   });
   client.exchange_with(*node);
-  STRCMP_CONTAINS("excessive message size", node->failure.sentence().c_str());
+  STRCMP_CONTAINS("excessive message size", node->failure.message().c_str());
 }
 
 TEST(SecureChannel, K20_empty_records_without_end_are_refused) {
@@ -169,5 +169,5 @@ TEST(SecureChannel, K20_key_updates_without_end_are_refused) {
   CHECK(node->failure && node->plain.size() == 100);
   for (int i = 0; i < 1000; i++) update();
   node->input(client.output());
-  STRCMP_CONTAINS("messages of TLS without end", node->failure.sentence().c_str());
+  STRCMP_CONTAINS("messages of TLS without end", node->failure.message().c_str());
 }

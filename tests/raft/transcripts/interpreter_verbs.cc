@@ -124,7 +124,7 @@ void Interpreter::propose(const Words& w) {
     cluster_->collect(m);
     const ProposalOutcome& outcome = m.proposals.back();
     say(w[1] +
-        (outcome.status ? " appends " + name(outcome.entry) : " refuses: " + outcome.status.sentence()));
+        (outcome.status ? " appends " + name(outcome.entry) : " refuses: " + outcome.status.message()));
   });
 }
 
@@ -150,7 +150,7 @@ void Interpreter::change(const Words& w, const std::function<Result<Index>(Core&
     const Result<Index> result = what(*m.core);
     cluster_->collect(m);
     say(w[1] + (result ? " appends the change at " + std::to_string(*result)
-                       : " refuses: " + result.status().sentence()));
+                       : " refuses: " + result.status().message()));
   });
 }
 

@@ -107,7 +107,7 @@ std::string words(const Entry& entry) {
   if (entry.kind == EntryKind::kNoop) return text + " noop";
   if (entry.kind == EntryKind::kConfiguration) {
     const auto decoded = decode_configuration(*entry.payload);
-    return text + " [" + (decoded ? words(decoded.value()) : decoded.status().sentence()) + "]";
+    return text + " [" + (decoded ? words(decoded.value()) : decoded.status().message()) + "]";
   }
   return text + " \"" + std::string(entry.payload->begin(), entry.payload->end()) + "\"";
 }
@@ -196,7 +196,7 @@ Lines changes(const Moment& before, const TestMember& m, bool whole) {
   const std::string who = number(m.id) + " ";
   Lines lines;
   if (!now.alive) return lines;
-  if (now.poisoned && !before.poisoned) lines.push_back(who + "is poisoned: " + m.poisoned->sentence());
+  if (now.poisoned && !before.poisoned) lines.push_back(who + "is poisoned: " + m.poisoned->message());
   if (now.poisoned) return lines;
   if (now.role != before.role || now.term != before.term || now.leader != before.leader) {
     lines.push_back(who + role_words(now));
@@ -209,10 +209,10 @@ Lines changes(const Moment& before, const TestMember& m, bool whole) {
   if (whole && now.applied != before.applied) lines.push_back(who + "has applied " + number(now.applied));
   for (const ReadOutcome& read : m.reads) {
     const std::string which = who + "answers read " + number(read.id) + ": ";
-    lines.push_back(which + (read.status ? "sound at index " + number(read.index) : read.status.sentence()));
+    lines.push_back(which + (read.status ? "sound at index " + number(read.index) : read.status.message()));
   }
   if (m.transfer) {
-    lines.push_back(who + "ends the transfer: " + (*m.transfer ? "done" : m.transfer->sentence()));
+    lines.push_back(who + "ends the transfer: " + (*m.transfer ? "done" : m.transfer->message()));
   }
   return lines;
 }

@@ -54,9 +54,9 @@ TEST_GROUP(ChangeCodec) {
     const DatabaseView base = ours().committed();
     ChangeEncoder encoder(ours(), base, frames, page_count);
     Result<EncodedChange> encoded = encoder.next(SIZE_MAX);
-    if (!encoded) FAIL(encoded.status().sentence().c_str());
+    if (!encoded) FAIL(encoded.status().message().c_str());
     Result<codec::DatabaseChange> whole = encoder.close();
-    if (!whole) FAIL(whole.status().sentence().c_str());
+    if (!whole) FAIL(whole.status().message().c_str());
     encoded->change.checksum_after = whole->checksum_after;
     return std::move(*encoded);
   }
@@ -73,7 +73,7 @@ TEST_GROUP(ChangeCodec) {
     index++;
     std::vector<PageImage> decoded;
     Result<CommitMark> mark = decode(encoded.change, index, decoded);
-    if (!mark) FAIL(mark.status().sentence().c_str());
+    if (!mark) FAIL(mark.status().message().c_str());
     ours().publish(frames, {0, index, 1, page_count, encoded.change.checksum_after});
     theirs().publish(decoded, *mark);
     check_equal();
@@ -94,13 +94,13 @@ TEST_GROUP(ChangeCodec) {
     }
     CHECK_TRUE(checksum == left.checksum);  // the rolling checksum is that of the whole database
   }
-  void refused(const codec::DatabaseChange& change, const char* sentence) {
+  void refused(const codec::DatabaseChange& change, const char* message) {
     std::vector<PageImage> ignored;
     Result<CommitMark> decoded = decode(change, index + 1, ignored);
     CHECK_FALSE(decoded.is_ok());
     CHECK_TRUE(decoded.status().code() == Code::kCorrupt);
-    STRCMP_CONTAINS("differs from the cluster's", decoded.status().sentence().c_str());
-    STRCMP_CONTAINS(sentence, decoded.status().sentence().c_str());
+    STRCMP_CONTAINS("differs from the cluster's", decoded.status().message().c_str());
+    STRCMP_CONTAINS(message, decoded.status().message().c_str());
   }
 };
 

@@ -19,7 +19,7 @@ namespace {
 // Keeps proposals and does nothing with them: the test does the applier's work.
 class RecordingReplicator : public Replicator {
  public:
-  Standing standing() override { return Standing::kLeader; }
+  NodeState node_state() override { return NodeState::kLeader; }
   Status bootstrap(bool, Deadline) override { return Status::ok(); }
   void propose(ReplicatedProposal proposal) override {
     std::lock_guard lock(mutex_);
@@ -34,7 +34,7 @@ class RecordingReplicator : public Replicator {
   Status wait_leader(Deadline) override { return Status::ok(); }
   Result<uint64_t> request_checkpoint(Deadline) override { return uint64_t{0}; }
   void checkpoint_done() override {}
-  void copy_in_doubt(const std::string&) override {}
+  void report_corrupt_copy(const std::string&) override {}
   void copy_differs(const Status&) override {}
   Result<Bytes> ask_others(const Bytes&, Deadline) override { return Status(Code::kNotFound, "nobody"); }
   std::string fault() override { return ""; }
@@ -94,7 +94,7 @@ TEST_GROUP(Committer) {
     Bytes bytes = **page;
     bytes[100] = value;
     part.frames.push_back({2, std::make_shared<const Bytes>(std::move(bytes))});
-    CHECK_TRUE(database.turn().take(&connection));
+    CHECK_TRUE(database.write_lock().take(&connection));
     return part;
   }
   std::future<Status> commit(uint8_t value, std::chrono::milliseconds time = std::chrono::seconds(60),
@@ -118,9 +118,9 @@ TEST_GROUP(Committer) {
     return page ? (**page)[100] : uint8_t{0};
   }
   // Waits until the committing thread has passed the write turn on, right after its proposal.
-  void wait_for_turn() {
-    while (!node->database().turn().take(this)) std::this_thread::yield();
-    node->database().turn().release(this);
+  void wait_for_lock() {
+    while (!node->database().write_lock().take(this)) std::this_thread::yield();
+    node->database().write_lock().release(this);
   }
   uint8_t on_tip() {
     return (**node->database().tip_page(2))[100];
@@ -135,7 +135,7 @@ TEST(Committer, a_proposal_is_the_tip_at_once_and_published_before_commit_return
   CHECK_EQUAL(1U, proposal.bases.size());
   CHECK_EQUAL(before, proposal.bases[0].index);
   CHECK_EQUAL(0U, proposal.bases[0].proposal);
-  wait_for_turn();
+  wait_for_lock();
   CHECK_EQUAL(5, on_tip());
   CHECK_FALSE(published() == 5);
   Result<bool> settled = committer->settle(proposal.id, 50, 7);
@@ -148,11 +148,11 @@ TEST(Committer, a_proposal_is_the_tip_at_once_and_published_before_commit_return
 TEST(Committer, A1_one_after_the_other_each_names_the_proposal_it_stands_on) {
   std::future<Status> first = commit(5);
   const uint64_t first_id = replicator.wait_for(0).id;
-  wait_for_turn();
+  wait_for_lock();
   std::future<Status> second = commit(6);
   const ReplicatedProposal on_it = replicator.wait_for(1);
   CHECK_EQUAL(first_id, on_it.bases[0].proposal);
-  wait_for_turn();
+  wait_for_lock();
   CHECK_EQUAL(6, on_tip());
   CHECK_TRUE(*committer->settle(first_id, 50, 7));
   CHECK_TRUE(first.get().is_ok());
@@ -165,10 +165,10 @@ TEST(Committer, A1_one_after_the_other_each_names_the_proposal_it_stands_on) {
 TEST(Committer, A1_ii_what_stands_on_a_refused_proposal_goes_with_it_and_the_rest_stays) {
   std::future<Status> first = commit(5);
   const uint64_t first_id = replicator.wait_for(0).id;
-  wait_for_turn();
+  wait_for_lock();
   std::future<Status> second = commit(6);
   const uint64_t second_id = replicator.wait_for(1).id;
-  wait_for_turn();
+  wait_for_lock();
   std::vector<DatabaseCommit> late;
   late.push_back(part(8));  // based on the second transaction
   const Status refused(Code::kBusy, "leadership is being handed over");
@@ -210,7 +210,7 @@ TEST(Committer, B14_the_proposal_names_what_each_database_stands_on_in_order) {
   Bytes bytes = **other.newest_page(2);
   bytes[100] = 9;
   of_other.frames.push_back({2, std::make_shared<const Bytes>(std::move(bytes))});
-  CHECK_TRUE(other.turn().take(&connection));
+  CHECK_TRUE(other.write_lock().take(&connection));
   parts.insert(parts.begin(), std::move(of_other));
   auto result = std::async(std::launch::async, [this, moved = std::move(parts)]() mutable {
     return committer->commit(std::move(moved), 7, in(std::chrono::seconds(60))).status();
@@ -245,10 +245,10 @@ TEST(Committer, a_dropped_proposal_is_certainly_not_committed) {
   ReplicatedProposal proposal = replicator.wait_for(0);
   committer->drop(proposal.id, {Code::kNotLeader, "overwritten"});
   Status told = status.get();
-  wait_for_turn();
+  wait_for_lock();
   CHECK_FALSE(on_tip() == 5);
   CHECK_TRUE(told.code() == Code::kNotCommitted);
-  STRCMP_CONTAINS("overwritten", told.sentence().c_str());
+  STRCMP_CONTAINS("overwritten", told.message().c_str());
   CHECK_FALSE(*committer->settle(proposal.id, 50, 7));  // no thread waits for it any more
 }
 
@@ -258,7 +258,7 @@ TEST(Committer, A7_a_proposal_whose_fate_a_snapshot_hides_is_unknown_and_not_cal
   committer->drop(proposal.id, {Code::kUnknown, "a snapshot replaced the state"});
   Status told = status.get();
   CHECK_TRUE(told.code() == Code::kUnknown);
-  STRCMP_CONTAINS("a snapshot replaced the state", told.sentence().c_str());
+  STRCMP_CONTAINS("a snapshot replaced the state", told.message().c_str());
   CHECK_FALSE(*committer->settle(proposal.id, 50, 7));  // no thread waits for it any more
 }
 
@@ -286,13 +286,13 @@ TEST(Committer, a_node_that_stops_leaves_outcomes_unknown) {
   committer->drop_all({Code::kPoisoned, "the disk failed"});
   Status told = status.get();
   CHECK_TRUE(told.code() == Code::kUnknown);
-  STRCMP_CONTAINS("the disk failed", told.sentence().c_str());
+  STRCMP_CONTAINS("the disk failed", told.message().c_str());
 }
 
 TEST(Committer, A1_frames_are_not_published_over_another_entry_than_they_stand_on) {
   std::future<Status> status = commit(5);
   ReplicatedProposal proposal = replicator.wait_for(0);
-  node->database().withdraw_all();  // happens when leadership is lost
+  node->database().discard_all();  // happens when leadership is lost
   CommitMark foreign = node->database().committed().mark;
   foreign.index += 1;
   foreign.proposal = 0;
@@ -312,7 +312,7 @@ TEST(Committer, A1_a_database_of_another_page_size_is_refused_before_the_proposa
   parts.push_back(std::move(wrong));
   Status status = committer->commit(std::move(parts), 7, in(std::chrono::seconds(60))).status();
   CHECK_TRUE(status.code() == Code::kNotCommitted);
-  wait_for_turn();
+  wait_for_lock();
 }
 
 TEST(Committer, an_unknown_proposal_is_somebody_elses) {
@@ -354,7 +354,7 @@ TEST(Committer, a_name_is_closed_only_when_its_transaction_is_not_under_way) {
   CHECK_EQUAL(1U, replicator.count());
   committer->drop(replicator.wait_for(0).id, {Code::kNotLeader, "replaced"});
   committer->close_name(name);
-  CHECK_EQUAL(Outcomes::closing_of(name), set_of(replicator.wait_for(1)));
+  CHECK_EQUAL(Outcomes::abort_record_of(name), set_of(replicator.wait_for(1)));
 }
 
 TEST(Committer, a_transaction_that_is_not_admitted_leaves_the_tip_as_it_was) {

@@ -74,7 +74,7 @@ class PartsFixture : public Utest {
   static void checkpoint(TestNode& node, const std::string& name, uint64_t index) {
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
     const Status status = node.database(name).checkpoint(index, deadline).status();
-    if (!status) FAIL(status.sentence().c_str());
+    if (!status) FAIL(status.message().c_str());
   }
   static std::string rows(TestNode& node, const std::string& name = "app.db") {
     Sql sql(node, name);

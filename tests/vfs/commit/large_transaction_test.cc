@@ -94,7 +94,7 @@ TEST(LargeTransaction, a_full_disk_ends_the_transaction_and_harms_nobody) {
   sql.run("INSERT INTO t VALUES(1000, 'before'); BEGIN");
   faults.full = true;
   CHECK_EQUAL(SQLITE_FULL, sql.attempt(kFill));
-  STRCMP_CONTAINS("could not be put aside", sql.sentence().c_str());
+  STRCMP_CONTAINS("could not be put aside", sql.message().c_str());
   CHECK_EQUAL(1, sqlite3_get_autocommit(sql.handle()));
   STRCMP_EQUAL("1000|before\n", sql.rows("SELECT * FROM t").c_str());
   sql.run("INSERT INTO t VALUES(1001, 'small')");
@@ -108,7 +108,7 @@ TEST(LargeTransaction, above_its_limit_a_transaction_fails_while_it_is_written) 
   Sql sql(*node, "app.db", "&max_transaction=1");
   sql.run("PRAGMA cache_size = 5; INSERT INTO t VALUES(1000, 'before'); BEGIN");
   CHECK_EQUAL(SQLITE_FULL, sql.attempt("INSERT INTO t VALUES(1, zeroblob(1200000))"));
-  STRCMP_CONTAINS("more than 1 MB of pages, which is the limit (max_transaction", sql.sentence().c_str());
+  STRCMP_CONTAINS("more than 1 MB of pages, which is the limit (max_transaction", sql.message().c_str());
   CHECK_EQUAL(1, sqlite3_get_autocommit(sql.handle()));
   STRCMP_EQUAL("1000|before\n", sql.rows("SELECT * FROM t").c_str());
   sql.run("INSERT INTO t VALUES(1, zeroblob(900000))");
@@ -127,7 +127,7 @@ TEST(LargeTransaction, A6_a_page_that_rots_before_the_commit_is_never_proposed) 
   faults.rot = true;
   const size_t before = node->cluster().proposals();
   CHECK_EQUAL(SQLITE_IOERR, sql.attempt("COMMIT") & 0xff);
-  STRCMP_CONTAINS("is not what was put aside", sql.sentence().c_str());
+  STRCMP_CONTAINS("is not what was put aside", sql.message().c_str());
   CHECK_EQUAL(before, node->cluster().proposals());
   faults.rot = false;
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM t").c_str());
@@ -141,7 +141,7 @@ TEST(LargeTransaction, A6_a_page_that_rots_after_the_commit_is_not_served_and_st
   sql.run(kFill);
   faults.rot = true;
   CHECK_EQUAL(SQLITE_IOERR_READ, reader.attempt("SELECT sum(length(x)) FROM t"));
-  STRCMP_CONTAINS("start the node again", reader.sentence().c_str());
+  STRCMP_CONTAINS("start the node again", reader.message().c_str());
   CHECK(comes_true([this] { return !node->cluster().difference().empty(); }));
   STRCMP_CONTAINS("start the node again", node->cluster().difference().c_str());
 }
@@ -200,7 +200,7 @@ TEST(LargeCheckpoint, keeps_the_old_pages_on_the_disk_for_a_reader_that_does_not
   for (int round = 0; round < 2; round++) {
     sql.run(kUpdateAll);
     const Result<DatabaseCheckpoint> done = checkpoint();
-    if (!done) FAIL(done.status().sentence().c_str());
+    if (!done) FAIL(done.status().message().c_str());
     CHECK(node->database().versions().kept_bytes() <= FileVersions::kMemoryLimit);
   }
   STRCMP_EQUAL(before.c_str(), reader.value("SELECT sum(length(x)) FROM t").c_str());
@@ -223,7 +223,7 @@ TEST(LargeCheckpoint, B3_does_not_wait_for_readers_that_began_after_it_was_refus
   CHECK_TRUE(checkpoint().status().code() == Code::kBusy);
   first.run("COMMIT");
   Result<DatabaseCheckpoint> done = checkpoint();
-  if (!done) FAIL(done.status().sentence().c_str());
+  if (!done) FAIL(done.status().message().c_str());
   CHECK_EQUAL(refused, done->index);
   CHECK_EQUAL(refused, node->database().committed().file->record().index);
   STRCMP_EQUAL("70", second.value("SELECT count(*) FROM t").c_str());

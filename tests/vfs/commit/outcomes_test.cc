@@ -61,20 +61,20 @@ TEST(Outcomes, G13_a_name_that_was_forgotten_is_unknown) {
 TEST(Outcomes, a_name_is_admitted_until_it_is_barred_or_may_be) {
   const TransactionName named{Outcomes::name_of(7), 10};
   apply_abort(7);
-  apply_abort(Outcomes::bar_of(Outcomes::name_of(8)));
+  apply_abort(Outcomes::fence_of(Outcomes::name_of(8)));
   CHECK_TRUE(outcomes.admit(named).is_ok());
   CHECK_TRUE(outcomes.admit({named.name, 9}).code() == Code::kNotCommitted);
-  apply_abort(Outcomes::bar_of(named.name));
+  apply_abort(Outcomes::fence_of(named.name));
   CHECK_TRUE(outcomes.admit(named).code() == Code::kNotCommitted);
 }
 
 TEST(Outcomes, a_transaction_behind_its_bar_is_committed_whatever_follows) {
   const uint64_t name = Outcomes::name_of(7);
-  apply_abort(Outcomes::bar_of(name));
+  apply_abort(Outcomes::fence_of(name));
   apply(1);
-  CHECK_TRUE(outcomes.look_up(name, 10).fate == Outcomes::Fate::kBarred);
+  CHECK_TRUE(outcomes.look_up(name, 10).outcome == Outcomes::Outcome::kFenced);
   commit(7);
-  apply_abort(Outcomes::closing_of(name));
-  CHECK_TRUE(outcomes.look_up(name, 10).fate == Outcomes::Fate::kCommitted);
-  CHECK_TRUE(outcomes.look_up(name, 14).fate == Outcomes::Fate::kClosed);
+  apply_abort(Outcomes::abort_record_of(name));
+  CHECK_TRUE(outcomes.look_up(name, 10).outcome == Outcomes::Outcome::kCommitted);
+  CHECK_TRUE(outcomes.look_up(name, 14).outcome == Outcomes::Outcome::kClosed);
 }

@@ -58,7 +58,7 @@ TEST_GROUP(Overdue) {
   // Runs the same INSERT after `before`, and returns when it has asked for the write lock.
   std::future<int> repeat(Session & sql, const std::string& before) {
     std::future<int> code = sql.start(before + insert);
-    eventually([&] { return host->turn().is_in_use() || is_done(code); });
+    eventually([&] { return host->write_lock().is_in_use() || is_done(code); });
     return code;
   }
 };
@@ -95,7 +95,7 @@ TEST(Overdue, B15_without_a_busy_timeout_the_write_is_refused_with_the_reason) {
     std::future<int> late = propose(first);
     second.busy_timeout(0);
     const int code = second.attempt(before + insert);
-    const std::string reason = second.sentence();
+    const std::string reason = second.message();
     host->replicator().resume();
     CHECK_EQUAL(SQLITE_OK, late.get());
     CHECK_EQUAL(SQLITE_BUSY, code);
@@ -109,11 +109,11 @@ TEST(Overdue, B15_a_guest_that_is_next_in_line_waits_too) {
   Session second(*guest);
   std::future<int> lost = propose(first);
   const int holder = 0;
-  eventually([&] { return host->turn().take(&holder); });
+  eventually([&] { return host->write_lock().take(&holder); });
   std::future<int> repeated = second.start(insert);
-  eventually([&] { return host->turn().waiting() == 1; });
-  host->turn().release(&holder);
-  eventually([&] { return host->turn().waiting() == 0; });
+  eventually([&] { return host->write_lock().waiting() == 1; });
+  host->write_lock().release(&holder);
+  eventually([&] { return host->write_lock().waiting() == 0; });
   overwrite();
   CHECK_EQUAL(kNotCommitted, lost.get());
   CHECK_EQUAL(SQLITE_OK, repeated.get());

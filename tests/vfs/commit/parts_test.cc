@@ -126,7 +126,7 @@ TEST(Parts, A11_only_the_closing_entry_can_be_of_unknown_fate) {
   Sql sql(*node, "app.db", "&timeout=50");
   std::future<int> code = commit_while_paused(*node, sql);
   check_code(kNotCommitted, code);
-  STRCMP_CONTAINS("no majority confirmed a part of it in time", sql.sentence().c_str());
+  STRCMP_CONTAINS("no majority confirmed a part of it in time", sql.message().c_str());
   node->cluster().resume();
   node->cluster().wait_idle();
   STRCMP_EQUAL("ndtppa", kinds_of(node->cluster().log()).c_str());
@@ -151,7 +151,7 @@ TEST(Parts, A11_a_node_that_fails_between_parts_has_certainly_not_committed) {
   node->cluster().commit_one();
   node->databases().failed({Code::kPoisoned, "a test"});
   check_code(kNotCommitted, code);
-  STRCMP_CONTAINS("a test", sql.sentence().c_str());
+  STRCMP_CONTAINS("a test", sql.message().c_str());
 }
 
 TEST(Parts, A3_a_part_that_is_refused_ends_the_set_for_everybody) {
@@ -164,7 +164,7 @@ TEST(Parts, A3_a_part_that_is_refused_ends_the_set_for_everybody) {
     node->cluster().refuse_proposal(number);
     const int code = sql.attempt(kLarge);
     CHECK_EQUAL(kNotCommitted, code);
-    STRCMP_CONTAINS("handed over", sql.sentence().c_str());
+    STRCMP_CONTAINS("handed over", sql.message().c_str());
     node->cluster().wait_idle();
     check_settled(*node);
     STRCMP_EQUAL("1000|old\n", sql.rows("SELECT * FROM t").c_str());
@@ -316,7 +316,7 @@ TEST(Parts, A1_none_goes_out_before_what_it_stands_on_is_committed) {
   const std::vector<LogEntry> log = node->cluster().log();
   auto follower = node_in(elsewhere);
   const Status applied = apply(*follower, log, 1, log.size());
-  STRCMP_EQUAL("", applied.sentence().c_str());
+  STRCMP_EQUAL("", applied.message().c_str());
   STRCMP_EQUAL("18|66303\n", rows(*follower).c_str());
 }
 

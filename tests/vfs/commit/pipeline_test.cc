@@ -169,7 +169,7 @@ TEST(Pipeline, A10_a_select_after_an_insert_that_gave_up_sees_committed_rows_onl
   Sql other(*node);
   other.busy_timeout(0);
   std::future<int> first = propose(one, "INSERT INTO t(x) VALUES('soon')");
-  while (!node->database().turn().holds(nullptr)) std::this_thread::yield();
+  while (!node->database().write_lock().holds(nullptr)) std::this_thread::yield();
   // The write turn is free, and is reserved for this connection: only its snapshot was too old.
   CHECK_EQUAL(SQLITE_BUSY, other.attempt("INSERT INTO t(x) VALUES('refused')"));
   STRCMP_EQUAL("1", other.value("SELECT count(*) FROM t").c_str());
@@ -310,11 +310,11 @@ TEST(Pipeline, B1_a_transaction_that_reads_first_has_the_patience_for_a_majority
   Sql other(*node);
   node->cluster().pause();
   std::future<int> first = propose(one, "INSERT INTO t(x) VALUES('soon')");
-  const std::string reads_first =
+  const std::string is_deferred =
       "BEGIN; SELECT count(*) FROM t; INSERT INTO t(x) SELECT count(*) FROM t; COMMIT";
-  CHECK_EQUAL(SQLITE_BUSY_SNAPSHOT, other.attempt(reads_first));
+  CHECK_EQUAL(SQLITE_BUSY_SNAPSHOT, other.attempt(is_deferred));
   other.run("ROLLBACK");
-  auto again = std::async(std::launch::async, [&] { return other.attempt(reads_first); });
+  auto again = std::async(std::launch::async, [&] { return other.attempt(is_deferred); });
   for (int i = 0; i < 10; i++) CHECK_TRUE(is_waiting(again));
   node->cluster().resume();
   CHECK_EQUAL(SQLITE_OK, first.get());

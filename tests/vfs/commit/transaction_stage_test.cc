@@ -166,7 +166,7 @@ TEST(TransactionStage, A3_a_closing_entry_without_all_of_its_parts_is_found_out)
     CHECK_TRUE(apply(*follower, log, log.size(), log.size()).is_ok());
     const Status status = follower->database().availability();
     CHECK_TRUE(status.code() == Code::kCorrupt);
-    STRCMP_CONTAINS("completes a transaction of 6 parts", status.sentence().c_str());
+    STRCMP_CONTAINS("completes a transaction of 6 parts", status.message().c_str());
     CHECK_EQUAL(before, follower->database().committed().mark.index);
   }
 }
@@ -183,7 +183,7 @@ TEST(TransactionStage, a_part_that_does_not_fit_this_copy_is_found_out_before_it
     const Status applied = follower->databases().apply(entry, log[entry - 1].term, payload, std::nullopt);
     const Status status = applied ? follower->database().availability() : applied;
     CHECK_TRUE(status.code() == Code::kCorrupt);
-    return status.sentence();
+    return status.message();
   };
   STRCMP_CONTAINS("checksums before",
                   altered(6, [](auto& part) { part.change.checksum_before ^= 1; }).c_str());
@@ -216,7 +216,7 @@ TEST(TransactionStage, a_node_that_ends_waits_for_no_space) {
   faults.full = true;
   auto applied = std::async(std::launch::async, [&] { return apply(*follower, log, 5, log.size()); });
   while (follower->databases().apply_waits_for().empty()) std::this_thread::yield();
-  follower->cluster().set_standing(Standing::kFailed);
+  follower->cluster().set_standing(NodeState::kFailed);
   const bool has_ended = applied.wait_for(std::chrono::seconds(20)) == std::future_status::ready;
   faults.full = false;
   CHECK_TRUE(has_ended);

@@ -33,13 +33,13 @@ TEST_GROUP(Backup) {
 
   uint64_t back_up(TestNode & node, const std::string& name = "app.db") {
     Result<uint64_t> index = write_backup(posix_files(), node.database(name), path, go_on);
-    if (!index) FAIL(index.status().sentence().c_str());
+    if (!index) FAIL(index.status().message().c_str());
     return *index;
   }
   std::string refusal(TestNode & node) {
     Result<uint64_t> index = write_backup(posix_files(), node.database(), path, go_on);
     CHECK_FALSE(index.is_ok());
-    return index.status().sentence();
+    return index.status().message();
   }
   std::mutex mutex;  // guards is_scanning
   std::condition_variable changed;
@@ -130,7 +130,7 @@ TEST(Backup, a_checkpoint_that_overwrites_pages_hands_them_over_first_and_keeps_
     CHECK_EQUAL(0U, node.database().wal_frames());
     return Status::ok();
   });
-  if (!index) FAIL(index.status().sentence().c_str());
+  if (!index) FAIL(index.status().message().c_str());
   CHECK(pauses > 2);
   check_copy(before);
 }
@@ -168,7 +168,7 @@ TEST(Backup, C7_a_target_that_hangs_keeps_no_checkpoint_waiting_and_costs_bounde
   hangs.unlock();
   scanning.join();
   CHECK(ended.code() == Code::kBusy);
-  STRCMP_CONTAINS("faster than they could be put aside", ended.sentence().c_str());
+  STRCMP_CONTAINS("faster than they could be put aside", ended.message().c_str());
 }
 
 TEST(Backup, taken_while_others_write_and_checkpoint_is_always_one_state) {
@@ -260,7 +260,7 @@ TEST(Backup, that_is_interrupted_leaves_nothing) {
   Result<uint64_t> index = write_backup(posix_files(), node.database(), path, [&]() -> Status {
     return --left > 0 ? Status::ok() : Status(Code::kBusy, "interrupted");
   });
-  STRCMP_EQUAL("interrupted", index.status().sentence().c_str());
+  STRCMP_EQUAL("interrupted", index.status().message().c_str());
   CHECK(leaves_nothing());
 }
 
@@ -297,7 +297,7 @@ TEST(Backup, ends_when_the_whole_copy_is_replaced) {
         std::chrono::steady_clock::now() + std::chrono::seconds(5));
   });
   CHECK(index.status().code() == Code::kBusy);
-  STRCMP_CONTAINS("was replaced by a newer one meanwhile", index.status().sentence().c_str());
+  STRCMP_CONTAINS("was replaced by a newer one meanwhile", index.status().message().c_str());
   CHECK(leaves_nothing());
 }
 
@@ -343,7 +343,7 @@ TEST(BackupFaults, a_full_disk_or_an_error_at_any_call_leaves_nothing) {
       }
       CHECK(index.status().code() == (fault == Fault::kNoSpace ? Code::kFull : Code::kRefused));
       was_full = was_full || fault == Fault::kNoSpace;
-      STRCMP_CONTAINS(path.c_str(), index.status().sentence().c_str());
+      STRCMP_CONTAINS(path.c_str(), index.status().message().c_str());
       CHECK(disk.paths().empty());
     }
   }

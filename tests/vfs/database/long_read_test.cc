@@ -83,7 +83,7 @@ TEST_GROUP(LongRead) {
   static DatabaseCheckpoint checkpoint_now(TestNode & of) {
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::minutes(1);
     Result<DatabaseCheckpoint> done = of.database().checkpoint(of.cluster().durable_index(), deadline);
-    if (!done) FAIL(done.status().sentence().c_str());
+    if (!done) FAIL(done.status().message().c_str());
     return *done;
   }
 };

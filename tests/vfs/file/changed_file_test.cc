@@ -54,9 +54,9 @@ TEST_GROUP(ChangedFile) {
 TEST(ChangedFile, A9_only_another_change_counter_shows_a_write_by_sqlite) {
   put_image();
   CHECK_FALSE(is_changed());
-  Bytes rotten = file_of(image, kOldIndex);
-  rotten[27] ^= 1;  // one of SQLite's two change counters, which must be equal
-  disk.put(kPath, rotten);
+  Bytes corrupt = file_of(image, kOldIndex);
+  corrupt[27] ^= 1;  // one of SQLite's two change counters, which must be equal
+  disk.put(kPath, corrupt);
   CHECK_FALSE(is_changed());
   disk.put(kPath, file_of(changed, 99));
   CHECK_TRUE(is_changed());
@@ -81,7 +81,7 @@ TEST(ChangedFile, A9_stopped_at_any_call_it_is_changed_still_or_the_newest_state
         seen_changed = true;
         disk.kill_processes();
         const Status taken = take(known());
-        if (!taken) FAIL(taken.sentence().c_str());
+        if (!taken) FAIL(taken.message().c_str());
         disk.lose_power();
       } else {
         seen_taken = true;

@@ -68,7 +68,7 @@ TEST(CheckpointRecord, B16_a_record_of_a_later_version_is_unsupported_and_not_sk
   codec::Writer(bytes).u64(codec::checksum(bytes));
   auto record = decode_record(bytes);
   LONGS_EQUAL(static_cast<int>(Code::kUnsupported), static_cast<int>(record.status().code()));
-  STRCMP_CONTAINS("version 2", record.status().sentence().c_str());
+  STRCMP_CONTAINS("version 2", record.status().message().c_str());
 
   FaultDisk disk;
   disk.put("/node/db-7.a", bytes);

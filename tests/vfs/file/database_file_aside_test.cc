@@ -63,7 +63,7 @@ TEST_GROUP(DatabaseFileAside) {
         if (!stopped) CHECK_TRUE(first.is_ok() && was_lost == is_lost);
         is_power ? disk.lose_power() : disk.kill_processes();
         const Status second = open_and_fetch(state, index, was_lost);
-        if (!second) FAIL((std::to_string(call) + ": " + second.sentence()).c_str());
+        if (!second) FAIL((std::to_string(call) + ": " + second.message()).c_str());
         CHECK_TRUE(is_lost || !was_lost);
         CHECK_TRUE(disk.look(kPath) == file_of(state, index));
         CHECK_FALSE(disk.look(std::string(kPath) + "-wal").has_value());

@@ -105,7 +105,7 @@ class CrashingMachine {
     auto ids = DatabaseFile::list(files, "/n1/dqlite-node");
     CHECK_TRUE(ids.is_ok() && *ids == std::vector<uint64_t>{7});
     auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
-    if (!file) FAIL((step.name + ": " + file.status().sentence()).c_str());
+    if (!file) FAIL((step.name + ": " + file.status().message()).c_str());
     const uint64_t index = (*file)->record().index;
     CHECK_TRUE(index == kOldIndex || index == kNewIndex);
     const Image& image = index == kNewIndex ? step.new_image : step.old_image;
@@ -114,19 +114,19 @@ class CrashingMachine {
     for (uint32_t number = 1; number <= image.pages.size(); number++) {
       Bytes page(image.page_size);
       Status read = (*file)->read(number, page);
-      if (!read) FAIL(read.sentence().c_str());
+      if (!read) FAIL(read.message().c_str());
       CHECK_TRUE(page == image.pages[number - 1]);
     }
     // The next checkpoint works.
     Image later = grown(with_pages(image, {}, 0), 5, 99);
     auto cost = (*file)->checkpoint(record_of(later, kLaterIndex), changed_pages(image, later), soon());
-    if (!cost) FAIL((step.name + ": " + cost.status().sentence()).c_str());
+    if (!cost) FAIL((step.name + ": " + cost.status().message()).c_str());
     CHECK_TRUE(*disk.look(kPath) == file_of(later, kLaterIndex));
     file->reset();
     disk.lose_power();
     FaultFiles again(disk);
     auto reopened = DatabaseFile::open(again, "/n1", "/n1/dqlite-node", 7);
-    if (!reopened) FAIL((step.name + ": " + reopened.status().sentence()).c_str());
+    if (!reopened) FAIL((step.name + ": " + reopened.status().message()).c_str());
     CHECK_EQUAL(kLaterIndex, (*reopened)->record().index);
     CHECK_TRUE(*disk.look(kPath) == file_of(later, kLaterIndex));
     return index == kNewIndex;
@@ -286,7 +286,7 @@ TEST(DatabaseFileCrash, whatever_fails_before_the_first_page_is_overwritten_is_u
     machine.disk.forgive();
     if (is_done) continue;  // the checkpoint did not need the call that failed
     if (is_copying) break;
-    if (!(*file)->failure()) FAIL((*file)->failure().sentence().c_str());
+    if (!(*file)->failure()) FAIL((*file)->failure().message().c_str());
     CHECK_TRUE(checkpoint().is_ok());
     machine.disk.lose_power();
     machine.check_whole(step);
@@ -360,12 +360,12 @@ TEST(DatabaseFileCrash, B8_an_adoption_stopped_at_any_call_leaves_the_content_as
         if (ids->empty()) {
           CHECK_FALSE(answered);
           Status adopted = adopt();
-          if (!adopted) FAIL(adopted.sentence().c_str());
+          if (!adopted) FAIL(adopted.message().c_str());
           disk.kill_processes();
         }
         FaultFiles later(disk);
         auto file = DatabaseFile::open(later, "/n1", "/n1/dqlite-node", 7);
-        if (!file) FAIL(file.status().sentence().c_str());
+        if (!file) FAIL(file.status().message().c_str());
         CHECK_TRUE(*disk.look(kPath) == file_of(image, kOldIndex));
         CHECK_FALSE(disk.look(std::string(kPath) + "-journal").has_value());
       }
@@ -399,7 +399,7 @@ TEST(DatabaseFileCrash, a_new_empty_database_stopped_at_any_call_is_there_or_can
       }
       FaultFiles later(disk);
       auto file = DatabaseFile::open(later, "/n1", "/n1/dqlite-node", 7);
-      if (!file) FAIL(file.status().sentence().c_str());
+      if (!file) FAIL(file.status().message().c_str());
       CHECK_TRUE(disk.look(kPath)->empty());
     }
   }
@@ -432,7 +432,7 @@ TEST(DatabaseFileCrash, A9_a_repair_stopped_at_any_call_leaves_a_file_that_opens
       }
       FaultFiles files(machine.disk);
       auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
-      if (!file) FAIL(file.status().sentence().c_str());
+      if (!file) FAIL(file.status().message().c_str());
       Bytes page(512);
       CHECK_TRUE((*file)->read(5, page).code() == Code::kCorrupt);
       if (answered) CHECK_TRUE((*file)->read(seed % 2 == 0 ? 3 : 1, page).is_ok());

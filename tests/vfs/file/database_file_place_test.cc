@@ -43,12 +43,12 @@ TEST_GROUP(DatabaseFilePlace) {
 TEST(DatabaseFilePlace, a_deleted_file_is_written_anew_and_goes_on) {
   FaultFiles files(disk);
   auto file = make(files);
-  CHECK_TRUE(file->has_place());
-  CHECK_FALSE(*file->keep_place());
+  CHECK_TRUE(file->has_path());
+  CHECK_FALSE(*file->ensure_path());
   disk.erase(kPath);
-  CHECK_FALSE(file->has_place());
-  CHECK_TRUE(*file->keep_place());
-  CHECK_TRUE(file->has_place());
+  CHECK_FALSE(file->has_path());
+  CHECK_TRUE(*file->ensure_path());
+  CHECK_TRUE(file->has_path());
   CHECK_TRUE(is_whole(image, kOldIndex));
   Bytes page(image.page_size);
   CHECK_TRUE(file->read(3, page).is_ok());
@@ -67,13 +67,13 @@ TEST(DatabaseFilePlace, another_file_in_its_place_is_left_alone_until_it_is_move
   disk.erase(kPath);
   disk.put(kPath, strangers);
   for (int i = 0; i < 2; i++) {
-    const Status refused = file->keep_place().status();
+    const Status refused = file->ensure_path().status();
     CHECK_TRUE(refused.code() == Code::kRefused);
-    STRCMP_CONTAINS("another file lies at /n1/app.db", refused.sentence().c_str());
+    STRCMP_CONTAINS("another file lies at /n1/app.db", refused.message().c_str());
     CHECK_TRUE(disk.look(kPath) == strangers);
   }
   disk.erase(kPath);
-  CHECK_TRUE(*file->keep_place());
+  CHECK_TRUE(*file->ensure_path());
   CHECK_TRUE(is_whole(image, kOldIndex));
 }
 
@@ -82,7 +82,7 @@ TEST(DatabaseFilePlace, an_empty_file_that_sqlite_made_in_its_place_gives_way) {
   auto file = make(files);
   disk.erase(kPath);
   disk.put(kPath, {});
-  CHECK_TRUE(*file->keep_place());
+  CHECK_TRUE(*file->ensure_path());
   CHECK_TRUE(is_whole(image, kOldIndex));
 }
 
@@ -92,16 +92,16 @@ TEST(DatabaseFilePlace, what_lost_its_place_comes_back_with_the_first_start_that
     auto file = make(files);
     disk.erase(kPath);
     disk.put(kPath, strangers);
-    CHECK_FALSE(file->keep_place().is_ok());
+    CHECK_FALSE(file->ensure_path().is_ok());
   }
   disk.lose_power();
   const Status refused = open();
   CHECK_TRUE(refused.code() == Code::kRefused);
-  STRCMP_CONTAINS("Move it away", refused.sentence().c_str());
+  STRCMP_CONTAINS("Move it away", refused.message().c_str());
   CHECK_TRUE(disk.look(kPath) == strangers);
   disk.erase(kPath);
   const Status opened = open();
-  if (!opened) FAIL(opened.sentence().c_str());
+  if (!opened) FAIL(opened.message().c_str());
   CHECK_TRUE(is_whole(image, kOldIndex));
   CHECK_TRUE(open().is_ok());
 }
@@ -111,9 +111,9 @@ TEST(DatabaseFilePlace, a_file_that_is_put_back_is_taken_again) {
   auto file = make(files);
   CHECK_TRUE(files.rename(kPath, kOtherPath).is_ok());
   disk.put(kPath, strangers);
-  CHECK_FALSE(file->keep_place().is_ok());
+  CHECK_FALSE(file->ensure_path().is_ok());
   CHECK_TRUE(files.rename(kOtherPath, kPath).is_ok());
-  CHECK_FALSE(*file->keep_place());
+  CHECK_FALSE(*file->ensure_path());
   CHECK_TRUE(file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).is_ok());
   CHECK_TRUE(is_whole(next, kNewIndex));
   file.reset();
@@ -127,7 +127,7 @@ TEST(DatabaseFilePlace, a_file_deleted_in_the_midst_of_a_checkpoint_is_whole_aft
   auto file = make(files);
   disk.at_next_read([&] { disk.erase(kPath); });
   CHECK_TRUE(file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).is_ok());
-  CHECK_TRUE(*file->keep_place());
+  CHECK_TRUE(*file->ensure_path());
   CHECK_TRUE(is_whole(next, kNewIndex));
   file.reset();
   disk.lose_power();
@@ -151,18 +151,18 @@ TEST(DatabaseFilePlace, a_file_that_somebody_wrote_into_is_found_out_before_it_b
   FaultFiles files(disk);
   auto file = make(files);
   disk.put(kPath, {});
-  CHECK_FALSE(file->has_place());
-  CHECK_TRUE(file->keep_place().status().code() == Code::kCorrupt);
+  CHECK_FALSE(file->has_path());
+  CHECK_TRUE(file->ensure_path().status().code() == Code::kCorrupt);
   const Bytes other = file_of(random_image(8, 3), 1);
   disk.put(kPath, other);
-  CHECK_FALSE(file->has_place());
-  CHECK_TRUE(file->keep_place().status().code() == Code::kCorrupt);
+  CHECK_FALSE(file->has_path());
+  CHECK_TRUE(file->ensure_path().status().code() == Code::kCorrupt);
   CHECK_TRUE(disk.look(kPath) == other);
   // Pages from other members repair the file.
   for (uint32_t number = 1; number <= image.pages.size(); number++) {
     CHECK_TRUE(file->repair(number, image.pages[number - 1]).is_ok());
   }
-  CHECK_FALSE(*file->keep_place());
+  CHECK_FALSE(*file->ensure_path());
   CHECK_TRUE(file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).is_ok());
   CHECK_TRUE(is_whole(next, kNewIndex));
 }
@@ -174,17 +174,17 @@ TEST(DatabaseFilePlace, a_checkpoint_that_failed_is_not_taken_for_somebody_who_w
     disk = FaultDisk(call);
     FaultFiles files(disk);
     auto file = make(files);
-    bool is_rotten = false;
-    file->watch_rot([&](uint32_t, const Status&) { is_rotten = true; });
+    bool is_corrupt = false;
+    file->watch_corruption([&](uint32_t, const Status&) { is_corrupt = true; });
     disk.fail_call(call, Fault::kError);
     (void)file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon());
     is_reached = disk.calls() >= call;
     disk.forgive();
     if (!file->failure()) failed++;
-    is_rotten = false;  // page 1 counts as rotten if its read failed
-    const Result<bool> kept = file->keep_place();
-    if (!kept) FAIL(kept.status().sentence().c_str());
-    CHECK_FALSE(is_rotten);
+    is_corrupt = false;  // page 1 counts as rotten if its read failed
+    const Result<bool> kept = file->ensure_path();
+    if (!kept) FAIL(kept.status().message().c_str());
+    CHECK_FALSE(is_corrupt);
   }
   CHECK_TRUE(failed > 0);
 }
@@ -200,7 +200,7 @@ TEST(DatabaseFilePlace, what_others_put_beside_the_file_makes_a_checkpoint_wait)
     const Status busy =
         file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).status();
     CHECK_TRUE(busy.code() == Code::kBusy);
-    STRCMP_CONTAINS(name, busy.sentence().c_str());
+    STRCMP_CONTAINS(name, busy.message().c_str());
     CHECK_TRUE(disk.look(name) == bytes);
     disk.erase(name);
   }
@@ -223,7 +223,7 @@ TEST(DatabaseFilePlace, B12_a_stop_at_any_call_leaves_the_whole_file_or_none) {
           disk.erase(kPath);
           if (is_replaced) disk.put(kPath, strangers);
           disk.fail_call(call, Fault::kStop);
-          const Result<bool> written = file->keep_place();
+          const Result<bool> written = file->ensure_path();
           kept = written && *written;
           stopped = disk.stopped();
         }

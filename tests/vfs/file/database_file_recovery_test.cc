@@ -141,17 +141,17 @@ TEST_GROUP(DatabaseFileRecovery) {
     return all;
   }
 
-  Status sentence;
+  Status message;
 
   std::string open() {
     auto before = everything();
     FaultFiles files(disk);
     auto file = DatabaseFile::open(files, "/n1", kNode, 7);
-    sentence = file.status();
+    message = file.status();
     if (!file) {
       CHECK_TRUE(everything() == before);
       if (file.status().code() == Code::kRefused) return "refused";
-      return file.status().code() == Code::kCorrupt ? "corrupt" : file.status().sentence();
+      return file.status().code() == Code::kCorrupt ? "corrupt" : file.status().message();
     }
     CHECK_FALSE(disk.look(kJournalPath).has_value());
     const bool newer = (*file)->record().index == kNewIndex;
@@ -160,7 +160,7 @@ TEST_GROUP(DatabaseFileRecovery) {
     disk.lose_power();
     FaultFiles again(disk);
     auto reopened = DatabaseFile::open(again, "/n1", kNode, 7);
-    if (!reopened) return "reopened: " + reopened.status().sentence();
+    if (!reopened) return "reopened: " + reopened.status().message();
     CHECK_EQUAL(newer, (*reopened)->record().index == kNewIndex);
     return newer ? "newer" : "older";
   }
@@ -202,15 +202,15 @@ TEST(DatabaseFileRecovery, B12_a_journal_from_before_the_record_is_dropped) {
 TEST(DatabaseFileRecovery, A9_a_hot_journal_of_a_stock_writer_is_refused_and_left_alone) {
   put({J::kForeign, R::kOne, H::kOlder, ""});
   STRCMP_EQUAL("refused", open().c_str());
-  STRCMP_CONTAINS("rollback journal of another program", sentence.sentence().c_str());
-  STRCMP_CONTAINS("join again with an empty one", sentence.sentence().c_str());
+  STRCMP_CONTAINS("rollback journal of another program", message.message().c_str());
+  STRCMP_CONTAINS("join again with an empty one", message.message().c_str());
 }
 
 TEST(DatabaseFileRecovery, A9_a_backup_copied_over_the_file_is_refused) {
   put({J::kNone, R::kOne, H::kOlder, ""});
   disk.put(kPath, file_of(random_image(6, 77), 4));
   STRCMP_EQUAL("refused", open().c_str());
-  STRCMP_CONTAINS("stamp", sentence.sentence().c_str());
+  STRCMP_CONTAINS("stamp", message.message().c_str());
 }
 
 TEST(DatabaseFileRecovery, A9_a_backup_with_the_right_stamp_is_found_by_its_pages) {
@@ -218,7 +218,7 @@ TEST(DatabaseFileRecovery, A9_a_backup_with_the_right_stamp_is_found_by_its_page
   vouch_for(old_image, kOldIndex, RecordSlot::kA);
   disk.put(kPath, file_of(random_image(6, 77), kOldIndex));
   STRCMP_EQUAL("refused", open().c_str());
-  STRCMP_CONTAINS("add up to", sentence.sentence().c_str());
+  STRCMP_CONTAINS("add up to", message.message().c_str());
 }
 
 TEST(DatabaseFileRecovery, A9_another_size_with_the_right_stamp_is_refused) {
@@ -227,7 +227,7 @@ TEST(DatabaseFileRecovery, A9_another_size_with_the_right_stamp_is_refused) {
   longer.resize(longer.size() + 512);
   disk.put(kPath, longer);
   STRCMP_EQUAL("refused", open().c_str());
-  STRCMP_CONTAINS("3584 bytes, expected 3072", sentence.sentence().c_str());
+  STRCMP_CONTAINS("3584 bytes, expected 3072", message.message().c_str());
 }
 
 TEST(DatabaseFileRecovery, A9_a_changed_ctime_alone_leads_to_a_comparison_and_goes_on) {
@@ -258,7 +258,7 @@ TEST(DatabaseFileRecovery, A9_a_wal_with_frames_is_refused_and_an_empty_one_remo
   put({J::kNone, R::kOne, H::kOlder, ""});
   disk.put("/n1/app.db-wal", Bytes(32 + 24 + 512));
   STRCMP_EQUAL("refused", open().c_str());
-  STRCMP_CONTAINS("app.db-wal holds transactions", sentence.sentence().c_str());
+  STRCMP_CONTAINS("app.db-wal holds transactions", message.message().c_str());
   disk.put("/n1/app.db-wal", Bytes(32));
   STRCMP_EQUAL("older", open().c_str());
   CHECK_FALSE(disk.look("/n1/app.db-wal").has_value());
@@ -268,7 +268,7 @@ TEST(DatabaseFileRecovery, a_missing_file_is_refused_unless_the_database_is_empt
   put({J::kNone, R::kOne, H::kOlder, ""});
   disk.erase(kPath);
   STRCMP_EQUAL("refused", open().c_str());
-  STRCMP_CONTAINS("is missing", sentence.sentence().c_str());
+  STRCMP_CONTAINS("is missing", message.message().c_str());
 
   disk = FaultDisk();
   old_image = Image{};
@@ -301,7 +301,7 @@ TEST(DatabaseFileRecovery, a_damaged_record_alone_is_corrupt_and_beside_the_true
   record[30] ^= 1;
   disk.put("/n1/dqlite-node/db-7.a", record);
   STRCMP_EQUAL("corrupt", open().c_str());
-  STRCMP_CONTAINS("db-7.a is damaged", sentence.sentence().c_str());
+  STRCMP_CONTAINS("db-7.a is damaged", message.message().c_str());
 }
 
 TEST(DatabaseFileRecovery, a_stock_writer_at_work_makes_the_open_busy) {

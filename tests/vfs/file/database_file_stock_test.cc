@@ -134,14 +134,14 @@ TEST_GROUP(DatabaseFileStock) {
     KilledFiles files(1000);  // never killed; used since it does not sync
     write_whole(path, file_of(image, 1));
     auto file = DatabaseFile::open_unrecorded(files, directory.path(), directory.node(), "app.db", false);
-    if (!file) FAIL(file.status().sentence().c_str());
+    if (!file) FAIL(file.status().message().c_str());
     Status established = (*file)->establish(record_of(image, kOldIndex));
-    if (!established) FAIL(established.sentence().c_str());
+    if (!established) FAIL(established.message().c_str());
   }
 
   std::unique_ptr<DatabaseFile> open() {
     auto file = DatabaseFile::open(posix_files(), directory.path(), directory.node(), 7);
-    if (!file) FAIL(file.status().sentence().c_str());
+    if (!file) FAIL(file.status().message().c_str());
     return std::move(*file);
   }
 
@@ -259,7 +259,7 @@ TEST(DatabaseFileStock, C6_V_C7_a_stock_reader_in_a_transaction_makes_a_checkpoi
   LONGS_EQUAL(SQLITE_OK, other.run("BEGIN; SELECT count(*) FROM t").code);
   Status busy = checkpoint(*file, content, soon());
   LONGS_EQUAL(static_cast<int>(Code::kBusy), static_cast<int>(busy.code()));
-  STRCMP_CONTAINS(("pid " + std::to_string(other.pid())).c_str(), busy.sentence().c_str());
+  STRCMP_CONTAINS(("pid " + std::to_string(other.pid())).c_str(), busy.message().c_str());
   // Nothing has changed, and readers come and go as before.
   CHECK_TRUE(read_whole(path) == file_of(content.old_image, kOldIndex));
   CHECK_FALSE(is_there(path + "-journal"));
@@ -318,7 +318,7 @@ TEST(DatabaseFileStock, a_stock_writer_at_work_makes_an_open_busy_and_is_named) 
   LONGS_EQUAL(SQLITE_OK, other.run("BEGIN IMMEDIATE").code);
   auto file = DatabaseFile::open(posix_files(), directory.path(), directory.node(), 7);
   LONGS_EQUAL(static_cast<int>(Code::kBusy), static_cast<int>(file.status().code()));
-  STRCMP_CONTAINS(std::to_string(other.pid()).c_str(), file.status().sentence().c_str());
+  STRCMP_CONTAINS(std::to_string(other.pid()).c_str(), file.status().message().c_str());
   other.kill();
   open();
 }
@@ -332,7 +332,7 @@ TEST(DatabaseFileStock, A9_a_write_of_a_stock_program_while_no_node_ran_is_refus
   }
   auto file = DatabaseFile::open(posix_files(), directory.path(), directory.node(), 7);
   LONGS_EQUAL(static_cast<int>(Code::kRefused), static_cast<int>(file.status().code()));
-  STRCMP_CONTAINS("another program changed", file.status().sentence().c_str());
+  STRCMP_CONTAINS("another program changed", file.status().message().c_str());
 }
 
 TEST(DatabaseFileStock, V_C8_a_stock_writer_killed_after_a_spill_is_refused) {
@@ -344,7 +344,7 @@ TEST(DatabaseFileStock, V_C8_a_stock_writer_killed_after_a_spill_is_refused) {
   CHECK_TRUE(is_there(path + "-journal"));
   auto file = DatabaseFile::open(posix_files(), directory.path(), directory.node(), 7);
   LONGS_EQUAL(static_cast<int>(Code::kRefused), static_cast<int>(file.status().code()));
-  STRCMP_CONTAINS("rollback journal of another program", file.status().sentence().c_str());
+  STRCMP_CONTAINS("rollback journal of another program", file.status().message().c_str());
   // After stock SQLite has rolled the journal back, the pages are compared and match.
   {
     StockConnection own(path);
@@ -361,7 +361,7 @@ TEST(DatabaseFileStock, V_C8_a_stock_wal_beside_the_file_is_refused) {
   writer.kill();
   auto file = DatabaseFile::open(posix_files(), directory.path(), directory.node(), 7);
   LONGS_EQUAL(static_cast<int>(Code::kRefused), static_cast<int>(file.status().code()));
-  STRCMP_CONTAINS("app.db-wal", file.status().sentence().c_str());
+  STRCMP_CONTAINS("app.db-wal", file.status().message().c_str());
 }
 
 TEST(DatabaseFileStock, B8_a_wal_mode_database_is_adopted_and_becomes_a_plain_file) {
@@ -372,11 +372,11 @@ TEST(DatabaseFileStock, B8_a_wal_mode_database_is_adopted_and_becomes_a_plain_fi
     auto refused =
         DatabaseFile::open_unrecorded(posix_files(), directory.path(), directory.node(), "app.db", false);
     LONGS_EQUAL(static_cast<int>(Code::kRefused), static_cast<int>(refused.status().code()));
-    STRCMP_CONTAINS("PRAGMA journal_mode=DELETE", refused.status().sentence().c_str());
+    STRCMP_CONTAINS("PRAGMA journal_mode=DELETE", refused.status().message().c_str());
   }
   auto file =
       DatabaseFile::open_unrecorded(posix_files(), directory.path(), directory.node(), "app.db", false);
-  if (!file) FAIL(file.status().sentence().c_str());
+  if (!file) FAIL(file.status().message().c_str());
   CHECK_FALSE((*file)->found().empty);
   CHECK_EQUAL(4096U, (*file)->found().page_size);
   const Image image = image_of(path);
@@ -397,7 +397,7 @@ TEST(DatabaseFileStock, B8_a_stock_connection_in_wal_mode_keeps_a_database_from_
   other.run(std::string("PRAGMA journal_mode=WAL;") + kOldSql + "; PRAGMA wal_checkpoint(TRUNCATE)");
   auto file =
       DatabaseFile::open_unrecorded(posix_files(), directory.path(), directory.node(), "app.db", false);
-  if (!file) FAIL(file.status().sentence().c_str());
+  if (!file) FAIL(file.status().message().c_str());
   const Image image = image_of(path);
   Status busy = (*file)->establish(record_of(image, kOldIndex));
   LONGS_EQUAL(static_cast<int>(Code::kBusy), static_cast<int>(busy.code()));
@@ -426,7 +426,7 @@ TEST(DatabaseFileStock, B8_an_adoption_cut_off_is_undone_by_stock_sqlite_or_the_
       if (DatabaseFile::list(posix_files(), directory.node())->empty()) {
         KilledFiles files(1000);
         auto file = DatabaseFile::open_unrecorded(files, directory.path(), directory.node(), "app.db", false);
-        if (!file) FAIL(file.status().sentence().c_str());
+        if (!file) FAIL(file.status().message().c_str());
         CHECK_TRUE((*file)->establish(record_of(image, kOldIndex)).is_ok());
       }
       CHECK_TRUE(read_whole(path) == file_of(image, kOldIndex));

@@ -55,7 +55,7 @@ TEST_GROUP(DatabaseFile) {
     Bytes page(image.page_size);
     for (uint32_t number = 1; number <= image.pages.size(); number++) {
       Status read = file->read(number, page);
-      if (!read) FAIL(read.sentence().c_str());
+      if (!read) FAIL(read.message().c_str());
       CHECK_TRUE(page == image.pages[number - 1]);
     }
     CHECK_TRUE(file->read(static_cast<uint32_t>(image.pages.size()) + 1, page).is_ok());
@@ -63,7 +63,7 @@ TEST_GROUP(DatabaseFile) {
   }
 
   void check_code(Code code, const Status& status) {
-    if (status.code() != code) FAIL(("another code: " + status.sentence()).c_str());
+    if (status.code() != code) FAIL(("another code: " + status.message()).c_str());
   }
 };
 
@@ -160,14 +160,14 @@ TEST(DatabaseFile, a_checkpoint_that_makes_no_sense_is_invalid_and_changes_nothi
 TEST(DatabaseFile, A6_a_rotten_page_is_found_when_it_is_read) {
   Image image = random_image(4, 1);
   set_up(image, 10);
-  Bytes rotten = *disk.look(kPath);
-  rotten[512 * 2 + 100] ^= 1;
-  disk.put(kPath, rotten);
+  Bytes corrupt = *disk.look(kPath);
+  corrupt[512 * 2 + 100] ^= 1;
+  disk.put(kPath, corrupt);
   Bytes page(512);
   CHECK_TRUE(file->read(2, page).is_ok());
   Status read = file->read(3, page);
   check_code(Code::kCorrupt, read);
-  STRCMP_CONTAINS("page 3 of /n1/app.db (offset 1024", read.sentence().c_str());
+  STRCMP_CONTAINS("page 3 of /n1/app.db (offset 1024", read.message().c_str());
 }
 
 TEST(DatabaseFile, A6_a_rotten_page_is_found_by_a_reader_after_a_restart_too) {
@@ -177,9 +177,9 @@ TEST(DatabaseFile, A6_a_rotten_page_is_found_by_a_reader_after_a_restart_too) {
   // Rot leaves the ctime as it is, so opening the file does not read all pages.
   auto raw = *files->open_database(kPath, false);
   const int64_t before = raw->info()->changed_ns;
-  Bytes rotten = *disk.look(kPath);
-  rotten[512 * 2 + 100] ^= 1;
-  disk.put(kPath, rotten);
+  Bytes corrupt = *disk.look(kPath);
+  corrupt[512 * 2 + 100] ^= 1;
+  disk.put(kPath, corrupt);
   disk.set_changed(kPath, before);
   CHECK_TRUE(open().is_ok());
   Bytes page(512);
@@ -219,9 +219,9 @@ TEST(DatabaseFile, B10_a_copy_that_arrived_replaces_the_content_in_place) {
 TEST(DatabaseFile, B9_a_replacement_heals_a_page_that_rotted) {
   Image base = random_image(6, 1);
   set_up(base, 10);
-  Bytes rotten = *disk.look(kPath);
-  rotten[512 * 2 + 100] ^= 1;
-  disk.put(kPath, rotten);
+  Bytes corrupt = *disk.look(kPath);
+  corrupt[512 * 2 + 100] ^= 1;
+  disk.put(kPath, corrupt);
   CHECK_TRUE(replace(base, 20).is_ok());
   check_content(base);
   CHECK_TRUE(*disk.look(kPath) == file_of(base, 20));
@@ -252,7 +252,7 @@ TEST(DatabaseFile, B10_a_source_that_fails_or_changes_leaves_the_content_as_it_w
 TEST(DatabaseFile, a_file_that_is_no_database_is_refused_with_a_sentence) {
   struct Case {
     Bytes bytes;
-    const char* sentence;
+    const char* message;
   };
   Bytes good = file_of(random_image(2, 1), 1);
   Bytes cut(good.begin(), good.end() - 1);
@@ -272,8 +272,8 @@ TEST(DatabaseFile, a_file_that_is_no_database_is_refused_with_a_sentence) {
     disk.put(kPath, each.bytes);
     Status refused = open_unrecorded(true);
     check_code(Code::kRefused, refused);
-    STRCMP_CONTAINS(each.sentence, refused.sentence().c_str());
-    STRCMP_CONTAINS(kPath, refused.sentence().c_str());
+    STRCMP_CONTAINS(each.message, refused.message().c_str());
+    STRCMP_CONTAINS(kPath, refused.message().c_str());
     CHECK_TRUE(*disk.look(kPath) == each.bytes);
   }
 }
@@ -334,7 +334,7 @@ TEST(DatabaseFile, A4_the_lock_byte_page_is_never_written_nor_journalled) {
     std::vector<PageImage> pages = {shared_page(1, first), shared_page(lock_page - 1, low),
                                     shared_page(lock_page, below), shared_page(lock_page + 1, high)};
     auto cost = (*opened)->checkpoint(record, pages, soon());
-    if (!cost) FAIL(cost.status().sentence().c_str());
+    if (!cost) FAIL(cost.status().message().c_str());
     CHECK_EQUAL(3U, cost->pages);
     return cost->bytes;
   };
@@ -419,8 +419,8 @@ TEST(DatabaseFile, A12_a_repair_whose_sync_failed_is_not_believed) {
     has_failed = has_failed || is_in_cache;
     if (is_in_cache) {
       CHECK_EQUAL(2U, disk.file_syncs() - syncs);
-      STRCMP_EQUAL(repaired.sentence().c_str(), file->repair(3, image.pages[2]).sentence().c_str());
-      STRCMP_EQUAL(repaired.sentence().c_str(), checkpoint(image, image, 6).sentence().c_str());
+      STRCMP_EQUAL(repaired.message().c_str(), file->repair(3, image.pages[2]).message().c_str());
+      STRCMP_EQUAL(repaired.message().c_str(), checkpoint(image, image, 6).message().c_str());
     } else {
       CHECK_TRUE(file->repair(3, image.pages[2]).is_ok());
     }

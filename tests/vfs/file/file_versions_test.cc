@@ -26,7 +26,7 @@ TEST_GROUP(FileVersions) {
     std::filesystem::create_directory(node);
     Result<std::unique_ptr<DatabaseFile>> file =
         DatabaseFile::open_unrecorded(posix_files(), directory.path(), node, "app.db", true);
-    if (!file) FAIL(file.status().sentence().c_str());
+    if (!file) FAIL(file.status().message().c_str());
     CHECK_TRUE((*file)->establish(record_of(Image{}, index)).is_ok());
     versions = std::make_unique<FileVersions>(std::move(*file));
     move_to(random_image(pages, 1), false);
@@ -35,7 +35,7 @@ TEST_GROUP(FileVersions) {
     Result<CheckpointCost> cost =
         versions->advance(record_of(next, ++index), changed_pages(image, next), older_pinned,
                           std::chrono::steady_clock::now() + std::chrono::seconds(5));
-    if (!cost) FAIL(cost.status().sentence().c_str());
+    if (!cost) FAIL(cost.status().message().c_str());
     versions->record_changed();
     image = next;
   }
@@ -55,7 +55,7 @@ TEST_GROUP(FileVersions) {
     Bytes page(512);
     for (uint32_t number = 1; number <= expected.pages.size(); number++) {
       Status status = versions->read(version, number, page);
-      if (!status) FAIL(status.sentence().c_str());
+      if (!status) FAIL(status.message().c_str());
       CHECK_TRUE(page == expected.pages[number - 1]);
     }
     CHECK_TRUE(read_run(version, 1, expected.pages.size()) == joined(expected, 1, expected.pages.size()));
@@ -63,7 +63,7 @@ TEST_GROUP(FileVersions) {
   Bytes read_run(const FileVersion& version, uint32_t first, size_t pages) {
     Bytes run(pages * 512);
     Status status = versions->read_run(version, first, run);
-    if (!status) FAIL(status.sentence().c_str());
+    if (!status) FAIL(status.message().c_str());
     return run;
   }
   static Bytes joined(const Image& image, uint32_t first, size_t pages) {
@@ -184,7 +184,7 @@ TEST(FileVersions, A6_a_rotten_page_is_found_among_others_and_named) {
   Bytes run(5 * 512);
   const Status status = versions->read_run(*versions->current(), 2, run);
   CHECK_TRUE(status.code() == Code::kCorrupt);
-  STRCMP_CONTAINS("page 4 of ", status.sentence().c_str());
+  STRCMP_CONTAINS("page 4 of ", status.message().c_str());
   CHECK_TRUE(read_run(*versions->current(), 5, 5) == joined(image, 5, 5));
 }
 
@@ -204,7 +204,7 @@ TEST(FileVersions, a_version_lost_to_another_copy_says_so) {
   Bytes page(512);
   Status status = versions->read(*pinned, 2, page);
   CHECK_TRUE(status.code() == Code::kBusy);
-  STRCMP_CONTAINS("replaced by a newer one", status.sentence().c_str());
+  STRCMP_CONTAINS("replaced by a newer one", status.message().c_str());
   check(*versions->current(), copy);
 }
 

@@ -20,7 +20,7 @@ TEST_GROUP(Link) {
     caller.emplace(HeldDescriptor(sockets[0]), sharing::Hello{.who = "a test"});
     callee.emplace(HeldDescriptor(sockets[1]), Bytes());
     CHECK_TRUE(caller->flush(Clock::now()).is_ok());
-    STRCMP_EQUAL("a test", callee->receive_greeting(Clock::now())->who.c_str());
+    STRCMP_EQUAL("a test", callee->receive_hello(Clock::now())->who.c_str());
     sharing::append_frame(frame, sharing::Map{"app.db"});
   }
   Code next() {
@@ -37,7 +37,7 @@ TEST(Link, G16_a_message_is_returned_only_with_its_last_byte) {
 }
 
 TEST(Link, what_was_sent_before_the_end_is_still_read) {
-  CHECK_TRUE(caller->send(sharing::Pass{}, Clock::now()).is_ok());
+  CHECK_TRUE(caller->send(sharing::Release{}, Clock::now()).is_ok());
   CHECK_FALSE(callee->wait_ended(Clock::now()));
   caller.reset();
   CHECK_TRUE(callee->wait_ended(Clock::now()));
@@ -65,7 +65,7 @@ TEST(Link, G43_a_descriptor_that_has_become_another_socket_is_neither_used_nor_c
   int others[2];
   CHECK_EQUAL(0, ::socketpair(AF_UNIX, SOCK_STREAM, 0, others));
   ::dup2(others[0], sockets[0]);
-  CHECK_FALSE(caller->send(sharing::Pass{}, Clock::now()).is_ok());
+  CHECK_FALSE(caller->send(sharing::Release{}, Clock::now()).is_ok());
   caller.reset();
   CHECK_EQUAL(-1, ::recv(others[1], frame.data(), 1, MSG_DONTWAIT));
   for (const int descriptor : {sockets[0], others[0], others[1]}) CHECK_EQUAL(0, ::close(descriptor));

@@ -9,65 +9,68 @@ TEST_GROUP(WritePredictor) {
 };
 
 TEST(WritePredictor, statements_that_differ_in_their_literals_are_one) {
-  const size_t opening = WritePredictor::opening("SELECT x FROM t WHERE id = 17 AND name = 'O''Brien'");
-  CHECK_EQUAL(opening, WritePredictor::opening("SELECT x FROM t WHERE id = 4 AND name = 'Ada'"));
-  CHECK_EQUAL(opening, WritePredictor::opening("  SELECT x FROM t\n WHERE id = 4 AND name = 'Ada';"));
-  CHECK_FALSE(opening == WritePredictor::opening("SELECT y FROM t WHERE id = 17 AND name = 'O''Brien'"));
-  CHECK_EQUAL(0U, WritePredictor::opening(nullptr));
+  const size_t fingerprint =
+      WritePredictor::fingerprint("SELECT x FROM t WHERE id = 17 AND name = 'O''Brien'");
+  CHECK_EQUAL(fingerprint, WritePredictor::fingerprint("SELECT x FROM t WHERE id = 4 AND name = 'Ada'"));
+  CHECK_EQUAL(fingerprint, WritePredictor::fingerprint("  SELECT x FROM t\n WHERE id = 4 AND name = 'Ada';"));
+  CHECK_FALSE(fingerprint ==
+              WritePredictor::fingerprint("SELECT y FROM t WHERE id = 17 AND name = 'O''Brien'"));
+  CHECK_EQUAL(0U, WritePredictor::fingerprint(nullptr));
   CHECK_FALSE(write_predictor.writes_later(0));
 }
 
 TEST(WritePredictor, one_write_is_remembered_until_four_in_a_row_only_read) {
-  const size_t opening = WritePredictor::opening("SELECT 1");
-  CHECK_FALSE(write_predictor.writes_later(opening));
-  write_predictor.only_read(opening);
+  const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
+  CHECK_FALSE(write_predictor.writes_later(fingerprint));
+  write_predictor.only_read(fingerprint);
   for (int round = 0; round < 2; round++) {
-    write_predictor.wrote(opening, {});
+    write_predictor.wrote(fingerprint, {});
     for (int i = 0; i < 4; i++) {
-      CHECK_TRUE(write_predictor.writes_later(opening));
-      write_predictor.only_read(opening);
+      CHECK_TRUE(write_predictor.writes_later(fingerprint));
+      write_predictor.only_read(fingerprint);
     }
-    CHECK_FALSE(write_predictor.writes_later(opening));
+    CHECK_FALSE(write_predictor.writes_later(fingerprint));
   }
 }
 
 TEST(WritePredictor, the_turn_is_for_those_that_write_soon_or_are_in_each_others_way) {
   using std::chrono::milliseconds;
-  const size_t opening = WritePredictor::opening("SELECT 1");
-  write_predictor.wrote(opening, {});
-  CHECK_TRUE(write_predictor.wants_turn(opening));
-  write_predictor.wrote(opening, milliseconds(3));  // one slow transaction changes nothing
-  CHECK_TRUE(write_predictor.wants_turn(opening));
-  for (int i = 0; i < 9; i++) write_predictor.wrote(opening, milliseconds(20));
-  CHECK_FALSE(write_predictor.wants_turn(opening));
-  for (int i = 0; i < 4; i++) write_predictor.went_without(opening, true);  // a few conflicts may be chance
-  CHECK_FALSE(write_predictor.wants_turn(opening));
-  for (int i = 0; i < 6; i++) write_predictor.went_without(opening, true);
-  CHECK_TRUE(write_predictor.wants_turn(opening));
+  const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
+  write_predictor.wrote(fingerprint, {});
+  CHECK_TRUE(write_predictor.wants_lock(fingerprint));
+  write_predictor.wrote(fingerprint, milliseconds(3));  // one slow transaction changes nothing
+  CHECK_TRUE(write_predictor.wants_lock(fingerprint));
+  for (int i = 0; i < 9; i++) write_predictor.wrote(fingerprint, milliseconds(20));
+  CHECK_FALSE(write_predictor.wants_lock(fingerprint));
+  for (int i = 0; i < 4; i++)
+    write_predictor.went_without(fingerprint, true);  // a few conflicts may be chance
+  CHECK_FALSE(write_predictor.wants_lock(fingerprint));
+  for (int i = 0; i < 6; i++) write_predictor.went_without(fingerprint, true);
+  CHECK_TRUE(write_predictor.wants_lock(fingerprint));
   int had = 0;
-  for (; write_predictor.wants_turn(opening); had++) write_predictor.had_turn(opening);
+  for (; write_predictor.wants_lock(fingerprint); had++) write_predictor.had_lock(fingerprint);
   CHECK(had > 20);                 // after these, one transaction tries without the turn
   for (int i = 0; i < 400; i++) {  // the first of these conflicts begin further spells
-    CHECK_TRUE(i < 100 || !write_predictor.wants_turn(opening));
-    while (write_predictor.wants_turn(opening)) write_predictor.had_turn(opening);
-    write_predictor.went_without(opening, i % 10 == 0);
+    CHECK_TRUE(i < 100 || !write_predictor.wants_lock(fingerprint));
+    while (write_predictor.wants_lock(fingerprint)) write_predictor.had_lock(fingerprint);
+    write_predictor.went_without(fingerprint, i % 10 == 0);
   }
   for (int i = 0; i < 50; i++) {
-    write_predictor.wrote(opening, milliseconds(150));
-    write_predictor.went_without(opening, true);
+    write_predictor.wrote(fingerprint, milliseconds(150));
+    write_predictor.went_without(fingerprint, true);
   }
-  CHECK_FALSE(write_predictor.wants_turn(opening));
+  CHECK_FALSE(write_predictor.wants_lock(fingerprint));
 }
 
 TEST(WritePredictor, a_kind_that_always_conflicts_is_refused_ever_more_rarely_and_forgiven_in_time) {
-  const size_t opening = WritePredictor::opening("SELECT 1");
+  const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
   const auto run = [&](int count, bool conflicts) {
     int without = 0;
     for (int i = 0; i < count; i++) {
-      write_predictor.wrote(opening, std::chrono::milliseconds(2));
-      const bool has_turn = write_predictor.wants_turn(opening);
-      has_turn ? write_predictor.had_turn(opening) : write_predictor.went_without(opening, conflicts);
-      without += has_turn ? 0 : 1;
+      write_predictor.wrote(fingerprint, std::chrono::milliseconds(2));
+      const bool has_lock = write_predictor.wants_lock(fingerprint);
+      has_lock ? write_predictor.had_lock(fingerprint) : write_predictor.went_without(fingerprint, conflicts);
+      without += has_lock ? 0 : 1;
     }
     return without;
   };
@@ -76,27 +79,27 @@ TEST(WritePredictor, a_kind_that_always_conflicts_is_refused_ever_more_rarely_an
 }
 
 TEST(WritePredictor, a_kind_that_becomes_slow_keeps_others_waiting_once) {
-  const size_t opening = WritePredictor::opening("SELECT 1");
+  const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
   for (int i = 0; i < 10; i++) {
-    write_predictor.wrote(opening, std::chrono::milliseconds(20));
-    write_predictor.went_without(opening, true);
+    write_predictor.wrote(fingerprint, std::chrono::milliseconds(20));
+    write_predictor.went_without(fingerprint, true);
   }
-  CHECK_TRUE(write_predictor.wants_turn(opening));
-  write_predictor.wrote(opening, std::chrono::milliseconds(150));
-  write_predictor.had_turn(opening);
-  CHECK_FALSE(write_predictor.wants_turn(opening));
+  CHECK_TRUE(write_predictor.wants_lock(fingerprint));
+  write_predictor.wrote(fingerprint, std::chrono::milliseconds(150));
+  write_predictor.had_lock(fingerprint);
+  CHECK_FALSE(write_predictor.wants_lock(fingerprint));
 }
 
 TEST(WritePredictor, time_to_write_is_twice_the_longest_of_late_and_bounded) {
   using std::chrono::milliseconds;
-  const size_t opening = WritePredictor::opening("SELECT 1");
-  CHECK_EQUAL(0, write_predictor.time_to_write(opening).count());
-  write_predictor.wrote(opening, milliseconds(100));
-  CHECK_EQUAL(200, write_predictor.time_to_write(opening).count());
-  write_predictor.wrote(opening, milliseconds(20));  // one quick transaction changes the estimate little
-  CHECK_EQUAL(180, write_predictor.time_to_write(opening).count());
-  for (int i = 0; i < 50; i++) write_predictor.wrote(opening, milliseconds(20));
-  CHECK_TRUE(write_predictor.time_to_write(opening) < milliseconds(60));
-  write_predictor.wrote(opening, std::chrono::hours(1));
-  CHECK_TRUE(write_predictor.time_to_write(opening) == WritePredictor::kLongestThought);
+  const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
+  CHECK_EQUAL(0, write_predictor.time_to_write(fingerprint).count());
+  write_predictor.wrote(fingerprint, milliseconds(100));
+  CHECK_EQUAL(200, write_predictor.time_to_write(fingerprint).count());
+  write_predictor.wrote(fingerprint, milliseconds(20));  // one quick transaction changes the estimate little
+  CHECK_EQUAL(180, write_predictor.time_to_write(fingerprint).count());
+  for (int i = 0; i < 50; i++) write_predictor.wrote(fingerprint, milliseconds(20));
+  CHECK_TRUE(write_predictor.time_to_write(fingerprint) < milliseconds(60));
+  write_predictor.wrote(fingerprint, std::chrono::hours(1));
+  CHECK_TRUE(write_predictor.time_to_write(fingerprint) == WritePredictor::kMaxThinkTime);
 }

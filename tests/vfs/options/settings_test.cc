@@ -59,7 +59,7 @@ TEST(Settings, a_database_that_is_no_path_is_refused_with_the_cause) {
                                    {"\"/app.db", "quote"},
                                    {"/app.db\nDQLITE_URL=a", "control character"}};
   for (const auto& [typed, cause] : causes)
-    STRCMP_CONTAINS(cause, absolute_database_path(typed).status().sentence().c_str());
+    STRCMP_CONTAINS(cause, absolute_database_path(typed).status().message().c_str());
 }
 
 TEST(Settings, a_path_that_exists_is_taken_as_it_is) {

@@ -49,7 +49,7 @@ std::string lost_vfs(std::vector<const char*> names_and_values) {
   return FileName(std::move(names_and_values)).parameters().sign_of_lost_vfs();
 }
 static std::string result(const Result<std::optional<int>>& read) {
-  return read ? std::to_string(read->value()) : read.status().sentence();
+  return read ? std::to_string(read->value()) : read.status().message();
 }
 }
 ;
@@ -95,7 +95,7 @@ TEST(UriParameters, an_empty_value_is_refused) {
   for (const char* value : {"", " "}) {
     const FileName file({"join", value});
     STRCMP_EQUAL("join= in the URI is empty: give it a value, or leave it out",
-                 file.parameters().text("join").status().sentence().c_str());
+                 file.parameters().text("join").status().message().c_str());
     CHECK_FALSE(file.parameters().number("join", 0, 1).is_ok());
   }
 }

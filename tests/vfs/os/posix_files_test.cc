@@ -77,7 +77,7 @@ TEST(PosixFiles, what_did_not_get_to_the_disk_on_its_way_is_a_failed_sync) {
   file->begin_write_back();
   const Status synced = file->sync();
   CHECK_TRUE(synced.code() == Code::kIo);
-  STRCMP_CONTAINS("errno 5", synced.sentence().c_str());
+  STRCMP_CONTAINS("errno 5", synced.message().c_str());
 }
 
 TEST(PosixFiles, a_missing_file_is_not_found_and_a_directory_refused) {
@@ -86,7 +86,7 @@ TEST(PosixFiles, a_missing_file_is_not_found_and_a_directory_refused) {
               static_cast<int>(files.open_database(path, false).status().code()));
   auto opened = files.open(directory.path(), false);
   LONGS_EQUAL(static_cast<int>(Code::kRefused), static_cast<int>(opened.status().code()));
-  STRCMP_CONTAINS(directory.path().c_str(), opened.status().sentence().c_str());
+  STRCMP_CONTAINS(directory.path().c_str(), opened.status().message().c_str());
 }
 
 TEST(PosixFiles, lists_renames_and_removes) {
@@ -147,7 +147,7 @@ TEST(PosixFiles, V_C7_a_refused_lock_names_the_process_in_the_way) {
   CHECK_TRUE(file->lock(0, 1, LockKind::kRead).is_ok());
   Status refused = file->lock(0, 1, LockKind::kWrite);
   LONGS_EQUAL(static_cast<int>(Code::kBusy), static_cast<int>(refused.code()));
-  STRCMP_CONTAINS(("pid " + std::to_string(::getpid())).c_str(), refused.sentence().c_str());
+  STRCMP_CONTAINS(("pid " + std::to_string(::getpid())).c_str(), refused.message().c_str());
   ::close(host);
   CHECK_TRUE(file->lock(0, 1, LockKind::kNone).is_ok());
 }
@@ -199,7 +199,7 @@ TEST(PosixFiles, a_new_file_for_which_no_descriptor_is_left_finds_no_space) {
   Result<std::shared_ptr<DataFile>> created = files.create_new(path);
   ::setrlimit(RLIMIT_NOFILE, &before);
   CHECK_TRUE(created.status().code() == Code::kFull);
-  STRCMP_CONTAINS("errno 24", created.status().sentence().c_str());
+  STRCMP_CONTAINS("errno 24", created.status().message().c_str());
   CHECK_TRUE(files.create_new(path).is_ok());
 }
 #endif

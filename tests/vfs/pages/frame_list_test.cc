@@ -96,7 +96,7 @@ TEST(FrameList, without_space_nothing_changes_and_the_sentence_says_so) {
   faults.full = true;
   const Status status = list.append(4, page(4));
   CHECK_TRUE(status.code() == Code::kFull);
-  STRCMP_CONTAINS("large transaction", status.sentence().c_str());
+  STRCMP_CONTAINS("large transaction", status.message().c_str());
   CHECK_EQUAL(3U, list.size());
   CHECK_TRUE(list.replace(2, page(50)).code() == Code::kFull);
   check(list[2], 3, 3);
@@ -109,7 +109,7 @@ TEST(FrameList, A6_a_page_that_rotted_is_never_given_back) {
   Bytes copy(kPage);
   CHECK_TRUE(list[2].load().status().code() == Code::kCorrupt);
   CHECK_TRUE(list[2].read(copy).code() == Code::kCorrupt);
-  STRCMP_CONTAINS("page 3 of a large transaction", list[2].read(copy).sentence().c_str());
+  STRCMP_CONTAINS("page 3 of a large transaction", list[2].read(copy).message().c_str());
 }
 
 TEST(FrameList, what_a_crash_left_is_swept_and_nothing_else) {

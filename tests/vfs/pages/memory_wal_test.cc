@@ -114,10 +114,10 @@ TEST_GROUP(MemoryWal) {
       if (now[number - 1] != nullptr) CHECK(wal.last_change(number) > reader.sight.to);
     }
   }
-  void thin_out(const std::vector<LongReader>& readers) {
+  void prune(const std::vector<LongReader>& readers) {
     std::vector<MemoryWal::Sight> sights;
     for (const LongReader& reader : readers) sights.push_back(reader.sight);
-    wal.thin_out(sights, UINT64_MAX);
+    wal.prune(sights, UINT64_MAX);
   }
   void check_newest() {
     for (uint32_t number = 1; number <= now.size(); number++) {
@@ -209,7 +209,7 @@ TEST(MemoryWal, A4_what_is_withdrawn_cuts_nothing_off_and_hides_no_frame) {
   commit({1, 3}, 3);
   const CommitMark cut{.index = CommitMark::kProposed, .term = 1, .page_count = 1, .proposal = 5};
   wal.append({{1, page_of(999)}}, cut);
-  CHECK_TRUE(wal.withdraw(5));
+  CHECK_TRUE(wal.discard(5));
   check_newest();
   commit({2}, 3);  // has as many frames, so they get the same numbers
   check_newest();
@@ -296,19 +296,19 @@ TEST(MemoryWal, what_nobody_can_see_is_dropped_between_frames_that_somebody_can)
   commit({1, 2}, 3);
   const LongReader reader = begin_to_read();
   for (int i = 0; i < 10; i++) commit({1, 2}, 3);
-  thin_out({reader});
+  prune({reader});
   LONGS_EQUAL(4 * kSize, wal.size_bytes());  // two pages for the reader and two for the next checkpoint
   LONGS_EQUAL(4, wal.frame_count());
   check(reader);
   check_newest();
   checkpoint(marks.size() - 1);
-  thin_out({reader});
+  prune({reader});
   LONGS_EQUAL(2 * kSize, wal.size_bytes());
   LONGS_EQUAL(0, wal.pending_bytes());
   check(reader);
   commit({3}, 3);
   check(reader);
-  thin_out({});
+  prune({});
   LONGS_EQUAL(kSize, wal.size_bytes());
   check_newest();
 }
@@ -319,10 +319,10 @@ TEST(MemoryWal, frames_that_may_be_somebody_s_own_are_not_dropped) {
   const uint64_t base = wal.newest().sequence;
   commit({1}, 1);
   commit({1}, 1);
-  wal.thin_out({}, base);
+  wal.prune({}, base);
   CHECK_FALSE(wal.holds(base));
   CHECK_TRUE(wal.holds(base + 1) && wal.holds(base + 2));
-  wal.thin_out({}, UINT64_MAX);
+  wal.prune({}, UINT64_MAX);
   CHECK_FALSE(wal.holds(base + 1));
   CHECK_TRUE(wal.holds(base + 2));
   std::vector<uint32_t> numbers;
@@ -336,9 +336,9 @@ TEST(MemoryWal, A4_what_is_withdrawn_after_frames_were_dropped_hides_none_either
   for (int i = 0; i < 3; i++) commit({1, 2}, 3);
   wal.append({{1, page_of(998)}, {3, page_of(999)}},
              {.index = CommitMark::kProposed, .term = 1, .page_count = 3, .proposal = 5});
-  thin_out({});
+  prune({});
   check_newest();
-  CHECK_TRUE(wal.withdraw(5));
+  CHECK_TRUE(wal.discard(5));
   check_newest();
   commit({3}, 3);
   check_newest();
@@ -378,7 +378,7 @@ TEST(MemoryWal, A4_random_commits_and_checkpoints_agree_with_the_rule) {
       if (pick(6) == 0) readers.push_back(begin_to_read());
       if (pick(9) == 0 && !readers.empty()) readers.erase(readers.begin() + pick(readers.size()));
       if (pick(4) == 0) {
-        thin_out(readers);
+        prune(readers);
         thinned = marks.size() - 1;
         CHECK_EQUAL(marks.back().sequence, wal.whole_since());
         check_newest();

@@ -260,7 +260,7 @@ TEST(Repairer, a_copy_that_arrives_heals_pages_that_cannot_be_read) {
   Status replaced = node->database().replace(
       next, [&](uint32_t number, std::span<uint8_t> out) { return good.read(number, out); },
       std::chrono::steady_clock::now() + std::chrono::seconds(5));
-  if (!replaced) FAIL(replaced.sentence().c_str());
+  if (!replaced) FAIL(replaced.message().c_str());
   CHECK(files.is_readable(4096 * 10));
 }
 

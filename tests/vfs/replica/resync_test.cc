@@ -191,7 +191,7 @@ TEST_GROUP(Resync) {
   }
   void check_whole() const {
     const CopyFinding finding = verify_copy(node->database(), [] { return Status::ok(); });
-    if (!finding.status) FAIL(finding.status.sentence().c_str());
+    if (!finding.status) FAIL(finding.status.message().c_str());
     Sql sql(*node);
     STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
     Sql original(*leader);
@@ -232,11 +232,11 @@ TEST(Resync, A9_a_file_that_another_program_wrote_over_while_the_cluster_went_on
       leader->checkpoint();  // no member has the old pages any more
     }
     CHECK(comes_true([this, told] {
-      (void)node->database().keep_place();
+      (void)node->database().ensure_path();
       return node->cluster().doubts().size() > told && was_told("another program wrote over");
     }));
     catch_up();
-    CHECK(comes_true([this] { return is_equal() && is_served() && node->database().keep_place().is_ok(); }));
+    CHECK(comes_true([this] { return is_equal() && is_served() && node->database().ensure_path().is_ok(); }));
     check_whole();
     STRCMP_EQUAL("", node->cluster().difference().c_str());
   }
@@ -246,7 +246,7 @@ TEST(Resync, B9_a_copy_that_is_quarantined_again_as_soon_as_it_is_served_comes_a
   Database& database = node->database();
   const Status reason(Code::kCorrupt, "it differs");
   catch_up();
-  database.quarantine(reason.sentence());
+  database.quarantine(reason.message());
   // The replacement ends with a look at the file.
   interleave([this, &database, reason](std::string_view) {
     if (!database.availability()) return false;
@@ -259,7 +259,7 @@ TEST(Resync, B9_a_copy_that_is_quarantined_again_as_soon_as_it_is_served_comes_a
 
 TEST(Resync, A9_a_file_that_is_overwritten_right_after_a_look_is_not_repaired_page_by_page) {
   catch_up();
-  CHECK(node->database().keep_place().is_ok());
+  CHECK(node->database().ensure_path().is_ok());
   std::filesystem::resize_file(file_path(), 4096L * 60);
   node->databases().verifier().suspect();
   check_heals();
@@ -320,7 +320,7 @@ TEST(Resync, B9_until_then_the_others_go_on_and_this_one_says_why_it_does_not) {
   CHECK(comes_true([this] { return is_equal("second.db"); }));
   Sql sql(*node);
   CHECK_EQUAL(kSnapshotLost, sql.attempt("SELECT count(*) FROM t"));
-  STRCMP_CONTAINS("is not served by this node until it has got it anew", sql.sentence().c_str());
+  STRCMP_CONTAINS("is not served by this node until it has got it anew", sql.message().c_str());
   Sql second(*node, "second.db");
   STRCMP_EQUAL("goes on", second.value("SELECT x FROM t").c_str());
   CHECK(SnapshotReader::open(node->databases()).status().code() == Code::kCorrupt);
@@ -438,7 +438,7 @@ TEST(Resync, an_arrived_snapshot_ends_it_as_well) {
   Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(leader->databases());
   CHECK(reader.is_ok());
   Result<std::unique_ptr<SnapshotWriter>> arriving = SnapshotWriter::open(node->databases());
-  if (!arriving) FAIL(arriving.status().sentence().c_str());
+  if (!arriving) FAIL(arriving.status().message().c_str());
   CHECK((*arriving)->write(0, *(*reader)->read(0, (*reader)->size_bytes())).is_ok());
   CHECK((*arriving)->install().is_ok());
   CHECK(comes_true([this] { return is_served(); }));
@@ -450,7 +450,7 @@ TEST(Resync, a_lent_state_stays_as_it_was) {
   Sql writer(*leader);
   writer.run("UPDATE t SET x = randomblob(3000) WHERE id > 30");
   Result<std::unique_ptr<StateExport>> exported = StateExport::open(leader->database(), 1);
-  if (!exported) FAIL(exported.status().sentence().c_str());
+  if (!exported) FAIL(exported.status().message().c_str());
   const StateSums& sums = (*exported)->sums();
   CHECK(sums.is_whole());
   writer.run("UPDATE t SET x = randomblob(3000)");
@@ -460,7 +460,7 @@ TEST(Resync, a_lent_state_stays_as_it_was) {
   leader->checkpoint();
   for (uint32_t number = 1; number <= sums.state.page_count; number++) {
     Result<Bytes> page = (*exported)->read({number});
-    if (!page) FAIL(page.status().sentence().c_str());
+    if (!page) FAIL(page.status().message().c_str());
     CHECK(codec::page_hash(number, *page) == sums.hashes[number - 1]);
   }
 }

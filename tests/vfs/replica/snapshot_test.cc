@@ -62,14 +62,14 @@ TEST_GROUP(Snapshot) {
   void checkpoint(TestNode & node) {
     Result<CheckpointReport> report =
         node.databases().checkpoint_cluster(std::chrono::steady_clock::now() + std::chrono::seconds(20));
-    if (!report) FAIL(report.status().sentence().c_str());
+    if (!report) FAIL(report.status().message().c_str());
   }
 
   Bytes read_all(SnapshotReader & reader, size_t chunk) {
     Bytes all;
     while (all.size() < reader.size_bytes()) {
       Result<Bytes> bytes = reader.read(all.size(), chunk);
-      if (!bytes) FAIL(bytes.status().sentence().c_str());
+      if (!bytes) FAIL(bytes.status().message().c_str());
       all.insert(all.end(), bytes->begin(), bytes->end());
     }
     return all;
@@ -77,13 +77,13 @@ TEST_GROUP(Snapshot) {
 
   Bytes snapshot_of(TestNode & node, size_t chunk = 10000) {
     Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.databases());
-    if (!reader) FAIL(reader.status().sentence().c_str());
+    if (!reader) FAIL(reader.status().message().c_str());
     return read_all(**reader, chunk);
   }
 
   Status arrive(TestNode & node, const Bytes& stream) {
     Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.databases());
-    if (!writer) FAIL(writer.status().sentence().c_str());
+    if (!writer) FAIL(writer.status().message().c_str());
     if (Status status = (*writer)->write(0, stream); !status) return status;
     return (*writer)->install();
   }
@@ -188,7 +188,7 @@ TEST(Snapshot, A5_each_database_has_its_own_index_and_skips_what_its_copy_holds)
   for (size_t i = 0; i < log.size(); i++) {
     if (log[i].payload == nullptr) continue;
     Status status = receiver.databases().apply(i + 1, log[i].term, *log[i].payload, std::nullopt);
-    if (!status) FAIL(status.sentence().c_str());
+    if (!status) FAIL(status.message().c_str());
   }
   Sql copy_of_first(receiver, "first.db");
   Sql copy_of_second(receiver, "second.db");
@@ -330,7 +330,7 @@ TEST(Snapshot, B10_an_installation_cut_off_between_two_databases_is_for_the_next
     CHECK_EQUAL(SQLITE_ROW, sqlite3_step(reading));
     Status status = arrive(receiver, stream);
     CHECK(status.code() == Code::kPoisoned);
-    STRCMP_CONTAINS("when the process starts again", status.sentence().c_str());
+    STRCMP_CONTAINS("when the process starts again", status.message().c_str());
     CHECK(std::filesystem::exists(receiver_directory.path() + "/dqlite-node/incoming"));
     sqlite3_finalize(reading);
   }
@@ -352,7 +352,7 @@ TEST(Snapshot, B8_an_adopted_file_arrives_though_no_entry_ever_changed_it) {
   sender.databases().applied(1, 1);
   TestNode receiver(receiver_directory.path());
   Status arrived = arrive(receiver, snapshot_of(sender));
-  if (!arrived) FAIL(arrived.sentence().c_str());
+  if (!arrived) FAIL(arrived.message().c_str());
   Sql copy(receiver);
   STRCMP_EQUAL("from before", copy.value("SELECT x FROM t").c_str());
   CHECK(content_of(sender_directory.path() + "/app.db") == content_of(receiver_directory.path() + "/app.db"));
@@ -364,7 +364,7 @@ TEST(Snapshot, an_empty_database_arrives_too) {
   CHECK(sender.database().create(3, 4096, 3, 1).is_ok());
   TestNode receiver(receiver_directory.path());
   Status arrived = arrive(receiver, snapshot_of(sender));
-  if (!arrived) FAIL(arrived.sentence().c_str());
+  if (!arrived) FAIL(arrived.message().c_str());
   UNSIGNED_LONGS_EQUAL(3, receiver.database().id());
   UNSIGNED_LONGS_EQUAL(3, receiver.database().committed().mark.index);
 }

@@ -44,7 +44,7 @@ TEST_GROUP(Verification) {
     for (int i = 0; i < rows; i++) sql.run("INSERT INTO t(x) VALUES(randomblob(3000))");
   }
   static std::string outcome(const CopyFinding& finding) {
-    return finding.status ? "ok" : finding.status.sentence();
+    return finding.status ? "ok" : finding.status.message();
   }
 };
 
@@ -163,7 +163,7 @@ TEST(Verification, findings_travel_whole) {
   CHECK(first.database == 2 && first.index == 9 && first.term == 3 && first.pages == 40 &&
         first.expected == 7 && first.found == 8 && first.wrong_pages == 1);
   CHECK(first.status.code() == Code::kCorrupt);
-  STRCMP_EQUAL("page 4", first.status.sentence().c_str());
+  STRCMP_EQUAL("page 4", first.status.message().c_str());
   CHECK((*decoded)[1].status.is_ok());
   for (size_t size = 0; size < encoded.size(); size++) {
     CHECK(decode_findings(ByteView(encoded).first(size)).status().code() == Code::kUnsupported);
@@ -215,7 +215,7 @@ TEST(Verification, a_question_is_refused_until_the_log_is_replayed) {
   (*databases)->stop_reading();
   CHECK(is_answered);
   CHECK(answered.code() == Code::kNoQuorum);
-  STRCMP_CONTAINS("still reading its log", answered.sentence().c_str());
+  STRCMP_CONTAINS("still reading its log", answered.message().c_str());
 }
 
 TEST(Verification, who_has_no_memory_for_an_answer_keeps_no_other_from_it) {

@@ -30,7 +30,7 @@ constexpr Shape kShapes[] = {
 };
 
 bool is_of_transaction(Kind kind) {
-  return kind == Kind::kTake || kind == Kind::kTurn || kind == Kind::kPages || kind == Kind::kCommit ||
+  return kind == Kind::kAcquire || kind == Kind::kGrant || kind == Kind::kPages || kind == Kind::kCommit ||
          kind == Kind::kOutcome;
 }
 
@@ -49,14 +49,14 @@ TEST_GROUP_BASE(EveryMessage, HostAndGuest) {
     own.run("UPDATE t SET v = 2; UPDATE wide SET v = 2; UPDATE s SET v = 2");  // 1 has a shorter encoding
   }
 
-  void strike(Mishap mishap, Route & route, Machine & lender) {
+  void strike(Mishap mishap, Route & route, Machine & lease_server) {
     if (mishap == Mishap::kLinkBreaksBehindIt) {
       route.cut_caller();
       return route.release();
     }
     route.close(mishap == Mishap::kBorrowerDies ? Code::kPoisoned : Code::kTimeout);
     if (mishap == Mishap::kAnotherWrites) Session(host).run("UPDATE rival SET v = v + 1");
-    if (mishap == Mishap::kLenderDies) lender.restart();
+    if (mishap == Mishap::kLenderDies) lease_server.restart();
     if (mishap != Mishap::kBorrowerDies) route.reopen();
   }
 
@@ -70,7 +70,7 @@ TEST_GROUP_BASE(EveryMessage, HostAndGuest) {
 
   // False: the transaction has fewer messages.
   bool try_message(int number, Mishap mishap, const Shape& shape, Session& sql, Route& route,
-                   Machine& lender) {
+                   Machine& lease_server) {
     follower.checkpoint();
     host.checkpoint();
     const long before = sql.number(shape.counters);
@@ -78,11 +78,11 @@ TEST_GROUP_BASE(EveryMessage, HostAndGuest) {
     std::future<int> answer = sql.start(std::string("BEGIN; ") + shape.transaction + "; COMMIT");
     eventually([&] { return route.is_holding() || is_done(answer); });
     const bool is_reached = route.is_holding();
-    if (is_reached) strike(mishap, route, lender);
+    if (is_reached) strike(mishap, route, lease_server);
     const int code = answer.get();
     const std::string place = std::string(shape.transaction) + ", mishap " +
                               std::to_string(static_cast<int>(mishap)) + " at " + std::to_string(number) +
-                              ": " + std::to_string(code) + " " + sql.sentence();
+                              ": " + std::to_string(code) + " " + sql.message();
     route.release();
     route.reopen();
     sql.attempt("ROLLBACK");
@@ -98,7 +98,7 @@ TEST_GROUP_BASE(EveryMessage, HostAndGuest) {
     return is_reached;
   }
 
-  void try_all(Process & writer, Route & route, Machine & lender) {
+  void try_all(Process & writer, Route & route, Machine & lease_server) {
     cluster.limits.fragment_bytes = 600;
     host.restart();
     follower.checkpoint();
@@ -108,7 +108,7 @@ TEST_GROUP_BASE(EveryMessage, HostAndGuest) {
       for (const Mishap mishap : {Mishap::kLinkBreaks, Mishap::kLinkBreaksBehindIt, Mishap::kAnotherWrites,
                                   Mishap::kLenderDies, Mishap::kBorrowerDies}) {
         int number = 1;
-        while (try_message(number, mishap, shape, sql, route, lender)) number++;
+        while (try_message(number, mishap, shape, sql, route, lease_server)) number++;
         CHECK(number > shape.least_messages);
       }
     }

@@ -82,7 +82,7 @@ TEST(FollowerWrite, G46_what_a_deposed_leader_has_proposed_is_decided_by_the_nex
   Machine next(cluster);
   Session sql(follower);
   std::future<int> code = sql.propose(host, "UPDATE counter SET v = 100");
-  follower.route.hold_next(Kind::kTake);
+  follower.route.hold_next(Kind::kAcquire);
   next.lead();
   Session(next).run(kRaise);
   follower.route.release();
@@ -104,12 +104,12 @@ TEST(FollowerWrite, G46_a_follower_that_is_elected_within_its_commit_commits_its
 
 TEST(FollowerWrite, G23_a_follower_that_is_elected_stops_waiting_for_the_last_leader) {
   own.run("BEGIN IMMEDIATE");
-  OwnWriter& writer = follower.node().access().writer(follower.node().database());
-  CHECK_TRUE(writer.turn().take(this));
+  HostWriter& writer = follower.node().access().writer(follower.node().database());
+  CHECK_TRUE(writer.write_lock().take(this));
   std::future<int> statement = std::async(std::launch::async, [&] {
     return static_cast<int>(writer.ask(Deadline::max(), kLongMs).status().code());  // until the election
   });
-  eventually([&] { return follower.route.count(Kind::kTake) != 0; });
+  eventually([&] { return follower.route.count(Kind::kAcquire) != 0; });
   follower.lead();
   LONGS_EQUAL(static_cast<int>(Code::kTimeout), statement.get());
   writer.release(this);
@@ -117,11 +117,11 @@ TEST(FollowerWrite, G23_a_follower_that_is_elected_stops_waiting_for_the_last_le
 }
 
 TEST(FollowerWrite, G23_a_follower_that_is_elected_does_not_keep_a_turn_that_it_has_asked_of_itself) {
-  OwnWriter& writer = follower.node().access().writer(follower.node().database());
-  CHECK_TRUE(writer.turn().take(this));
+  HostWriter& writer = follower.node().access().writer(follower.node().database());
+  CHECK_TRUE(writer.write_lock().take(this));
   follower.route.before_dial = [&] { follower.lead(); };
   (void)writer.ask(Deadline::max(), kLongMs);  // ends with the election, or with its own node's answer
-  eventually([&] { return follower.route.count(Kind::kTake) != 0; });
+  eventually([&] { return follower.route.count(Kind::kAcquire) != 0; });
   writer.release(this);
   Session(follower).run(kRaise);
 }
@@ -168,7 +168,7 @@ TEST(FollowerWrite, G48_a_repeated_commit_waits_for_the_one_that_is_still_on_its
   std::future<int> code = sql.start(kRaise);
   eventually([&] { return follower.route.is_holding(); });
   follower.route.cut_caller();
-  eventually([&] { return host.turn().sleeping() == 1; });
+  eventually([&] { return host.write_lock().sleeping() == 1; });
   follower.route.release();
   LONGS_EQUAL(SQLITE_OK, code.get());
   LONGS_EQUAL(2, follower.route.count(Kind::kCommit));
@@ -179,7 +179,7 @@ TEST(FollowerWrite, G48_a_stand_in_does_not_commit_after_its_guest_has_heard_of_
   Session sql(far_guest);
   sql.run("BEGIN; UPDATE counter SET v = 100");
   follower.route.cut();
-  follower.route.hold_next(Kind::kTake);
+  follower.route.hold_next(Kind::kAcquire);
   std::future<int> code = sql.start("COMMIT");
   eventually([&] { return follower.route.is_holding(); });
   host.replicator().fill_log(true);
@@ -187,7 +187,7 @@ TEST(FollowerWrite, G48_a_stand_in_does_not_commit_after_its_guest_has_heard_of_
   LONGS_EQUAL(SQLITE_FULL, code.get());
   host.replicator().fill_log(false);
   follower.route.release();
-  follower.lender().leave(far_deadline());
+  follower.lease_server().leave(far_deadline());
   LONGS_EQUAL(1, own.number(kCounter));
 }
 
@@ -216,7 +216,7 @@ TEST(FollowerWrite, G58_a_follower_that_is_behind_gives_the_turn_back_until_it_h
   follower.fall_behind();
   own.run(kRaise);
   std::future<int> code = sql.start(kRaise);
-  eventually([&] { return follower.route.count(Kind::kPass) != 0; });
+  eventually([&] { return follower.route.count(Kind::kRelease) != 0; });
   own.run(kRaise);
   follower.follow();
   LONGS_EQUAL(SQLITE_OK, code.get());
@@ -227,11 +227,11 @@ TEST(FollowerWrite, G63_a_stopped_guest_of_a_follower_does_not_keep_the_turn_of_
   Session sql(far_guest);
   sql.run("BEGIN; UPDATE counter SET v = 100");
   // The leader hears no more heartbeats, and so keeps its long patience: the follower has to act.
-  follower.route.hold_next(Kind::kInUse);
+  follower.route.hold_next(Kind::kHeartbeat);
   eventually([&] { return follower.route.is_holding(); });
-  Lender::silence_ms = 1;
-  eventually([&] { return !follower.turn().is_in_use(); });
-  Lender::silence_ms = kLongMs;
+  LeaseServer::silence_ms = 1;
+  eventually([&] { return !follower.write_lock().is_in_use(); });
+  LeaseServer::silence_ms = kLongMs;
   follower.route.release();
   own.run(kRaise);
   LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
@@ -260,25 +260,25 @@ TEST(FollowerWrite, G65_a_series_asks_for_each_turn_with_the_commit_before_and_g
   Series::pause_ms = kLongMs;
   Session sql(follower);
   for (int i = 1; i < Series::kShortest; i++) sql.run(kRaise);
-  LONGS_EQUAL(Series::kShortest - 1, follower.route.count(Kind::kTake));
+  LONGS_EQUAL(Series::kShortest - 1, follower.route.count(Kind::kAcquire));
   sql.run(kRaise);
-  eventually([&] { return follower.route.count(Kind::kTurn) == Series::kShortest + 1; });
+  eventually([&] { return follower.route.count(Kind::kGrant) == Series::kShortest + 1; });
   own.run(kRaise);
-  const int asked = follower.route.count(Kind::kTake);
+  const int asked = follower.route.count(Kind::kAcquire);
   sql.run(kRaise);  // another process has written, which ends the series
-  eventually([&] { return !host.turn().is_in_use(); });
-  LONGS_EQUAL(asked + 1, follower.route.count(Kind::kTake));
+  eventually([&] { return !host.write_lock().is_in_use(); });
+  LONGS_EQUAL(asked + 1, follower.route.count(Kind::kAcquire));
 }
 
 TEST(FollowerWrite, G65_a_follower_that_is_elected_within_a_series_does_not_lend_itself_a_turn) {
   Series::pause_ms = kLongMs;
-  Precedence::length_ms = 0;
+  FailoverGrace::length_ms = 0;
   Session sql(follower);
   for (int i = 0; i < Series::kShortest; i++) sql.run(kRaise);
   sql.run("BEGIN; UPDATE counter SET v = 100");
   follower.lead();
   sql.run("COMMIT");
-  eventually([&] { return !follower.turn().is_in_use(); });
+  eventually([&] { return !follower.write_lock().is_in_use(); });
   sql.run(kRaise);
 }
 
@@ -293,28 +293,28 @@ TEST(FollowerWrite, G65_series_of_all_processes_lose_no_transaction) {
 }
 
 TEST(FollowerWrite, the_transaction_of_a_guest_outlives_its_host_while_others_wait_everywhere) {
-  Lender::comeback_ms = kLongMs;
+  LeaseServer::comeback_ms = kLongMs;
   Guest neighbour(follower);
   Session sql(far_guest);
   Session next(neighbour);
   sql.run("BEGIN; UPDATE counter SET v = 100");
-  eventually([&] { return follower.route.count(Kind::kInUse) != 0; });
+  eventually([&] { return follower.route.count(Kind::kHeartbeat) != 0; });
   std::future<int> on_leader = own.start(kRaise);
   std::future<int> on_follower = next.start(kRaise);
-  eventually([&] { return host.turn().sleeping() == 1 && follower.turn().waiting() == 1; });
-  Precedence::length_ms = kLongMs;
-  const int asked = neighbour.route.count(Kind::kTake);
+  eventually([&] { return host.write_lock().sleeping() == 1 && follower.write_lock().waiting() == 1; });
+  FailoverGrace::length_ms = kLongMs;
+  const int asked = neighbour.route.count(Kind::kAcquire);
   follower.route.close(Code::kPoisoned);  // a killed process gives nothing back
   follower.restart();
-  eventually([&] { return neighbour.route.count(Kind::kTake) > asked; });
+  eventually([&] { return neighbour.route.count(Kind::kAcquire) > asked; });
   const int code = sql.attempt("COMMIT");
-  Precedence::length_ms = 0;
+  FailoverGrace::length_ms = 0;
   LONGS_EQUAL(SQLITE_OK, code | on_leader.get() | on_follower.get());
   LONGS_EQUAL(102, own.number(kCounter));
 }
 
 TEST(FollowerWrite, the_turn_of_a_guest_whose_machine_does_not_come_back_is_passed_on) {
-  Lender::comeback_ms = 20;
+  LeaseServer::comeback_ms = 20;
   Session sql(far_guest);
   sql.run("BEGIN; UPDATE counter SET v = 100");
   follower.route.close(Code::kPoisoned);
@@ -328,7 +328,7 @@ TEST(FollowerWrite, the_turn_is_lent_when_the_proposals_of_the_leader_are_commit
   std::future<int> first = own.propose(host, kRaise);
   std::future<int> second = sql.start(kRaise);
   eventually([&] { return follower.route.count(Kind::kWaiting) != 0; });
-  const int lent = follower.route.count(Kind::kTurn);
+  const int lent = follower.route.count(Kind::kGrant);
   host.replicator().resume();
   LONGS_EQUAL(0, lent);
   LONGS_EQUAL(SQLITE_OK, second.get());

@@ -25,7 +25,7 @@ TEST_GROUP_BASE(GuestRead, HostAndGuest) {
   void keep_frames_out_of_the_file() {
     host.replicator().hold_durable(1);
   }
-  void withdraw(const std::string& text) {
+  void discard(const std::string& text) {
     std::future<int> code = own.propose(host, text);
     host.lead();
     LONGS_EQUAL(kNotCommitted, code.get());
@@ -82,9 +82,9 @@ TEST(GuestRead, G4_what_is_kept_for_a_guest_is_named_and_goes_with_its_link) {
   Database& database = host.node().database();
   CHECK(database.versions().kept_bytes() > 0);
   STRCMP_CONTAINS("a read transaction of the guest", database.long_wait(far_deadline()).c_str());
-  LONGS_EQUAL(1, host.lender().guest_count());
+  LONGS_EQUAL(1, host.lease_server().guest_count());
   guest.route.cut();
-  eventually([&] { return host.lender().guest_count() == 0; });
+  eventually([&] { return host.lease_server().guest_count() == 0; });
   LONGS_EQUAL(0, database.versions().kept_bytes() + database.wal_bytes());
   LONGS_EQUAL(kSnapshotLost, sql.attempt(kSumOfAll));
 }
@@ -113,13 +113,13 @@ TEST(GuestRead, G5_withdrawn_pages_do_not_stay_in_the_cache_of_SQLite) {
 
 TEST(GuestRead, G5_a_committed_snapshot_outlasts_more_withdrawals_than_are_remembered) {
   begin();
-  for (size_t i = 0; i < Published::kStates + 2; i++) withdraw(kRaise);
+  for (size_t i = 0; i < Published::kStates + 2; i++) discard(kRaise);
   LONGS_EQUAL(20, sql.number(kSumOfAll));
 }
 
 TEST(GuestRead, G5_a_host_that_stops_within_a_withdrawal_leaves_a_state_that_can_be_read) {
   std::future<int> code = own.propose(host, kRaise);
-  const int descriptor = (*host.lender().publisher(host.node().database()))->descriptor();
+  const int descriptor = (*host.lease_server().publisher(host.node().database()))->descriptor();
   const Result<SharedMemory> memory = SharedMemory::map(HeldDescriptor(::dup(descriptor)), sizeof(Published));
   memory->as<Published>().last_kept[1] = host.node().database().committed().mark.sequence;
   memory->as<Published>().withdrawals = 1;
@@ -150,7 +150,7 @@ TEST(GuestRead, G6_a_page_of_the_file_with_a_wrong_hash_is_not_shown) {
   host.checkpoint();
   rot_byte(host.directory() + "/app.db", 2 * 4096 - 1);
   LONGS_EQUAL(SQLITE_IOERR_READ, sql.attempt(kCounter));
-  STRCMP_CONTAINS("page 2", sql.sentence().c_str());
+  STRCMP_CONTAINS("page 2", sql.message().c_str());
 }
 
 TEST(GuestRead, G56_only_the_pages_that_a_checkpoint_wrote_cost_a_message) {
@@ -227,7 +227,7 @@ TEST(GuestRead, G39_a_quarantined_copy_is_refused_and_the_one_that_replaces_it_i
   reader.run(kCounter);
   follower.node().database().quarantine("it differs");
   LONGS_EQUAL(kSnapshotLost, reader.attempt(kCounter));
-  STRCMP_CONTAINS("it differs", reader.sentence().c_str());
+  STRCMP_CONTAINS("it differs", reader.message().c_str());
 
   own.run(kRaiseAll);
   host.checkpoint();
@@ -249,7 +249,7 @@ TEST(GuestRead, a_linearizable_read_has_the_host_ask_the_leader) {
   LONGS_EQUAL(2, strict.number(kCounter));
   host.replicator().at_barrier([] { return Status(Code::kNoQuorum, "no majority"); });
   LONGS_EQUAL(kReadUnconfirmed, strict.attempt(kCounter));
-  STRCMP_CONTAINS("no majority", strict.sentence().c_str());
+  STRCMP_CONTAINS("no majority", strict.message().c_str());
 }
 
 TEST(GuestRead, a_database_whose_data_have_not_arrived_is_not_shown_as_empty) {
@@ -269,5 +269,5 @@ TEST(GuestRead, a_stopped_guest_reads_on_and_does_not_write) {
   LONGS_EQUAL(kNodeFailed, sql.attempt(kRaise));
   LONGS_EQUAL(1, sql.number(kCounter));
   own.run(kRaise);
-  eventually([&] { return host.lender().guest_count() == 0; });
+  eventually([&] { return host.lease_server().guest_count() == 0; });
 }

@@ -12,9 +12,9 @@ TEST_GROUP_BASE(GuestWrite, HostAndGuest) {
 
   // Lets the stand-in take the pause between two heartbeats for silence.
   void lose_the_turn() {
-    Lender::silence_ms = 1;  // counts from the next heartbeat
-    eventually([&] { return !host.turn().is_in_use(); });
-    Lender::silence_ms = kLongMs;
+    LeaseServer::silence_ms = 1;  // counts from the next heartbeat
+    eventually([&] { return !host.write_lock().is_in_use(); });
+    LeaseServer::silence_ms = kLongMs;
   }
 };
 
@@ -76,7 +76,7 @@ TEST(GuestWrite, G14_a_writer_that_lost_its_turn_does_not_replace_the_pages_of_t
   lose_the_turn();
   own.run(kRaise);
   LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
-  STRCMP_CONTAINS("lost its turn", sql.sentence().c_str());
+  STRCMP_CONTAINS("lost its turn", sql.message().c_str());
   LONGS_EQUAL(2, sql.number(kCounter));
 }
 
@@ -85,7 +85,7 @@ TEST(GuestWrite, G15_a_writer_that_lost_its_turn_waits_for_the_one_that_has_it) 
   guest.route.cut();
   own.run("BEGIN; UPDATE counter SET v = 2");
   std::future<int> code = sql.start("COMMIT");
-  eventually([&] { return host.turn().sleeping() == 1; });
+  eventually([&] { return host.write_lock().sleeping() == 1; });
   own.run("COMMIT");
   LONGS_EQUAL(kNotCommitted, code.get());
   LONGS_EQUAL(2, sql.number(kCounter));
@@ -119,14 +119,14 @@ TEST(GuestWrite, G22_a_connection_does_not_wait_for_another_of_its_thread) {
   sqlite3_busy_handler(
       second.handle(), [](void* count, int) { return ++*static_cast<int*>(count) < 10 ? 1 : 0; }, &waits);
   sql.run("BEGIN IMMEDIATE");
-  const int asked = guest.route.count(Kind::kTake);
+  const int asked = guest.route.count(Kind::kAcquire);
   LONGS_EQUAL(SQLITE_BUSY, second.attempt("BEGIN; SELECT v FROM counter; UPDATE counter SET v = 2"));
   LONGS_EQUAL(0, waits);
-  LONGS_EQUAL(asked, guest.route.count(Kind::kTake));
+  LONGS_EQUAL(asked, guest.route.count(Kind::kAcquire));
 }
 
 TEST(GuestWrite, G23_a_turn_that_comes_when_the_statement_has_given_up_is_given_back) {
-  guest.route.hold_next(Kind::kTurn);
+  guest.route.hold_next(Kind::kGrant);
   sql.busy_timeout(0);
   eventually([&] { return sql.attempt(kRaise) == SQLITE_BUSY && guest.route.is_holding(); });
   guest.route.release();
@@ -144,8 +144,8 @@ TEST(GuestWrite, G44_a_host_without_a_thread_is_busy_and_says_so) {
   guest.route.finds_no_thread = true;
   sql.busy_timeout(0);
   LONGS_EQUAL(SQLITE_BUSY, sql.attempt(kRaise));
-  STRCMP_EQUAL("no thread", sql.sentence().c_str());
-  STRCMP_EQUAL("no thread", guest.node.call({}, far_deadline()).status().sentence().c_str());
+  STRCMP_EQUAL("no thread", sql.message().c_str());
+  STRCMP_EQUAL("no thread", guest.node.call({}, far_deadline()).status().message().c_str());
   guest.route.finds_no_thread = false;
   sql.busy_timeout(kLongMs);
   sql.run(kRaise);
@@ -159,7 +159,7 @@ TEST(GuestWrite, G57_the_stand_in_waits_in_line_while_the_busy_handler_sleeps_by
   };
   sqlite3_busy_handler(sql.handle(), handler, nullptr);
   std::future<int> code = sql.start("UPDATE t SET v = 2");
-  eventually([&] { return guest.route.count(Kind::kWaiting) != 0 && host.turn().sleeping() == 1; });
+  eventually([&] { return guest.route.count(Kind::kWaiting) != 0 && host.write_lock().sleeping() == 1; });
   // The turn is hardly ever free.
   eventually([&] {
     own.run("COMMIT; BEGIN; UPDATE counter SET v = v + 1");
@@ -180,10 +180,10 @@ TEST(GuestWrite, B1_a_transaction_that_has_read_writes_unless_what_it_read_has_c
 
 TEST(GuestWrite, a_node_that_cannot_write_tells_its_guest_why) {
   host.follow();
-  for (const auto& [standing, code] :
-       {std::pair(Standing::kRemoved, kNotLeader), std::pair(Standing::kFailed, kNodeFailed)}) {
-    host.replicator().set_standing(standing);
+  for (const auto& [node_state, code] :
+       {std::pair(NodeState::kRemoved, kNotLeader), std::pair(NodeState::kFailed, kNodeFailed)}) {
+    host.replicator().set_standing(node_state);
     LONGS_EQUAL(code, sql.attempt(kRaise));
-    STRCMP_CONTAINS("a test", sql.sentence().c_str());
+    STRCMP_CONTAINS("a test", sql.message().c_str());
   }
 }

@@ -72,12 +72,12 @@ TEST(HostChange, G7_a_page_that_the_next_host_has_overwritten_is_lost_and_not_wr
 }
 
 TEST(HostChange, G9_the_same_sequence_in_a_new_life_is_another_state) {
-  for (int life = 2; life < 5; life++) {
+  for (int generation = 2; generation < 5; generation++) {
     Session(host).run(kRaise);
     host.checkpoint();
     host.restart();
     LONGS_EQUAL(1, host.node().database().committed().mark.sequence);
-    LONGS_EQUAL(life, sql.number(kCounter));
+    LONGS_EQUAL(generation, sql.number(kCounter));
   }
 }
 
@@ -101,7 +101,7 @@ TEST(HostChange, G10_an_open_transaction_fails_if_somebody_did) {
 TEST(HostChange, G11_reads_neither_wait_nor_go_back_while_the_next_host_knows_less) {
   host.checkpoint();
   sql.run(kRaise);
-  for (int life = 0; life < 2; life++) {
+  for (int generation = 0; generation < 2; generation++) {
     host.kill();
     host.start_behind();
     LONGS_EQUAL(2, sql.number(kCounter));
@@ -147,14 +147,14 @@ TEST(HostChange, lost_proposals_come_before_new_writers_in_whatever_order_they_r
   std::future<int> second_code = second.start(kRaise);
   eventually([&] { return later.route.count(Kind::kCommit) == 1; });
   guest.route.close();
-  Precedence::length_ms = kLongMs;
+  FailoverGrace::length_ms = kLongMs;
   host.restart();
   Session newcomer(host);
   std::future<int> new_code = newcomer.start(kRaise);
   eventually([&] { return later.route.count(Kind::kCommit) > 2; });
   guest.route.reopen();
   const int codes = first_code.get() | second_code.get();
-  Precedence::length_ms = 0;
+  FailoverGrace::length_ms = 0;
   LONGS_EQUAL(SQLITE_OK, codes | new_code.get());
   LONGS_EQUAL(5, sql.number(kCounter));
 }
@@ -165,7 +165,7 @@ TEST(HostChange, a_guest_does_not_stand_on_a_transaction_that_is_lost_with_the_h
   auto own = std::make_unique<Session>(host);
   std::future<int> lost = own->propose(host, "UPDATE counter SET v = 100");
   std::future<int> code = sql.start(kRaise);
-  eventually([&] { return guest.route.count(Kind::kTurn) != 0; });
+  eventually([&] { return guest.route.count(Kind::kGrant) != 0; });
   code.wait_for(std::chrono::milliseconds(20));  // time in which it would have sent its pages
   guest.route.close();
   host.node().database().observe(nullptr);
@@ -253,7 +253,7 @@ TEST(HostChange, G54_a_schema_that_is_lost_with_the_host_was_never_seen) {
   sql.busy_timeout(2);
   eventually([&] {
     LONGS_EQUAL(SQLITE_BUSY, sql.attempt(kRaise));
-    return guest.route.count(Kind::kTurn) != 0;
+    return guest.route.count(Kind::kGrant) != 0;
   });
   other.route.close(Code::kPoisoned);
   LONGS_EQUAL(kLeadershipLost, lost.get());
@@ -291,7 +291,7 @@ TEST(HostChange, G59_the_old_memory_is_not_read_beside_a_host_that_refuses_the_g
   host.restart();
   Session(host).run(kRaise);
   LONGS_EQUAL(kSnapshotLost, sql.attempt(kCounter));
-  STRCMP_CONTAINS("end the programs with the older one", sql.sentence().c_str());
+  STRCMP_CONTAINS("end the programs with the older one", sql.message().c_str());
   guest.route.version--;
   LONGS_EQUAL(2, sql.number(kCounter));
 }
@@ -302,9 +302,10 @@ TEST(HostChange, G64_an_old_life_is_freed_when_its_last_snapshot_ends) {
   idle.run(kCounter);
   sql.run("BEGIN; SELECT v FROM counter");
   guest.watch();
-  for (int life = 0; life < 2; life++) {
+  for (int generation = 0; generation < 2; generation++) {
     host.restart();
-    eventually([&] { return host.lender().guest_count() == 1 && pieces_of_shared_memory() == before + 1; });
+    eventually(
+        [&] { return host.lease_server().guest_count() == 1 && pieces_of_shared_memory() == before + 1; });
   }
   LONGS_EQUAL(20, sql.number(kSumOfAll));
   sql.run("COMMIT");
@@ -317,10 +318,10 @@ TEST(HostChange, G66_a_host_that_leaves_ends_what_it_has_lent_and_the_next_one_s
   Session next(other);
   sql.run("BEGIN; UPDATE counter SET v = v + 1");
   std::future<int> code = next.start(kRaise);
-  eventually([&] { return host.turn().sleeping() == 1; });
-  host.lender().leave(Clock::now());
+  eventually([&] { return host.write_lock().sleeping() == 1; });
+  host.lease_server().leave(Clock::now());
   sql.run("COMMIT");
-  host.lender().leave(far_deadline());
+  host.lease_server().leave(far_deadline());
   LONGS_EQUAL(2, sql.number(kCounter));
   host.restart();
   LONGS_EQUAL(SQLITE_OK, code.get());
@@ -341,7 +342,7 @@ TEST(HostChange, connections_of_a_guest_that_becomes_the_host_move_between_trans
   reader.run("COMMIT");
   LONGS_EQUAL(60, reader.number(kSumOfAll));
   LONGS_EQUAL(60, Session(guest).number(kSumOfAll));
-  eventually([&] { return host.lender().guest_count() == 0; });
+  eventually([&] { return host.lease_server().guest_count() == 0; });
 }
 
 TEST(HostChange, a_call_is_not_sent_again_if_its_host_ends) {

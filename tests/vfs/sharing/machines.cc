@@ -22,7 +22,7 @@ bool is_done(const std::future<int>& code) {
 }
 
 uint64_t Route::peer() {
-  return host_ != nullptr ? host_->life_ : cluster_.term_;
+  return host_ != nullptr ? host_->generation_ : cluster_.term_;
 }
 
 Result<std::unique_ptr<Link>> Route::dial(Deadline) {
@@ -32,7 +32,7 @@ Result<std::unique_ptr<Link>> Route::dial(Deadline) {
   std::lock_guard dialing(dialing_);
   std::lock_guard door(callee.door_);
   if (refusal_ != Code::kOk) return Status(refusal_, "the route is closed");
-  if (callee.lender_ == nullptr) return Status(Code::kTimeout, "nobody runs the node");
+  if (callee.lease_server_ == nullptr) return Status(Code::kTimeout, "nobody runs the node");
   const Ends ends = connect();
   if (finds_no_thread) {
     const sharing::Failure failure{static_cast<uint32_t>(Code::kBusy), "no thread"};
@@ -41,7 +41,7 @@ Result<std::unique_ptr<Link>> Route::dial(Deadline) {
     link->wait_ended(far_deadline());
     return link;
   }
-  callee.lender_->admit(ends.callee, {}, host_ != nullptr ? Origin::kGuest : Origin::kMember);
+  callee.lease_server_->admit(ends.callee, {}, host_ != nullptr ? Origin::kGuest : Origin::kMember);
   return std::make_unique<Link>(
       HeldDescriptor(ends.caller),
       sharing::Hello{version, version, host_ != nullptr ? "the guest" : "the follower"});
@@ -96,20 +96,20 @@ void Machine::checkpoint() {
   DatabaseSet& databases = node_->databases();
   for (Database* database : databases.databases())
     STRCMP_EQUAL(
-        "", database->checkpoint(databases.checkpoint_bound(), far_deadline()).status().sentence().c_str());
+        "", database->checkpoint(databases.checkpoint_bound(), far_deadline()).status().message().c_str());
 }
 
 void Machine::make_node(std::vector<LogEntry> log, uint64_t dropped) {
   node_ = std::make_unique<TestNode>(directory(), std::move(log), cluster_.limits, posix_files(), dropped);
-  node_->access().borrow_from(route, cluster_.idle);
+  node_->access().lease_from(route, cluster_.idle);
   replicator().at_commit([this](uint64_t index, const LogEntry& entry) { cluster_.commit(index, entry); });
   route.reopen();
 }
 
-void Machine::open_door() {
+void Machine::open_guest_listener() {
   std::lock_guard lock(door_);
-  if (life_++ != 0) node_->access().expect_guests();
-  lender_ = std::make_unique<Lender>(node_->access(), static_cast<LenderService&>(*this));
+  if (generation_++ != 0) node_->access().expect_guests();
+  lease_server_ = std::make_unique<LeaseServer>(node_->access(), static_cast<LeaseService&>(*this));
 }
 
 void Machine::start(uint64_t dropped) {
@@ -121,39 +121,39 @@ void Machine::start(uint64_t dropped) {
     make_node({}, 0);
     follow();
   }
-  open_door();
+  open_guest_listener();
 }
 
 void Machine::start_behind() {
   make_node({}, 0);
-  replicator().set_standing(Standing::kLeaderless);
+  replicator().set_standing(NodeState::kLeaderless);
   replicator().set_caught_up(false);
-  open_door();
+  open_guest_listener();
 }
 
 void Machine::kill(Uncommitted entries) {
   std::unique_lock door(door_);
-  std::unique_ptr<Lender> lender = std::move(lender_);
+  std::unique_ptr<LeaseServer> lease_server = std::move(lease_server_);
   door.unlock();
-  lender->close(Clock::now());
+  lease_server->close(Clock::now());
   route.close(Code::kPoisoned);
-  if (replicator().standing() != Standing::kFollower) {
+  if (replicator().node_state() != NodeState::kFollower) {
     replicator().stop();
-    replicator().set_standing(Standing::kFailed);
+    replicator().set_standing(NodeState::kFailed);
     replicator().set_caught_up(true);
     for (Database* database : node_->databases().databases()) database->observe(nullptr);
     do {
       node_->databases().failed({Code::kPoisoned, "killed"});
-    } while (!lender->close(Clock::now() + kGlance));
+    } while (!lease_server->close(Clock::now() + kGlance));
     if (entries == Uncommitted::kKept) cluster_.commit(replicator().whole_log());
   }
-  lender.reset();
+  lease_server.reset();
   fall_behind();
   node_.reset();
 }
 
 void Machine::follow() {
-  if (replicator().standing() == Standing::kLeader) replicator().lose_leadership(false);
+  if (replicator().node_state() == NodeState::kLeader) replicator().lose_leadership(false);
   replicator().resume();
   replicator().wait_idle();
   {
@@ -162,7 +162,7 @@ void Machine::follow() {
     cluster_.followers_.push_back(&replicator());
   }
   replicator().wait_idle();
-  replicator().set_standing(Standing::kFollower);
+  replicator().set_standing(NodeState::kFollower);
   replicator().set_caught_up(true);
 }
 
@@ -194,7 +194,7 @@ void Guest::watch() {
 
 Session::Session(const Process& process, const std::string& uri_parameters, const std::string& name)
     : Sql(process.uri(name) + uri_parameters), process_(process) {
-  if (open_result() != SQLITE_OK) FAIL(sentence().c_str());
+  if (open_result() != SQLITE_OK) FAIL(message().c_str());
   busy_timeout(kLongMs);
 }
 

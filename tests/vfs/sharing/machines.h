@@ -10,7 +10,7 @@
 #include "tests/vfs/fixture.h"
 #include "tests/vfs/sharing/relay.h"
 #include "vfs/sharing/guest_database.h"
-#include "vfs/sharing/lender.h"
+#include "vfs/sharing/lease_server.h"
 
 namespace dqlite::vfs::test {
 
@@ -41,7 +41,7 @@ class Route final : public Dialer, public Relay {
   void reopen();
 
   std::atomic<uint32_t> version{sharing::kProtocolVersion};
-  std::atomic<bool> finds_no_thread{false};  // new links are refused and closed, as Lender::admit does
+  std::atomic<bool> finds_no_thread{false};  // new links are refused and closed, as LeaseServer::admit does
   std::function<void()> before_dial;         // called once; set it while nobody dials
 
  private:
@@ -94,10 +94,10 @@ class Cluster {
     const int usual;
   };
 
-  const std::array<Setting, 5> settings_ = {Setting(Lender::silence_ms, 10 * kLongMs),
-                                            Setting(Lender::comeback_ms, 0),
-                                            Setting(Precedence::length_ms, 1), Setting(Series::pause_ms, 0),
-                                            Setting(GuestDatabase::host_commit_ms, 0)};
+  const std::array<Setting, 5> settings_ = {
+      Setting(LeaseServer::silence_ms, 10 * kLongMs), Setting(LeaseServer::comeback_ms, 0),
+      Setting(FailoverGrace::length_ms, 1), Setting(Series::pause_ms, 0),
+      Setting(GuestDatabase::host_commit_ms, 0)};
   std::atomic<Machine*> leader_{nullptr};
   std::atomic<uint64_t> term_{0};
   std::mutex mutex_;  // guards what follows
@@ -105,7 +105,7 @@ class Cluster {
   std::vector<FakeReplicator*> followers_;
 };
 
-class Machine final : public Process, private LenderService {
+class Machine final : public Process, private LeaseService {
  public:
   // The first one of a cluster leads, and the others follow.
   explicit Machine(Cluster& cluster);
@@ -113,8 +113,10 @@ class Machine final : public Process, private LenderService {
 
   [[nodiscard]] TestNode& node() { return *node_; }
   [[nodiscard]] FakeReplicator& replicator() { return node_->cluster(); }
-  [[nodiscard]] Lender& lender() { return *lender_; }
-  [[nodiscard]] WriteTurn& turn(const std::string& name = "app.db") { return node_->database(name).turn(); }
+  [[nodiscard]] LeaseServer& lease_server() { return *lease_server_; }
+  [[nodiscard]] WriteLock& write_lock(const std::string& name = "app.db") {
+    return node_->database(name).write_lock();
+  }
   // Moves all that is applied here to the files.
   void checkpoint();
 
@@ -140,7 +142,7 @@ class Machine final : public Process, private LenderService {
   friend class Route;
 
   void make_node(std::vector<LogEntry> log, uint64_t dropped);
-  void open_door();
+  void open_guest_listener();
   Status admit_member(const sharing::Hello&) override { return Status::ok(); }
   // Returns the request.
   Result<Bytes> call(ByteView request, const std::function<bool()>&) override {
@@ -149,9 +151,9 @@ class Machine final : public Process, private LenderService {
 
   Cluster& cluster_;
   std::unique_ptr<TestNode> node_;
-  std::atomic<uint64_t> life_{0};
-  std::mutex door_;  // guards changes of lender_
-  std::unique_ptr<Lender> lender_;
+  std::atomic<uint64_t> generation_{0};
+  std::mutex door_;  // guards changes of lease_server_
+  std::unique_ptr<LeaseServer> lease_server_;
 };
 
 class Guest final : public Process {

@@ -38,7 +38,7 @@ class Teller {
       const int code = random_() % 2 == 0 ? transfer() : audit();
       const bool may_repeat = code == kNotCommitted || code == kSnapshotLost || (code & 0xff) == SQLITE_BUSY;
       expect(code == SQLITE_OK || may_repeat,
-             std::to_string(code) + " " + sql_.error() + ", " + sql_.sentence());
+             std::to_string(code) + " " + sql_.error() + ", " + sql_.message());
       sql_.attempt("ROLLBACK");
     }
   }

@@ -130,7 +130,7 @@ TEST(CommitBesideStock,
   sql->run(
       "BEGIN; INSERT INTO t(x) VALUES(1); INSERT INTO stock0.m VALUES(1); INSERT INTO stock1.m VALUES(1)");
   CHECK_EQUAL(kNotCommitted, commit_and_overwrite());
-  STRCMP_CONTAINS("overwritten by a new leader", sql->sentence().c_str());
+  STRCMP_CONTAINS("overwritten by a new leader", sql->message().c_str());
   STRCMP_EQUAL("0|0|0|", rows_of({"t", "stock0.m", "stock1.m"}).c_str());
   sql->run(
       "BEGIN; INSERT INTO t(x) VALUES(1); INSERT INTO stock0.m VALUES(1); INSERT INTO stock1.m VALUES(1)");
@@ -231,7 +231,7 @@ TEST(CommitBesideStock, V_A3_who_fails_after_the_cluster_has_committed_is_told_s
   ::setrlimit(RLIMIT_FSIZE, &usual);
   ::signal(SIGXFSZ, ignored);
   CHECK_FALSE(code == SQLITE_OK);
-  STRCMP_CONTAINS("in app.db the transaction is committed", sql->sentence().c_str());
+  STRCMP_CONTAINS("in app.db the transaction is committed", sql->message().c_str());
   STRCMP_EQUAL("1|1|", rows_of({"t", "stock0.m"}).c_str());
   STRCMP_EQUAL("1", Sql(*node).value("SELECT count(*) FROM t").c_str());
   sql->run("INSERT INTO t(x) VALUES(2)");
@@ -279,7 +279,7 @@ TEST(CommitBesideStock, V_A3_several_plain_files_and_several_replicated_ones_are
   sql->run("BEGIN; INSERT INTO main.m VALUES(1); INSERT INTO stock0.m VALUES(1)");
   sql->run("INSERT INTO replicated.t(x) VALUES(1); INSERT INTO two.m VALUES(1)");
   CHECK_EQUAL(kNotCommitted, sql->attempt("COMMIT"));
-  STRCMP_CONTAINS("open a replicated database as main", sql->sentence().c_str());
+  STRCMP_CONTAINS("open a replicated database as main", sql->message().c_str());
   CHECK_EQUAL(before, node->cluster().proposals());
   STRCMP_EQUAL("0|0|0|0|", rows_of({"main.m", "stock0.m", "replicated.t", "two.m"}).c_str());
   sql->run("BEGIN; INSERT INTO replicated.t(x) VALUES(1); INSERT INTO two.m VALUES(1); COMMIT");

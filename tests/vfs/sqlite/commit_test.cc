@@ -59,7 +59,7 @@ TEST(Commit, a_deleted_file_that_takes_long_to_write_anew_keeps_no_commit_beyond
     slow.checkpoint();
     Sql sql(slow, "app.db", "&timeout=50");
     std::filesystem::remove(elsewhere.path() + "/app.db");
-    const auto is_told = [&sql] { return sql.sentence().find("is being written anew") != std::string::npos; };
+    const auto is_told = [&sql] { return sql.message().find("is being written anew") != std::string::npos; };
     while (sql.attempt("INSERT INTO t VALUES('early')") == SQLITE_OK || !is_told()) std::this_thread::yield();
     CHECK(sql.attempt("INSERT INTO t VALUES('refused')") != SQLITE_OK);
     files.is_held = false;
@@ -80,7 +80,7 @@ TEST(Commit, A1_a_transaction_of_an_old_term_is_refused_and_leaves_no_trace) {
   size_t before = node.cluster().proposals();
   CHECK_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
   CHECK_EQUAL(before, node.cluster().proposals());
-  STRCMP_CONTAINS("lost its leadership", sql.sentence().c_str());
+  STRCMP_CONTAINS("lost its leadership", sql.message().c_str());
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM t").c_str());
   sql.run("INSERT INTO t(x) VALUES('there')");
   STRCMP_EQUAL("1|there\n", sql.rows("SELECT * FROM t").c_str());
@@ -166,7 +166,7 @@ TEST(Commit, A11_a_commit_of_unknown_outcome_ends_the_transaction_and_a_second_o
   sql.run("BEGIN IMMEDIATE; INSERT INTO t(x) VALUES('maybe')");
   node.cluster().pause();
   CHECK_EQUAL(kLeadershipLost, sql.attempt("COMMIT"));
-  STRCMP_CONTAINS("may still be committed", sql.sentence().c_str());
+  STRCMP_CONTAINS("may still be committed", sql.message().c_str());
   CHECK_EQUAL(1, sqlite3_get_autocommit(sql.handle()));
   CHECK_EQUAL(SQLITE_ERROR, sql.attempt("COMMIT"));
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM t").c_str());
@@ -392,7 +392,7 @@ TEST(CommitOfSeveral, B14_a_failure_rolls_back_both) {
     open(swapped ? "b.db" : "a.db", swapped ? "a.db" : "b.db");
     sql->run("BEGIN; INSERT INTO main.m VALUES(1); INSERT INTO two.n VALUES(1)");
     CHECK_EQUAL(kNotCommitted, commit_and_overwrite(*node, *sql));
-    STRCMP_CONTAINS("overwritten by a new leader", sql->sentence().c_str());
+    STRCMP_CONTAINS("overwritten by a new leader", sql->message().c_str());
     STRCMP_EQUAL("0|0\n", counts().c_str());
     CHECK_EQUAL(SQLITE_ERROR, sql->attempt("COMMIT"));
     sql->run("BEGIN; INSERT INTO main.m VALUES(1); INSERT INTO two.n VALUES(1); COMMIT");
@@ -485,16 +485,16 @@ TEST(Commit, a_write_on_a_follower_fails_at_once_and_changes_nothing) {
   node.cluster().wait_idle();
   CHECK_EQUAL(kNotLeader, sql.attempt("INSERT INTO t(x) VALUES(1)"));
   STRCMP_EQUAL("attempt to write a readonly database", sql.error().c_str());
-  STRCMP_CONTAINS("127.0.0.1:9999", sql.sentence().c_str());
+  STRCMP_CONTAINS("127.0.0.1:9999", sql.message().c_str());
   CHECK_EQUAL(kNotLeader, sql.attempt("BEGIN IMMEDIATE"));
   CHECK_EQUAL(1, sqlite3_get_autocommit(sql.handle()));
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM t").c_str());
-  node.cluster().set_standing(Standing::kLeaderless);
+  node.cluster().set_standing(NodeState::kLeaderless);
   sql.busy_timeout(0);
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
-  node.cluster().set_standing(Standing::kFailed);
+  node.cluster().set_standing(NodeState::kFailed);
   CHECK_EQUAL(kNodeFailed, sql.attempt("INSERT INTO t(x) VALUES(1)"));
-  node.cluster().set_standing(Standing::kJoining);
+  node.cluster().set_standing(NodeState::kJoining);
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
   node.cluster().gain_leadership();
   sql.run("INSERT INTO t(x) VALUES(1)");

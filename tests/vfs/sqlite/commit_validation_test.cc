@@ -2,20 +2,20 @@
 // validated at COMMIT.
 
 #include "tests/vfs/database_copy.h"
-#include "tests/vfs/sqlite/read_first_fixture.h"
+#include "tests/vfs/sqlite/deferred_fixture.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
 using namespace dqlite::vfs::test;
 
-TEST_GROUP_BASE(CommitValidation, ReadFirstFixture) {
+TEST_GROUP_BASE(CommitValidation, DeferredFixture) {
   std::unique_ptr<Sql> mine;
   std::unique_ptr<Sql> other;
   const std::string forty = "WITH RECURSIVE k(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM k WHERE i < 40) ";
 
   void setup() override {
-    ReadFirstFixture::setup();
-    WritePredictor::short_thought_us = 0;  // nobody gets the write lock before reading, except for a retry
+    DeferredFixture::setup();
+    WritePredictor::short_think_time_us = 0;  // nobody gets the write lock before reading, except for a retry
     mine = std::make_unique<Sql>(*node);
     other = std::make_unique<Sql>(*node);
     other->run("CREATE TABLE log(x); CREATE TABLE n(id INTEGER PRIMARY KEY, i, x);" + forty +
@@ -25,7 +25,7 @@ TEST_GROUP_BASE(CommitValidation, ReadFirstFixture) {
   void teardown() override {
     mine.reset();
     other.reset();
-    ReadFirstFixture::teardown();
+    DeferredFixture::teardown();
   }
 
   // Makes transactions that begin with `opening` a kind that has written.
@@ -43,7 +43,7 @@ TEST_GROUP_BASE(CommitValidation, ReadFirstFixture) {
   void check_commit_is_refused() {
     CHECK_EQUAL(SQLITE_BUSY_SNAPSHOT, mine->attempt("COMMIT"));
     CHECK_EQUAL(1, sqlite3_get_autocommit(mine->handle()));
-    STRCMP_CONTAINS("transaction not committed", mine->sentence().c_str());
+    STRCMP_CONTAINS("transaction not committed", mine->message().c_str());
   }
   static void check_intact(Sql * sql) {
     CHECK(sql != nullptr);

@@ -24,7 +24,7 @@ TEST_GROUP(JoiningConnection) {
 
   void setup() override {
     node = std::make_unique<TestNode>(directory.path());
-    node->cluster().set_standing(Standing::kJoining);
+    node->cluster().set_standing(NodeState::kJoining);
     node->cluster().await_first_state(true);
     member = std::make_unique<TestNode>(others_directory.path());
     Sql there(*member);
@@ -44,7 +44,7 @@ TEST_GROUP(JoiningConnection) {
 
   void check_busy(Sql & sql, const std::string& text) {
     LONGS_EQUAL_TEXT(kNoQuorum, sql.attempt(text), text.c_str());
-    STRCMP_CONTAINS("this node joins a cluster and has not got its data yet", sql.sentence().c_str());
+    STRCMP_CONTAINS("this node joins a cluster and has not got its data yet", sql.message().c_str());
   }
 };
 
@@ -107,7 +107,7 @@ TEST(JoiningConnection, nothing_is_copied) {
     sqlite3_backup* backup = sqlite3_backup_init(copy.handle(), "main", sql.handle(), "main");
     CHECK_EQUAL(kNoQuorum, sqlite3_backup_step(backup, -1));
     sqlite3_backup_finish(backup);
-    STRCMP_CONTAINS("has not got its data yet", sql.sentence().c_str());
+    STRCMP_CONTAINS("has not got its data yet", sql.message().c_str());
     check_busy(sql, "VACUUM INTO '" + directory.path() + "/copy'");
     check_busy(sql, "SELECT x FROM t");
   }
@@ -159,7 +159,7 @@ TEST(JoiningConnection, a_cluster_that_is_founded_after_all_begins_empty) {
   sql.busy_timeout(0);
   check_busy(sql, "SELECT x FROM t");
   STRCMP_EQUAL("7", sql.value(kOwnTable).c_str());
-  node->cluster().set_standing(Standing::kNew);
+  node->cluster().set_standing(NodeState::kNew);
   node->cluster().await_first_state(false);
   CHECK_EQUAL(SQLITE_ERROR, sql.attempt("SELECT x FROM t"));
   sql.run("CREATE TABLE t(x)");

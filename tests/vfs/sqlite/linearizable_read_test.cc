@@ -61,7 +61,7 @@ TEST(LinearizableRead, A10_a_select_after_an_insert_that_gave_up_takes_its_barri
   const size_t before = node->cluster().proposals();
   auto under_way = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t VALUES(2)"); });
   node->cluster().wait_proposed(before + 1);
-  while (!node->database().turn().holds(nullptr)) std::this_thread::yield();
+  while (!node->database().write_lock().holds(nullptr)) std::this_thread::yield();
   // From here on the write turn is reserved for this connection.
   LONGS_EQUAL(SQLITE_BUSY, reader.attempt("INSERT INTO t VALUES(3)"));
   LONGS_EQUAL(1, barriers_of(reader, "SELECT * FROM t"));
@@ -75,14 +75,14 @@ TEST(LinearizableRead, one_that_nobody_confirms_fails_and_the_connection_goes_on
   reader.run("SELECT * FROM t");
   node->cluster().at_barrier([] { return Status(Code::kNoQuorum, "nobody leads"); });
   LONGS_EQUAL(kReadUnconfirmed, reader.attempt("SELECT * FROM t"));
-  STRCMP_EQUAL("read=linearizable: nobody leads", reader.sentence().c_str());
+  STRCMP_EQUAL("read=linearizable: nobody leads", reader.message().c_str());
   LONGS_EQUAL(1, barriers_of(reader, "SELECT * FROM t"));
 }
 
 TEST(LinearizableRead, a_new_node_has_nothing_to_ask_about) {
   TemporaryDirectory other;
   TestNode fresh(other.path());
-  fresh.cluster().set_standing(Standing::kNew);
+  fresh.cluster().set_standing(NodeState::kNew);
   Sql reader(fresh, "app.db", "&read=linearizable");
   STRCMP_EQUAL("0", reader.value("SELECT count(*) FROM sqlite_schema").c_str());
   LONGS_EQUAL(0, fresh.cluster().barriers());

@@ -22,10 +22,10 @@ TEST_GROUP(Open) {
     node.reset();
   }
 
-  void refused(const std::string& parameters, const char* sentence) {
+  void refused(const std::string& parameters, const char* message) {
     Sql sql("file:" + directory.path() + "/app.db?vfs=dqlite" + parameters);
     CHECK_EQUAL(SQLITE_CANTOPEN, sql.open_result() & 0xff);
-    STRCMP_CONTAINS(sentence, last_error(nullptr).c_str());
+    STRCMP_CONTAINS(message, last_error(nullptr).c_str());
   }
   // Lets stock SQLite create a file with one row.
   void make_stock(const std::string& path, const char* row) {
@@ -170,7 +170,7 @@ TEST(Open, without_a_thread_to_be_had_it_fails_with_a_sentence) {
   Sql refused("file:" + node->directory() + "/app.db?vfs=dqlite");
   CHECK(refused.open_result() != SQLITE_OK);
   STRCMP_CONTAINS("the system refused a thread or a lock: Resource temporarily unavailable",
-                  refused.sentence().c_str());
+                  refused.message().c_str());
 }
 
 TEST(Open, names_that_belong_to_sqlite_are_refused) {

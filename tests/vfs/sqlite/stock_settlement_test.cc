@@ -53,7 +53,7 @@ struct FoundFiles {
     CHECK_EQUAL(SQLITE_CANTOPEN, sql.open_result() & 0xff);
     CHECK_TRUE(file == file_content(path));
     CHECK_TRUE(wal == file_content(path + "-wal"));
-    return sql.sentence();
+    return sql.message();
   }
 };
 

@@ -58,19 +58,19 @@ void run_elsewhere(Sql& sql, const std::string& text) {
 TEST_GROUP(Waiting) {
   TemporaryDirectory directory;
   std::unique_ptr<TestNode> node;
-  const uint32_t short_thought_us = WritePredictor::short_thought_us;
+  const uint32_t short_think_time_us = WritePredictor::short_think_time_us;
   std::atomic<bool> stop{false};
   std::vector<std::thread> background;
   std::atomic<int> failures{0};
 
   void setup() override {
-    WritePredictor::short_thought_us = 1000000;  // a busy machine must not count as a slow application
+    WritePredictor::short_think_time_us = 1000000;  // a busy machine must not count as a slow application
     node = std::make_unique<TestNode>(directory.path());
     Sql sql(*node);
     sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
   }
   void teardown() override {
-    WritePredictor::short_thought_us = short_thought_us;
+    WritePredictor::short_think_time_us = short_think_time_us;
     stop_writers();
     node.reset();
   }
@@ -90,10 +90,10 @@ TEST_GROUP(Waiting) {
     background.clear();
   }
   void wait_for_waiters(size_t count) {
-    while (node->database().turn().waiting() < count) std::this_thread::yield();
+    while (node->database().write_lock().waiting() < count) std::this_thread::yield();
   }
   void wait_for_sleeper() {
-    while (node->database().turn().sleeping() == 0) std::this_thread::yield();
+    while (node->database().write_lock().sleeping() == 0) std::this_thread::yield();
   }
   // Shows the node that threads can run while another one waits inside a call, so no interpreter holds a
   // lock.
@@ -101,7 +101,7 @@ TEST_GROUP(Waiting) {
     Sql holder(*node), writer(*node), reader(*node);
     holder.run("BEGIN IMMEDIATE");
     auto write = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t(x) VALUES(1)"); });
-    while (!node->databases().host_threads().go_on()) reader.value("SELECT count(*) FROM t");
+    while (!node->databases().app_threads().go_on()) reader.value("SELECT count(*) FROM t");
     holder.run("COMMIT");
     CHECK_EQUAL(SQLITE_OK, write.get());
   }
@@ -155,7 +155,7 @@ TEST(Waiting, V_B1_a_refused_writer_waits_in_its_busy_handler_alone) {
   std::atomic<bool> done{false};
   auto watch = std::async(std::launch::async, [&] {
     bool has_slept = false;
-    for (; !done; std::this_thread::yield()) has_slept |= node->database().turn().sleeping() != 0;
+    for (; !done; std::this_thread::yield()) has_slept |= node->database().write_lock().sleeping() != 0;
     return has_slept;
   });
   const int code = sql.attempt("BEGIN IMMEDIATE; INSERT INTO t(x) VALUES(2); COMMIT");
@@ -192,7 +192,7 @@ TEST(Waiting, V_B1_one_that_reads_first_does_not_sleep_where_nobody_goes_on_mean
     std::atomic<bool> done{false};
     auto watch = std::async(std::launch::async, [&] {
       bool has_slept = false;
-      for (; !done; std::this_thread::yield()) has_slept |= node->database().turn().sleeping() != 0;
+      for (; !done; std::this_thread::yield()) has_slept |= node->database().write_lock().sleeping() != 0;
       return has_slept;
     });
     sql.run(reads);
@@ -202,7 +202,7 @@ TEST(Waiting, V_B1_one_that_reads_first_does_not_sleep_where_nobody_goes_on_mean
     sql.run("ROLLBACK");
     return watch.get();
   };
-  for (int i = 0; i < HostThreads::kTrials; i++) sleeps();
+  for (int i = 0; i < AppThreads::kTrials; i++) sleeps();
   CHECK_FALSE(sleeps());
 }
 
@@ -215,7 +215,7 @@ TEST(Waiting, B1_one_that_reads_first_waits_where_others_were_seen_to_go_on) {
   auto read_first = std::async(std::launch::async,
                                [&] { return sql.attempt(reads + "; INSERT INTO t(x) VALUES(5); COMMIT"); });
   wait_for_sleeper();
-  std::this_thread::sleep_for(5 * HostThreads::kTrial);  // the application is busy between two statements
+  std::this_thread::sleep_for(5 * AppThreads::kTrial);  // the application is busy between two statements
   holder.run("COMMIT");
   CHECK_EQUAL(SQLITE_OK, read_first.get());
 }
@@ -236,7 +236,7 @@ TEST(Waiting, V_B1_a_write_waits_for_a_leader_in_its_busy_handler) {
   sql.run("INSERT INTO t(x) VALUES(1)");
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
-  node->cluster().set_standing(Standing::kLeaderless);
+  node->cluster().set_standing(NodeState::kLeaderless);
   Host host;
   host.others = [&] { node->cluster().gain_leadership(); };
   host.at_call = 3;
@@ -282,12 +282,12 @@ TEST(Waiting, B1_the_turn_is_kept_for_as_long_as_others_took_to_write) {
   Sql sql(*node), writer(*node);
   sql.run(reads);
   // The application is busy between two statements.
-  std::this_thread::sleep_for(WritePredictor::kLongestThought);
+  std::this_thread::sleep_for(WritePredictor::kMaxThinkTime);
   sql.run("INSERT INTO t(x) VALUES(1); COMMIT");
   sql.run(reads);
   auto other = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t(x) VALUES(2)"); });
   wait_for_waiters(1);
-  std::this_thread::sleep_for(WriteTurn::Reservations().upgrade * 3 / 2);
+  std::this_thread::sleep_for(WriteLock::Reservations().upgrade * 3 / 2);
   CHECK_EQUAL(SQLITE_OK, sql.attempt("INSERT INTO t(x) VALUES(3); COMMIT"));
   CHECK_EQUAL(SQLITE_OK, other.get());
 }
@@ -405,20 +405,20 @@ TEST(Waiting, B1_nobody_waits_to_read_for_a_transaction_that_takes_long) {
   holder.run("BEGIN; SELECT count(*) FROM t; INSERT INTO t(x) VALUES(1)");
   const auto read = [&] { Sql(*node).run(reads); };
   std::async(std::launch::async, read).get();  // this one was expected to write
-  WriteTurn& turn = node->database().turn();
+  WriteLock& write_lock = node->database().write_lock();
   auto others = std::async(std::launch::async, [&] {
     for (int i = 0; i < 2; i++) read();
   });
   bool has_waited = false;
   while (others.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
-    has_waited |= turn.sleeping() != 0;
+    has_waited |= write_lock.sleeping() != 0;
   }
   CHECK_FALSE(has_waited);
   // The predictor learns from transactions without the turn, too.
   Sql reader(*node);
   reader.run(reads);
   reader.run("BEGIN; SELECT count(*) FROM t");
-  CHECK_EQUAL(0U, turn.waiting());
+  CHECK_EQUAL(0U, write_lock.waiting());
 }
 
 TEST(Waiting, B1_two_who_read_both_databases_and_write_to_one_each_do_not_take_the_turn_from_each_other) {
@@ -451,7 +451,7 @@ TEST(Waiting, B1_two_who_read_both_databases_and_write_to_one_each_do_not_take_t
 TEST(Waiting, a_write_waits_for_a_leader_also_in_a_transaction_that_has_read) {
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
-  node->cluster().set_standing(Standing::kLeaderless);
+  node->cluster().set_standing(NodeState::kLeaderless);
   Sql sql(*node), other(*node);
   for (Sql* each : {&sql, &other}) each->busy_timeout(0);  // no busy handler, as in the sqlite3 shell
   sql.run("BEGIN; SELECT count(*) FROM t");
@@ -480,11 +480,11 @@ TEST(Waiting, a_write_that_keeps_another_node_s_writers_waiting_does_not_wait_fo
   sql.run("BEGIN; INSERT INTO main.t(x) VALUES(1)");
   second.cluster().lose_leadership(true);
   second.cluster().wait_idle();
-  second.cluster().set_standing(Standing::kLeaderless);
+  second.cluster().set_standing(NodeState::kLeaderless);
   auto refused =
       std::async(std::launch::async, [&] { return sql.attempt("INSERT INTO second.t VALUES(1)"); });
   const bool is_at_once = refused.wait_for(std::chrono::seconds(10)) == std::future_status::ready;
-  second.cluster().set_standing(Standing::kFollower);
+  second.cluster().set_standing(NodeState::kFollower);
   const int code = refused.get();
   CHECK_TRUE(is_at_once);
   CHECK_EQUAL(kNoQuorum, code);
@@ -495,11 +495,11 @@ TEST(Waiting, a_write_learns_at_once_that_another_node_leads_or_that_nobody_has_
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
   CHECK_EQUAL(kNotLeader, sql.attempt("INSERT INTO t(x) VALUES(1)"));
-  node->cluster().set_standing(Standing::kLeaderless);
+  node->cluster().set_standing(NodeState::kLeaderless);
   auto waiting = std::async(std::launch::async, [&] { return sql.attempt("INSERT INTO t(x) VALUES(1)"); });
-  node->cluster().set_standing(Standing::kFollower);
+  node->cluster().set_standing(NodeState::kFollower);
   CHECK_EQUAL(kNotLeader, waiting.get());
-  node->cluster().set_standing(Standing::kLeaderless);
+  node->cluster().set_standing(NodeState::kLeaderless);
   // The first attempt waits for a leader until the time-out. SQLite's further attempts do not wait again.
   sql.busy_timeout(200);
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
@@ -513,7 +513,7 @@ TEST(Waiting, the_log_has_one_line_for_each_write_that_waits) {
   sqlite3_busy_handler(sql.handle(), until_twenty, &calls);
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
-  node->cluster().set_standing(Standing::kJoining);
+  node->cluster().set_standing(NodeState::kJoining);
   const sqlite3_api_routines* const api = sqlite3_api;
   sqlite3_api_routines listening = *api;
   listening.log = keep_log_line;

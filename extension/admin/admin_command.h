@@ -1,0 +1,70 @@
+// The part of an SQL function or table that needs the running node: a function from values to rows.
+//
+// A routine runs in the process that has the node: on the application's thread there, or for a guest on the
+// thread of its stand-in (sharing/remote_call.h). So it never calls SQLite.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "codec/base/status.h"
+
+namespace dqlite::extension {
+
+class RunningNode;
+
+using SqlValue = std::variant<std::nullptr_t, int64_t, double, std::string>;
+using SqlRow = std::vector<SqlValue>;
+using SqlRows = std::vector<SqlRow>;
+
+// Returns null if `row` is too short, or has another type there.
+template <typename T>
+const T* value_at(const SqlRow& row, size_t column) {
+  return column < row.size() ? std::get_if<T>(&row[column]) : nullptr;
+}
+
+// Returns an empty text for whatever is no text.
+inline std::string text_at(const SqlRow& row, size_t column) {
+  const auto* text = value_at<std::string>(row, column);
+  return text == nullptr ? "" : *text;
+}
+
+inline SqlRows one_value(SqlValue value) {
+  return {SqlRow{std::move(value)}};
+}
+
+struct CommandCall {
+  SqlRow arguments{};
+  int timeout_ms = 0;  // the connection's
+  // True when nobody wants the rows any more. The routine may then end with `interrupted()`.
+  std::function<bool()> is_given_up = [] { return false; };
+  // Lets the application's busy handler wait for a moment, if set. False: it has no patience left.
+  std::function<bool()> patience{};
+
+  // The cluster must answer by then.
+  [[nodiscard]] Deadline deadline() const { return Clock::now() + std::chrono::milliseconds(timeout_ms); }
+};
+
+inline Status interrupted() {
+  return {Code::kBusy, "interrupted"};
+}
+
+struct AdminCommand {
+  enum class Effect : uint8_t {
+    kRepeatable,  // a second run does no harm, so the next host is asked if one ends meanwhile
+    kOnce,
+  };
+
+  const char* name;  // travels between processes, which may be of different versions
+  Result<SqlRows> (*run)(RunningNode& node, const CommandCall& call);
+  Effect effect = Effect::kRepeatable;
+};
+
+// Runs a routine in this process. A failure for lack of a leader gets its cause, if the node knows one.
+Result<SqlRows> run_here(const AdminCommand& routine, RunningNode& node, const CommandCall& call);
+
+}  // namespace dqlite::extension

@@ -1,0 +1,79 @@
+#include "extension/admin/leader_commands.h"
+
+#include <algorithm>
+
+#include "extension/client/host_connector.h"
+#include "extension/node/node_condition.h"
+#include "extension/node/running_node.h"
+#include "raft/node.h"
+
+namespace dqlite::extension {
+namespace {
+
+SqlRow route_through_members(const raft::NodeStatus& status) {
+  SqlRow route{kRouteMembers};
+  for (const raft::MemberStatus& member : status.members) {
+    if (!member.is_self) route.emplace_back(member.member.address);
+  }
+  return route;
+}
+
+Result<SqlRows> find_route(RunningNode& node, const CommandCall&) {
+  const raft::NodeStatus status = node.node().status();
+  switch (status.node_state) {
+    case raft::NodeState::kLeader:
+      return SqlRows{SqlRow{kRouteHere}};
+    case raft::NodeState::kFollower:
+      return SqlRows{SqlRow{kRouteLeader, status.leader_address}};
+    case raft::NodeState::kLeaderless:
+      if (is_spare(status)) return SqlRows{route_through_members(status)};
+      return Status(Code::kNoQuorum, vfs::kNoLeader);
+    case raft::NodeState::kNew:
+      return SqlRows{SqlRow{kRouteNew}};
+    case raft::NodeState::kJoining:
+      return Status(Code::kNoQuorum, "this node is joining the cluster at " + status.identity.join_target +
+                                         ", and does not know its leader yet");
+    case raft::NodeState::kRemoved:
+      return Status(Code::kNotLeader, status.warning);
+    case raft::NodeState::kPoisoned:
+      return Status(Code::kPoisoned, "this node has stopped: " + status.fault);
+    case raft::NodeState::kStopped:
+      break;
+  }
+  return Status(
+      Code::kPoisoned,
+      "this node was ended, by dqlite_stop() or with its process, and starts again with the next one");
+}
+
+Result<SqlRows> found_for_first_write(RunningNode& node, const CommandCall& call) {
+  if (node.node().node_state() == raft::NodeState::kNew) {
+    if (Status founded = node.cluster_bootstrap().found(call.deadline()); !founded) return founded;
+  }
+  return find_route(node, call);
+}
+
+bool gets_log_of(const raft::NodeStatus& status, const std::string& address) {
+  if (is_spare(status) || status.node_state == raft::NodeState::kRemoved) return false;
+  const auto is_it = [&](const raft::MemberStatus& member) { return member.member.address == address; };
+  return address.empty() || std::any_of(status.members.begin(), status.members.end(), is_it);
+}
+
+Result<SqlRows> catch_up_with_leader(RunningNode& node, const CommandCall& call) {
+  if (!gets_log_of(node.node().status(), text_at(call.arguments, 0))) return SqlRows{};
+  const Deadline deadline = call.deadline();
+  const Result<raft::Index> index = node.node().read_index(deadline);
+  if (!index) return index.status();
+  while (true) {
+    Status seen = node.node().wait_applied(*index, std::min(deadline, Clock::now() + kPauseInterval));
+    if (seen) return SqlRows{};
+    if (seen.code() != Code::kTimeout || Clock::now() >= deadline || call.is_given_up()) return seen;
+  }
+}
+
+}  // namespace
+
+const AdminCommand kRouteCommand = {"route", find_route};
+const AdminCommand kFirstWriteCommand = {"first_write", found_for_first_write};
+const AdminCommand kCatchUpCommand = {"catch_up", catch_up_with_leader};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,145 @@
+#include "extension/admin/node_commands.h"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstdio>
+#include <list>
+
+#include "extension/node/running_node.h"
+#include "raft/core/configuration.h"
+#include "raft/net/address.h"
+#include "raft/node.h"
+
+namespace dqlite::extension {
+namespace {
+
+using raft::MemberAction;
+using raft::MemberChange;
+using raft::MemberRole;
+
+Result<SqlRows> join_cluster(RunningNode& node, const CommandCall& call) {
+  const auto* address = value_at<std::string>(call.arguments, 0);
+  if (address == nullptr) {
+    return Status(Code::kInvalid,
+                  "dqlite_join takes the address of a member as text, as in dqlite_join('db1.example:9001')");
+  }
+  if (Status status = node.cluster_bootstrap().join(*address, call.deadline()); !status) return status;
+  return one_value(node.node().status().leader_address);
+}
+
+Result<SqlRows> found_without_missing(RunningNode& node, const CommandCall& call) {
+  if (Status status = node.cluster_bootstrap().found_without_missing(call.deadline()); !status) return status;
+  return one_value(node.node().status().leader_address);
+}
+
+// Returns an empty text if this node leads without network, since it has no address, and NULL on a node that
+// has stopped, since it does not hear of leaders.
+Result<SqlRows> name_leader(RunningNode& node, const CommandCall&) {
+  raft::NodeStatus status = node.node().status();
+  const bool hears =
+      status.node_state != raft::NodeState::kPoisoned && status.node_state != raft::NodeState::kStopped;
+  if (status.leader != 0 && hears) return one_value(status.leader_address);
+  return SqlRows{};
+}
+
+Result<SqlRows> checkpoint_cluster(RunningNode& node, const CommandCall& call) {
+  const auto begin = std::chrono::steady_clock::now();
+  const uint64_t before = node.node().status().log_bytes_dropped;
+  Result<vfs::CheckpointReport> report = node.databases().checkpoint_cluster(call.deadline(), call.patience);
+  if (!report) return report.status();
+  // The checkpoint is done. A part of the log that cannot be dropped in time is dropped later.
+  const Result<uint64_t> dropped = node.node().drop_log_prefix(call.deadline());
+  const uint64_t after = dropped ? *dropped : before;
+  const std::chrono::duration<double, std::milli> duration = std::chrono::steady_clock::now() - begin;
+  std::array<char, 200> json{};
+  std::snprintf(
+      json.data(), json.size(), R"({"index":%llu,"pages":%llu,"log_bytes_dropped":%llu,"milliseconds":%.1f})",
+      static_cast<unsigned long long>(report->index), static_cast<unsigned long long>(report->pages),
+      static_cast<unsigned long long>(after - std::min(before, after)), duration.count());
+  return one_value(std::string(json.data()));
+}
+
+Result<SqlRows> recover_node(RunningNode& node, const CommandCall& call) {
+  const bool force = text_at(call.arguments, 0) == "force";
+  Result<std::string> text = node.recover(force, call.deadline());
+  if (!text) return text.status();
+  return one_value(*text);
+}
+
+// Reads the first argument, which names a member by its id or its address.
+Status name_member(const SqlRow& arguments, const char* function, MemberChange& change) {
+  if (const auto* id = value_at<int64_t>(arguments, 0); id != nullptr && *id > 0) {
+    change.id = static_cast<raft::NodeId>(*id);
+    return Status::ok();
+  }
+  if (const std::string address = text_at(arguments, 0); !address.empty()) {
+    const Result<std::string> whole = raft::net::complete_address(address);
+    change.address = whole ? *whole : address;
+    return Status::ok();
+  }
+  return {Code::kInvalid,
+          std::string(function) +
+              " takes a member's id as a number or its address as text: both are in dqlite_cluster"};
+}
+
+Result<SqlRows> transfer_leadership(RunningNode& node, const CommandCall& call) {
+  MemberChange change;
+  change.action = MemberAction::kTransfer;
+  if (!call.arguments.empty()) {
+    if (Status status = name_member(call.arguments, "dqlite_transfer", change); !status) return status;
+  }
+  Result<raft::MemberAnswer> answer =
+      transfer_between_transactions(node, change, call.timeout_ms, call.deadline());
+  if (!answer) return answer.status();
+  return one_value(answer->leader_address);
+}
+
+Result<SqlRows> remove_member(RunningNode& node, const CommandCall& call) {
+  MemberChange change;
+  change.action = MemberAction::kRemove;
+  if (Status status = name_member(call.arguments, "dqlite_remove", change); !status) return status;
+  Result<raft::MemberAnswer> answer = node.node().change_members(change, call.deadline());
+  if (!answer) return answer.status();
+  return one_value(static_cast<int64_t>(answer->member_count));
+}
+
+Result<SqlRows> set_role(RunningNode& node, const CommandCall& call) {
+  MemberChange change;
+  change.action = MemberAction::kSetRole;
+  if (Status status = name_member(call.arguments, "dqlite_role", change); !status) return status;
+  const std::string wanted = text_at(call.arguments, 1);
+  bool is_known = false;
+  for (MemberRole role : {MemberRole::kVoter, MemberRole::kStandby, MemberRole::kSpare}) {
+    if (wanted != raft::role_name(role)) continue;
+    change.role = role;
+    is_known = true;
+  }
+  if (!is_known)
+    return Status(Code::kInvalid, "dqlite_role takes one of the roles 'voter', 'standby' and 'spare'");
+  Result<raft::MemberAnswer> answer = node.node().change_members(change, call.deadline());
+  if (!answer) return answer.status();
+  return one_value(wanted);
+}
+
+}  // namespace
+
+Result<raft::MemberAnswer> transfer_between_transactions(RunningNode& node, const MemberChange& change,
+                                                         int timeout_ms, Deadline deadline) {
+  constexpr int kShare = 5;
+  std::list<vfs::LeasedLock> locks;
+  (void)node.lease_server().hold_write_locks(locks,
+                                             Clock::now() + std::chrono::milliseconds(timeout_ms / kShare));
+  return node.node().change_members(change, deadline);
+}
+
+const AdminCommand kJoinCommand = {"dqlite_join", join_cluster};
+const AdminCommand kFoundCommand = {"dqlite_found", found_without_missing, AdminCommand::Effect::kOnce};
+const AdminCommand kLeaderCommand = {"dqlite_leader", name_leader};
+const AdminCommand kCheckpointCommand = {"dqlite_checkpoint", checkpoint_cluster};
+const AdminCommand kRecoverCommand = {"dqlite_recover", recover_node, AdminCommand::Effect::kOnce};
+const AdminCommand kTransferCommand = {"dqlite_transfer", transfer_leadership, AdminCommand::Effect::kOnce};
+const AdminCommand kRemoveCommand = {"dqlite_remove", remove_member, AdminCommand::Effect::kOnce};
+const AdminCommand kRoleCommand = {"dqlite_role", set_role, AdminCommand::Effect::kOnce};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,24 @@
+// The routines behind the SQL functions that act on a node or its cluster. Each checks its arguments, and
+// returns the function's value as its only one, or no row for NULL.
+#pragma once
+
+#include "extension/admin/admin_command.h"
+#include "raft/node.h"
+
+namespace dqlite::extension {
+
+extern const AdminCommand kJoinCommand;
+extern const AdminCommand kFoundCommand;
+extern const AdminCommand kLeaderCommand;
+extern const AdminCommand kCheckpointCommand;
+extern const AdminCommand kRecoverCommand;
+extern const AdminCommand kTransferCommand;
+extern const AdminCommand kRemoveCommand;
+extern const AdminCommand kRoleCommand;
+
+// Hands leadership over when no transaction is under way, or after a fifth of `timeout_ms` all the same: the
+// writer may be the caller itself.
+Result<raft::MemberAnswer> transfer_between_transactions(RunningNode& node, const raft::MemberChange& change,
+                                                         int timeout_ms, Deadline deadline);
+
+}  // namespace dqlite::extension

@@ -1,0 +1,328 @@
+#include "extension/process/host_watcher.h"
+
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <exception>
+#include <thread>
+
+#include "codec/base/log_queue.h"
+#include "codec/base/patient_memory.h"
+#include "codec/base/thread.h"
+#include "extension/node/backoff.h"
+#include "extension/node/running_node.h"
+#include "extension/process/process_life.h"
+#include "extension/sharing/guest_listener.h"
+#include "raft/log/directory_lock.h"
+
+namespace dqlite::extension {
+namespace {
+
+// How often a guest renews its rank, and looks at the lock: a child of a dead host may keep a socket open.
+constexpr std::chrono::seconds kWatchStep{1};
+constexpr std::chrono::milliseconds kCatchUpStep{10};
+// How often a new host looks whether the reads that it began as a guest have ended.
+constexpr std::chrono::milliseconds kOpenReadStep{100};
+constexpr std::chrono::seconds kYouth{2};
+// The host answers an open by itself when the time is over. This is for a busy machine.
+constexpr std::chrono::seconds kOpenMargin{1};
+// The pause after a failed start doubles up to 2.5 s. The first ones are short, since the kernel may still be
+// closing the last host's port [G31, G32].
+constexpr std::chrono::milliseconds kFirstRetry{10};
+constexpr int kMostDoublings = 8;
+
+}  // namespace
+
+Status may_not_host(const std::string& directory) {
+  return {Code::kBusy, "no process runs the node of " + directory +
+                           ", and this one has may_host=0: start a program that opens the database without "
+                           "that parameter"};
+}
+
+HostWatcher::HostWatcher(const std::string& directory, std::optional<vfs::HeldDescriptor> door,
+                         int timeout_ms, StartNode start_node)
+    : paths_{directory, directory + "/dqlite-node"},
+      start_node_(std::move(start_node)),
+      dialer_(paths_, std::move(door)),
+      guest_(vfs::posix_files(), paths_, dialer_),
+      timeout_ms_(timeout_ms),
+      volunteer_presence_(paths_.node_directory),
+      presence_(paths_.node_directory) {}
+
+// --- opening ---
+
+// A process that is refused does not become a guest: it must never run the node.
+Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
+  bool has_host = true;
+  may_host_ = request.parameters.may_host.value_or(true);
+  Status opened = ask_host(request, create, open_deadline(request.parameters), [&] {
+    has_host = raft::DirectoryLock::holder(paths_.node_directory).has_value();
+    return has_host;
+  });
+  if (!opened) return has_host ? opened : Status(Code::kUnknown, opened.message());
+  first_life_ = dialer_.peer();
+  announce();
+  base::start_thread("dqlite-watch", [this] { run(); }).detach();
+  return Status::ok();
+}
+
+void HostWatcher::attach_former_host(RunningNode& node, HostWatcher* earlier) {
+  take_settings(settings_of(node), {});
+  first_life_ = dialer_.peer();
+  guest_.inherit_names(node.access());
+  if (earlier != nullptr) {
+    const std::lock_guard lock(earlier->mutex_);
+    own_parameters_.join = earlier->own_parameters_.join;
+    backoff_ = earlier->backoff_;
+    first_life_ = earlier->first_life_;
+    serving_ = earlier->serving_.load();
+  }
+  for (const vfs::Database* database : node.databases().databases())
+    accepted_.emplace(database->name(), vfs::OpenParameters{});
+  base::start_thread("dqlite-watch", [this] { run(); }).detach();
+}
+
+Result<vfs::OpenedNode> HostWatcher::open(const vfs::OpenRequest& request, bool create) {
+  if (request.parameters.may_host == false && may_host_.exchange(false)) announce();
+  const Deadline deadline = open_deadline(request.parameters);
+  for (Backoff backoff; !was_accepted(request);) {
+    Status opened = ask_host(request, create, deadline, {});
+    if (!opened && (opened.code() != Code::kUnknown || !backoff.pause(deadline))) return opened;
+  }
+  return vfs::OpenedNode{&guest_, request.parameters.timeout_ms.value_or(timeout_ms_)};
+}
+
+// The host waits for a join as long as its own time-out says.
+Deadline HostWatcher::open_deadline(const vfs::OpenParameters& parameters) const {
+  const std::chrono::milliseconds own(parameters.timeout_ms.value_or(timeout_ms_));
+  const std::chrono::milliseconds join(parameters.join ? timeout_ms_.load() : 0);
+  return Clock::now() + own + join + kOpenMargin;
+}
+
+Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
+                             const std::function<bool()>& goes_on) {
+  const Result<HostSettings> host = open_at_host(guest_, request, create, deadline, goes_on);
+  if (!host) return host.status();
+  const vfs::OpenParameters& parameters = request.parameters;
+  std::lock_guard lock(mutex_);
+  take_settings(*host, parameters);
+  accepted_.emplace(request.path.name, parameters);
+  return Status::ok();
+}
+
+// Called with the mutex held, or before another thread knows this object.
+void HostWatcher::take_settings(const HostSettings& host, const vfs::OpenParameters& parameters) {
+  timeout_ms_ = static_cast<int>(host.timeout_ms);
+  listen_ = host.listen.empty() && parameters.listen ? listen_address(parameters, "") : host.listen;
+  if (accepted_.empty()) {
+    // A shell that takes over must not begin to serve clients where the application said clients=0.
+    own_parameters_.clients = parameters.clients.value_or(static_cast<int>(host.clients));
+    own_parameters_.idle_ms = parameters.idle_ms.value_or(static_cast<int>(host.idle_ms));
+    // A URI with the key and without plaintext=1 is that of a restart which ends the plain text.
+    own_parameters_.plaintext = parameters.plaintext.value_or(!parameters.tls && host.plaintext != 0);
+  }
+  if (parameters.join) own_parameters_.join = parameters.join;
+}
+
+bool HostWatcher::was_accepted(const vfs::OpenRequest& request) {
+  const vfs::OpenParameters& asked = request.parameters;
+  std::lock_guard lock(mutex_);
+  const auto [first, end] = accepted_.equal_range(request.path.name);
+  return std::any_of(first, end, [&](const auto& entry) {
+    const vfs::OpenParameters& known = entry.second;
+    return (!asked.listen || asked.listen == known.listen) && (!asked.join || asked.join == known.join) &&
+           (!asked.tls || asked.tls == known.tls) && (asked.doubt.empty() || asked.doubt == known.doubt);
+  });
+}
+
+// --- taking over ---
+
+uint64_t HostWatcher::host_changes() {
+  return std::max(dialer_.peer(), first_life_) - first_life_;
+}
+
+void HostWatcher::set_serving(bool is_serving) {
+  serving_ += is_serving ? 1 : -1;
+  announce();
+}
+
+Rank HostWatcher::announce() {
+  std::lock_guard lock(mutex_);
+  Rank rank = Clock::now() < attached_at_ + kYouth ? Rank::kYoung : Rank::kOrdinary;
+  if (::getpriority(PRIO_PROCESS, static_cast<id_t>(::getpid())) > 0) rank = Rank::kNice;
+  if (serving_ > 0) rank = Rank::kServing;
+  if (backoff_.is_pausing(Clock::now())) rank = Rank::kNice;
+  if (is_volunteer_) rank = Rank::kServing;
+  if (!may_host_ || !fault().empty()) rank = Rank::kUnable;
+  if (is_leaving_ || host_access_ != nullptr) rank = Rank::kAbsent;
+  presence_.announce(rank);
+  return rank;
+}
+
+void HostWatcher::run() {
+  base::have_thread_data();
+  while (!is_stopped_) {
+    try {
+      if (guest_.successor() == nullptr) {
+        RunningNode* node = host_access_;
+        node == nullptr ? watch() : move_in(*node);
+        continue;
+      }
+      if (host_access_.load()->is_stopped() || guest_.free_old_generations()) return;
+      std::this_thread::sleep_for(kOpenReadStep);
+    } catch (const std::exception&) {
+      // Memory has run out, and may be there again later.
+      is_starting_ = false;
+      std::this_thread::sleep_for(kWatchStep);
+    }
+  }
+}
+
+void HostWatcher::watch() {
+  uint64_t generation = dialer_.peer();
+  for (Backoff backoff; !is_stopped_;) {
+    if (generation != dialer_.peer()) {
+      generation = dialer_.peer();
+      backoff = {};
+      free_since_.reset();
+      next_attempt_ = {};
+      failures_ = 0;
+      dialer_.set_fault("");
+    }
+    consider_volunteering();
+    if (is_next(announce())) take_over();
+    if (host_access_ != nullptr) return;
+    if (!guest_.watch_host(Clock::now() + kWatchStep)) backoff.pause(Deadline::max());
+  }
+}
+
+// A volunteer keeps its rank until another process has the lock, so the announcement is read before the lock.
+void HostWatcher::consider_volunteering() {
+  const ResignationCause cause = announced_resignation(paths_.node_directory);
+  if (cause == ResignationCause::kNone && !is_volunteer_) return;
+  if (!raft::DirectoryLock::holder(paths_.node_directory)) return;
+  std::unique_lock lock(mutex_);
+  const bool is_willing = may_host_ && !is_leaving_ && backoff_.allows(cause, Clock::now());
+  const std::string listen = listen_;
+  lock.unlock();
+  is_volunteer_ =
+      is_willing && (is_volunteer_ ? cause != ResignationCause::kNone : might_do_better(cause, listen));
+  announce();
+  volunteer_presence_.announce_volunteer(is_volunteer_);
+}
+
+bool HostWatcher::is_next(Rank rank) {
+  const Deadline now = Clock::now();
+  if (now < next_attempt_ || raft::DirectoryLock::holder(paths_.node_directory)) return false;
+  if (rank == Rank::kAbsent) return is_left_to_this_process();
+  if (!free_since_) free_since_ = now;
+  if (!may_host_) {
+    if (now >= *free_since_ + kHoldBack) dialer_.set_fault(may_not_host(directory()).message());
+    return false;
+  }
+  return now >= *free_since_ + kHoldBack || !has_guests(paths_.node_directory, rank);
+}
+
+void HostWatcher::take_over() {
+  is_starting_ = true;
+  const Result<RunningNode*> node = is_stopped_ ? nullptr : try_start();
+  if (node) host_access_ = *node;
+  if (host_access_ != nullptr) {
+    dialer_.set_fault("");
+    base::queue_log("this process has taken over the node of " + directory(), base::Level::kInfo);
+  } else if (!node) {
+    next_attempt_ = Clock::now() + kFirstRetry * (1 << failures_);
+    failures_ = std::min(failures_ + 1, kMostDoublings);
+    std::string reason =
+        "no process runs the node of " + directory() + ", and this one cannot: " + node.status().message();
+    if (reason != fault()) base::queue_log(reason);
+    dialer_.set_fault(std::move(reason));
+  }
+  is_volunteer_ = false;
+  volunteer_presence_.announce_volunteer(false);
+  announce();
+  const bool is_too_late = !is_starting_.exchange(false);
+  if (is_too_late && node && *node != nullptr) (*node)->stop(Clock::now() + kExitTime);
+}
+
+Result<RunningNode*> HostWatcher::try_start() {
+  if (Status same = dialer_.check_directory(); !same) return same;
+  std::unique_lock lock(mutex_);
+  const vfs::OpenParameters parameters = own_parameters_;
+  lock.unlock();
+  try {
+    return start_node_(parameters);
+  } catch (const std::exception& error) {
+    return Status(Code::kFull, std::string("the system refused memory or a thread: ") + error.what());
+  }
+}
+
+// One step on the way from the shared memory to the own node.
+void HostWatcher::move_in(RunningNode& node) {
+  if (!node.node().is_caught_up()) {
+    const Deadline step = Clock::now() + kCatchUpStep;
+    if (!guest_.watch_host(step)) std::this_thread::sleep_until(step);
+    return;
+  }
+  std::unique_lock lock(mutex_);
+  const auto accepted = accepted_;
+  lock.unlock();
+  for (const auto& [name, parameters] : accepted) {
+    // A database that nobody has written to is in no log. Connections report a failure when they move.
+    (void)node.databases().open_database(name, true);
+    // An access maps the new life, which pins the file for reads that are open in the old one [G8].
+    (void)guest_.access(name, timeout_ms_);
+  }
+  lock.lock();
+  if (host_access_ == &node) guest_.supersede(node.access());
+}
+
+// --- resigning ---
+
+bool HostWatcher::cancel_take_over() {
+  std::lock_guard lock(mutex_);
+  if (guest_.successor() != nullptr) return false;
+  host_access_ = nullptr;
+  return true;
+}
+
+void HostWatcher::note_resignation(ResignationCause cause) {
+  std::unique_lock lock(mutex_);
+  backoff_.note_resignation(cause, Clock::now());
+  lock.unlock();
+  announce();
+}
+
+ResignationBackoff HostWatcher::backoff() {
+  std::lock_guard lock(mutex_);
+  return backoff_;
+}
+
+// --- leaving ---
+
+// A guest strikes itself from the list and then knocks; a host closes its door and its links, and then reads
+// the list. So one of them knows that it is the last.
+bool HostWatcher::is_left_to_this_process() {
+  const std::string& where = paths_.node_directory;
+  return may_host_ && !guest_.is_in_touch() && !has_guests(where, Rank::kUnable) &&
+         GuestListener::exists(where) && GuestListener::connect_to_host(where).status().code() == Code::kBusy;
+}
+
+void HostWatcher::leave(Deadline deadline) {
+  if (is_leaving_.exchange(true)) return;
+  announce();
+  Backoff backoff;
+  while (host_access_ == nullptr && fault().empty() && is_left_to_this_process() && backoff.pause(deadline)) {
+  }
+  // A node without others catches up as fast as its disk allows. Only then has it all rows for the file.
+  if (RunningNode* node = host_access_; node != nullptr && node->node().status().members.size() == 1)
+    (void)node->node().wait_caught_up(deadline);
+  is_stopped_ = true;
+  while (is_starting_ && backoff.pause(deadline)) {
+  }
+  is_starting_ = false;  // a node that starts after this is ended by the watching thread
+  guest_.stop();
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,166 @@
+#include "extension/sharing/guest_listener.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/select.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <system_error>
+
+#include "codec/base/fork.h"
+#include "codec/base/node_files.h"
+#include "codec/base/patient_memory.h"
+#include "codec/base/reserved_descriptors.h"
+#include "codec/base/thread.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr int kDoorFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
+// How often the thread looks whether the program has closed the socket [G43].
+constexpr int kDoorLookMs = 1000;
+constexpr int kShortagePauseMs = 50;
+
+std::string door_path(const std::string& node_directory) {
+  return node_directory + "/door";
+}
+
+Status door_failure(const std::string& node_directory, int error) {
+  const std::string what = door_path(node_directory) + ": " + std::strerror(error);
+  if (error != EMFILE && error != ENFILE) return {Code::kBusy, what};
+  return {Code::kFull, what + ": close some, or raise the limit (ulimit -n)"};
+}
+
+// Returns a socket on which `call`, bind or connect, has succeeded. An address has 108 bytes, so a longer
+// path goes through a descriptor of the directory.
+template <typename Call>
+Result<vfs::HeldDescriptor> door_socket(const std::string& node_directory, Call call) {
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  std::string path = door_path(node_directory);
+  std::shared_ptr<const base::OpenDirectory> directory;
+  if (path.size() >= sizeof(address.sun_path)) {
+    directory = base::open_directory(node_directory);
+    if (directory == nullptr) return door_failure(node_directory, errno);
+    path = door_path("/proc/self/fd/" + std::to_string(directory->descriptor()));
+  }
+  path.copy(address.sun_path, path.size());
+  const base::NoFork no_fork;
+  const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | kDoorFlags, 0);
+  if (descriptor < 0) return door_failure(node_directory, errno);
+  vfs::HeldDescriptor socket(descriptor);
+  if (call(descriptor, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0)
+    return door_failure(node_directory, errno);
+  return socket;
+}
+
+// Programs that use select() need the low numbers for themselves.
+int above_select(int descriptor) {
+  const int high = ::fcntl(descriptor, F_DUPFD_CLOEXEC, FD_SETSIZE);
+  if (high < 0) return descriptor;
+  ::close(descriptor);
+  return high;
+}
+
+bool accept_guest(int door, vfs::LeaseServer& lease_server) {
+  const base::NoFork no_fork;  // a child with this socket would hide the end of the host from the guest
+  const int guest = ::accept4(door, nullptr, nullptr, kDoorFlags);
+  if (guest < 0) return false;
+  const bool is_own = GuestListener::process_of(guest) == ::getpid();
+  lease_server.admit(above_select(guest), {}, is_own ? vfs::Origin::kOwnProcess : vfs::Origin::kGuest);
+  return true;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<GuestListener>> GuestListener::open(const std::string& node_directory) {
+  remove(node_directory);
+  Result<vfs::HeldDescriptor> socket = door_socket(node_directory, ::bind);
+  if (!socket) return socket.status();
+  base::settle_socket(door_path(node_directory));
+  return std::make_unique<GuestListener>(std::move(*socket));
+}
+
+bool GuestListener::exists(const std::string& node_directory) {
+  return base::inode_at(door_path(node_directory)) != 0;
+}
+
+void GuestListener::remove(const std::string& node_directory) {
+  ::unlink(door_path(node_directory).c_str());
+}
+
+Result<vfs::HeldDescriptor> GuestListener::connect_to_host(const std::string& node_directory) {
+  return door_socket(node_directory, ::connect);
+}
+
+pid_t GuestListener::process_of(int socket) {
+  ucred other{};
+  socklen_t size = sizeof(other);
+  ::getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &other, &size);
+  return other.pid;
+}
+
+GuestListener::~GuestListener() {
+  is_closing_ = true;
+  if (socket_.is_ours()) ::shutdown(socket_.number(), SHUT_RDWR);
+  if (thread_.joinable()) thread_.join();
+}
+
+// The kernel enlarges a process's table of descriptors only after a grace period, of some 20 ms.
+void GuestListener::enlarge_descriptor_table() const {
+  const base::NoFork no_fork;
+  const int high = ::fcntl(socket_.number(), F_DUPFD_CLOEXEC, FD_SETSIZE);
+  if (high >= 0) ::close(high);
+}
+
+Status GuestListener::serve(vfs::LeaseServer& lease_server) {
+  if (::listen(socket_.number(), SOMAXCONN) != 0)
+    return {Code::kIo, std::string("the door cannot listen: ") + std::strerror(errno)};
+  try {
+    thread_ = base::start_thread("dqlite-door", [this, &lease_server] { accept_all(lease_server); });
+    return Status::ok();
+  } catch (const std::system_error& error) {
+    return {Code::kFull, std::string("no thread can be started: ") + error.what()};
+  }
+}
+
+// Waits in poll(), since a waiting accept() would occupy a descriptor number of the program.
+void GuestListener::accept_all(vfs::LeaseServer& lease_server) {
+  for (;;) {
+    pollfd watched{socket_.number(), POLLIN, 0};
+    const int ready = ::poll(&watched, 1, kDoorLookMs);
+    if (is_closing_ || !socket_.is_ours()) return;
+    if (ready == 0) continue;
+    base::have_thread_data();
+    if (!accept_guest(socket_.number(), lease_server) && !turn_away(lease_server))
+      ::poll(nullptr, 0, kShortagePauseMs);
+  }
+}
+
+// Tells one guest that there is no descriptor for it, by one of the reserve [G44]. False: that failed, too.
+bool GuestListener::turn_away(vfs::LeaseServer& lease_server) noexcept {
+  if (!base::give_from_reserve()) return false;
+  const int guest = ::accept4(socket_.number(), nullptr, nullptr, kDoorFlags);
+  if (guest < 0) return false;
+  try {
+    const std::string reason = "process " + std::to_string(::getpid()) +
+                               ", which runs the node, has no file descriptor left for another process: "
+                               "raise its limit (ulimit -n)";
+    lease_server.refusals().note_refusal(reason, Clock::now());
+    Bytes answer;
+    codec::sharing::append_frame(answer, codec::sharing::Failure{static_cast<uint32_t>(Code::kBusy), reason});
+    pollfd request{guest, POLLIN, 0};  // a guest that cannot send reads no answer
+    ::poll(&request, 1, kShortagePauseMs);
+    (void)!::send(guest, answer.data(), answer.size(), MSG_NOSIGNAL);
+  } catch (const std::bad_alloc&) {
+    // The guest tries again.
+  }
+  base::close_into_reserve(guest);
+  return true;
+}
+
+}  // namespace dqlite::extension

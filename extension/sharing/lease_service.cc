@@ -1,0 +1,40 @@
+#include "extension/sharing/lease_service.h"
+
+#include <algorithm>
+
+#include "codec/base/log_queue.h"
+#include "extension/node/running_node.h"
+#include "extension/sharing/remote_call.h"
+#include "extension/sharing/remote_open.h"
+
+namespace dqlite::extension {
+
+Status NodeLeaseService::admit_member(const codec::sharing::Hello& hello) {
+  const raft::NodeStatus status = node_.node().status();
+  const auto is_it = [&](const raft::MemberStatus& member) { return member.member.id == hello.member; };
+  const bool is_member = hello.cluster == status.identity.cluster_id.text() &&
+                         std::any_of(status.members.begin(), status.members.end(), is_it);
+  if (is_member) return Status::ok();
+  return {Code::kBusy, node_.node().status().address + " does not know this node as a member of its cluster"};
+}
+
+void NodeLeaseService::hand_over(uint64_t member, Deadline deadline) {
+  const raft::NodeStatus status = node_.node().status();
+  if (status.node_state != raft::NodeState::kLeader) return;
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.member.id != member || each.is_self || each.member.role != raft::MemberRole::kVoter) continue;
+    const Status moved =
+        node_.node().change_members({raft::MemberAction::kTransfer, member, ""}, deadline).status();
+    const std::string what = "leadership goes to " + each.member.address + ", which does most of the writing";
+    base::queue_log(moved ? what : what + "; that has failed: " + moved.message(), base::Level::kInfo);
+  }
+}
+
+Result<Bytes> NodeLeaseService::call(ByteView request, const std::function<bool()>& is_gone) {
+  const uint8_t kind = request.empty() ? 0 : request.front();
+  if (kind == kOpenCall) return answer_open(node_, request.subspan(1));
+  if (kind == kCommandRequest) return answer_call(node_, request.subspan(1), is_gone);
+  return Status(Code::kUnsupported, "the process that runs the node does not know this request");
+}
+
+}  // namespace dqlite::extension

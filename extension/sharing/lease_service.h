@@ -1,0 +1,23 @@
+// What a node does for other processes beside reads and writes: admits followers, and answers the calls of
+// guests. Called on the threads of stand-ins.
+#pragma once
+
+#include "vfs/sharing/lease_server.h"
+
+namespace dqlite::extension {
+
+class RunningNode;
+
+class NodeLeaseService final : public vfs::LeaseService {
+ public:
+  explicit NodeLeaseService(RunningNode& node) : node_(node) {}
+
+  Status admit_member(const codec::sharing::Hello& hello) override;
+  void hand_over(uint64_t member, Deadline deadline) override;
+  Result<Bytes> call(ByteView request, const std::function<bool()>& is_gone) override;
+
+ private:
+  RunningNode& node_;
+};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,114 @@
+// A stand-in and the messages of a process of another version, or of one that makes mistakes.
+
+#include "tests/vfs/sharing/machines.h"
+
+using namespace dqlite;
+using namespace dqlite::vfs;
+using namespace dqlite::vfs::test;
+
+TEST_GROUP_BASE(LinkHandler, HostAndGuest) {
+  std::unique_ptr<Link> link;
+
+  void dial(Route & route) {
+    link = std::move(*route.dial(far_deadline()));
+  }
+  // kIo: the link was ended instead.
+  template <typename Answer>
+  Result<Answer> ask(const auto& request) {
+    (void)link->send(request, far_deadline());
+    Result<sharing::Frame> frame = link->receive(far_deadline());
+    while (frame && frame->kind == Kind::kWaiting) frame = link->receive(far_deadline());
+    return frame ? sharing::decode<Answer>(*frame) : frame.status();
+  }
+  Code refusal(const auto& request) {
+    return ask<sharing::Done>(request).status().code();
+  }
+  // Takes the turn on a new link, and returns a request that stands on the tip.
+  sharing::Commit borrow() {
+    dial(guest.route);
+    const uint64_t lease = ask<sharing::Grant>(sharing::Acquire{"app.db", kLongMs})->lease;
+    const CommitMark tip = host.node().database().tip().mark;
+    return {{{lease, tip.checksum, tip.page_count, tip.page_count}}, kLongMs, Outcomes::kNameBit};
+  }
+  void check_unharmed() {
+    Session own(host);
+    own.run(kRaise);
+    LONGS_EQUAL(2, own.number(kCounter));
+    own.check_integrity();
+  }
+};
+
+TEST(LinkHandler, another_version_is_refused_with_advice) {
+  guest.route.version++;
+  Sql sql(guest.uri());
+  LONGS_EQUAL(SQLITE_CANTOPEN, sql.open_result());
+  STRCMP_CONTAINS("end the programs with the older one first", sql.message().c_str());
+}
+
+TEST(LinkHandler, a_request_that_it_does_not_know_is_refused_and_the_link_goes_on) {
+  dial(guest.route);
+  CHECK_TRUE(refusal(sharing::Outcome{}) == Code::kUnsupported);
+  CHECK_TRUE(refusal(sharing::Acquire{"folder/app.db"}) == Code::kInvalid);
+  CHECK_TRUE(refusal(sharing::Read{.mapping = 7}) == Code::kBusy);
+  CHECK_TRUE(refusal(sharing::Call{}) == Code::kOk);
+}
+
+TEST(LinkHandler, a_member_gets_nothing_that_is_for_guests) {
+  dial(host.route);
+  CHECK_TRUE(refusal(sharing::Map{"app.db"}) == Code::kIo);
+  dial(host.route);
+  CHECK_TRUE(refusal(sharing::Call{}) == Code::kIo);
+}
+
+TEST(LinkHandler, malformed_pages_commit_nothing_and_end_the_loan) {
+  for (sharing::Pages pages : {sharing::Pages{0, {2}, Bytes(4095)}, sharing::Pages{0, {0}, Bytes(4096)},
+                               sharing::Pages{0, {}, Bytes(4096)}, sharing::Pages{0, {2}, Bytes(512)}}) {
+    const sharing::Commit commit = borrow();
+    pages.lease = commit.parts[0].lease;
+    link->queue(pages);
+    CHECK_FALSE(ask<sharing::Outcome>(commit).is_ok());
+  }
+  check_unharmed();
+}
+
+TEST(LinkHandler, G15_a_loan_that_has_ended_commits_nothing) {
+  const sharing::Commit ended = borrow();
+  borrow();
+  link->queue(sharing::Pages{ended.parts[0].lease, {2}, Bytes(4096)});
+  CHECK_TRUE(refusal(ended) == Code::kBusy);
+  check_unharmed();
+}
+
+TEST(LinkHandler, G24_the_wait_for_a_commit_is_not_counted_as_silence_of_the_take_behind_it) {
+  constexpr std::chrono::milliseconds kSilence{300};  // longer than a busy machine takes for the COMMIT
+  const sharing::Commit commit = borrow();
+  Bytes page = **host.node().database().tip_page(2);
+  page[2000] ^= 1;  // between the cell pointers and the cells
+  host.replicator().pause();
+  const size_t proposals = host.replicator().proposals();
+  link->queue(sharing::Pages{commit.parts[0].lease, {2}, page});
+  link->queue(commit);
+  CHECK_TRUE(
+      link->send(sharing::Acquire{.database = "app.db", .timeout_ms = kLongMs, .is_early = 1}, far_deadline())
+          .is_ok());
+  host.replicator().wait_proposed(proposals + 1);
+  LeaseServer::silence_ms = kSilence.count();
+  CHECK_FALSE(link->wait_ended(Clock::now() + kSilence));
+  const Deadline resumed = Clock::now();
+  host.replicator().resume();
+  CHECK_TRUE(link->wait_ended(far_deadline()));
+  CHECK_TRUE(Clock::now() - resumed >= kSilence);  // no pause of the machine makes that shorter
+  check_unharmed();
+}
+
+TEST(LinkHandler, G24_a_silent_borrower_loses_its_place_in_line) {
+  {
+    Session own(host);
+    own.run("BEGIN IMMEDIATE");
+    LeaseServer::silence_ms = 1;
+    dial(guest.route);
+    CHECK_TRUE(refusal(sharing::Acquire{"app.db", kLongMs}) == Code::kIo);
+    eventually([&] { return host.write_lock().waiting() == 0; });
+  }
+  check_unharmed();
+}

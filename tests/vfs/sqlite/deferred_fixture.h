@@ -1,0 +1,39 @@
+// A node with two tables, on which transactions that begin with a SELECT of them are expected to write.
+#pragma once
+
+#include <future>
+
+#include "tests/vfs/paused_node.h"
+
+namespace dqlite::vfs::test {
+
+struct DeferredFixture : PausedNode {
+  const uint32_t short_think_time_us = WritePredictor::short_think_time_us;
+
+  // Two tables have two pages, which change independently.
+  void setup() override {
+    WritePredictor::short_think_time_us = 1000000;  // a busy machine must not count as a slow application
+    PausedNode::setup();
+    Sql sql(*node);
+    sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x); INSERT INTO t VALUES(1, 'old')");
+    sql.run("CREATE TABLE u(id INTEGER PRIMARY KEY, x); INSERT INTO u VALUES(1, 'other')");
+    // After these, transactions that begin so are expected to write.
+    for (const char* opening :
+         {"SELECT x FROM t", "SELECT x FROM u", "SELECT t.x, u.x FROM t, u", "PRAGMA page_count"}) {
+      sql.run("BEGIN");
+      sql.value(opening);
+      sql.run("UPDATE u SET x = x; COMMIT");
+      sql.run("BEGIN; " + std::string(opening) + "; UPDATE u SET x = x; COMMIT");
+    }
+  }
+  void teardown() override {
+    WritePredictor::short_think_time_us = short_think_time_us;
+    PausedNode::teardown();
+  }
+
+  static std::future<std::string> look(Sql& sql, const std::string& text) {
+    return std::async(std::launch::async, [&sql, text] { return sql.value(text); });
+  }
+};
+
+}  // namespace dqlite::vfs::test

@@ -1,0 +1,256 @@
+#include "vfs/access/host_access.h"
+
+#include <algorithm>
+#include <new>
+
+#include "codec/base/log_queue.h"
+#include "vfs/access/own_state.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// How long a follower keeps the whole cluster waiting until it has the leader's tip [G58]. The time doubles
+// with each miss, or a follower with a slow disk could never write beside a busy leader.
+constexpr std::chrono::milliseconds kCatchUpTime{50};
+constexpr int kMostDoublings = 4;
+constexpr std::chrono::milliseconds kLookForElection{10};
+// No leader keeps a turn for a new host as long as this.
+constexpr std::chrono::seconds kGuestsReturn{2};
+
+Database& database_of(const CommitPart& part) {
+  return static_cast<HostWriter*>(part.access)->database();
+}
+
+void note_unapplied(const std::string& database) {
+  try {
+    base::queue_log(
+        "a transaction on " + database +
+        " is committed, but did not reach this node within timeout: reads here lack it until it does");
+  } catch (const std::bad_alloc&) {
+    // A committed transaction must not become an error [G47].
+  }
+}
+
+}  // namespace
+
+Result<WriteGrant> HostWriter::ask(Deadline deadline, int timeout_ms, Need need) {
+  if (databases_.committer().has_overdue(database_) && !database_.wait_drained(deadline))
+    return awaits_majority();
+  const uint64_t term = databases_.write_term();
+  if (term == 0) return borrow(deadline, timeout_ms, need);
+  cancel_lease();
+  return WriteGrant{term};
+}
+
+void HostWriter::cancel_lease() {
+  if (has_requested_ && has_requested_.exchange(false)) lease_client_->cancel(*this);
+}
+
+Result<WriteGrant> HostWriter::borrow(Deadline deadline, int timeout_ms, Need need) {
+  if (lease_client_ == nullptr || databases_.replicator().node_state() != NodeState::kFollower)
+    return Status(Code::kTimeout, "");
+  if (Status obstacle = lease_client_->links().dialer().obstacle(); !obstacle) return obstacle;
+  // The leader would commit, but whoever replaced the file here expects the rows to go into that one.
+  if (const Status placed = database_.ensure_path(); placed.code() == Code::kRefused)
+    return Status(Code::kNotLeader, placed.message());
+  const auto behind = [this] {
+    return Status(Code::kTimeout, "this node can write when it has caught up with the leader in " + name() +
+                                      "; if that lasts, see warning in dqlite_status");
+  };
+  if (need != Need::kLock && !database_.wait_published(lacked_, deadline)) return behind();
+  has_requested_ = true;
+  std::shared_ptr<Lease> lease = lease_client_->offer(*this, timeout_ms, need == Need::kEarly);
+  const Result<sharing::Grant> granted = await_as_follower(*lease, deadline);
+  if (!granted) return granted.status();
+  const Deadline given_up =
+      lease->granted_at() + kCatchUpTime * (1 << std::min<int>(misses_, kMostDoublings));
+  deadline = std::max(deadline, lease->asked_at() + Lease::kFirstAnswer);
+  if (need == Need::kLock || wait_applied(granted->newest, std::min(deadline, given_up))) {
+    misses_ = 0;
+    return WriteGrant{granted->term, std::move(lease)};
+  }
+  if (Clock::now() >= given_up) {
+    lacked_ = granted->newest;
+    misses_++;
+    lease_client_->cancel(*this);
+  }
+  return behind();
+}
+
+// Ends when this node is elected: the caller has the turn, which transactions with precedence need then.
+Result<sharing::Grant> HostWriter::await_as_follower(Lease& lease, Deadline deadline) {
+  for (;;) {
+    Result<sharing::Grant> granted = lease.await(std::min(deadline, Clock::now() + kLookForElection));
+    if (granted.status().code() != Code::kTimeout || Clock::now() >= deadline || databases_.write_term() != 0)
+      return granted;
+  }
+}
+
+bool HostWriter::wait_applied(uint64_t index, Deadline deadline) {
+  if (database_.committed().mark.index >= index) return true;
+  try {
+    databases_.replicator().expect_entry(index);
+  } catch (const std::bad_alloc&) {
+    // The entry is applied a moment later. A committed transaction must not become an error [G47].
+  }
+  return database_.wait_published(index, deadline);
+}
+
+void HostWriter::claim(const WriteGrant& grant) {
+  if (grant.lease != nullptr) lease_client_->claim(grant.lease);
+}
+
+void HostWriter::release(WriteLock::Owner owner) {
+  write_lock().release(owner);
+  if (has_requested_) lease_client_->tend(*this);
+}
+
+void HostAccess::lease_from(Dialer& leader, Clock::duration idle) {
+  lease_client_ = std::make_unique<LeaseClient>(leader, idle);
+}
+
+HostWriter& HostAccess::writer(Database& database) {
+  std::lock_guard lock(mutex_);
+  return writers_.try_emplace(&database, databases_, database, lease_client_).first->second;
+}
+
+Result<DatabaseAccess> HostAccess::access(const std::string& name, int timeout_ms) {
+  const Result<Database*> database = databases_.open_database(name, false);
+  if (!database) return database.status();
+  return DatabaseAccess{this, std::make_unique<OwnState>(databases_, **database, timeout_ms),
+                        &writer(**database)};
+}
+
+FrameList HostAccess::frame_list() {
+  return {databases_.files(), databases_.paths().node_directory, databases_.limits().memory_bytes};
+}
+
+void HostAccess::expect_guests() {
+  expects_guests_until_ = Clock::now() + kGuestsReturn;
+}
+
+bool HostAccess::can_write(bool may_lease) {
+  return leads_here() || (may_lease && lease_client_ != nullptr &&
+                          databases_.replicator().node_state() == NodeState::kFollower);
+}
+
+// A leader's precedence begins with its term, and a follower's with its first writer.
+bool HostAccess::is_writable(bool may_lease) {
+  if (!can_write(may_lease)) return false;
+  if (const Deadline until = expects_guests_until_; until != Deadline::min()) {
+    if (!leads_here() && Clock::now() < until) databases_.failover_grace().begin();
+    expects_guests_until_ = Deadline::min();
+  }
+  return !databases_.failover_grace().lasts();
+}
+
+Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHandler& patience) {
+  const std::chrono::milliseconds timeout(timeout_ms);
+  if (databases_.replicator().node_state() == NodeState::kNew) {
+    Status status = databases_.replicator().bootstrap(false, Clock::now() + timeout);
+    // kNotLeader: another cluster misses a member at this node's address. It would not help to try again.
+    if (!status)
+      return status.code() == Code::kNotLeader ? status : Status(Code::kNoQuorum, status.message());
+  } else if (patience) {
+    databases_.wait_for_leader(timeout, patience);
+  }
+  while (!is_writable(may_lease) && can_write(may_lease)) LinkPool::pause(Deadline::max());
+  if (can_write(may_lease)) return Status::ok();
+  Status refusal = refuse_write();
+  // A leader may have appeared in between.
+  return can_write(may_lease) ? Status::ok() : refusal;
+}
+
+// Says why this node may not write.
+Status HostAccess::refuse_write() {
+  Replicator& replicator = databases_.replicator();
+  switch (replicator.node_state()) {
+    case NodeState::kFollower:
+      return {Code::kNotLeader,
+              "this node does not lead: write on the leader, " + replicator.leader_address()};
+    case NodeState::kRemoved:
+      return {Code::kNotLeader, replicator.fault()};
+    case NodeState::kFailed:
+      return {Code::kPoisoned, "this node has stopped: " + replicator.fault()};
+    case NodeState::kJoining: {
+      const std::string in_the_way = replicator.fault();
+      return {Code::kNoQuorum,
+              in_the_way.empty() ? "this node is joining a cluster: wait until it is a member" : in_the_way};
+    }
+    default:
+      return {Code::kNoQuorum, replicator.why_no_leader()};
+  }
+}
+
+Status HostAccess::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
+  const Deadline began = Clock::now();
+  Status status = commit_anywhere(parts, terms);
+  statistics_.count(status, Clock::now() - began);
+  return status;
+}
+
+// A follower returns when it has applied the entry itself, so that whoever reads here next sees it [G42]. If
+// it cannot in time, the transaction is committed all the same [G47].
+Status HostAccess::commit_anywhere(std::span<CommitPart> parts, const CommitTerms& terms) {
+  const auto is_leased = [](const CommitPart& part) { return part.grant.lease != nullptr; };
+  if (std::none_of(parts.begin(), parts.end(), is_leased)) return commit_here(parts, terms);
+  for (const CommitPart& part : parts) {
+    if (!part.change.frames.empty() && database_of(part).id() == 0)
+      databases_.copy_modes().announce_original(part.access->name(), databases_.replicator());
+  }
+  if (Status status = lease_client_->commit(parts, terms); !status) return status;
+  const Deadline applied_by = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
+  for (CommitPart& part : parts) {
+    if (part.change.frames.empty()) continue;
+    if (!static_cast<HostWriter*>(part.access)->wait_applied(part.after.index, applied_by))
+      note_unapplied(part.access->name());
+    part.after = database_of(part).mark_at(part.after.index);
+  }
+  return Status::ok();
+}
+
+Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& terms) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
+  const uint64_t term = parts.front().grant.term;
+  // A write turn of an older term is void: another leader may have written since [A1].
+  bool is_void = term != databases_.write_term();
+  std::vector<DatabaseCommit> changes;
+  std::vector<HeldLock> unchanged;
+  for (CommitPart& part : parts) {
+    is_void |= part.grant.term != term;
+    part.change.database = &database_of(part);
+    if (part.change.frames.empty()) {
+      unchanged.push_back({&part.access->write_lock(), part.change.holder});
+    } else {
+      changes.push_back(std::move(part.change));
+    }
+  }
+  if (is_void || changes.empty()) {
+    for (CommitPart& part : parts) part.access->write_lock().release(part.change.holder);
+    return changes.empty() ? databases_.replicator().confirm_leadership(term, deadline) : base_is_lost();
+  }
+  std::function<Status()> admit;
+  if (terms.named_after != 0)
+    admit = [this, named = TransactionName{terms.name, terms.named_after}] {
+      return databases_.outcomes().admit(named);
+    };
+  const Result<Committer::After> after = databases_.committer().commit(
+      std::move(changes), term, deadline, unchanged, terms.name, std::move(admit));
+  if (!after) return after.status();
+  for (CommitPart& part : parts) {
+    if (const auto found = after->find(&database_of(part)); found != after->end()) part.after = found->second;
+  }
+  return Status::ok();
+}
+
+Status HostAccess::read_barrier(Deadline deadline) {
+  if (databases_.replicator().node_state() == NodeState::kNew)
+    return Status::ok();  // nothing is committed yet
+  return databases_.replicator().read_barrier(deadline);
+}
+
+Status HostAccess::checkpoint(Deadline deadline, const BusyHandler& patience) {
+  return databases_.checkpoint_cluster(deadline, patience).status();
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,103 @@
+// The node that runs in this process, as its connections and the stand-ins of others use it. While it leads
+// they commit here; on a follower they borrow the write turn from the leader. Any thread.
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <memory>
+#include <mutex>
+
+#include "vfs/access/commit_statistics.h"
+#include "vfs/access/lease_client.h"
+#include "vfs/access/node_access.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::vfs {
+
+class HostWriter final : public WriteAccess {
+ public:
+  HostWriter(DatabaseSet& databases, Database& database, const std::unique_ptr<LeaseClient>& lease_client)
+      : databases_(databases), database_(database), lease_client_(lease_client) {}
+
+  [[nodiscard]] Database& database() { return database_; }
+  [[nodiscard]] const std::string& name() const override { return database_.name(); }
+  [[nodiscard]] WriteLock& write_lock() override { return database_.write_lock(); }
+  Result<WriteGrant> ask(Deadline deadline, int timeout_ms) override {
+    return ask(deadline, timeout_ms, Need::kLockAndTip);
+  }
+  enum class Need : uint8_t {
+    kLock,  // for a finished transaction, which reads nothing more: a follower need not catch up
+    kLockAndTip,
+    kEarly,  // both, for a transaction that has not begun
+  };
+  Result<WriteGrant> ask(Deadline deadline, int timeout_ms, Need need);
+  void claim(const WriteGrant& grant) override;
+  void release(WriteLock::Owner owner) override;
+  // Ends what this node has asked for as a follower. Called with the turn, once it leads.
+  void cancel_lease();
+  // Waits until this node has applied the entry `index` of the database. False: it has not by `deadline`.
+  bool wait_applied(uint64_t index, Deadline deadline);
+
+ private:
+  Result<WriteGrant> borrow(Deadline deadline, int timeout_ms, Need need);
+  Result<sharing::Grant> await_as_follower(Lease& lease, Deadline deadline);
+
+  DatabaseSet& databases_;
+  Database& database_;
+  const std::unique_ptr<LeaseClient>& lease_client_;
+  std::atomic<bool> has_requested_{false};  // there may be an offer
+  // The entry that this node lacked when it gave the turn back, and how often in a row it did so.
+  std::atomic<uint64_t> lacked_{0};
+  std::atomic<int> misses_{0};
+};
+
+class HostAccess final : public NodeAccess {
+ public:
+  explicit HostAccess(DatabaseSet& databases) : databases_(databases) {}
+
+  // Lets this node write as a follower. `leader` reaches whoever leads, which may be this node by the time
+  // of a COMMIT. `idle`: see Lease::tend. Called before the first connection.
+  void lease_from(Dialer& leader, Clock::duration idle);
+  // Called by a host that takes over guests. If it follows, their transactions that were cut off go first.
+  void expect_guests();
+  // Called by a host that resigns: its connections move to `guest`.
+  void supersede(NodeAccess& guest) { successor_ = &guest; }
+  // Called before the directory's lock is released.
+  void note_release() { is_released_ = true; }
+  // True if this node leads or may borrow, even during a FailoverGrace.
+  [[nodiscard]] bool can_write(bool may_lease);
+  [[nodiscard]] DatabaseSet& databases() { return databases_; }
+  [[nodiscard]] HostWriter& writer(Database& database);
+  [[nodiscard]] const CommitStatistics& statistics() const { return statistics_; }
+
+  Result<DatabaseAccess> access(const std::string& name, int timeout_ms) override;
+  [[nodiscard]] const std::string& directory() const override { return databases_.paths().directory; }
+  bool knows(const std::string& name) override { return databases_.knows(name); }
+  FrameList frame_list() override;
+  AppThreads& app_threads() override { return databases_.app_threads(); }
+  NodeAccess* successor() override { return successor_; }
+  bool is_retired() override { return is_released_ && successor_ != nullptr; }
+  bool leads_here() override { return databases_.write_term() != 0; }
+  bool is_writable(bool may_lease) override;
+  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& patience) override;
+  void await_leader(Deadline deadline) override { databases_.await_leader(deadline); }
+  Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
+  Status read_barrier(Deadline deadline) override;
+  Status checkpoint(Deadline deadline, const BusyHandler& patience) override;
+
+ private:
+  Status refuse_write();
+  Status commit_anywhere(std::span<CommitPart> parts, const CommitTerms& terms);
+  Status commit_here(std::span<CommitPart> parts, const CommitTerms& terms);
+
+  DatabaseSet& databases_;
+  CommitStatistics statistics_;
+  std::atomic<Deadline> expects_guests_until_{Deadline::min()};
+  std::atomic<NodeAccess*> successor_{nullptr};
+  std::atomic<bool> is_released_{false};
+  std::mutex mutex_;  // guards writers_
+  std::map<Database*, HostWriter> writers_;
+  std::unique_ptr<LeaseClient> lease_client_;  // null: a follower refuses writes
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,95 @@
+// The write turn of one database, borrowed from another process for one transaction.
+//
+// A loan has a link to itself. It sends Acquire, and then heartbeats until it ends: the lender takes the turn
+// away from a borrower that is silent (vfs/sharing/link_handler.h). Nothing rests on these times but who waits: a
+// transaction whose loan has ended borrows again at COMMIT, and succeeds if nobody wrote in between.
+//
+// An early loan is asked for before its transaction begins (series.h), and is given back if none does.
+//
+// The thread that has the local write turn calls `await`; the LeaseClient's thread calls `tend`.
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "vfs/link/link_pool.h"
+#include "vfs/lock/write_lock.h"
+
+namespace dqlite::vfs {
+
+class Lease {
+ public:
+  // How long a new loan is waited for even inside a lock call of SQLite, where other threads of an
+  // interpreter cannot run. Without that a connection that has no busy handler could never write.
+  static constexpr std::chrono::milliseconds kFirstAnswer{50};
+  static constexpr std::chrono::milliseconds kHeartbeat{200};
+  // How long a loan outlasts SQLite's WRITE lock at most. The confirmation of a COMMIT without changes, or the
+  // end of the snapshot, follows at once; only a ROLLBACK beside a statement that reads on lets it run out.
+  static constexpr std::chrono::milliseconds kAfterFinish{500};
+  // How long a turn that was asked for early is kept for a transaction that does not begin [G65].
+  static constexpr std::chrono::milliseconds kKeptEarly{5};
+
+  // `local`: the turn whose holder will use the loan; null: it is claimed from the beginning.
+  Lease(LinkPool& links, sharing::Acquire request, WriteLock* local)
+      : links_(links),
+        request_(std::move(request)),
+        local_(local),
+        wanted_until_(local != nullptr ? Deadline::min() : Deadline::max()) {}
+  ~Lease() { give_back(); }
+  Lease(const Lease&) = delete;
+  Lease& operator=(const Lease&) = delete;
+
+  // Makes this new loan an early one: its Acquire was sent on `link` behind a Commit, which is answered.
+  void begin_early(std::unique_ptr<Link> link, Deadline wanted_until);
+  // Waits until the turn is lent, by whichever process lends it by then. kTimeout: not yet.
+  Result<sharing::Grant> await(Deadline deadline);
+  // What was lent, if the loan has not ended as far as is known here; else its `lease` is 0.
+  [[nodiscard]] sharing::Grant grant();
+  [[nodiscard]] const sharing::Acquire& request() const { return request_; }
+  // True if it is neither in line nor lent.
+  [[nodiscard]] bool is_idle() const { return asked_at() == Deadline::min() && !is_early_; }
+  [[nodiscard]] Deadline asked_at() const { return asked_at_; }
+  [[nodiscard]] Deadline granted_at() const { return granted_at_; }
+
+  // Called when a transaction begins to write, when SQLite reads or writes a page for it, and when it has
+  // released WRITE without changes.
+  void claim();
+  void touch() { was_called_.store(true, std::memory_order_relaxed); }
+  void finish() { wanted_until_ = Clock::now() + kAfterFinish; }
+
+  // Tells the lender that the transaction is a guest's, and outlives this process.
+  void pass_to_guest();
+
+  // Sends a heartbeat if one is due, and gives back a turn that nobody uses [G23], or for which SQLite was not
+  // called during `idle`. Never waits.
+  void tend(Clock::duration idle);
+  // Returns the link for a COMMIT, which ends the loan. Null: it has ended already.
+  std::unique_ptr<Link> take_link();
+
+ private:
+  Status send_request(Deadline deadline);
+  Status receive_answer(Deadline deadline);
+  void beat(Deadline now);
+  void give_back() noexcept;
+
+  LinkPool& links_;
+  const sharing::Acquire request_;
+  std::atomic<WriteLock*> local_;
+  std::atomic<bool> was_called_{false};
+  std::atomic<bool> is_early_{false};                // in line or lent, and not awaited yet
+  std::atomic<Deadline> wanted_until_;               // even if nobody has the local turn
+  std::atomic<Deadline> asked_at_{Deadline::min()};  // min: nobody waits for it
+  std::atomic<Deadline> granted_at_{Deadline::min()};
+
+  std::mutex mutex_;            // guards what follows; held while `await` waits
+  std::unique_ptr<Link> link_;  // null: not in line
+  sharing::Grant grant_;
+  std::string reason_;  // why it waits
+  Deadline heard_at_;
+  Deadline beaten_at_;
+  Deadline used_at_;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,104 @@
+#include "vfs/access/lease_client.h"
+
+#include <algorithm>
+#include <new>
+#include <utility>
+
+#include "codec/base/thread.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr std::chrono::milliseconds kTendInterval{25};
+
+}  // namespace
+
+LeaseClient::~LeaseClient() {
+  {
+    std::lock_guard lock(mutex_);
+    is_ending_ = true;
+    needed_.notify_all();
+  }
+  if (thread_.joinable()) thread_.join();
+}
+
+std::shared_ptr<Lease> LeaseClient::make_lease(sharing::Acquire request, WriteLock* local) {
+  if (!thread_.joinable()) thread_ = base::start_thread("dqlite-loans", [this] { run(); });
+  auto lease = std::make_shared<Lease>(links_, std::move(request), local);
+  leases_.push_back(lease);
+  if (std::exchange(is_resting_, false)) needed_.notify_all();
+  return lease;
+}
+
+std::shared_ptr<Lease> LeaseClient::offered(const WriteAccess& access) {
+  const auto found = std::find_if(offers_.begin(), offers_.end(),
+                                  [&](const Offer& offer) { return offer.access == &access; });
+  return found == offers_.end() ? nullptr : found->lease;
+}
+
+std::shared_ptr<Lease> LeaseClient::offer(WriteAccess& access, int timeout_ms, bool is_early) {
+  std::lock_guard lock(mutex_);
+  if (std::shared_ptr<Lease> lease = offered(access)) return lease;
+  sharing::Acquire request{.database = access.name(),
+                           .timeout_ms = static_cast<uint32_t>(timeout_ms),
+                           .is_early = is_early ? 1U : 0U};
+  offers_.push_back({&access, make_lease(std::move(request), &access.write_lock())});
+  return offers_.back().lease;
+}
+
+void LeaseClient::claim(const std::shared_ptr<Lease>& lease) {
+  lease->claim();
+  std::lock_guard lock(mutex_);
+  std::erase_if(offers_, [&](const Offer& offer) { return offer.lease == lease; });
+}
+
+void LeaseClient::cancel(const WriteAccess& access) {
+  std::shared_ptr<Lease> lease;  // ends after the mutex is released
+  std::lock_guard lock(mutex_);
+  lease = offered(access);
+  std::erase_if(offers_, [&](const Offer& offer) { return offer.lease == lease; });
+}
+
+void LeaseClient::tend(const WriteAccess& access) {
+  std::unique_lock lock(mutex_);
+  const std::shared_ptr<Lease> lease = offered(access);
+  lock.unlock();
+  try {
+    if (lease != nullptr) lease->tend(idle_);
+  } catch (const std::bad_alloc&) {
+    // The thread does it later.
+  }
+}
+
+// Rests only after an interval without any loan, so that a steady writer need not wake it.
+void LeaseClient::run() {
+  std::unique_lock lock(mutex_);
+  for (Deadline tended = Clock::now(); !is_ending_;) {
+    tends_at_ = tended + kTendInterval;
+    if (early_until_ > tended) tends_at_ = std::min(tends_at_, early_until_);
+    if (needed_.wait_until(lock, tends_at_) == std::cv_status::no_timeout) continue;
+    is_resting_ = leases_.empty();
+    needed_.wait(lock, [this] { return is_ending_ || !is_resting_; });
+    tended = Clock::now();
+    tend_all(lock);
+  }
+}
+
+void LeaseClient::tend_all(std::unique_lock<std::mutex>& lock) {
+  std::erase_if(offers_,
+                [](const Offer& offer) { return offer.lease.use_count() == 1 && offer.lease->is_idle(); });
+  std::erase_if(leases_, [](const std::weak_ptr<Lease>& lease) { return lease.expired(); });
+  for (size_t i = 0, count = leases_.size(); i < count; i++) {
+    std::shared_ptr<Lease> lease = leases_[i].lock();
+    lock.unlock();
+    try {
+      if (lease != nullptr) lease->tend(idle_);
+    } catch (const std::bad_alloc&) {
+      // The next interval tries again.
+    }
+    lease.reset();
+    lock.lock();
+  }
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,83 @@
+// Borrows write turns from one other process, the host or the leader, and has transactions committed there.
+//
+// A COMMIT without an answer is sent again under its name and a new loan. The turn is exclusive, so the old
+// loan has ended by then, and the leader can look up what became of the name (vfs/commit/outcomes.h). No
+// transaction is committed twice, and its outcome is known as soon as anybody leads [G12, G46, G48].
+//
+// Any thread. A thread of its own, `dqlite-loans`, tends the loans while there are any.
+#pragma once
+
+#include <condition_variable>
+#include <memory>
+#include <mutex>
+#include <span>
+#include <thread>
+#include <vector>
+
+#include "vfs/access/lease.h"
+#include "vfs/access/series.h"
+#include "vfs/access/write_access.h"
+
+namespace dqlite::vfs {
+
+class LeaseClient {
+ public:
+  // `idle`: see Lease::tend.
+  explicit LeaseClient(Dialer& dialer, Clock::duration idle = Clock::duration::max())
+      : links_(dialer), idle_(idle) {}
+  ~LeaseClient();
+  LeaseClient(const LeaseClient&) = delete;
+  LeaseClient& operator=(const LeaseClient&) = delete;
+
+  [[nodiscard]] LinkPool& links() { return links_; }
+
+  // Returns the loan that the next writer of `access` will use, which may not be lent yet. `is_early`: see
+  // sharing::Acquire.
+  std::shared_ptr<Lease> offer(WriteAccess& access, int timeout_ms, bool is_early = false);
+  // Takes the loan out of the offers, for its transaction alone.
+  void claim(const std::shared_ptr<Lease>& lease);
+  // Ends the offer of `access`, if there is one.
+  void cancel(const WriteAccess& access);
+  // Gives the offer of `access` back if it is lent and nobody here has the local turn.
+  void tend(const WriteAccess& access);
+
+  // Implements NodeAccess::commit. The marks have the lender's sequences.
+  Status commit(std::span<CommitPart> parts, CommitTerms terms);
+
+ private:
+  struct Offer {
+    const WriteAccess* access = nullptr;
+    std::shared_ptr<Lease> lease;
+  };
+
+  // These two require mutex_.
+  std::shared_ptr<Lease> make_lease(sharing::Acquire request, WriteLock* local);
+  std::shared_ptr<Lease> offered(const WriteAccess& access);
+  void run();
+  void tend_all(std::unique_lock<std::mutex>& lock);
+
+  // lease_client_commit.cc
+  Result<uint64_t> next_name();
+  Status attempt_until_decided(std::span<CommitPart> parts, CommitTerms& terms);
+  Status lease_again(std::span<CommitPart> parts, int timeout_ms, Deadline deadline);
+  Status attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadline& deadline);
+  Status receive_outcome(std::unique_ptr<Link>& link, std::span<CommitPart> parts, Deadline deadline);
+  bool is_in_series(std::span<const CommitPart> parts, const sharing::Grant& granted);
+  void note_commit(const CommitPart& part, std::unique_ptr<Link> early) noexcept;
+
+  LinkPool links_;
+  const Clock::duration idle_;
+  std::mutex mutex_;  // guards what follows
+  std::condition_variable needed_;
+  std::vector<Offer> offers_;
+  std::vector<std::weak_ptr<Lease>> leases_;
+  uint64_t name_ = 0;  // the last one
+  Series series_;
+  Deadline early_until_;  // when the newest early loan runs out
+  Deadline tends_at_;
+  bool is_resting_ = false;
+  bool is_ending_ = false;
+  std::thread thread_;
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,33 @@
+// The first moment of a term or of a host, which belongs to the transactions that the loss of the last leader
+// or host has cut off. Their pages fit only as long as no other transaction is committed. They may stand on
+// each other, and arrive in any order. Any thread; no locks.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+
+#include "codec/base/clock.h"
+
+namespace dqlite::vfs {
+
+class FailoverGrace {
+ public:
+  // How long it lasts after its beginning, and on a leader after each such transaction. Tests change it.
+  static inline std::atomic<int> length_ms{40};
+
+  void begin() { since_ = Clock::now(); }
+  void prolong() {
+    if (lasts()) begin();
+  }
+  [[nodiscard]] bool lasts() {
+    Deadline since = since_;
+    if (since == Deadline::min()) return false;
+    if (Clock::now() < since + std::chrono::milliseconds(length_ms.load())) return true;
+    return !since_.compare_exchange_strong(since, Deadline::min()) && since != Deadline::min();
+  }
+
+ private:
+  std::atomic<Deadline> since_{Deadline::min()};  // min: it is over
+};
+
+}  // namespace dqlite::vfs
