@@ -21,6 +21,7 @@ class DQLITE_THREAD_ATTRIBUTE(capability("mutex")) Mutex {
  public:
   void lock() DQLITE_THREAD_ATTRIBUTE(acquire_capability()) { mutex_.lock(); }
   void unlock() DQLITE_THREAD_ATTRIBUTE(release_capability()) { mutex_.unlock(); }
+  bool try_lock() DQLITE_THREAD_ATTRIBUTE(try_acquire_capability(true)) { return mutex_.try_lock(); }
 
  private:
   friend class Condition;
@@ -32,9 +33,26 @@ class DQLITE_THREAD_ATTRIBUTE(scoped_lockable) MutexLock {
   explicit MutexLock(Mutex& mutex) DQLITE_THREAD_ATTRIBUTE(acquire_capability(mutex)) : mutex_(mutex) {
     mutex_.lock();
   }
+  // Takes over a mutex after a successful `try_lock`.
+  MutexLock(Mutex& mutex, std::adopt_lock_t) DQLITE_REQUIRES(mutex) : mutex_(mutex) {}
   ~MutexLock() DQLITE_THREAD_ATTRIBUTE(release_capability()) { mutex_.unlock(); }
   MutexLock(const MutexLock&) = delete;
   MutexLock& operator=(const MutexLock&) = delete;
+
+ private:
+  Mutex& mutex_;
+};
+
+// Releases a mutex that the caller holds, until the end of the scope. The compiler still regards it as held, so
+// the scope should consist of one call.
+class MutexUnlock {
+ public:
+  explicit MutexUnlock(Mutex& mutex) DQLITE_THREAD_ATTRIBUTE(no_thread_safety_analysis) : mutex_(mutex) {
+    mutex_.unlock();
+  }
+  ~MutexUnlock() DQLITE_THREAD_ATTRIBUTE(no_thread_safety_analysis) { mutex_.lock(); }
+  MutexUnlock(const MutexUnlock&) = delete;
+  MutexUnlock& operator=(const MutexUnlock&) = delete;
 
  private:
   Mutex& mutex_;
