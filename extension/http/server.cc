@@ -12,7 +12,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
-#include "codec/base/patient_memory.h"
+#include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
 #include "raft/net/address.h"

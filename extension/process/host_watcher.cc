@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "codec/base/log_queue.h"
-#include "codec/base/patient_memory.h"
+#include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
 #include "extension/node/running_node.h"

@@ -12,8 +12,8 @@
 #include <system_error>
 
 #include "codec/base/fork.h"
+#include "codec/base/memory_retry.h"
 #include "codec/base/node_files.h"
-#include "codec/base/patient_memory.h"
 #include "codec/base/reserved_descriptors.h"
 #include "codec/base/thread.h"
 

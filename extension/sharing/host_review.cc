@@ -3,7 +3,7 @@
 #include <exception>
 #include <string>
 
-#include "codec/base/patient_memory.h"
+#include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "extension/process/node_registry.h"
 

@@ -8,7 +8,7 @@
 #include <new>
 #include <system_error>
 
-#include "codec/base/patient_memory.h"
+#include "codec/base/memory_retry.h"
 #include "codec/base/random.h"
 #include "codec/base/thread.h"
 #include "codec/checksum.h"

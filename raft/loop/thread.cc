@@ -5,7 +5,7 @@
 #include <thread>
 
 #include "codec/base/clock.h"
-#include "codec/base/patient_memory.h"
+#include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 
 namespace dqlite::raft {

@@ -6,7 +6,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/large_blocks.h"
 #include "codec/base/log_queue.h"
-#include "codec/base/patient_memory.h"
+#include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "codec/command.h"
 #include "vfs/replica/database_set.h"

@@ -9,7 +9,7 @@
 #include <system_error>
 #include <utility>
 
-#include "codec/base/patient_memory.h"
+#include "codec/base/memory_retry.h"
 #include "codec/base/syscall_filter.h"
 #include "codec/base/thread.h"
 #include "vfs/replica/database_set.h"

@@ -3,7 +3,7 @@
 #include <exception>
 #include <system_error>
 
-#include "codec/base/patient_memory.h"
+#include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "vfs/sharing/link_handler.h"
 #include "vfs/sharing/publisher.h"

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "codec/base/fork.h"
-#include "codec/base/patient_memory.h"
+#include "codec/base/memory_retry.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/uri_parameters.h"

@@ -1,4 +1,4 @@
-#include "codec/base/patient_memory.h"
+#include "codec/base/memory_retry.h"
 
 #include <chrono>
 #include <exception>
@@ -13,24 +13,24 @@ namespace {
 
 using MemoryClock = std::chrono::steady_clock;
 
-constexpr std::chrono::seconds kMemoryPatience{10};
+constexpr std::chrono::seconds kMemoryTimeout{10};
 constexpr std::chrono::milliseconds kMemoryPause{10};
 
-thread_local bool is_patient = false;
+thread_local bool retries_allocation = false;
 thread_local MemoryClock::time_point short_since;
 thread_local MemoryClock::time_point last_short;
 std::new_handler handler_before = nullptr;
 
 // Called by `new` after each failed attempt; when this returns, `new` tries again.
 void find_memory() {
-  if (!is_patient) {
+  if (!retries_allocation) {
     if (handler_before == nullptr) throw std::bad_alloc();
     return handler_before();
   }
   const MemoryClock::time_point now = MemoryClock::now();
   if (now > last_short + 2 * kMemoryPause) short_since = now;  // some was found in between
   last_short = now;
-  if (now > short_since + kMemoryPatience) throw std::bad_alloc();
+  if (now > short_since + kMemoryTimeout) throw std::bad_alloc();
   std::this_thread::sleep_for(kMemoryPause);
 }
 
@@ -48,7 +48,7 @@ void wait_for_memory() {
   }();
   (void)is_installed;
   have_thread_data();
-  is_patient = true;
+  retries_allocation = true;
 }
 
 }  // namespace dqlite::base
