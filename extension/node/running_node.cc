@@ -43,7 +43,7 @@ bool is_directory(const std::string& path) {
 // A misspelt `join=` would make the new node found a cluster of its own, and take writes that no other
 // node ever sees.
 Status refuse_doubtful(const vfs::OpenParameters& parameters) {
-  return {Code::kInvalid, "no new node is made with a mistake in its URI: " + parameters.doubt};
+  return {Code::kInvalid, "no new node is made with a mistake in its URI: " + parameters.parameter_error};
 }
 
 Status refuse_copy(const std::string& node_directory) {
@@ -340,8 +340,8 @@ Status RunningNode::check_parameters(const vfs::OpenParameters& parameters, vfs:
 }
 
 void RunningNode::note_doubt(const vfs::OpenParameters& parameters) {
-  if (parameters.doubt.empty()) return;
-  std::string doubt = "a URI has a mistake: " + parameters.doubt;
+  if (parameters.parameter_error.empty()) return;
+  std::string doubt = "a URI has a mistake: " + parameters.parameter_error;
   base::queue_log(doubt);
   std::lock_guard lock(mutex_);
   doubt_ = std::move(doubt);

@@ -132,7 +132,8 @@ bool HostWatcher::was_accepted(const vfs::OpenRequest& request) {
   return std::any_of(first, end, [&](const auto& entry) {
     const vfs::OpenParameters& known = entry.second;
     return (!asked.listen || asked.listen == known.listen) && (!asked.join || asked.join == known.join) &&
-           (!asked.tls || asked.tls == known.tls) && (asked.doubt.empty() || asked.doubt == known.doubt);
+           (!asked.tls || asked.tls == known.tls) &&
+           (asked.parameter_error.empty() || asked.parameter_error == known.parameter_error);
   });
 }
 

@@ -40,7 +40,7 @@ Status check_settled(RunningNode& node, const std::string& name) {
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
                                   Deadline deadline, const std::function<bool()>& goes_on) {
   const vfs::OpenParameters& parameters = request.parameters;
-  OpenCall call{request.path.name, create ? 1U : 0U, parameters.doubt};
+  OpenCall call{request.path.name, create ? 1U : 0U, parameters.parameter_error};
   if (parameters.listen) call.listen.push_back(*parameters.listen);
   if (parameters.join) call.join.push_back(*parameters.join);
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
@@ -58,7 +58,7 @@ Result<Bytes> answer_open(RunningNode& node, ByteView rest) {
   const OpenCall& call = *decoded;
   vfs::OpenRequest request;
   request.path = {node.directory(), call.name};
-  request.parameters.doubt = call.doubt;
+  request.parameters.parameter_error = call.doubt;
   if (!call.listen.empty()) request.parameters.listen = call.listen.front();
   if (!call.join.empty()) request.parameters.join = call.join.front();
   if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());

@@ -130,7 +130,7 @@ uint64_t FakeReplicator::append(const LogEntry& entry, uint64_t own) {
 uint64_t FakeReplicator::append_proposal(const ReplicatedProposal& proposal) {
   proposals_++;
   Status status;
-  if (standing_ != NodeState::kLeader || (proposal.term != 0 && proposal.term != term_)) {
+  if (node_state_ != NodeState::kLeader || (proposal.term != 0 && proposal.term != term_)) {
     status = {Code::kNotLeader, "not the leader of that term"};
   }
   if (log_full_ && proposal.term != 0) status = {Code::kFull, "no space is left for the log"};
@@ -180,7 +180,7 @@ void FakeReplicator::truncate_to_applied() {
 
 NodeState FakeReplicator::node_state() {
   std::lock_guard lock(mutex_);
-  return standing_;
+  return node_state_;
 }
 
 Status FakeReplicator::bootstrap(bool adopted, Deadline) {
@@ -209,7 +209,7 @@ void FakeReplicator::expect_entry(uint64_t) {
 Status FakeReplicator::confirm_leadership(uint64_t term, Deadline) {
   confirmations_++;
   std::lock_guard lock(mutex_);
-  if (refuse_confirmation_ || standing_ != NodeState::kLeader || term != term_) {
+  if (refuse_confirmation_ || node_state_ != NodeState::kLeader || term != term_) {
     return {Code::kNotLeader, "a newer term has begun"};
   }
   return Status::ok();
@@ -254,7 +254,7 @@ Status FakeReplicator::wait_caught_up(Deadline deadline) {
 
 Status FakeReplicator::wait_leader(Deadline deadline) {
   std::unique_lock lock(mutex_);
-  if (changed_.wait_until(lock, deadline, [&] { return standing_ != NodeState::kLeaderless; }))
+  if (changed_.wait_until(lock, deadline, [&] { return node_state_ != NodeState::kLeaderless; }))
     return Status::ok();
   return {Code::kNoQuorum, "no leader is known"};
 }
@@ -288,7 +288,7 @@ void FakeReplicator::gain_leadership() {
   queue_.push_back({0, 0, [this, term, &gained] {
                       {
                         std::lock_guard inner(mutex_);
-                        standing_ = NodeState::kLeader;
+                        node_state_ = NodeState::kLeader;
                       }
                       changed_.notify_all();
                       databases_.leadership_gained(term);
@@ -301,15 +301,15 @@ void FakeReplicator::gain_leadership() {
 
 void FakeReplicator::lose_leadership(bool keep) {
   std::lock_guard lock(mutex_);
-  standing_ = NodeState::kFollower;
+  node_state_ = NodeState::kFollower;
   queue_.push_front({0, 0, [this] { databases_.leadership_lost(); }});
   if (!keep) truncate_to_applied();
   changed_.notify_all();
 }
 
-void FakeReplicator::set_standing(NodeState node_state) {
+void FakeReplicator::set_node_state(NodeState node_state) {
   std::lock_guard lock(mutex_);
-  standing_ = node_state;
+  node_state_ = node_state;
   changed_.notify_all();
 }
 
@@ -405,7 +405,7 @@ size_t FakeReplicator::proposals() {
 
 void FakeReplicator::report_corrupt_copy(const std::string& reason) {
   std::lock_guard lock(mutex_);
-  doubts_.push_back(reason);
+  corruption_reports_.push_back(reason);
 }
 
 void FakeReplicator::copy_differs(const Status& reason) {
@@ -432,14 +432,14 @@ void FakeReplicator::set_other(DatabaseSet* other) {
   other_ = other;
 }
 
-std::string FakeReplicator::doubt() {
+std::string FakeReplicator::corruption() {
   std::lock_guard lock(mutex_);
-  return doubts_.empty() ? "" : doubts_.back();
+  return corruption_reports_.empty() ? "" : corruption_reports_.back();
 }
 
-std::vector<std::string> FakeReplicator::doubts() {
+std::vector<std::string> FakeReplicator::corruption_reports() {
   std::lock_guard lock(mutex_);
-  return doubts_;
+  return corruption_reports_;
 }
 
 std::string FakeReplicator::difference() {

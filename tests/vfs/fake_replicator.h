@@ -72,7 +72,7 @@ class FakeReplicator : public Replicator {
   // overwrites them.
   void lose_leadership(bool keep);
   void gain_leadership();  // in a new term; returns when its first entry is committed
-  void set_standing(NodeState node_state);
+  void set_node_state(NodeState node_state);
   void refuse_confirmation(bool refuse);
   // Runs `action` in the next read barrier, once. Commits of another node may arrive there.
   void at_barrier(std::function<Status()> action);
@@ -88,9 +88,9 @@ class FakeReplicator : public Replicator {
   void await_first_state(bool awaits) { awaits_first_state_ = awaits; }
   // Sets the node whose verifier `ask_others` asks; null: there is none.
   void set_other(DatabaseSet* other);
-  [[nodiscard]] std::string doubt();
+  [[nodiscard]] std::string corruption();
   // Returns every doubt that was reported, in order.
-  [[nodiscard]] std::vector<std::string> doubts();
+  [[nodiscard]] std::vector<std::string> corruption_reports();
   [[nodiscard]] std::string difference();
   void wait_idle();  // until all appended entries are applied, or commits are paused
   void stop();
@@ -132,7 +132,7 @@ class FakeReplicator : public Replicator {
   std::deque<Step> queue_;
   std::vector<LogEntry> log_;          // log_[0] is entry 1
   std::map<uint64_t, Newest> newest_;  // for each database its newest entry, committed or not
-  NodeState standing_ = NodeState::kNew;
+  NodeState node_state_ = NodeState::kNew;
   uint64_t term_ = 0;
   uint64_t committed_ = 0;  // newest entry that the applier has begun
   uint64_t applied_ = 0;    // newest entry that it has completed
@@ -147,7 +147,7 @@ class FakeReplicator : public Replicator {
   bool stopping_ = false;
   bool refuse_confirmation_ = false;
   DatabaseSet* other_ = nullptr;
-  std::vector<std::string> doubts_;
+  std::vector<std::string> corruption_reports_;
   std::string difference_;
   size_t proposals_ = 0;
   size_t truncations_ = 0;

@@ -217,7 +217,7 @@ std::shared_ptr<FaultDisk::Inode> FaultDisk::create(const std::string& path) {
   return inode;
 }
 
-std::optional<Bytes> FaultDisk::look(const std::string& path) const {
+std::optional<Bytes> FaultDisk::content(const std::string& path) const {
   auto found = entries_.find(path);
   if (found == entries_.end()) return std::nullopt;
   return found->second->cache;
@@ -322,7 +322,7 @@ Result<bool> FaultFiles::exists(const std::string& path) {
   return disk_.entries_.contains(path);
 }
 
-Result<FileInfo> FaultFiles::look(const std::string& path) {
+Result<FileInfo> FaultFiles::path_info(const std::string& path) {
   bool dies_now = false;
   if (Status status = step("stat of " + path, false, dies_now); !status) return status;
   const auto found = disk_.entries_.find(path);

@@ -45,7 +45,7 @@ class FaultDisk {
   void lose_power();
 
   // --- direct access without faults, for the test and for "another program" ---
-  [[nodiscard]] std::optional<Bytes> look(const std::string& path) const;
+  [[nodiscard]] std::optional<Bytes> content(const std::string& path) const;
   void put(const std::string& path, Bytes bytes);  // creates or overwrites a file
   void erase(const std::string& path);
   [[nodiscard]] std::vector<std::string> paths() const;
@@ -117,7 +117,7 @@ class FaultFiles : public Files {
   Result<std::shared_ptr<DataFile>> open(const std::string& path, bool create) override;
   Result<std::shared_ptr<DataFile>> create_new(const std::string& path) override;
   Result<bool> exists(const std::string& path) override;
-  Result<FileInfo> look(const std::string& path) override;
+  Result<FileInfo> path_info(const std::string& path) override;
   Result<std::vector<std::string>> list(const std::string& directory) override;
   Status make_directory(const std::string& path) override;
   Status rename(const std::string& from, const std::string& to) override;

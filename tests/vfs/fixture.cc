@@ -18,8 +18,8 @@ namespace {
 
 // Time-out for all that a test waits for: long enough for any pause of the machine. ctest ends a test that
 // hangs. A test of a time-out sets its own.
-constexpr std::chrono::minutes kPatience{2};
-constexpr int kPatienceMs = std::chrono::milliseconds(kPatience).count();
+constexpr std::chrono::minutes kTestTimeout{2};
+constexpr int kTestTimeoutMs = std::chrono::milliseconds(kTestTimeout).count();
 
 // SQLite passes its table of routines to extensions when it loads them. Here an automatic extension takes the
 // table, and does nothing else.
@@ -63,9 +63,9 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   databases_->limits() = limits;
   // Tests pause the cluster for any time, and go on writing. A test of overdue proposals sets its own limit.
   if (limits.shortest_overdue == TransactionLimits().shortest_overdue)
-    databases_->limits().shortest_overdue = kPatience;
+    databases_->limits().shortest_overdue = kTestTimeout;
   replicator_ = std::make_unique<FakeReplicator>(*databases_, std::move(log), dropped);
-  databases_->checkpointer().set_quiet(kPatience);
+  databases_->checkpointer().set_quiet(kTestTimeout);
   databases_->begin_reading();
   access_ = std::make_unique<HostAccess>(*databases_);
   TestProvider::instance().add(this);
@@ -79,7 +79,7 @@ TestNode::~TestNode() {
 
 CheckpointReport TestNode::checkpoint() {
   Result<CheckpointReport> report =
-      databases_->checkpoint_cluster(std::chrono::steady_clock::now() + kPatience);
+      databases_->checkpoint_cluster(std::chrono::steady_clock::now() + kTestTimeout);
   if (!report) FAIL(report.status().message().c_str());
   return *report;
 }
@@ -120,7 +120,8 @@ Result<OpenedNode> TestProvider::open(const OpenRequest& request, bool create) {
   if (refuses_thread_.exchange(false)) {
     throw std::system_error(std::make_error_code(std::errc::resource_unavailable_try_again));
   }
-  const OpenedNode opened{find(request.path.directory), request.parameters.timeout_ms.value_or(kPatienceMs)};
+  const OpenedNode opened{find(request.path.directory),
+                          request.parameters.timeout_ms.value_or(kTestTimeoutMs)};
   if (opened.node == nullptr) return Status(Code::kNotFound, "no test node in " + request.path.directory);
   auto* own = dynamic_cast<HostAccess*>(opened.node);
   if (own == nullptr) return opened;
@@ -146,13 +147,13 @@ Status TestProvider::database_opened(DatabaseSet& databases, Database& database)
     return {Code::kRefused, database.name() + " has content and the node belongs to a cluster already"};
   }
   if (Status status = databases.adopt(database.name()); !status) return status;
-  return databases.replicator().bootstrap(true, std::chrono::steady_clock::now() + kPatience);
+  return databases.replicator().bootstrap(true, std::chrono::steady_clock::now() + kTestTimeout);
 }
 
 Sql::Sql(TestNode& node, const std::string& name, const std::string& uri_parameters)
     : Sql("file:" + node.directory() + "/" + name + "?vfs=dqlite" + uri_parameters) {
   if (open_result_ != SQLITE_OK) FAIL(sqlite3_errmsg(handle_));
-  sqlite3_busy_timeout(handle_, kPatienceMs);
+  sqlite3_busy_timeout(handle_, kTestTimeoutMs);
 }
 
 Sql::Sql(const std::string& uri) {
@@ -231,7 +232,7 @@ std::string file_content(const std::string& path) {
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
-void rot_byte(const std::string& path, long offset) {
+void corrupt_byte(const std::string& path, long offset) {
   int descriptor = ::open(path.c_str(), O_RDWR);
   char byte = 0;
   CHECK_EQUAL(1, ::pread(descriptor, &byte, 1, offset));

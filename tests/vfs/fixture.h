@@ -103,7 +103,7 @@ class Sql {
 std::string dump(Sql& sql);
 std::string file_content(const std::string& path);
 // Flips one bit of the byte at `offset`.
-void rot_byte(const std::string& path, long offset);
+void corrupt_byte(const std::string& path, long offset);
 // Returns the URI with which stock SQLite opens the database of a node.
 std::string stock_uri(const TestNode& node, const std::string& name = "app.db");
 

@@ -45,7 +45,7 @@ class ForwardingFiles : public Files {
     return below_.create_new(path);
   }
   Result<bool> exists(const std::string& path) override { return below_.exists(path); }
-  Result<FileInfo> look(const std::string& path) override { return below_.look(path); }
+  Result<FileInfo> path_info(const std::string& path) override { return below_.path_info(path); }
   Result<std::vector<std::string>> list(const std::string& directory) override {
     return below_.list(directory);
   }

@@ -31,9 +31,9 @@ class LockedFiles : public Files {
     std::lock_guard lock(*mutex_);
     return files_.exists(path);
   }
-  Result<FileInfo> look(const std::string& path) override {
+  Result<FileInfo> path_info(const std::string& path) override {
     std::lock_guard lock(*mutex_);
-    return files_.look(path);
+    return files_.path_info(path);
   }
   Result<std::vector<std::string>> list(const std::string& directory) override {
     std::lock_guard lock(*mutex_);

@@ -15,8 +15,8 @@ uint32_t big(const Bytes& bytes, size_t at) {
 
 void open_like_stock(FaultDisk& disk, const std::string& path, int records) {
   const std::string journal_path = path + "-journal";
-  const auto journal = disk.look(journal_path);
-  auto content = disk.look(path);
+  const auto journal = disk.content(journal_path);
+  auto content = disk.content(path);
   if (!journal || !content) return;
   if (content->empty()) {
     disk.erase(journal_path);

@@ -75,7 +75,7 @@ Status DatabaseFile::State::open_or_move_aside(uint64_t database) {
 // True if the open was refused for what the file holds, or because it is missing. False if the file cannot be
 // opened, or if another program is writing to it.
 bool DatabaseFile::State::is_foreign(const Status& refusal) {
-  if (file == nullptr) return files.look(path).status().code() == Code::kNotFound;
+  if (file == nullptr) return files.path_info(path).status().code() == Code::kNotFound;
   if (refusal.code() != Code::kBusy)
     return refusal.code() == Code::kRefused || refusal.code() == Code::kCorrupt;
   // A connection in WAL mode holds SHARED as long as it is open.
@@ -94,13 +94,13 @@ bool DatabaseFile::State::has_pages_of_record() {
 Status DatabaseFile::State::move_aside() {
   std::vector<std::string> present;
   for (const char* suffix : kSuffixesToMove) {
-    const Result<FileInfo> info = files.look(path + suffix);
+    const Result<FileInfo> info = files.path_info(path + suffix);
     if (!info && info.status().code() != Code::kNotFound) return info.status();
     // An empty file without a -wal or -journal holds nothing, and may be that of an earlier start.
     if (info && (*suffix != '\0' || info->size_bytes != 0 || !present.empty())) present.emplace_back(suffix);
   }
   if (present.empty()) return Status::ok();
-  const auto is_taken = [this](const char* suffix) { return files.look(aside_path + suffix).is_ok(); };
+  const auto is_taken = [this](const char* suffix) { return files.path_info(aside_path + suffix).is_ok(); };
   for (int number = 1; number == 1 || std::ranges::any_of(kSuffixesToMove, is_taken); number++)
     aside_path = path + ".changed-" + std::to_string(number);
   for (const std::string& suffix : present) {

@@ -53,7 +53,7 @@ Status DatabaseFile::check_path() {
     file = state.file;
   }
   if (state.is_in_place(*file)) return Status::ok();
-  const Result<FileInfo> there = state.files.look(state.path);
+  const Result<FileInfo> there = state.files.path_info(state.path);
   if (there && there->size_bytes != 0) return state.taken_by_another();
   return {Code::kNotFound,
           state.path + " was deleted while the node runs, and is being written anew: try again"};
@@ -65,7 +65,7 @@ Result<bool> DatabaseFile::ensure_path() {
 
 // True also where the system cannot tell.
 bool DatabaseFile::State::is_in_place(DataFile& opened) const {
-  const Result<FileInfo> there = files.look(path);
+  const Result<FileInfo> there = files.path_info(path);
   if (!there) return there.status().code() != Code::kNotFound;
   const Result<FileInfo> own = opened.info();
   return !own || own->inode == there->inode;  // as SQLite compares them (os_unix.c, fileHasMoved)
@@ -141,7 +141,7 @@ Status DatabaseFile::State::put_copy_back() {
   if (Status status = anew_lock->take_reserved(Clock::now() + kOpenPatience); !status) return status;
   if (Status status = remove_if_empty(); !status) return status;
   if (Status status = files.rename_new(records->copy_path(), path); !status) {
-    return files.look(path) ? taken_by_another() : status;
+    return files.path_info(path) ? taken_by_another() : status;
   }
   has_copy = false;
   former_files.push_back(file);
@@ -159,7 +159,7 @@ Status DatabaseFile::State::put_copy_back() {
 
 // Stock SQLite creates an empty file where it is asked to open a missing one. Nothing is lost with it.
 Status DatabaseFile::State::remove_if_empty() {
-  const Result<FileInfo> there = files.look(path);
+  const Result<FileInfo> there = files.path_info(path);
   if (!there || there->size_bytes != 0) return Status::ok();
   const Result<std::shared_ptr<DataFile>> empty = files.open_database(path, false);
   if (!empty || (*empty)->is_open_elsewhere()) return Status::ok();

@@ -197,9 +197,9 @@ Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
   if (const auto log = uri.find("log")) base::set_event_destination(log_destination_of(*log));
   ParameterMistake mistake = drop_values_of_drivers(uri);
   request.variables = add_environment(file_name, node_runs, uri);
-  if (ParameterMistake other = uri.doubt(); other.is_severe || mistake.message.empty())
+  if (ParameterMistake other = uri.find_mistake(); other.is_severe || mistake.message.empty())
     mistake = std::move(other);
-  request.parameters.doubt = std::move(mistake.message);
+  request.parameters.parameter_error = std::move(mistake.message);
   request.parameters.is_parameter_error_severe = mistake.is_severe;
   Status status = read_parameters(uri, request);
   if (status) status = check_modes(file_name);

@@ -33,9 +33,9 @@ struct OpenParameters {
   std::optional<std::string> tls;
   std::optional<bool> plaintext;
   std::optional<bool> may_host;  // false: this process never runs the node. Not remembered
-  // What looks like a mistake (UriParameters::doubt), or empty. The node opens with a warning, unless it is new
+  // What looks like a mistake (UriParameters::find_mistake), or empty. The node opens with a warning, unless it is new
   // and the mistake is severe: that may change which cluster it belongs to, or who can reach it.
-  std::string doubt;
+  std::string parameter_error;
   bool is_parameter_error_severe = false;
 };
 

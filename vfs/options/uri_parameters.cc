@@ -163,7 +163,7 @@ Result<std::optional<int>> UriParameters::size_mb(std::string_view name, int low
   return measure(name, lowest, highest, kMegabytes, " (MB), or with a unit: 500MB, 2GB");
 }
 
-ParameterMistake UriParameters::doubt() const {
+ParameterMistake UriParameters::find_mistake() const {
   ParameterMistake first;
   for (const Parameter& parameter : parameters_) {
     ParameterMistake mistake = parameter_error_of(parameter);

@@ -3,7 +3,7 @@
 //
 // Names may be in any letter case, and spaces and quotes around values are dropped. SQLite and the drivers of
 // many languages read the same URI and ignore what they do not know. So nobody else reports a typo such as
-// `jion=`; `doubt` does. Values may have units. A wrong value is kInvalid, with a sentence that names the
+// `jion=`; `find_mistake` does. Values may have units. A wrong value is kInvalid, with a sentence that names the
 // parameter and what was expected. Any thread.
 #pragma once
 
@@ -65,7 +65,7 @@ class UriParameters {
 
   // Finds a name that differs in at most two letters from one that this VFS knows, a known name that occurs
   // twice with different values, or a wrong separator. Returns a severe mistake before any other.
-  [[nodiscard]] ParameterMistake doubt() const;
+  [[nodiscard]] ParameterMistake find_mistake() const;
   // Says what shows that the URI was meant to have `vfs=dqlite`, although SQLite has not found that there and
   // opens a plain file. Empty if nothing does.
   [[nodiscard]] std::string sign_of_lost_vfs() const;

@@ -78,7 +78,7 @@ class Files {
   }
   virtual Result<bool> exists(const std::string& path) = 0;
   // Describes a file without opening it; kNotFound if there is none.
-  virtual Result<FileInfo> look(const std::string& path) = 0;
+  virtual Result<FileInfo> path_info(const std::string& path) = 0;
   virtual Result<std::vector<std::string>> list(const std::string& directory) = 0;
   virtual Status make_directory(const std::string& path) = 0;
   virtual Status rename(const std::string& from, const std::string& to) = 0;

@@ -291,7 +291,7 @@ class PosixFiles : public Files {
     return failed_call("stat", path, errno);
   }
 
-  Result<FileInfo> look(const std::string& path) override {
+  Result<FileInfo> path_info(const std::string& path) override {
     struct stat info {};
     if (::stat(path.c_str(), &info) != 0) return failed_call("stat", path, errno);
     return info_from(info);

@@ -189,7 +189,8 @@ Result<Database*> DatabaseSet::open_database(const std::string& name, bool creat
 
 void DatabaseSet::allow_without_file(const std::string& name) {
   std::lock_guard opening(opening_);
-  if (knows(name) || files_.look(paths_.directory + "/" + name).status().code() != Code::kNotFound) return;
+  if (knows(name) || files_.path_info(paths_.directory + "/" + name).status().code() != Code::kNotFound)
+    return;
   add(name, DatabaseFile::without_file(files_, paths_.directory, paths_.node_directory, name));
 }
 

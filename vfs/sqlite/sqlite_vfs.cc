@@ -301,7 +301,7 @@ Status open_main(const char* name, int flags, Connection** out) {
   if (request->max_transaction_mb) {
     options.max_transaction_mb = static_cast<uint64_t>(*request->max_transaction_mb);
   }
-  request->parameters.doubt.clear();  // was logged
+  request->parameters.parameter_error.clear();  // was logged
   request->parameters.is_parameter_error_severe = false;
   *out = new Connection(std::move(*access), options, std::move(*request));
   return Status::ok();

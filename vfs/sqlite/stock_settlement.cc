@@ -83,7 +83,7 @@ class StockDatabase {
 };
 
 Result<bool> has_content(const std::string& wal_path) {
-  const Result<FileInfo> wal = posix_files().look(wal_path);
+  const Result<FileInfo> wal = posix_files().path_info(wal_path);
   if (wal.status().code() == Code::kNotFound) return false;
   if (!wal) return wal.status();
   return wal->size_bytes > kEmptyWalBytes;

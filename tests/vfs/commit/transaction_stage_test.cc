@@ -216,7 +216,7 @@ TEST(TransactionStage, a_node_that_ends_waits_for_no_space) {
   faults.full = true;
   auto applied = std::async(std::launch::async, [&] { return apply(*follower, log, 5, log.size()); });
   while (follower->databases().apply_waits_for().empty()) std::this_thread::yield();
-  follower->cluster().set_standing(NodeState::kFailed);
+  follower->cluster().set_node_state(NodeState::kFailed);
   const bool has_ended = applied.wait_for(std::chrono::seconds(20)) == std::future_status::ready;
   faults.full = false;
   CHECK_TRUE(has_ended);

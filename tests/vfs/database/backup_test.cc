@@ -269,7 +269,7 @@ TEST(Backup, A6_a_rotten_page_does_not_get_into_it) {
   Sql sql(node);
   sql.run("CREATE TABLE t(x); INSERT INTO t VALUES(randomblob(100000))");
   node.checkpoint();
-  rot_byte(directory.path() + "/app.db", 4096 * 10 + 17);
+  corrupt_byte(directory.path() + "/app.db", 4096 * 10 + 17);
   STRCMP_CONTAINS("page 11 of ", refusal(node).c_str());
   CHECK(leaves_nothing());
 }
@@ -323,7 +323,7 @@ TEST_GROUP(BackupFaults) {
     FaultDisk good;
     FaultFiles files(good);
     CHECK(write_backup(files, node.database(), path, go_on).is_ok());
-    Bytes bytes = *good.look(path);
+    Bytes bytes = *good.content(path);
     return {bytes.begin(), bytes.end()};
   }
 };
@@ -359,7 +359,7 @@ TEST(BackupFaults, B12_a_machine_that_stops_at_any_call_leaves_no_half_file_unde
     Result<uint64_t> index = back_up();
     const bool was_stopped = disk.stopped();
     disk.lose_power();
-    std::optional<Bytes> found = disk.look(path);
+    std::optional<Bytes> found = disk.content(path);
     if (found) CHECK(std::string(found->begin(), found->end()) == whole);
     was_whole = was_whole || found.has_value();
     if (index) CHECK(found.has_value());
@@ -381,6 +381,6 @@ TEST(BackupFaults, a_directory_that_cannot_be_synced_keeps_its_backup) {
     files.code = code;
     const Status written = write_backup(files, node.database(), path, go_on).status();
     CHECK_EQUAL(code != Code::kIo, written.is_ok());
-    CHECK_EQUAL(code != Code::kIo, disk.look(path).has_value());
+    CHECK_EQUAL(code != Code::kIo, disk.content(path).has_value());
   }
 }

@@ -40,9 +40,9 @@ class WatchedFiles final : public ForwardingFiles {
  public:
   std::function<void()> at_look = [] {};
 
-  Result<FileInfo> look(const std::string& path) override {
+  Result<FileInfo> path_info(const std::string& path) override {
     at_look();
-    return ForwardingFiles::look(path);
+    return ForwardingFiles::path_info(path);
   }
 };
 

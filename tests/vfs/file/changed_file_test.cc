@@ -88,7 +88,7 @@ TEST(ChangedFile, A9_stopped_at_any_call_it_is_changed_still_or_the_newest_state
         disk.kill_processes();
       }
       CHECK_EQUAL(kNewIndex, opens_at());
-      CHECK_TRUE(disk.look(kPath) == file_of(changed, kNewIndex));
+      CHECK_TRUE(disk.content(kPath) == file_of(changed, kNewIndex));
     }
   }
   CHECK_TRUE(seen_changed && seen_taken);

@@ -46,7 +46,7 @@ TEST_GROUP(DatabaseFileAside) {
 
   bool is_kept(const Bytes& content, const std::string& suffix) {
     return std::ranges::any_of(std::array{"1", "2"}, [&](const char* number) {
-      return disk.look(std::string(kPath) + ".changed-" + number + suffix) == content;
+      return disk.content(std::string(kPath) + ".changed-" + number + suffix) == content;
     });
   }
 
@@ -65,8 +65,8 @@ TEST_GROUP(DatabaseFileAside) {
         const Status second = open_and_fetch(state, index, was_lost);
         if (!second) FAIL((std::to_string(call) + ": " + second.message()).c_str());
         CHECK_TRUE(is_lost || !was_lost);
-        CHECK_TRUE(disk.look(kPath) == file_of(state, index));
-        CHECK_FALSE(disk.look(std::string(kPath) + "-wal").has_value());
+        CHECK_TRUE(disk.content(kPath) == file_of(state, index));
+        CHECK_FALSE(disk.content(std::string(kPath) + "-wal").has_value());
         CHECK_TRUE(is_kept(changed, "") && is_kept(foreign_wal, "-wal"));
       }
     }

@@ -82,7 +82,7 @@ class CrashingMachine {
     auto file = DatabaseFile::open_unrecorded(files, "/n1", "/n1/dqlite-node", "app.db", true);
     CHECK_TRUE(file.is_ok());
     CHECK_TRUE((*file)->establish(record_of(image, kOldIndex)).is_ok());
-    CHECK_TRUE(*disk.look(kPath) == file_of(image, kOldIndex));
+    CHECK_TRUE(*disk.content(kPath) == file_of(image, kOldIndex));
     file->reset();
     disk.kill_processes();
   }
@@ -109,8 +109,8 @@ class CrashingMachine {
     const uint64_t index = (*file)->record().index;
     CHECK_TRUE(index == kOldIndex || index == kNewIndex);
     const Image& image = index == kNewIndex ? step.new_image : step.old_image;
-    if (*disk.look(kPath) != file_of(image, index)) FAIL((step.name + ": the file is a mixture").c_str());
-    CHECK_FALSE(disk.look(std::string(kPath) + "-journal").has_value());
+    if (*disk.content(kPath) != file_of(image, index)) FAIL((step.name + ": the file is a mixture").c_str());
+    CHECK_FALSE(disk.content(std::string(kPath) + "-journal").has_value());
     for (uint32_t number = 1; number <= image.pages.size(); number++) {
       Bytes page(image.page_size);
       Status read = (*file)->read(number, page);
@@ -121,14 +121,14 @@ class CrashingMachine {
     Image later = grown(with_pages(image, {}, 0), 5, 99);
     auto cost = (*file)->checkpoint(record_of(later, kLaterIndex), changed_pages(image, later), soon());
     if (!cost) FAIL((step.name + ": " + cost.status().message()).c_str());
-    CHECK_TRUE(*disk.look(kPath) == file_of(later, kLaterIndex));
+    CHECK_TRUE(*disk.content(kPath) == file_of(later, kLaterIndex));
     file->reset();
     disk.lose_power();
     FaultFiles again(disk);
     auto reopened = DatabaseFile::open(again, "/n1", "/n1/dqlite-node", 7);
     if (!reopened) FAIL((step.name + ": " + reopened.status().message()).c_str());
     CHECK_EQUAL(kLaterIndex, (*reopened)->record().index);
-    CHECK_TRUE(*disk.look(kPath) == file_of(later, kLaterIndex));
+    CHECK_TRUE(*disk.content(kPath) == file_of(later, kLaterIndex));
     return index == kNewIndex;
   }
 
@@ -309,8 +309,8 @@ TEST(DatabaseFileCrash, a_full_disk_undoes_the_checkpoint_and_the_same_one_succe
       if (!cost) {
         LONGS_EQUAL(static_cast<int>(Code::kFull), static_cast<int>(cost.status().code()));
         CHECK_EQUAL(kOldIndex, (*file)->record().index);
-        CHECK_TRUE(*machine.disk.look(kPath) == file_of(step.old_image, kOldIndex));
-        CHECK_FALSE(machine.disk.look("/n1/dqlite-node/db-7.b").has_value());
+        CHECK_TRUE(*machine.disk.content(kPath) == file_of(step.old_image, kOldIndex));
+        CHECK_FALSE(machine.disk.content("/n1/dqlite-node/db-7.b").has_value());
         for (uint32_t number = 1; number <= step.old_image.pages.size(); number++) {
           Bytes page(step.old_image.page_size);
           CHECK_TRUE((*file)->read(number, page).is_ok());
@@ -366,8 +366,8 @@ TEST(DatabaseFileCrash, B8_an_adoption_stopped_at_any_call_leaves_the_content_as
         FaultFiles later(disk);
         auto file = DatabaseFile::open(later, "/n1", "/n1/dqlite-node", 7);
         if (!file) FAIL(file.status().message().c_str());
-        CHECK_TRUE(*disk.look(kPath) == file_of(image, kOldIndex));
-        CHECK_FALSE(disk.look(std::string(kPath) + "-journal").has_value());
+        CHECK_TRUE(*disk.content(kPath) == file_of(image, kOldIndex));
+        CHECK_FALSE(disk.content(std::string(kPath) + "-journal").has_value());
       }
     }
   }
@@ -400,7 +400,7 @@ TEST(DatabaseFileCrash, a_new_empty_database_stopped_at_any_call_is_there_or_can
       FaultFiles later(disk);
       auto file = DatabaseFile::open(later, "/n1", "/n1/dqlite-node", 7);
       if (!file) FAIL(file.status().message().c_str());
-      CHECK_TRUE(disk.look(kPath)->empty());
+      CHECK_TRUE(disk.content(kPath)->empty());
     }
   }
 }
@@ -439,7 +439,7 @@ TEST(DatabaseFileCrash, A9_a_repair_stopped_at_any_call_leaves_a_file_that_opens
       for (uint32_t number : {1, 3, 5}) {
         CHECK_TRUE((*file)->repair(number, image.pages[number - 1]).is_ok());
       }
-      CHECK_TRUE(*machine.disk.look(kPath) == file_of(image, kOldIndex));
+      CHECK_TRUE(*machine.disk.content(kPath) == file_of(image, kOldIndex));
       file->reset();
       // A file that was found whole is guarded against changes like any other.
       machine.disk.kill_processes();

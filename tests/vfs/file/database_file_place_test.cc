@@ -36,7 +36,7 @@ TEST_GROUP(DatabaseFilePlace) {
   }
 
   bool is_whole(const Image& expected, uint64_t index) {
-    return disk.look(kPath) == file_of(expected, index);
+    return disk.content(kPath) == file_of(expected, index);
   }
 };
 
@@ -70,7 +70,7 @@ TEST(DatabaseFilePlace, another_file_in_its_place_is_left_alone_until_it_is_move
     const Status refused = file->ensure_path().status();
     CHECK_TRUE(refused.code() == Code::kRefused);
     STRCMP_CONTAINS("another file lies at /n1/app.db", refused.message().c_str());
-    CHECK_TRUE(disk.look(kPath) == strangers);
+    CHECK_TRUE(disk.content(kPath) == strangers);
   }
   disk.erase(kPath);
   CHECK_TRUE(*file->ensure_path());
@@ -98,7 +98,7 @@ TEST(DatabaseFilePlace, what_lost_its_place_comes_back_with_the_first_start_that
   const Status refused = open();
   CHECK_TRUE(refused.code() == Code::kRefused);
   STRCMP_CONTAINS("Move it away", refused.message().c_str());
-  CHECK_TRUE(disk.look(kPath) == strangers);
+  CHECK_TRUE(disk.content(kPath) == strangers);
   disk.erase(kPath);
   const Status opened = open();
   if (!opened) FAIL(opened.message().c_str());
@@ -139,12 +139,12 @@ TEST(DatabaseFilePlace, a_file_deleted_before_anything_was_in_it_is_made_again) 
   auto file = DatabaseFile::open_unrecorded(files, "/n1", kNode, "app.db", true);
   disk.erase(kPath);
   CHECK_TRUE((*file)->establish(record_of(Image{}, kOldIndex)).is_ok());
-  CHECK_TRUE(disk.look(kPath).has_value());
+  CHECK_TRUE(disk.content(kPath).has_value());
   file = DatabaseFile::open_unrecorded(files, "/n1", kNode, "other.db", true);
   disk.erase("/n1/other.db");
   disk.put("/n1/other.db", strangers);
   CHECK_TRUE((*file)->establish(record_of(Image{}, kOldIndex)).code() == Code::kRefused);
-  CHECK_TRUE(disk.look("/n1/other.db") == strangers);
+  CHECK_TRUE(disk.content("/n1/other.db") == strangers);
 }
 
 TEST(DatabaseFilePlace, a_file_that_somebody_wrote_into_is_found_out_before_it_becomes_a_mixture) {
@@ -157,7 +157,7 @@ TEST(DatabaseFilePlace, a_file_that_somebody_wrote_into_is_found_out_before_it_b
   disk.put(kPath, other);
   CHECK_FALSE(file->has_path());
   CHECK_TRUE(file->ensure_path().status().code() == Code::kCorrupt);
-  CHECK_TRUE(disk.look(kPath) == other);
+  CHECK_TRUE(disk.content(kPath) == other);
   // Pages from other members repair the file.
   for (uint32_t number = 1; number <= image.pages.size(); number++) {
     CHECK_TRUE(file->repair(number, image.pages[number - 1]).is_ok());
@@ -201,7 +201,7 @@ TEST(DatabaseFilePlace, what_others_put_beside_the_file_makes_a_checkpoint_wait)
         file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).status();
     CHECK_TRUE(busy.code() == Code::kBusy);
     STRCMP_CONTAINS(name, busy.message().c_str());
-    CHECK_TRUE(disk.look(name) == bytes);
+    CHECK_TRUE(disk.content(name) == bytes);
     disk.erase(name);
   }
   CHECK_TRUE(file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).is_ok());
@@ -230,12 +230,12 @@ TEST(DatabaseFilePlace, B12_a_stop_at_any_call_leaves_the_whole_file_or_none) {
         is_power ? disk.lose_power() : disk.kill_processes();
         if (is_replaced) {
           CHECK_TRUE(open().code() == Code::kRefused);
-          CHECK_TRUE(disk.look(kPath) == strangers);
+          CHECK_TRUE(disk.content(kPath) == strangers);
           disk.erase(kPath);
         }
         const Status opened = open();
         CHECK_TRUE(opened.is_ok() || (stopped && opened.code() == Code::kRefused));
-        CHECK_TRUE(opened.is_ok() ? is_whole(image, kOldIndex) : !disk.look(kPath).has_value());
+        CHECK_TRUE(opened.is_ok() ? is_whole(image, kOldIndex) : !disk.content(kPath).has_value());
         CHECK_TRUE(opened.is_ok() || !kept);
         (opened ? seen_whole : seen_lost) = true;
       }

@@ -90,7 +90,7 @@ TEST_GROUP(DatabaseFileRecovery) {
   void put_journal(J journal) {
     if (journal == J::kNone) return;
     write_journal(journal == J::kStale ? 5 : kOldIndex);
-    Bytes bytes = *disk.look(kJournalPath);
+    Bytes bytes = *disk.content(kJournalPath);
     if (journal == J::kInert) std::fill_n(bytes.begin(), 12, uint8_t{0});
     if (journal == J::kForeign) std::fill_n(bytes.begin() + 28, 48, uint8_t{0});
     // Damages a byte that SQLite's checksum skips, or one of the header if there is no record.
@@ -137,7 +137,7 @@ TEST_GROUP(DatabaseFileRecovery) {
 
   std::map<std::string, Bytes> everything() {
     std::map<std::string, Bytes> all;
-    for (const std::string& path : disk.paths()) all[path] = *disk.look(path);
+    for (const std::string& path : disk.paths()) all[path] = *disk.content(path);
     return all;
   }
 
@@ -153,9 +153,10 @@ TEST_GROUP(DatabaseFileRecovery) {
       if (file.status().code() == Code::kRefused) return "refused";
       return file.status().code() == Code::kCorrupt ? "corrupt" : file.status().message();
     }
-    CHECK_FALSE(disk.look(kJournalPath).has_value());
+    CHECK_FALSE(disk.content(kJournalPath).has_value());
     const bool newer = (*file)->record().index == kNewIndex;
-    CHECK_TRUE(*disk.look(kPath) == (newer ? file_of(new_image, kNewIndex) : file_of(old_image, kOldIndex)));
+    CHECK_TRUE(*disk.content(kPath) ==
+               (newer ? file_of(new_image, kNewIndex) : file_of(old_image, kOldIndex)));
     file->reset();
     disk.lose_power();
     FaultFiles again(disk);
@@ -261,7 +262,7 @@ TEST(DatabaseFileRecovery, A9_a_wal_with_frames_is_refused_and_an_empty_one_remo
   STRCMP_CONTAINS("app.db-wal holds transactions", message.message().c_str());
   disk.put("/n1/app.db-wal", Bytes(32));
   STRCMP_EQUAL("older", open().c_str());
-  CHECK_FALSE(disk.look("/n1/app.db-wal").has_value());
+  CHECK_FALSE(disk.content("/n1/app.db-wal").has_value());
 }
 
 TEST(DatabaseFileRecovery, a_missing_file_is_refused_unless_the_database_is_empty) {
@@ -276,7 +277,7 @@ TEST(DatabaseFileRecovery, a_missing_file_is_refused_unless_the_database_is_empt
   FaultFiles files(disk);
   auto file = DatabaseFile::open(files, "/n1", kNode, 7);
   CHECK_TRUE(file.is_ok());
-  CHECK_TRUE(disk.look(kPath)->empty());
+  CHECK_TRUE(disk.content(kPath)->empty());
 }
 
 TEST(DatabaseFileRecovery, a_lost_removal_of_the_old_record_beside_a_new_journal_leads_to_the_newer) {
@@ -291,13 +292,13 @@ TEST(DatabaseFileRecovery, a_lost_removal_of_the_old_record_beside_a_new_journal
 
 TEST(DatabaseFileRecovery, a_damaged_record_alone_is_corrupt_and_beside_the_true_one_forgotten) {
   put({J::kNone, R::kTwo, H::kNewer, ""});
-  Bytes record = *disk.look("/n1/dqlite-node/db-7.a");
+  Bytes record = *disk.content("/n1/dqlite-node/db-7.a");
   record[30] ^= 1;
   disk.put("/n1/dqlite-node/db-7.a", record);
   STRCMP_EQUAL("newer", open().c_str());
 
   put({J::kNone, R::kOne, H::kOlder, ""});
-  record = *disk.look("/n1/dqlite-node/db-7.a");
+  record = *disk.content("/n1/dqlite-node/db-7.a");
   record[30] ^= 1;
   disk.put("/n1/dqlite-node/db-7.a", record);
   STRCMP_EQUAL("corrupt", open().c_str());

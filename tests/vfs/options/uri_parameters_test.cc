@@ -39,11 +39,11 @@ std::string megabytes(const char* typed) {
 std::string bytes(const char* typed) {
   return result(FileName({"page_size", typed}).parameters().size_bytes("page_size", 512, 65536));
 }
-std::string doubt(std::vector<const char*> names_and_values) {
-  return FileName(std::move(names_and_values)).parameters().doubt().message;
+std::string find_mistake(std::vector<const char*> names_and_values) {
+  return FileName(std::move(names_and_values)).parameters().find_mistake().message;
 }
 bool is_severe(std::vector<const char*> names_and_values) {
-  return FileName(std::move(names_and_values)).parameters().doubt().is_severe;
+  return FileName(std::move(names_and_values)).parameters().find_mistake().is_severe;
 }
 std::string lost_vfs(std::vector<const char*> names_and_values) {
   return FileName(std::move(names_and_values)).parameters().sign_of_lost_vfs();
@@ -59,7 +59,7 @@ TEST(UriParameters, names_have_no_letter_case_and_no_spaces_around_them) {
   STRCMP_EQUAL("db1", file.parameters().find("listen")->c_str());
   LONGS_EQUAL(5, **file.parameters().number("weight", 0, 9));
   CHECK_FALSE(file.parameters().find("join").has_value());
-  STRCMP_EQUAL("", file.parameters().doubt().message.c_str());
+  STRCMP_EQUAL("", file.parameters().find_mistake().message.c_str());
 }
 
 TEST(UriParameters, a_name_as_it_is_written_in_the_manual_comes_first) {
@@ -112,17 +112,17 @@ TEST(UriParameters, a_name_within_two_letters_of_one_is_a_mistake) {
                                   {"client", "clients"}};
   for (const auto& [typed, name] : meant) {
     STRCMP_CONTAINS(("is no parameter: is '" + std::string(name) + "=' meant?").c_str(),
-                    doubt({typed, "1"}).c_str());
+                    find_mistake({typed, "1"}).c_str());
   }
 }
 
 TEST(UriParameters, the_same_name_with_two_values_is_a_mistake) {
   STRCMP_EQUAL("listen= stands there twice, as 'db1' and as 'db2': keep the right one",
-               doubt({"listen", "db1", "listen", "db2"}).c_str());
+               find_mistake({"listen", "db1", "listen", "db2"}).c_str());
   STRCMP_EQUAL("listen= stands there twice, as 'db2' and as 'db1': keep the right one",
-               doubt({"Listen", "db1", "listen", "db2"}).c_str());
-  STRCMP_EQUAL("", doubt({"listen", "db1", "Listen", "db1 "}).c_str());
-  STRCMP_EQUAL("", doubt({"_pragma", "busy_timeout(1)", "_pragma", "foreign_keys(1)"}).c_str());
+               find_mistake({"Listen", "db1", "listen", "db2"}).c_str());
+  STRCMP_EQUAL("", find_mistake({"listen", "db1", "Listen", "db1 "}).c_str());
+  STRCMP_EQUAL("", find_mistake({"_pragma", "busy_timeout(1)", "_pragma", "foreign_keys(1)"}).c_str());
 }
 
 TEST(UriParameters, only_a_mistake_in_listen_join_or_tls_is_severe) {
@@ -141,7 +141,7 @@ TEST(UriParameters, only_a_mistake_in_listen_join_or_tls_is_severe) {
       {"role", "web"}, {"json", "1"},      {"login", "ann@example.org"}, {"list", "all"},    {"ssl", "false"},
       {"vaters", "5"}, {"json", "a.json"}, {"listener", "app.Main"},     {"url", "x?join=1"}};
   for (const auto& [name, value] : harmless) {
-    CHECK_TEXT(!doubt({name, value}).empty(), name);
+    CHECK_TEXT(!find_mistake({name, value}).empty(), name);
     CHECK_TEXT(!is_severe({name, value}), name);
   }
   CHECK_FALSE(is_severe({"weight", "1", "weight", "2"}));
@@ -254,6 +254,6 @@ TEST(UriParameters, what_sqlite_and_drivers_read_is_no_mistake) {
                            "nativebinding",
                            "verbose",
                            "app"}) {
-    STRCMP_EQUAL_TEXT("", doubt({name, "1"}).c_str(), name);
+    STRCMP_EQUAL_TEXT("", find_mistake({name, "1"}).c_str(), name);
   }
 }

@@ -65,10 +65,10 @@ TEST_GROUP(Repairer) {
     return true;
   }
   bool is_well() const {
-    return node->cluster().doubts().size() >= 2 && node->cluster().doubt().empty();
+    return node->cluster().corruption_reports().size() >= 2 && node->cluster().corruption().empty();
   }
-  bool doubt_names(const std::string& what) const {
-    return node->cluster().doubt().find(what) != std::string::npos;
+  bool corruption_names(const std::string& what) const {
+    return node->cluster().corruption().find(what) != std::string::npos;
   }
   bool is_healed() const {
     return file_content(file_of(*node)) == file_content(file_of(*other));
@@ -81,8 +81,8 @@ TEST(Repairer, B9_pages_that_rotted_are_fetched_and_the_doubt_ends) {
   spoil(*node, 40);
   node->cluster().set_other(nullptr);
   node->databases().verifier().suspect();
-  CHECK(comes_true([this] { return doubt_names("and so are 2 more pages"); }));
-  STRCMP_CONTAINS("page 1 of ", node->cluster().doubt().c_str());
+  CHECK(comes_true([this] { return corruption_names("and so are 2 more pages"); }));
+  STRCMP_CONTAINS("page 1 of ", node->cluster().corruption().c_str());
   node->cluster().set_other(&other->databases());
   CHECK(comes_true([this] { return is_well(); }));
   CHECK(is_healed());
@@ -125,10 +125,10 @@ TEST(Repairer, B9_stays_in_doubt_while_nobody_has_the_page_and_goes_on_when_some
   spoil(*node, 11);
   node->cluster().set_other(nullptr);
   node->databases().verifier().suspect();
-  CHECK(comes_true([this] { return !node->cluster().doubts().empty(); }));
+  CHECK(comes_true([this] { return !node->cluster().corruption_reports().empty(); }));
   Result<Bytes> nothing = node->cluster().ask_others(encode_page_question({1, 11, 5}), Deadline::max());
   CHECK(nothing.status().code() == Code::kRefused);
-  STRCMP_CONTAINS("page 11 of ", node->cluster().doubt().c_str());
+  STRCMP_CONTAINS("page 11 of ", node->cluster().corruption().c_str());
   CHECK_FALSE(is_healed());
   node->cluster().set_other(&other->databases());
   CHECK(comes_true([this] { return is_well(); }));
@@ -176,7 +176,7 @@ TEST(Repairer, A12_a_repair_whose_sync_failed_stops_the_node_and_ends_no_doubt) 
   node->databases().verifier().suspect();
   CHECK(comes_true([this] { return !node->cluster().difference().empty(); }));
   STRCMP_CONTAINS("fsync failed on request", node->cluster().difference().c_str());
-  STRCMP_CONTAINS("page 11 of ", node->cluster().doubt().c_str());
+  STRCMP_CONTAINS("page 11 of ", node->cluster().corruption().c_str());
 }
 
 // --- each reader that finds a rotten page starts its repair ---
@@ -247,7 +247,7 @@ TEST(Repairer, a_checkpoint_heals_pages_that_cannot_be_read_and_waits_for_the_re
   node->checkpoint();
   CHECK(node->database().versions().file().failure().is_ok());
   CHECK(files.is_readable(4096 * 10) && files.is_readable(4096 * 12) && files.is_readable(0));
-  STRCMP_CONTAINS("page 1 of ", node->cluster().doubts().front().c_str());
+  STRCMP_CONTAINS("page 1 of ", node->cluster().corruption_reports().front().c_str());
   STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
   CHECK(verify_copy(node->database(), [] { return Status::ok(); }).status.is_ok());
 }
@@ -272,7 +272,7 @@ TEST(Repairer, B9_the_doubt_begins_with_the_first_read_whatever_the_verifier_is_
   spoil(*node, 11);
   Sql sql(*node);
   CHECK_EQUAL(SQLITE_IOERR_READ, sql.attempt("SELECT sum(length(x)) FROM t"));
-  STRCMP_CONTAINS("page 11 of ", node->cluster().doubts().front().c_str());
+  STRCMP_CONTAINS("page 11 of ", node->cluster().corruption_reports().front().c_str());
   CHECK(comes_true([this] { return is_well(); }));
   CHECK(is_healed());
   is_busy.unlock();
@@ -297,6 +297,7 @@ TEST(Repairer, a_doubt_is_told_again_while_it_lasts) {
   node->cluster().set_other(nullptr);
   spoil(*node, 11);
   node->databases().verifier().suspect();
-  CHECK(comes_true([this] { return node->cluster().doubts().size() >= 3; }));
-  for (const std::string& each : node->cluster().doubts()) STRCMP_CONTAINS("page 11 of ", each.c_str());
+  CHECK(comes_true([this] { return node->cluster().corruption_reports().size() >= 3; }));
+  for (const std::string& each : node->cluster().corruption_reports())
+    STRCMP_CONTAINS("page 11 of ", each.c_str());
 }

@@ -91,7 +91,7 @@ TEST_GROUP(Resync) {
     if (is_thread("dqlite-verify")) has_verifier_read = true;
     {
       std::lock_guard lock(step_mutex);
-      if (!holds_checkpoint || !is_thread("dqlite-ckpt") || node->cluster().doubt().empty()) return;
+      if (!holds_checkpoint || !is_thread("dqlite-ckpt") || node->cluster().corruption().empty()) return;
     }
     (void)comes_true([this] { return has_verifier_read || !holds_checkpoint; });
     holds_checkpoint = false;
@@ -182,12 +182,13 @@ TEST_GROUP(Resync) {
     return here.index == there.index && here.checksum == there.checksum;
   }
   bool was_told(const std::string& what) const {
-    const std::vector<std::string> doubts = node->cluster().doubts();
-    return std::any_of(doubts.begin(), doubts.end(),
-                       [&](const std::string& doubt) { return doubt.find(what) != std::string::npos; });
+    const std::vector<std::string> corruption_reports = node->cluster().corruption_reports();
+    return std::any_of(
+        corruption_reports.begin(), corruption_reports.end(),
+        [&](const std::string& corruption) { return corruption.find(what) != std::string::npos; });
   }
   bool is_served() const {
-    return node->database().availability().is_ok() && node->cluster().doubt().empty();
+    return node->database().availability().is_ok() && node->cluster().corruption().empty();
   }
   void check_whole() const {
     const CopyFinding finding = verify_copy(node->database(), [] { return Status::ok(); });
@@ -221,7 +222,7 @@ TEST(Resync, A9_a_file_that_another_program_wrote_over_while_the_cluster_went_on
   const std::string file = node->directory() + "/app.db";
   Sql writer(*leader);
   for (const bool is_cut : {false, true}) {
-    const size_t told = node->cluster().doubts().size();
+    const size_t told = node->cluster().corruption_reports().size();
     if (is_cut) {
       std::filesystem::resize_file(file, 4096L * 10);
     } else {
@@ -233,7 +234,7 @@ TEST(Resync, A9_a_file_that_another_program_wrote_over_while_the_cluster_went_on
     }
     CHECK(comes_true([this, told] {
       (void)node->database().ensure_path();
-      return node->cluster().doubts().size() > told && was_told("another program wrote over");
+      return node->cluster().corruption_reports().size() > told && was_told("another program wrote over");
     }));
     catch_up();
     CHECK(comes_true([this] { return is_equal() && is_served() && node->database().ensure_path().is_ok(); }));
@@ -404,8 +405,8 @@ TEST(Resync, A6_a_copy_that_is_wrong_in_memory) {
   SharedPage newest = node->database().frame({}, node->database().committed().mark.sequence).bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
   node->databases().verifier().suspect();
-  CHECK(comes_true([this] { return node->cluster().doubts().size() >= 2 && is_served(); }));
-  STRCMP_CONTAINS("so memory is not", node->cluster().doubts().front().c_str());
+  CHECK(comes_true([this] { return node->cluster().corruption_reports().size() >= 2 && is_served(); }));
+  STRCMP_CONTAINS("so memory is not", node->cluster().corruption_reports().front().c_str());
   check_whole();
 }
 
@@ -417,7 +418,7 @@ TEST(Resync, A6_a_leader_hands_over_first) {
   SharedPage newest = node->database().frame({}, node->database().committed().mark.sequence).bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
   node->databases().verifier().suspect();
-  CHECK(comes_true([this] { return node->cluster().doubts().size() >= 2; }));
+  CHECK(comes_true([this] { return node->cluster().corruption_reports().size() >= 2; }));
   CHECK_FALSE(is_served());
   CHECK_EQUAL(kSnapshotLost, sql.attempt("UPDATE t SET x = 2 WHERE id = 1"));
   node->cluster().lose_leadership(false);

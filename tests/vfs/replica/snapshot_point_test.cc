@@ -260,7 +260,7 @@ TEST(SnapshotPoint, A2_without_a_leader_a_node_waits_once_and_not_at_every_attem
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM t").c_str());  // reads the schema as well
   node->cluster().set_caught_up(false);
   node->cluster().lose_leadership(false);
-  node->cluster().set_standing(NodeState::kLeaderless);
+  node->cluster().set_node_state(NodeState::kLeaderless);
   sql.busy_timeout(40);
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(9)"));
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM t").c_str());
@@ -274,7 +274,7 @@ TEST(SnapshotPoint, A2_with_a_leader_each_read_waits_until_the_node_knows_what_i
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM t").c_str());  // reads the schema as well
   node->cluster().set_caught_up(false);
   node->cluster().lose_leadership(false);
-  node->cluster().set_standing(NodeState::kFollower);
+  node->cluster().set_node_state(NodeState::kFollower);
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM t").c_str());
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM t").c_str());
   CHECK_EQUAL(2, node->cluster().waits());

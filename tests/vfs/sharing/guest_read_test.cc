@@ -148,7 +148,7 @@ TEST(GuestRead, G6_pages_that_checkpoints_overwrite_or_cut_off_are_read_as_they_
 TEST(GuestRead, G6_a_page_of_the_file_with_a_wrong_hash_is_not_shown) {
   own.run("UPDATE counter SET x = randomblob(100)");
   host.checkpoint();
-  rot_byte(host.directory() + "/app.db", 2 * 4096 - 1);
+  corrupt_byte(host.directory() + "/app.db", 2 * 4096 - 1);
   LONGS_EQUAL(SQLITE_IOERR_READ, sql.attempt(kCounter));
   STRCMP_CONTAINS("page 2", sql.message().c_str());
 }

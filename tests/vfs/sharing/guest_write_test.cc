@@ -182,7 +182,7 @@ TEST(GuestWrite, a_node_that_cannot_write_tells_its_guest_why) {
   host.follow();
   for (const auto& [node_state, code] :
        {std::pair(NodeState::kRemoved, kNotLeader), std::pair(NodeState::kFailed, kNodeFailed)}) {
-    host.replicator().set_standing(node_state);
+    host.replicator().set_node_state(node_state);
     LONGS_EQUAL(code, sql.attempt(kRaise));
     STRCMP_CONTAINS("a test", sql.message().c_str());
   }

@@ -126,7 +126,7 @@ void Machine::start(uint64_t dropped) {
 
 void Machine::start_behind() {
   make_node({}, 0);
-  replicator().set_standing(NodeState::kLeaderless);
+  replicator().set_node_state(NodeState::kLeaderless);
   replicator().set_caught_up(false);
   open_guest_listener();
 }
@@ -139,7 +139,7 @@ void Machine::kill(Uncommitted entries) {
   route.close(Code::kPoisoned);
   if (replicator().node_state() != NodeState::kFollower) {
     replicator().stop();
-    replicator().set_standing(NodeState::kFailed);
+    replicator().set_node_state(NodeState::kFailed);
     replicator().set_caught_up(true);
     for (Database* database : node_->databases().databases()) database->observe(nullptr);
     do {
@@ -162,7 +162,7 @@ void Machine::follow() {
     cluster_.followers_.push_back(&replicator());
   }
   replicator().wait_idle();
-  replicator().set_standing(NodeState::kFollower);
+  replicator().set_node_state(NodeState::kFollower);
   replicator().set_caught_up(true);
 }
 

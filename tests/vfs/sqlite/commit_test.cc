@@ -489,12 +489,12 @@ TEST(Commit, a_write_on_a_follower_fails_at_once_and_changes_nothing) {
   CHECK_EQUAL(kNotLeader, sql.attempt("BEGIN IMMEDIATE"));
   CHECK_EQUAL(1, sqlite3_get_autocommit(sql.handle()));
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM t").c_str());
-  node.cluster().set_standing(NodeState::kLeaderless);
+  node.cluster().set_node_state(NodeState::kLeaderless);
   sql.busy_timeout(0);
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
-  node.cluster().set_standing(NodeState::kFailed);
+  node.cluster().set_node_state(NodeState::kFailed);
   CHECK_EQUAL(kNodeFailed, sql.attempt("INSERT INTO t(x) VALUES(1)"));
-  node.cluster().set_standing(NodeState::kJoining);
+  node.cluster().set_node_state(NodeState::kJoining);
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
   node.cluster().gain_leadership();
   sql.run("INSERT INTO t(x) VALUES(1)");

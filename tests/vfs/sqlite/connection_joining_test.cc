@@ -24,7 +24,7 @@ TEST_GROUP(JoiningConnection) {
 
   void setup() override {
     node = std::make_unique<TestNode>(directory.path());
-    node->cluster().set_standing(NodeState::kJoining);
+    node->cluster().set_node_state(NodeState::kJoining);
     node->cluster().await_first_state(true);
     member = std::make_unique<TestNode>(others_directory.path());
     Sql there(*member);
@@ -159,7 +159,7 @@ TEST(JoiningConnection, a_cluster_that_is_founded_after_all_begins_empty) {
   sql.busy_timeout(0);
   check_busy(sql, "SELECT x FROM t");
   STRCMP_EQUAL("7", sql.value(kOwnTable).c_str());
-  node->cluster().set_standing(NodeState::kNew);
+  node->cluster().set_node_state(NodeState::kNew);
   node->cluster().await_first_state(false);
   CHECK_EQUAL(SQLITE_ERROR, sql.attempt("SELECT x FROM t"));
   sql.run("CREATE TABLE t(x)");

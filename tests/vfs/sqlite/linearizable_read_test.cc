@@ -82,7 +82,7 @@ TEST(LinearizableRead, one_that_nobody_confirms_fails_and_the_connection_goes_on
 TEST(LinearizableRead, a_new_node_has_nothing_to_ask_about) {
   TemporaryDirectory other;
   TestNode fresh(other.path());
-  fresh.cluster().set_standing(NodeState::kNew);
+  fresh.cluster().set_node_state(NodeState::kNew);
   Sql reader(fresh, "app.db", "&read=linearizable");
   STRCMP_EQUAL("0", reader.value("SELECT count(*) FROM sqlite_schema").c_str());
   LONGS_EQUAL(0, fresh.cluster().barriers());

@@ -236,7 +236,7 @@ TEST(Waiting, V_B1_a_write_waits_for_a_leader_in_its_busy_handler) {
   sql.run("INSERT INTO t(x) VALUES(1)");
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
-  node->cluster().set_standing(NodeState::kLeaderless);
+  node->cluster().set_node_state(NodeState::kLeaderless);
   Host host;
   host.others = [&] { node->cluster().gain_leadership(); };
   host.at_call = 3;
@@ -451,7 +451,7 @@ TEST(Waiting, B1_two_who_read_both_databases_and_write_to_one_each_do_not_take_t
 TEST(Waiting, a_write_waits_for_a_leader_also_in_a_transaction_that_has_read) {
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
-  node->cluster().set_standing(NodeState::kLeaderless);
+  node->cluster().set_node_state(NodeState::kLeaderless);
   Sql sql(*node), other(*node);
   for (Sql* each : {&sql, &other}) each->busy_timeout(0);  // no busy handler, as in the sqlite3 shell
   sql.run("BEGIN; SELECT count(*) FROM t");
@@ -480,11 +480,11 @@ TEST(Waiting, a_write_that_keeps_another_node_s_writers_waiting_does_not_wait_fo
   sql.run("BEGIN; INSERT INTO main.t(x) VALUES(1)");
   second.cluster().lose_leadership(true);
   second.cluster().wait_idle();
-  second.cluster().set_standing(NodeState::kLeaderless);
+  second.cluster().set_node_state(NodeState::kLeaderless);
   auto refused =
       std::async(std::launch::async, [&] { return sql.attempt("INSERT INTO second.t VALUES(1)"); });
   const bool is_at_once = refused.wait_for(std::chrono::seconds(10)) == std::future_status::ready;
-  second.cluster().set_standing(NodeState::kFollower);
+  second.cluster().set_node_state(NodeState::kFollower);
   const int code = refused.get();
   CHECK_TRUE(is_at_once);
   CHECK_EQUAL(kNoQuorum, code);
@@ -495,11 +495,11 @@ TEST(Waiting, a_write_learns_at_once_that_another_node_leads_or_that_nobody_has_
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
   CHECK_EQUAL(kNotLeader, sql.attempt("INSERT INTO t(x) VALUES(1)"));
-  node->cluster().set_standing(NodeState::kLeaderless);
+  node->cluster().set_node_state(NodeState::kLeaderless);
   auto waiting = std::async(std::launch::async, [&] { return sql.attempt("INSERT INTO t(x) VALUES(1)"); });
-  node->cluster().set_standing(NodeState::kFollower);
+  node->cluster().set_node_state(NodeState::kFollower);
   CHECK_EQUAL(kNotLeader, waiting.get());
-  node->cluster().set_standing(NodeState::kLeaderless);
+  node->cluster().set_node_state(NodeState::kLeaderless);
   // The first attempt waits for a leader until the time-out. SQLite's further attempts do not wait again.
   sql.busy_timeout(200);
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
@@ -513,7 +513,7 @@ TEST(Waiting, the_log_has_one_line_for_each_write_that_waits) {
   sqlite3_busy_handler(sql.handle(), until_twenty, &calls);
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
-  node->cluster().set_standing(NodeState::kJoining);
+  node->cluster().set_node_state(NodeState::kJoining);
   const sqlite3_api_routines* const api = sqlite3_api;
   sqlite3_api_routines listening = *api;
   listening.log = keep_log_line;
