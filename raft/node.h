@@ -41,7 +41,7 @@ struct NodeOptions {
   // Time in which a leader's disk may finish nothing before the leader falls silent. Disks of virtual
   // machines stand still for a second or two when much is written, and those of the others would be no better
   // then.
-  int disk_patience_ticks = 60;
+  int disk_timeout_ticks = 60;
   // Number of voters and standbys that this node keeps while it leads, and where it runs: the voters are
   // spread over the failure domains, and those of low weight come first. See raft/core/role_policy.h.
   RoleTargets roles{};
@@ -167,10 +167,11 @@ class PendingAnswer {
 class Node {
  public:
   // Opens the directory, recovers the log, starts the threads, and returns when the state machine has applied
-  // every entry known to be committed. `machine` outlives the node. The caller has brought the identity's
+  // every entry known to be committed. `state_machine` outlives the node. The caller has brought the identity's
   // `listen` and `timeout_ms` up to date before, by `IdentityFile::save`.
   static Result<std::unique_ptr<Node>> open(const NodeOptions& options,
-                                            std::unique_ptr<IdentityFile> identity, StateMachine& machine);
+                                            std::unique_ptr<IdentityFile> identity,
+                                            StateMachine& state_machine);
   // Destroyed by tests alone, after `stop`: a host process leaks its nodes on purpose.
   virtual ~Node() = default;
 
@@ -194,7 +195,7 @@ class Node {
   // Founds the cluster of a list without the machines that do not answer. Ok when this node is a member.
   virtual Status found_without_missing(Deadline deadline) = 0;
   // Addresses where a member looks for the others while it hears of no leader. Never waits.
-  virtual void look_for_members_at(const std::string& addresses) = 0;
+  virtual void set_discovery_addresses(const std::string& addresses) = 0;
   // Asks the leader, whichever node that is, to remove a member, to change its role or to hand leadership
   // over. Returns when the cluster has agreed and this node knows. What may succeed in a moment (another
   // change is under way, or there is no leader) is tried until `deadline`.

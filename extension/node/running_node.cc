@@ -150,7 +150,7 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   if (parameters.is_parameter_error_severe && file->identity().belongs_to_nothing())
     return refuse_doubtful(parameters);
   note_doubt(parameters);
-  inode_ = file->at_this_place().inode;
+  inode_ = file->at_current_location().inode;
   bool is_copy = file->was_copied();
   if (is_copy && file->identity().belongs_to_nothing()) {
     if (Status status = settle_copy_of_new(*file); !status) return status;
@@ -183,7 +183,7 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   grants_leases_ = true;
   // A join that the last host had begun goes on by itself.
   if (how_ == Start::kTakeOver && parameters.join && node_->node_state() > raft::NodeState::kJoining)
-    node_->look_for_members_at(*parameters.join);
+    node_->set_discovery_addresses(*parameters.join);
   if (!listen_.empty()) gateway_->begin(*this);
   http_.begin();
   return Status::ok();
@@ -379,7 +379,7 @@ Status RunningNode::database_opened(vfs::Database& database, const vfs::OpenPara
 Status RunningNode::find_cluster(const vfs::OpenParameters& parameters) {
   if (!parameters.join) return Status::ok();
   if (node_->node_state() > raft::NodeState::kJoining) {
-    node_->look_for_members_at(*parameters.join);
+    node_->set_discovery_addresses(*parameters.join);
     return Status::ok();
   }
   Status joined = cluster_bootstrap_->join(*parameters.join, deadline());

@@ -77,7 +77,7 @@ Founding::Step Founding::next() {
   // the node that has it.
   promise_ = {};
   stage_ = Stage::kAskingPromises;
-  return {Step::Kind::kGoOn};
+  return {Step::Kind::kContinue};
 }
 
 std::optional<Founding::Step> Founding::join_if_found() {

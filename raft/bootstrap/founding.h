@@ -72,10 +72,10 @@ class Founding {
   };
   struct Step {
     enum class Kind : uint8_t {
-      kWait,   // look again after a while; `problem` says why
-      kGoOn,   // begin the next round at once
-      kJoin,   // the cluster of the machine at `place`
-      kFound,  // found a cluster; after a failure `failed_to_found`
+      kWait,      // look again after a while; `problem` says why
+      kContinue,  // begin the next round at once
+      kJoin,      // the cluster of the machine at `place`
+      kFound,     // found a cluster; after a failure `failed_to_found`
     };
     Kind kind = Kind::kWait;
     size_t place = 0;

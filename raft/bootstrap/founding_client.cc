@@ -123,7 +123,7 @@ void FoundingClient::rest() {
 void FoundingClient::decide() {
   const Founding::Step step = founding_.next();
   switch (step.kind) {
-    case Founding::Step::Kind::kGoOn:
+    case Founding::Step::Kind::kContinue:
       return ask_all();
     case Founding::Step::Kind::kWait:
       return rest();

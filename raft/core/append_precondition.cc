@@ -5,10 +5,10 @@ namespace dqlite::raft {
 namespace {
 
 Status mismatch(const Base& base, const std::string& why) {
-  const std::string stands_on =
+  const std::string depends_on =
       base.after != 0 ? "proposal " + std::to_string(base.after) : "entry " + text(base.newest);
   return {Code::kNotCommitted, "stream " + std::to_string(base.stream) + ": the proposal stands on " +
-                                   stands_on + ", but " + why +
+                                   depends_on + ", but " + why +
                                    "; nothing was appended, compute it again on the committed state"};
 }
 

@@ -10,7 +10,7 @@ namespace dqlite::raft {
 bool Output::empty() const {
   return persist.empty() && send.empty() && apply_to == 0 && leadership.empty() && proposals.empty() &&
          reads.empty() && log_reads.empty() && snapshots.empty() && snapshot_chunks.empty() &&
-         snapshot_acks.empty() && !transfer && !configuration_changed && !set_back && !repaired && !poisoned;
+         snapshot_acks.empty() && !transfer && !configuration_changed && !restored && !repaired && !poisoned;
 }
 
 Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
@@ -25,10 +25,10 @@ Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
       commit(std::max(recovered.commit, recovered.start.last.index)),
       applied(recovered.start.last.index),
       apply_told(recovered.start.last.index),
-      mute_below(recovered.mute_below),
+      vote_suspended_below(recovered.vote_suspended_below),
       kept{recovered.hard_state.term, recovered.last_index},
       heard(recovered.heard),
-      may_consent(recovered.was_set_back),
+      may_consent(recovered.was_restored),
       asked(core_options.first_question) {
   if (recovered.last_index < commit) {
     poison({Code::kPoisoned, "the log ends at index " + std::to_string(recovered.last_index) +
@@ -43,9 +43,9 @@ Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
                                  std::to_string(term) + ": a vote may be forgotten; " + kJoinAnew});
     return;
   }
-  if (term < mute_below) {
+  if (term < vote_suspended_below) {
     poison({Code::kPoisoned, "this member's log was damaged, and it must take part in no term below " +
-                                 std::to_string(mute_below) + ", but the stored term is " +
+                                 std::to_string(vote_suspended_below) + ", but the stored term is " +
                                  std::to_string(term)});
     return;
   }
@@ -134,7 +134,7 @@ Output Core::State::take() {
     ask_leader();
   }
   commit_asked = commit_hurried = false;
-  maybe_end_mute();
+  maybe_resume_voting();
   release_held_chunk();
   out.persist = storage.take(commit, now);
   // An entry is applied only when it is durable on this member's own disk: otherwise the databases could be
@@ -191,7 +191,8 @@ void Core::State::send(NodeId to, Term message_term, Body body) {
 }
 
 void Core::State::answer(NodeId to, Term message_term, Index index, Body body) {
-  if (auto* response = std::get_if<AppendResponse>(&body)) response->cannot_lead = !may_campaign || is_mute();
+  if (auto* response = std::get_if<AppendResponse>(&body))
+    response->cannot_lead = !may_campaign || is_vote_suspended();
   if (storage.is_durable(index)) return send(to, message_term, std::move(body));
   note_own_promise(message_term, body);
   storage.after({options.self, to, message_term, std::move(body)});
@@ -368,8 +369,8 @@ Index Core::durable_index() const {
 EntryId Core::last() const {
   return state_->log.last();
 }
-bool Core::is_mute() const {
-  return state_->is_mute();
+bool Core::is_vote_suspended() const {
+  return state_->is_vote_suspended();
 }
 bool Core::is_installing() const {
   return state_->installing;

@@ -43,7 +43,7 @@ struct CoreOptions {
   int election_ticks = 20;  // the shortest time-out; the longest is just under twice that
   // A leader whose disk has finished no write for longer than this falls silent, so that another member can
   // lead.
-  int disk_patience_ticks = 20;
+  int disk_timeout_ticks = 20;
   // A leader with uncommitted entries that makes no progress for this many of the shortest election time-outs
   // steps down: another member may be better placed [C13].
   int stall_timeouts = 20;
@@ -73,7 +73,7 @@ struct CoreOptions {
   // other entries, and nobody could tell the two apart [A13].
   Term skipped_terms = 0;
   // A member that was just started neither votes nor campaigns until all others had the chance to tell it
-  // what it may have forgotten (`greeted`), but for one election time-out at most.
+  // what it may have forgotten (`hello_received`), but for one election time-out at most.
   bool hears_others_first = false;
   // A member that may have led until it was restarted campaigns without waiting for a time-out (resume.cc).
   bool resumes_leadership = false;
@@ -93,12 +93,12 @@ struct Recovered {
   // The highest commit index found on the disk, at least start.last.index.
   Index commit = 0;
   // 0, unless the disk lost entries that this member may have acknowledged. Then the member is mute until its
-  // log holds an entry of this term or a later one; see `Core::State::maybe_end_mute`. This term is above
+  // log holds an entry of this term or a later one; see `Core::State::maybe_resume_voting`. This term is above
   // every term in which the member took part, and is stored as its current term already.
-  Term mute_below = 0;
+  Term vote_suspended_below = 0;
   // True if the member is mute because it was set back (raft/core/peer_record.h), not because its disk lost
   // entries.
-  bool was_set_back = false;
+  bool was_restored = false;
   HeardCommit heard{};  // may be beyond the end of the log
 };
 
@@ -190,9 +190,10 @@ struct Output {
   std::vector<Message> snapshot_acks;    // from followers, for the snapshot that this node sends them
   std::optional<Status> transfer;        // how a transfer that this node began has ended
   bool configuration_changed = false;    // see `configuration()`
-  // This member was set back: store that, then call `core.set_back_noted`; set once.
-  std::optional<SetBack> set_back;
-  bool repaired = false;           // the entry that `Recovered::mute_below` requires is on the disk; set once
+  // This member was set back: store that, then call `core.restore_recorded`; set once.
+  std::optional<Restored> restored;
+  bool repaired =
+      false;  // the entry that `Recovered::vote_suspended_below` requires is on the disk; set once
   std::optional<Status> poisoned;  // an invariant is broken: stop acknowledging for good, and say why
 
   [[nodiscard]] bool empty() const;
@@ -281,11 +282,11 @@ class Core {
   [[nodiscard]] PeerRecord peer_record_for(NodeId peer) const;
   // Tells that a connection with `peer` was made, before any message that arrives over it. `is_new_process`:
   // the peer was restarted since the last one.
-  void greeted(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process);
+  void hello_received(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process);
   // Tells that the driver found this member's directory to be older than what the member had confirmed.
-  void found_set_back(const std::string& reason);
+  void found_restored(const std::string& reason);
   // Tells that the disk records this member as mute below this term.
-  void set_back_noted(Term mute_below);
+  void restore_recorded(Term vote_suspended_below);
   // Members that should be greeted soon: until then this member gives no vote.
   [[nodiscard]] std::vector<NodeId> unheard() const;
   // The newest entry that other members said is committed, if it may be missing here.
@@ -313,7 +314,8 @@ class Core {
   [[nodiscard]] Index applied_index() const;
   [[nodiscard]] Index durable_index() const;  // entries at or below are on this node's disk
   [[nodiscard]] EntryId last() const;
-  [[nodiscard]] bool is_mute() const;        // its log is damaged or was set back, and is not repaired yet
+  [[nodiscard]] bool is_vote_suspended()
+      const;                                 // its log is damaged or was set back, and is not repaired yet
   [[nodiscard]] bool is_installing() const;  // a snapshot is replacing its log
   [[nodiscard]] const Configuration& configuration() const;  // the newest in the log
   [[nodiscard]] const Configuration& committed_configuration() const;

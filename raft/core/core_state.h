@@ -61,8 +61,8 @@ struct Core::State {
   void campaign_pre_vote();
   void campaign(bool transfer_asked);
   [[nodiscard]] bool may_campaign_now() const;
-  [[nodiscard]] bool is_mute() const { return mute_below != 0; }
-  void maybe_end_mute();
+  [[nodiscard]] bool is_vote_suspended() const { return vote_suspended_below != 0; }
+  void maybe_resume_voting();
   [[nodiscard]] bool is_sole_voter() const;
   [[nodiscard]] bool hears_leader() const;
   [[nodiscard]] bool was_removed(NodeId id) const;
@@ -88,13 +88,13 @@ struct Core::State {
   [[nodiscard]] HeardCommit newest_committed() const;
   void tell_promises();
   void handle_promises(const Message& message, const PromiseReport& report);
-  void greeted(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process);
+  void hello_received(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process);
   [[nodiscard]] bool is_void(const HeardCommit& commit_heard) const;
   void hear_committed(const HeardCommit& told);
   [[nodiscard]] bool contradicts(const PeerRecord& told) const;
   void check_promise(const Promise& promise, NodeId heard_by);
-  void become_set_back(Term seen, const std::string& reason);
-  void set_back_noted(Term below);
+  void become_restored(Term seen, const std::string& reason);
+  void restore_recorded(Term below);
   [[nodiscard]] bool is_settled() const;
   [[nodiscard]] std::vector<NodeId> unheard() const;
   void answer_held_requests();
@@ -212,7 +212,7 @@ struct Core::State {
 
   // Elections.
   bool may_campaign = true;
-  Term mute_below = 0;  // see `maybe_end_mute`; 0: not mute
+  Term vote_suspended_below = 0;  // see `maybe_resume_voting`; 0: not mute
   uint64_t leader_heard_at = 0;
   uint64_t election_began_at = 0;  // the tick at which the present time-out began
   uint64_t election_timeout = 0;
@@ -230,7 +230,7 @@ struct Core::State {
   std::set<NodeId> attended;                // members that were greeted since this process started
   std::map<NodeId, Message> held_requests;  // vote requests, held back until `is_settled`
   HeardCommit heard;
-  bool is_set_back = false;  // found out, but not recorded on the disk yet
+  bool is_restored = false;  // found out, but not recorded on the disk yet
   bool may_consent = false;  // mute because it was set back
 
   // A snapshot is being installed, and no entry is accepted. Its last chunk is held back until no entry is

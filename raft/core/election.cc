@@ -40,7 +40,7 @@ void Core::State::become_follower(Term new_term, NodeId new_leader) {
 // [C4]. With its vote a candidate could win that lacks a committed entry, one that was stored only by this
 // member and by others outside that majority.
 //
-// When may it vote again? Let M be `mute_below`. M is above every term in which this member ever acknowledged
+// When may it vote again? Let M be `vote_suspended_below`. M is above every term in which this member ever acknowledged
 // or voted: it is the term that was stored when the damage was found, plus one (for a member that was set
 // back: plus kUnheardTerms). The member adopted term M itself at that moment, so it never follows a leader of
 // a lower term again; such a leader, if it still lives, steps down when it hears of M. The condition is one
@@ -62,9 +62,9 @@ void Core::State::become_follower(Term new_term, NodeId new_leader) {
 // what is on the disk now, and a leader of T counts it for entries of its own term only, so beyond the point
 // where this member is repaired. Tests: `faulty_node_does_not_vote_until_repaired`, and the simulation, whose
 // disks rot.
-void Core::State::maybe_end_mute() {
-  if (!is_mute() || log.term_at(storage.durable_index()).value_or(0) < mute_below) return;
-  mute_below = 0;
+void Core::State::maybe_resume_voting() {
+  if (!is_vote_suspended() || log.term_at(storage.durable_index()).value_or(0) < vote_suspended_below) return;
+  vote_suspended_below = 0;
   out.repaired = true;
 }
 
@@ -207,7 +207,7 @@ void Core::State::become_leader() {
 }
 
 void Core::State::handle_vote_request(const Message& message, const VoteRequest& request) {
-  if (was_removed(message.from) || is_set_back) return;
+  if (was_removed(message.from) || is_restored) return;
   if (!is_settled()) {
     held_requests[message.from] = message;
     return;

@@ -5,10 +5,10 @@
 
 namespace dqlite::raft {
 
-std::optional<uint64_t> ForwardedReads::ask(NodeId leader, uint64_t now, uint64_t patience) {
+std::optional<uint64_t> ForwardedReads::ask(NodeId leader, uint64_t now, uint64_t timeout) {
   std::erase_if(open_, [&](const auto& each) {
     const Question& question = each.second;
-    if (question.leader == leader && now < question.sent_at + patience) return false;
+    if (question.leader == leader && now < question.sent_at + timeout) return false;
     waiting_.insert(waiting_.end(), question.reads.begin(), question.reads.end());
     return true;
   });

@@ -22,8 +22,8 @@ class ForwardedReads {
 
   void add(uint64_t id, uint64_t now) { waiting_.push_back({id, now}); }
   // Returns the number of a question to send to `leader`, if a read needs one. An open question is given up
-  // `patience` ticks after it was sent.
-  std::optional<uint64_t> ask(NodeId leader, uint64_t now, uint64_t patience);
+  // `timeout` ticks after it was sent.
+  std::optional<uint64_t> ask(NodeId leader, uint64_t now, uint64_t timeout);
   // Returns the reads that this answer confirms.
   std::vector<uint64_t> answered(uint64_t number);
   // Removes and returns the reads that came before the tick `since`, which no leader has confirmed.

@@ -68,7 +68,7 @@ void Core::State::broadcast_heartbeats() {
 // and the others elect a member whose disk works.
 bool Core::State::disk_hangs() const {
   const std::optional<uint64_t> since = storage.waits_since();
-  return since && now - *since > static_cast<uint64_t>(options.disk_patience_ticks);
+  return since && now - *since > static_cast<uint64_t>(options.disk_timeout_ticks);
 }
 
 EntryId Core::State::append_as_leader(EntryKind kind, SharedBytes payload) {

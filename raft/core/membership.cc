@@ -152,7 +152,7 @@ Result<Index> Core::State::force_new_cluster(uint64_t instance, const std::strin
   if (role == Role::kLeader) {
     return Status(Code::kRefused, "this node leads its cluster: there is nothing to recover");
   }
-  if (installing || is_mute()) {
+  if (installing || is_vote_suspended()) {
     return Status(Code::kBusy, "the log of this node is being replaced or repaired: nothing was changed");
   }
   if (log.last_index() < options.self) {

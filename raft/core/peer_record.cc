@@ -92,7 +92,8 @@ void Core::State::handle_promises(const Message& message, const PromiseReport& r
   }
 }
 
-void Core::State::greeted(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process) {
+void Core::State::hello_received(NodeId peer, const std::optional<PeerRecord>& peer_record,
+                                 bool is_new_process) {
   if (fault) return;
   attended.insert(peer);
   // A restarted follower must acknowledge its entries once more: its disk may be another one.
@@ -136,10 +137,10 @@ bool Core::State::contradicts(const PeerRecord& told) const {
 // Checks a promise that another member remembers against what this member knows to have promised. Promises of
 // this very process are checked, too: a virtual machine may have been set back together with its memory.
 void Core::State::check_promise(const Promise& promise, NodeId heard_by) {
-  if (is_set_back || !(kept < promise)) return;
+  if (is_restored || !(kept < promise)) return;
   const auto own = made.find(promise.term);
   if (own != made.end() && own->second >= promise.index) return;
-  become_set_back(
+  become_restored(
       promise.term,
       "the directory of this node is older than what the node had confirmed, as if a snapshot or a backup had "
       "been put back: member " +
@@ -148,15 +149,15 @@ void Core::State::check_promise(const Promise& promise, NodeId heard_by) {
           std::to_string(kept.term) + " with entries up to " + std::to_string(kept.index));
 }
 
-void Core::State::become_set_back(Term seen, const std::string& reason) {
-  is_set_back = true;
-  out.set_back = SetBack{std::max(term, seen) + kUnheardTerms, reason};
+void Core::State::become_restored(Term seen, const std::string& reason) {
+  is_restored = true;
+  out.restored = Restored{std::max(term, seen) + kUnheardTerms, reason};
   if (role != Role::kFollower) become_follower(term, 0);
 }
 
-void Core::State::set_back_noted(Term below) {
-  if (fault || !std::exchange(is_set_back, false)) return;
-  mute_below = below;
+void Core::State::restore_recorded(Term below) {
+  if (fault || !std::exchange(is_restored, false)) return;
+  vote_suspended_below = below;
   may_consent = true;
   kept = {below, 0};
   if (term < below) become_follower(below, 0);
@@ -190,14 +191,14 @@ void Core::State::answer_held_requests() {
 bool Core::State::vouches_for(EntryId candidate) const {
   const bool lacks_committed = candidate.term <= heard.in &&
                                (candidate.index < heard.entry.index || candidate.term < heard.entry.term);
-  return !is_set_back && !is_mute() && !lacks_committed;
+  return !is_restored && !is_vote_suspended() && !lacks_committed;
 }
 
 // True if this member consents to a candidate although entries were lost, here or there. If every voter says
 // so of itself or has nothing newer, nobody is left that could bring the entries back, and the newest log is
 // the best there is.
 bool Core::State::consents_to(EntryId candidate) const {
-  if (is_set_back || (is_mute() && !may_consent)) return false;
+  if (is_restored || (is_vote_suspended() && !may_consent)) return false;
   return std::none_of(told_ends.begin(), told_ends.end(),
                       [&](const auto& told) { return is_newer(told.second, candidate); });
 }
@@ -207,15 +208,15 @@ bool Core::State::consents_to(EntryId candidate) const {
 PeerRecord Core::peer_record_for(NodeId peer) const {
   return state_->peer_record_for(peer);
 }
-void Core::greeted(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process) {
-  state_->greeted(peer, peer_record, is_new_process);
+void Core::hello_received(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process) {
+  state_->hello_received(peer, peer_record, is_new_process);
 }
-void Core::found_set_back(const std::string& reason) {
+void Core::found_restored(const std::string& reason) {
   State& s = *state_;
-  if (!s.fault && !s.is_set_back && !s.is_mute()) s.become_set_back(s.term, reason);
+  if (!s.fault && !s.is_restored && !s.is_vote_suspended()) s.become_restored(s.term, reason);
 }
-void Core::set_back_noted(Term mute_below) {
-  state_->set_back_noted(mute_below);
+void Core::restore_recorded(Term vote_suspended_below) {
+  state_->restore_recorded(vote_suspended_below);
 }
 HeardCommit Core::heard_commit() const {
   return state_->is_void(state_->heard) ? HeardCommit() : state_->heard;

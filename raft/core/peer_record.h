@@ -53,9 +53,9 @@ struct PeerRecord {
 };
 
 // Tells that this member was found to be set back. It stops voting at once, and becomes mute below
-// `mute_below` as soon as its disk records that.
-struct SetBack {
-  Term mute_below = 0;
+// `vote_suspended_below` as soon as its disk records that.
+struct Restored {
+  Term vote_suspended_below = 0;
   std::string reason;
 };
 

@@ -63,8 +63,8 @@ struct Progress {
   Index catch_up_target = 0;
   uint64_t catch_up_began = 0;
   bool caught_up = false;
-  bool cannot_lead = false;   // as it reports itself
-  int transfers_in_vain = 0;  // how often it did not take leadership over when asked
+  bool cannot_lead = false;  // as it reports itself
+  int failed_transfers = 0;  // how often it did not take leadership over when asked
 
   void become_probe(Index next_index);
   void become_replicate();

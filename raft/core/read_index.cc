@@ -72,8 +72,8 @@ void Core::State::fail_own_reads(Term led) {
 
 void Core::State::ask_leader() {
   if (leader == 0) return;
-  const auto patience = static_cast<uint64_t>(options.heartbeat_ticks);
-  if (const auto number = asked.ask(leader, now, patience)) send(leader, term, ReadRequest{*number});
+  const auto timeout = static_cast<uint64_t>(options.heartbeat_ticks);
+  if (const auto number = asked.ask(leader, now, timeout)) send(leader, term, ReadRequest{*number});
 }
 
 void Core::State::handle_read_response(const ReadResponse& response) {
@@ -83,9 +83,9 @@ void Core::State::handle_read_response(const ReadResponse& response) {
 }
 
 void Core::State::give_up_forwarded_reads() {
-  const auto patience = 2 * static_cast<uint64_t>(options.election_ticks);
-  if (now < patience) return;
-  for (const uint64_t id : asked.take_older_than(now - patience)) {
+  const auto timeout = 2 * static_cast<uint64_t>(options.election_ticks);
+  if (now < timeout) return;
+  for (const uint64_t id : asked.take_older_than(now - timeout)) {
     out.reads.push_back(
         {id, Status(Code::kNoQuorum, "no leader has confirmed with a majority that it still leads"), 0});
   }

@@ -27,7 +27,7 @@ void Core::State::return_entries(NodeId to, EntryId its_last) {
 }
 
 void Core::State::handle_returned_entries(const ReturnedEntries& returned) {
-  if (!is_resuming || is_set_back || !log.holds(returned.previous)) return;
+  if (!is_resuming || is_restored || !log.holds(returned.previous)) return;
   Index index = returned.previous.index;
   for (const Entry& entry : returned.entries) {
     if (entry.id() != EntryId{++index, term}) return;

@@ -49,7 +49,7 @@ void Core::State::maybe_send_timeout_now() {
 
 void Core::State::tick_transfer() {
   if (!transfer || now - transfer->began_at < static_cast<uint64_t>(options.election_ticks)) return;
-  if (const auto peer = peers.find(transfer->target); peer != peers.end()) peer->second.transfers_in_vain++;
+  if (const auto peer = peers.find(transfer->target); peer != peers.end()) peer->second.failed_transfers++;
   end_transfer({Code::kTimeout, "member " + std::to_string(transfer->target) +
                                     " did not take leadership over within an election time-out"});
 }
@@ -63,8 +63,7 @@ void Core::State::end_transfer(const Status& status) {
 // after those that were asked less often, or it would be asked for ever.
 NodeId Core::State::most_up_to_date_voter() const {
   const auto is_better = [](const Progress& one, const Progress& other) {
-    if (one.transfers_in_vain != other.transfers_in_vain)
-      return one.transfers_in_vain < other.transfers_in_vain;
+    if (one.failed_transfers != other.failed_transfers) return one.failed_transfers < other.failed_transfers;
     return one.match > other.match;
   };
   NodeId best = 0;

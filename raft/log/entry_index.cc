@@ -32,7 +32,7 @@ void EntryIndex::drop_prefix(EntryId start) {
   }
 }
 
-EntryPlace EntryIndex::place(Index index) const {
+EntryExtent EntryIndex::place(Index index) const {
   const Place& found = places_[index - start_.index - 1];
   return {found.segment, uint64_t{found.offset_units} * kRecordAlignment, found.end - end_of(index - 1),
           term_at(index)};

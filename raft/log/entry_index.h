@@ -14,7 +14,7 @@
 
 namespace dqlite::raft {
 
-struct EntryPlace {
+struct EntryExtent {
   uint64_t segment = 0;       // sequence number
   uint64_t offset = 0;        // where the record begins
   uint64_t record_bytes = 0;  // header, payload and padding
@@ -35,7 +35,7 @@ class EntryIndex {
   [[nodiscard]] EntryId start() const { return start_; }
   [[nodiscard]] Index last_index() const { return start_.index + places_.size(); }
   [[nodiscard]] bool contains(Index index) const { return index > start_.index && index <= last_index(); }
-  [[nodiscard]] EntryPlace place(Index index) const;  // `index` must be contained
+  [[nodiscard]] EntryExtent place(Index index) const;  // `index` must be contained
   // Returns 0 outside the log, and the start's own term for its index.
   [[nodiscard]] Term term_at(Index index) const;
   [[nodiscard]] std::vector<EntryId> term_runs() const { return {runs_.begin(), runs_.end()}; }

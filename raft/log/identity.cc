@@ -162,7 +162,7 @@ Status IdentityFile::load() {
   sequence_ = content->sequence;
   in_place_size_ = content->valid_copies == 2 ? bytes->size() : 0;
   was_copied_ = is_elsewhere(identity_);
-  if (!was_copied_) identity_ = at_this_place();
+  if (!was_copied_) identity_ = at_current_location();
   return Status::ok();
 }
 
@@ -206,7 +206,7 @@ Status IdentityFile::save(const Identity& identity) {
   return Status::ok();
 }
 
-Identity IdentityFile::at_this_place() const {
+Identity IdentityFile::at_current_location() const {
   Identity identity = identity_;
   identity.machine_id = machine_id_;
   identity.device = device_;

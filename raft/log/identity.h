@@ -92,9 +92,9 @@ class IdentityFile final : public BootMemory {
   // True if the directory was copied, and lies on the machine where it was created or last accepted.
   [[nodiscard]] bool was_copied_here() const { return was_copied_ && identity_.machine_id == machine_id_; }
   // The present identity with the directory's present place. To save it is to accept that place.
-  [[nodiscard]] Identity at_this_place() const;
+  [[nodiscard]] Identity at_current_location() const;
   // Accepts this directory as the original, wherever it lies now. Durable on return.
-  Status accept_location() { return save(at_this_place()); }
+  Status accept_location() { return save(at_current_location()); }
   // Stores all but `boot_nonce`. Durable on return.
   Status save(const Identity& identity);
 

@@ -55,7 +55,7 @@ Result<std::unique_ptr<Log>> Log::open(Disk& disk, const std::string& directory,
   if (!*exists) {
     if (Status status = state->begin_new_log(); !status) return status;
   }
-  if (options.on_damage == OnDamage::kPutAside) {
+  if (options.on_damage == OnDamage::kMoveAside) {
     if (Status status = state->prepare_for_damage(options.raise_term_to); !status) return status;
   }
   Result<RecoveredLog> log = recover_log(disk, directory, state->state_file.current(), options);
@@ -182,7 +182,7 @@ Result<std::vector<Entry>> Log::read(Index from, Index to, size_t max_bytes) {
     }
     size_t bytes = 0;
     for (Index at = from; at <= std::min(to, index.last_index()); at++) {
-      EntryPlace place = index.place(at);
+      EntryExtent place = index.place(at);
       bytes += place.record_bytes - kRecordHeaderBytes;
       if (at > from && bytes > max_bytes) break;
       uint64_t position = static_cast<uint32_t>(place.segment - state_->segments.front()->sequence);
@@ -247,7 +247,7 @@ Status Log::reset(const LogStart& start) {
   State& state = *state_;
   std::deque<std::shared_ptr<Segment>> dropped;
   {
-    std::lock_guard writer_turn(state.writer);
+    std::lock_guard writer_lock(state.writer);
     std::lock_guard turn(state.state);
     if (Status status = state.fault_status(); !status) return status;
     if (state.unfinished) return {Code::kFull, "an append before it waits for space on the disk"};

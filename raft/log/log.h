@@ -40,7 +40,7 @@ namespace dqlite::raft {
 enum class OnDamage : uint8_t {
   kRefuse,        // returns kCorrupt, and names file, offset and index range; changes nothing
   kKeepReadable,  // keeps what can be read in front of the damage; every call that would write fails
-  kPutAside,      // keeps that part as the log, which goes on, and renames the rest (raft/log/salvage.h)
+  kMoveAside,     // keeps that part as the log, which goes on, and renames the rest (raft/log/salvage.h)
 };
 
 struct LogOptions {
@@ -53,8 +53,8 @@ struct LogOptions {
   uint64_t cluster_id_low = 0;
   std::vector<ClusterId> former_clusters{};  // their segments belong to this log, too
   OnDamage on_damage = OnDamage::kRefuse;
-  // kPutAside: this member's new term, which is durable before anything is changed (see
-  // `Recovered::mute_below`).
+  // kMoveAside: this member's new term, which is durable before anything is changed (see
+  // `Recovered::vote_suspended_below`).
   Term raise_term_to = 0;
   // Makes the segments' salts repeatable, for simulations; 0: they come from the operating system.
   uint64_t salt_seed = 0;

@@ -29,7 +29,7 @@ class Recovery {
 
  private:
   Result<size_t> read_all();
-  Status keep_readable(bool put_aside, RecoveredLog& log);
+  Status keep_readable(bool move_aside, RecoveredLog& log);
   void fill(RecoveredLog& log);
   Status find_files();
   Status open_segments();
@@ -256,14 +256,14 @@ Result<size_t> Recovery::read_all() {
 
 // Keeps what is in front of the damage: complete batches, one after the other, that no later record
 // contradicts. They are a valid log that ends there.
-Status Recovery::keep_readable(bool put_aside, RecoveredLog& log) {
+Status Recovery::keep_readable(bool move_aside, RecoveredLog& log) {
   const Replay::Extent& last = replay_.last_batch();
   // Nothing is usable if the damage is below the log's start, or in front of a truncation on which a later
   // part relies.
   const bool is_usable = last.sequence != 0 && replay_.next_index() == replay_.index().last_index() + 1;
   while (!segments_.empty() && (!is_usable || segments_.back()->sequence > last.sequence))
     segments_.pop_back();
-  if (put_aside) {
+  if (move_aside) {
     ReadablePart readable{.first_segment = state_.first_segment};
     if (is_usable) {
       readable.last_segment = last.sequence;
@@ -275,7 +275,7 @@ Status Recovery::keep_readable(bool put_aside, RecoveredLog& log) {
       Status written = write_again(*segments_.back(), last.begin, last.end, last.end);
       if (!written) return written;
     }
-    if (Status status = put_damage_aside(disk_, directory_, readable); !status) return status;
+    if (Status status = move_damage_aside(disk_, directory_, readable); !status) return status;
     if (readable.segment != nullptr) {
       const SegmentHeader& header = readable.segment->header;
       Result<std::unique_ptr<Segment>> copy =
@@ -324,7 +324,7 @@ Result<RecoveredLog> Recovery::run() {
                         kJoinAnew);
     }
     log.highest_term = evidence_.term;
-    Status kept = keep_readable(on_damage == OnDamage::kPutAside, log);
+    Status kept = keep_readable(on_damage == OnDamage::kMoveAside, log);
     if (!kept) return kept;
     log.commit = std::min(log.commit, log.index.last_index());
     return log;

@@ -46,7 +46,7 @@ Status copy_readable(Disk& disk, const ReadablePart& readable, const std::string
 
 }  // namespace
 
-Status put_damage_aside(Disk& disk, const std::string& directory, const ReadablePart& readable) {
+Status move_damage_aside(Disk& disk, const std::string& directory, const ReadablePart& readable) {
   Result<std::vector<std::string>> names = disk.list(directory);
   if (!names) return names.status();
   // Files are renamed from the newest on, so that a crash leaves a log whose end is missing, never one with a

@@ -26,6 +26,6 @@ struct ReadablePart {
 
 // Durable on return. Also removes spares and left-over files. After kFull or kIo some files may have been
 // renamed.
-Status put_damage_aside(Disk& disk, const std::string& directory, const ReadablePart& readable);
+Status move_damage_aside(Disk& disk, const std::string& directory, const ReadablePart& readable);
 
 }  // namespace dqlite::raft

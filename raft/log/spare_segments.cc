@@ -168,14 +168,14 @@ void SpareSegments::space_came_back() {
 }
 
 void SpareSegments::wait_for_next() {
-  constexpr std::chrono::seconds kPatience{5};
+  constexpr std::chrono::seconds kTimeout{5};
   std::unique_lock lock(mutex_);
   if (!thread_.joinable()) return;
   try_again_ = true;
   changed_.notify_all();
   // An attempt that is under way may have begun before there was space.
   const uint64_t enough = attempts_ + (making_ ? 2 : 1);
-  changed_.wait_for(lock, kPatience, [&] { return stop_ || ready_.size() >= count_ || attempts_ >= enough; });
+  changed_.wait_for(lock, kTimeout, [&] { return stop_ || ready_.size() >= count_ || attempts_ >= enough; });
 }
 
 void SpareSegments::give_back(std::unique_ptr<Segment> segment) {

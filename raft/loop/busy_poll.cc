@@ -6,7 +6,7 @@
 
 namespace dqlite::raft {
 
-Clock::duration BusyPoll::patience(Clock::time_point now) const {
+Clock::duration BusyPoll::timeout(Clock::time_point now) const {
   const bool is_worth_it = short_waits_ >= kShortWaitsInARow && now >= sleeps_until_;
   return is_worth_it ? Clock::duration(kShortWait) : Clock::duration::zero();
 }

@@ -33,7 +33,7 @@ class BusyPoll {
   static constexpr std::chrono::seconds kLongestSleep{10};
 
   // Time to poll in a wait that begins now; zero: sleep at once.
-  [[nodiscard]] Clock::duration patience(Clock::time_point now) const;
+  [[nodiscard]] Clock::duration timeout(Clock::time_point now) const;
   // Reports the duration of a wait, polling and asleep, including the time to handle what arrived.
   void ended(Clock::duration wait);
   // Reports a poll at `now`; the one before was at `last`.

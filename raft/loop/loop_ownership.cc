@@ -7,7 +7,7 @@ namespace dqlite::raft {
 namespace {
 
 // Wake-ups without a release after which the standby thread sleeps until the next release.
-constexpr int kVainLooks = 50;
+constexpr int kMaxIdleChecks = 50;
 
 }  // namespace
 
@@ -39,21 +39,21 @@ bool LoopOwnership::take_over() {
 }
 
 bool LoopOwnership::wait_until_abandoned() {
-  int vain_looks = 0;
+  int idle_checks = 0;
   MutexLock lock(mutex_);
   while (true) {
-    is_polled_.store(vain_looks < kVainLooks);
+    is_polled_.store(idle_checks < kMaxIdleChecks);
     Clock::rep state = state_.load();
     if (state == kEnded) return false;
     const bool is_held = state == kHeld;
-    const Clock::time_point too_long = Clock::time_point(Clock::duration(state)) + patience_;
+    const Clock::time_point too_long = Clock::time_point(Clock::duration(state)) + timeout_;
     if (!is_held && Clock::now() >= too_long && state_.compare_exchange_strong(state, kHeld)) return true;
-    vain_looks = is_held ? vain_looks + 1 : 0;
-    if (vain_looks > kVainLooks) {
+    idle_checks = is_held ? idle_checks + 1 : 0;
+    if (idle_checks > kMaxIdleChecks) {
       changed_.wait(mutex_);
-      vain_looks = 0;
+      idle_checks = 0;
     } else {
-      changed_.wait_until(mutex_, is_held ? Clock::now() + patience_ : too_long);
+      changed_.wait_until(mutex_, is_held ? Clock::now() + timeout_ : too_long);
     }
   }
 }

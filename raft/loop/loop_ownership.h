@@ -1,5 +1,5 @@
 // Ownership of the event loop. The owning thread releases it while it may block; if it has not reclaimed it
-// after `patience`, a standby thread takes the loop over.
+// after `timeout`, a standby thread takes the loop over.
 //
 // So the loop thread can do blocking work between two turns without holding up the loop for long. Each owner
 // sees everything that the owner before it did until the release.
@@ -15,8 +15,8 @@ namespace dqlite::raft {
 
 class LoopOwnership {
  public:
-  // `patience`: how long the owner may block after a release.
-  explicit LoopOwnership(std::chrono::milliseconds patience) : patience_(patience) {}
+  // `timeout`: how long the owner may block after a release.
+  explicit LoopOwnership(std::chrono::milliseconds timeout) : timeout_(timeout) {}
 
   // Marks the loop as owned, before its threads start. Until then it counts as ended.
   void begin() { state_.store(kHeld); }
@@ -30,7 +30,7 @@ class LoopOwnership {
   void end();
 
   // --- called by the standby thread ---
-  // Waits until the owner has blocked for longer than `patience`, and takes the loop over. False: it has
+  // Waits until the owner has blocked for longer than `timeout`, and takes the loop over. False: it has
   // ended.
   bool take_over();
 
@@ -46,7 +46,7 @@ class LoopOwnership {
   static constexpr Clock::rep kHeld = 0;
   static constexpr Clock::rep kEnded = -1;
 
-  const std::chrono::milliseconds patience_;
+  const std::chrono::milliseconds timeout_;
   std::atomic<Clock::rep> state_{kEnded};  // or the time of the release
   // True while the standby thread wakes by itself from time to time, which it does as long as it sees
   // releases. Waking it at each release would cost as much as the release saves.

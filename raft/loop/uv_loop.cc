@@ -105,11 +105,11 @@ bool UvLoop::take_over() {
 void UvLoop::drive() {
   bool goes_on = true;
   while (goes_on) {
-    have_turn();
-    const TurnWork work = work_for_executors();
-    if (work == TurnWork::kTookLong && !take_over()) return;
+    run_iteration();
+    const IterationWork work = work_for_executors();
+    if (work == IterationWork::kTookLong && !take_over()) return;
     // Results of the executors are sent at once, by another turn; the loop waits only if there are none.
-    if (work == TurnWork::kNone) goes_on = wait_for_events();
+    if (work == IterationWork::kNone) goes_on = wait_for_events();
   }
   context_.descriptors.remove(uv_backend_fd(&loop_));
   uv_loop_close(&loop_);
@@ -122,7 +122,7 @@ bool UvLoop::wait_for_events() {
   const Deadline began = now();
   // The timeout is 0 if something is due, or if the kernel does not know all handles yet.
   const bool waits = uv_backend_timeout(&loop_) != 0;
-  const Deadline end = began + busy_poll_.patience(began);
+  const Deadline end = began + busy_poll_.timeout(began);
   // A loop that gathers has several writers, which need the processor.
   if (waits && end > began && !gathers_ && delegate_.may_poll()) look_out(began, end);
   // Says first and looks then, as `wake` does the other way round: one of the two sees the other.
@@ -150,13 +150,13 @@ void UvLoop::look_out(Deadline began, Deadline end) {
   }
 }
 
-void UvLoop::have_turn() {
+void UvLoop::run_iteration() {
   if (gathers_) run_jobs();
   if (uv_is_closing(reinterpret_cast<uv_handle_t*>(&wake_)) != 0) return;
-  delegate_.on_turn_end();
+  delegate_.on_iteration_end();
   gathers_ = delegate_.is_gathering();
   context_.flush_all();
-  delegate_.on_turn_sent();
+  delegate_.on_iteration_sent();
 }
 
 void UvLoop::attend(SerialExecutor& executor) {
@@ -164,20 +164,20 @@ void UvLoop::attend(SerialExecutor& executor) {
   attended_.push_back(&executor);
 }
 
-UvLoop::TurnWork UvLoop::work_for_executors() {
-  if (attended_.empty()) return TurnWork::kNone;
+UvLoop::IterationWork UvLoop::work_for_executors() {
+  if (attended_.empty()) return IterationWork::kNone;
   const std::vector<SerialExecutor*> executors = std::exchange(attended_, {});
-  TurnWork work = TurnWork::kNone;
+  IterationWork work = IterationWork::kNone;
   const Deadline begin = ownership_.release();
   for (SerialExecutor* executor : executors) {
     // An executor that is running or pausing does the work itself.
     if (executor->work_here()) {
-      work = TurnWork::kDone;
+      work = IterationWork::kDone;
     } else {
       executor->wake();
     }
   }
-  if (!ownership_.reclaim(begin)) return TurnWork::kTookLong;
+  if (!ownership_.reclaim(begin)) return IterationWork::kTookLong;
   const Deadline end = now();
   if (end - begin > kQuick) executors_alone_until_ = end + kRecovery;
   uv_update_time(&loop_);

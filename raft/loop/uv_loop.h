@@ -31,9 +31,9 @@ class LoopDelegate {
   virtual void on_tick() = 0;
   virtual void on_soon() = 0;  // due after `call_soon`
   // Called when everything that arrived was handed out, and the loop is about to wait.
-  virtual void on_turn_end() = 0;
+  virtual void on_iteration_end() = 0;
   // Called when the turn's messages are with the kernel.
-  virtual void on_turn_sent() = 0;
+  virtual void on_iteration_sent() = 0;
   // True if the loop waits for the answers of other nodes, and no bulk work needs the processor.
   [[nodiscard]] virtual bool may_poll() const { return false; }
   // True if jobs of `post_gathered` would achieve nothing before another event.
@@ -69,16 +69,16 @@ class UvLoop final : public EventLoop {
  private:
   // Time that the loop thread may spend on the work of an executor, before the other thread takes the loop
   // over.
-  static constexpr std::chrono::milliseconds kPatience{20};
+  static constexpr std::chrono::milliseconds kTimeout{20};
 
   // kTookLong: the other thread has taken the loop over.
-  enum class TurnWork : uint8_t { kNone, kDone, kTookLong };
+  enum class IterationWork : uint8_t { kNone, kDone, kTookLong };
 
   Status open_handles();
   void drive();
   bool take_over();
-  void have_turn();
-  TurnWork work_for_executors();
+  void run_iteration();
+  IterationWork work_for_executors();
   bool wait_for_events();
   void look_out(Deadline began, Deadline end);
   bool queue(Job job, bool may_wait);
@@ -108,7 +108,7 @@ class UvLoop final : public EventLoop {
   Mutex mutex_;
   std::vector<Job> jobs_ DQLITE_GUARDED_BY(mutex_);
   bool accepts_ DQLITE_GUARDED_BY(mutex_) = false;
-  LoopOwnership ownership_{kPatience};
+  LoopOwnership ownership_{kTimeout};
   Thread thread_;
   Thread standby_;
 };

@@ -54,11 +54,11 @@ std::string HandshakePolicy::version_of(const Member& member) const {
   return is_current ? found->second.version : "";
 }
 
-bool HandshakePolicy::needs_greeting(const Member& member) const {
+bool HandshakePolicy::needs_hello(const Member& member) const {
   return alive_.contains(member.instance) && version_of(member).empty();
 }
 
-net::Hello HandshakePolicy::greeting(NodeId to) const {
+net::Hello HandshakePolicy::make_hello(NodeId to) const {
   net::Hello hello;
   // A cluster id without a node id is only being prepared, and is not told to others.
   if (identity_.node_id != 0) hello.cluster_id = identity_.cluster_id;
@@ -99,7 +99,7 @@ bool HandshakePolicy::is_older_than(const net::MemberStart& start) const {
   return start.counter > identity_.boot_counter || (start.counter == identity_.boot_counter && is_other);
 }
 
-Status HandshakePolicy::judge_greeting(const net::Hello& hello) {
+Status HandshakePolicy::judge_hello(const net::Hello& hello) {
   // A node without an id wants to join. A member greets like this, too, but with its cluster's id, to ask
   // whether this node is of the same cluster.
   if (hello.node_id == 0) return hello.cluster_id.is_set() ? judge_cluster(hello) : Status::ok();

@@ -61,7 +61,7 @@ class HandshakePolicy {
   // Version of the library that a member runs. Empty if its newest known start has not greeted this process.
   [[nodiscard]] std::string version_of(const Member& member) const;
   // True if the leader hears a start of the member that has not exchanged greetings with this process.
-  [[nodiscard]] bool needs_greeting(const Member& member) const;
+  [[nodiscard]] bool needs_hello(const Member& member) const;
 
   // `was_removed` knows the members that were removed. They are refused with kNotFound, from which they learn
   // it.
@@ -78,8 +78,8 @@ class HandshakePolicy {
   [[nodiscard]] bool is_of_another_cluster(const net::Hello& hello) const;
 
   // `to`: the member that is greeted; 0: anybody.
-  [[nodiscard]] net::Hello greeting(NodeId to = 0) const;
-  Status judge_greeting(const net::Hello& hello);
+  [[nodiscard]] net::Hello make_hello(NodeId to = 0) const;
+  Status judge_hello(const net::Hello& hello);
   Status judge_answer(NodeId peer, const net::Hello& answer);
   // Judges the answer of a node that was only probed (raft/net/probe.h). That node was not told which member
   // asks, so its answer holds no peer record for this one, and `listen` is not called.

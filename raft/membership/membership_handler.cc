@@ -142,7 +142,7 @@ Status MembershipHandler::check_target(NodeId target) const {
 }
 
 void MembershipHandler::transfer_ended(const Status& outcome) {
-  if (std::exchange(hands_over_first_, false) && !outcome) handed_over_in_vain_ = core_.term();
+  if (std::exchange(hands_over_first_, false) && !outcome) failed_handover_term_ = core_.term();
   transfer_runs_ = false;
   std::vector<Asker> askers;
   askers.swap(transfer_askers_);
@@ -229,7 +229,7 @@ Status MembershipHandler::promote_successor() {
 // Hands leadership over before this leader loses its vote, or the transactions under way would be lost with
 // it (M8). The next leader makes the change, unless no member takes over.
 Status MembershipHandler::hand_over_first() {
-  if (core_.configuration().voter_count() < 2 || handed_over_in_vain_ == core_.term()) return Status::ok();
+  if (core_.configuration().voter_count() < 2 || failed_handover_term_ == core_.term()) return Status::ok();
   hands_over_first_ = true;
   hand_over();
   return {Code::kBusy, "leadership is handed over first"};

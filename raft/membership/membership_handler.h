@@ -67,7 +67,7 @@ class MembershipHandler {
   bool transfer_runs_ = false;
   NodeId transfer_target_ = 0;
   bool hands_over_first_ = false;  // a change waits for the end of the running transfer
-  Term handed_over_in_vain_ = 0;   // term in which no voter took over before a change
+  Term failed_handover_term_ = 0;  // term in which no voter took over before a change
 };
 
 }  // namespace dqlite::raft

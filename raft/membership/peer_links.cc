@@ -75,7 +75,7 @@ Status PeerLinks::learn(NodeId from, const net::BootReport& report) {
   link_members();
   // Raft gives followers no reason to connect to each other, but only a greeting tells a member's version.
   for (const Member& member : core_.configuration().members) {
-    if (is_leader && handshake_.needs_greeting(member)) network_.wake(member.id);
+    if (is_leader && handshake_.needs_hello(member)) network_.wake(member.id);
   }
   return learned;
 }

@@ -20,9 +20,8 @@ void PeerRecords::listen(const net::Hello& hello) {
   const auto [process, is_new] = processes_.try_emplace(hello.node_id, hello.boot_nonce);
   const bool is_new_process = is_new || process->second != hello.boot_nonce;
   process->second = hello.boot_nonce;
-  services_.core.greeted(hello.node_id, hello.peer_record, is_new_process);
-  if (hello.ended_start && services_.handshake.is_older_than(*hello.ended_start))
-    take_the_place_of(*hello.ended_start);
+  services_.core.hello_received(hello.node_id, hello.peer_record, is_new_process);
+  if (hello.ended_start && services_.handshake.is_older_than(*hello.ended_start)) succeed(*hello.ended_start);
   if (hello.peer_record && is_new_process) look_for_lost_majority(hello.node_id, *hello.peer_record);
   if (hello.peer_record) look_for_other_history(hello, *hello.peer_record);
 }
@@ -36,12 +35,12 @@ void PeerRecords::look_for_other_history(const net::Hello& hello, const PeerReco
           ", which is committed there, and this node has none or another one in its place: " + kTwoHistories;
 }
 
-void PeerRecords::take_the_place_of(const net::MemberStart& ended) {
+void PeerRecords::succeed(const net::MemberStart& ended) {
   start_to_be_ = ended.counter + 1;
-  services_.core.found_set_back(
+  services_.core.found_restored(
       "the directory of this node is older than the node's start " + std::to_string(ended.counter) +
       ", which other members have seen, as if a snapshot or a backup had been put back");
-  if (services_.core.is_mute()) renumber();
+  if (services_.core.is_vote_suspended()) renumber();
 }
 
 void PeerRecords::renumber() {
@@ -62,36 +61,36 @@ void PeerRecords::look_for_lost_majority(NodeId member, const PeerRecord& peer_r
       "behind its end, or since without it, is lost";
 }
 
-void PeerRecords::greet_unheard() {
+void PeerRecords::dial_unheard() {
   for (NodeId member : services_.core.unheard()) services_.network.wake(member);
 }
 
 void PeerRecords::tick() {
-  greet_unheard();
+  dial_unheard();
   constexpr int kListeningTicks = 100;
   if (++ticks_ == kListeningTicks) services_.handshake.set_has_listened();
   constexpr int kRetryTicks = 20;
-  if (set_back_ && !is_noting_ && ++ticks_unnoted_ % kRetryTicks == 0) note_set_back();
+  if (restored_ && !is_noting_ && ++ticks_unnoted_ % kRetryTicks == 0) note_restored();
   note_heard();
 }
 
-void PeerRecords::found_out(const SetBack& set_back) {
-  set_back_ = RepairMarker{set_back.mute_below, set_back.reason, true};
-  note_set_back();
+void PeerRecords::found_out(const Restored& restored) {
+  restored_ = RepairMarker{restored.vote_suspended_below, restored.reason, true};
+  note_restored();
 }
 
 // Writes the marker. If the disk is full or fails, that is tried again; until then the member gives no vote
 // either.
-void PeerRecords::note_set_back() {
+void PeerRecords::note_restored() {
   is_noting_ = true;
-  services_.reader.post([this, note = *set_back_] {
+  services_.reader.post([this, note = *restored_] {
     const Status noted = write_repair_marker(services_.disk, services_.directory, note);
     services_.loop.post([this, note, noted] {
       is_noting_ = false;
       if (!noted) return;
-      set_back_.reset();
-      services_.core.set_back_noted(note.mute_below);
-      services_.is_mute(note);
+      restored_.reset();
+      services_.core.restore_recorded(note.vote_suspended_below);
+      services_.is_vote_suspended(note);
       renumber();
     });
   });

@@ -37,7 +37,7 @@ class PeerRecords {
     HandshakePolicy& handshake;
     const std::string& directory;
     // Called when the member is mute, durably.
-    std::function<void(const RepairMarker&)> is_mute;
+    std::function<void(const RepairMarker&)> is_vote_suspended;
     // Gives this start of the member a higher number, durably.
     const std::function<void(uint64_t)>& renumber;
   };
@@ -46,8 +46,8 @@ class PeerRecords {
 
   void tick();
   // Connects to the members that a starting member has to hear before it votes.
-  void greet_unheard();
-  void found_out(const SetBack& set_back);
+  void dial_unheard();
+  void found_out(const Restored& restored);
   void elected();
   void change_cluster(const ClusterId& cluster);
   // Sentence for the status on what keeps this member from leading, or was lost before it led; empty:
@@ -58,9 +58,9 @@ class PeerRecords {
   void listen(const net::Hello& hello);
   void look_for_lost_majority(NodeId member, const PeerRecord& peer_record);
   void look_for_other_history(const net::Hello& hello, const PeerRecord& peer_record);
-  void take_the_place_of(const net::MemberStart& ended);
+  void succeed(const net::MemberStart& ended);
   void renumber();
-  void note_set_back();
+  void note_restored();
   void note_heard();
 
   const Services services_;
@@ -68,7 +68,7 @@ class PeerRecords {
   const Index committed_at_start_;
   std::map<NodeId, uint64_t> processes_;  // their boot nonces
   std::set<NodeId> shorter_;              // voters that came back without what was committed at the start
-  std::optional<RepairMarker> set_back_;  // until its marker is written
+  std::optional<RepairMarker> restored_;  // until its marker is written
   uint64_t start_to_be_ = 0;              // boot counter to be taken; 0: it keeps its own
   bool is_noting_ = false;
   int ticks_unnoted_ = 0;

@@ -8,7 +8,7 @@ namespace {
 
 // Length of a probe, in shortest election time-outs. By then a leader without a majority has stepped down,
 // and every link has tried to connect.
-constexpr int kPatience = 4;
+constexpr int kTimeout = 4;
 
 }  // namespace
 
@@ -21,7 +21,7 @@ void QuorumProbe::begin(Done done) {
 void QuorumProbe::tick() {
   if (waiting_.empty()) return;
   ticks_++;
-  const bool is_over = ticks_ >= kPatience * election_ticks_;
+  const bool is_over = ticks_ >= kTimeout * election_ticks_;
   Status refusal = judge();
   // A leader may not have noticed yet that it has lost the others.
   if (core_.role() == Role::kLeader && core_.configuration().voter_count() > 1 && !is_over)
@@ -35,7 +35,7 @@ void QuorumProbe::wake_all() {
 }
 
 bool QuorumProbe::answers(const Member& member) const {
-  if (member.id == core_.self()) return !core_.is_mute();
+  if (member.id == core_.self()) return !core_.is_vote_suspended();
   const Status refusal = network_.link_refusal(member.id);
   // A new node at the address of a member answers kNoQuorum, and is not that member any more.
   const bool refuses = !refusal && refusal.code() != Code::kNoQuorum;

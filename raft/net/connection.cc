@@ -318,16 +318,16 @@ void Connection::close_when_sent() {
   owner_ = nullptr;
   uv_read_stop(reinterpret_cast<uv_stream_t*>(&handle_));
   if (pending_.empty() && writes_under_way_ == 0) return close();
-  begin_patience();
+  start_close_timer();
 }
 
-void Connection::begin_patience() {
-  uv_timer_init(context_.loop, &patience_);
-  patience_.data = this;
-  has_patience_ = true;
+void Connection::start_close_timer() {
+  uv_timer_init(context_.loop, &timeout_);
+  timeout_.data = this;
+  has_close_timer_ = true;
   references_++;
   const auto over = [](uv_timer_t* timer) { static_cast<Connection*>(timer->data)->close(); };
-  uv_timer_start(&patience_, over, kLastFramesMs, 0);
+  uv_timer_start(&timeout_, over, kLastFramesMs, 0);
 }
 
 // The socket is duplicated: libuv closes its own descriptor, and the connection stays up while another one is
@@ -352,7 +352,7 @@ void Connection::close() {
   // A handle that is closing for `reconnect_in_plain_text` is released there.
   auto* handle = reinterpret_cast<uv_handle_t*>(&handle_);
   if (uv_is_closing(handle) == 0) uv_close(handle, closed);
-  if (has_patience_) uv_close(reinterpret_cast<uv_handle_t*>(&patience_), closed);
+  if (has_close_timer_) uv_close(reinterpret_cast<uv_handle_t*>(&timeout_), closed);
 }
 
 void Connection::release() {

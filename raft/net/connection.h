@@ -49,7 +49,7 @@ class ConnectionOwner {
   // A step of the TLS handshake has taken `time`. The owner must not close the connection here.
   virtual void on_handshake(Connection&, Clock::duration /*time*/, const Status& /*outcome*/) {}
   // The first bytes have arrived, and were decrypted if need be. The owner may close the connection, or call
-  // `hand_over` or `turn_away`; otherwise the bytes must begin a frame.
+  // `hand_over` or `reject`; otherwise the bytes must begin a frame.
   virtual void on_first_bytes(Connection&, ByteView /*bytes*/) {}
   // The owner may close the connection from inside this call.
   virtual void on_frame(Connection& connection, const Frame& frame) = 0;
@@ -75,7 +75,7 @@ class Connection {
   // Closes the connection, and hands out its socket, still connected. The descriptor is -1 if there is none.
   ClientArrival hand_over(ByteView first_bytes);
   // Sends a short answer in plain text, and ignores all that arrives until the other side closes.
-  void turn_away(Bytes answer);
+  void reject(Bytes answer);
   // Closes the connection when everything that was passed to `send` has left, or after a few seconds if the
   // other side does not take it. Nothing more is read.
   void close_when_sent();
@@ -118,7 +118,7 @@ class Connection {
   void fail(const Status& why);
   void fail_later(const Status& why);
   void note_descriptor();
-  void begin_patience();
+  void start_close_timer();
   void release();
 
   // --- connection_tls.cc ---
@@ -134,8 +134,8 @@ class Connection {
   ConnectionOwner* owner_;
   uv_tcp_t handle_{};
   uv_connect_t connect_request_{};
-  uv_timer_t patience_{};  // timer of `close_when_sent`
-  bool has_patience_ = false;
+  uv_timer_t timeout_{};  // timer of `close_when_sent`
+  bool has_close_timer_ = false;
   int references_ = 1;  // held by the handle, the timers and a lookup that still runs
   int descriptor_ = -1;
   bool is_accepted_ = false;
@@ -146,7 +146,7 @@ class Connection {
   bool has_first_bytes_ = false;
   bool closing_ = false;
   bool close_when_sent_ = false;
-  FrameReader reader_{kMaxStrangerBody};
+  FrameReader reader_{kMaxUnauthenticatedBody};
   std::vector<Bytes> pending_;
   size_t pending_bytes_ = 0;
   bool offers_tls_;

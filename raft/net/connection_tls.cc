@@ -55,7 +55,7 @@ void Connection::fail_handshake(const Status& why) {
   if (channel_->other_lacks_tls() && context_.security.allows_plaintext) return reconnect_in_plain_text();
   std::vector<Bytes> alert(1);
   (void)channel_->encrypt({}, alert.front());
-  if (is_accepted_) return turn_away(std::move(alert.front()));
+  if (is_accepted_) return reject(std::move(alert.front()));
   ConnectionOwner* owner = std::exchange(owner_, nullptr);  // it gets the reason, whatever the write does
   if (!alert.front().empty()) write(alert, false);
   close();
@@ -106,7 +106,7 @@ void Connection::flush_encrypted() {
 }
 
 // A socket that is closed with unread bytes is reset, and the other side may lose the answer with it.
-void Connection::turn_away(Bytes answer) {
+void Connection::reject(Bytes answer) {
   is_turned_away_ = true;
   channel_.reset();
   std::vector<Bytes> wire;

@@ -34,7 +34,7 @@ constexpr uint16_t kMinProtocolVersion = 1;
 constexpr uint16_t kMaxProtocolVersion = 2;  // 2: founding by a list of machines
 constexpr size_t kFrameHeaderSize = 24;
 constexpr uint32_t kMaxFrameBody = 320u << 20;  // from a member: one entry of a bulk load, with some reserve
-constexpr uint32_t kMaxStrangerBody = 64u << 10;  // from a connection that has not said yet who it is
+constexpr uint32_t kMaxUnauthenticatedBody = 64u << 10;  // from a connection that has not said yet who it is
 
 enum class FrameType : uint16_t {
   kHello = 1,

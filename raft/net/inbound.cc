@@ -9,11 +9,11 @@ namespace dqlite::raft::net {
 
 namespace {
 
-constexpr uint64_t kStrangerTimeoutMs = 10000;  // time to send a greeting to a node without TLS
+constexpr uint64_t kHelloDeadlineMs = 10000;  // time to send a greeting to a node without TLS
 // Silence of a node without a cluster after its greeting; a join is answered sooner.
-constexpr uint64_t kStrangerSilenceMs = 60000;
+constexpr uint64_t kUnauthenticatedIdleMs = 60000;
 // Limits for answers that the other side does not read.
-constexpr size_t kMaxUnreadByStranger = 1 << 20;
+constexpr size_t kMaxUnreadUnauthenticated = 1 << 20;
 constexpr size_t kMaxUnreadByMember = 64 << 20;
 
 constexpr uint64_t kNotAuthorized = 23;  // SQLITE_AUTH, for clients
@@ -60,17 +60,18 @@ void Transport::Inbound::close() {
 void Transport::Inbound::send(Bytes frame) {
   if (connection_ == nullptr) return;
   connection_->send(std::move(frame));
-  const size_t limit = node_id() == 0 ? kMaxUnreadByStranger : kMaxUnreadByMember;
+  const size_t limit = node_id() == 0 ? kMaxUnreadUnauthenticated : kMaxUnreadByMember;
   if (connection_->queued_bytes() > limit) transport_.forget(id_);
 }
 
 void Transport::Inbound::tick(uint64_t now_ms) {
   if (connection_ == nullptr) return;
-  if (!greeted_) {
-    const uint64_t patience_ms = transport_.is_encrypted() ? StrangerLimits::kPatienceMs : kStrangerTimeoutMs;
+  if (!hello_received_) {
+    const uint64_t timeout_ms =
+        transport_.is_encrypted() ? UnauthenticatedLimits::kTimeoutMs : kHelloDeadlineMs;
     const bool has_said_too_much = transport_.is_encrypted() && connection_->peer() == nullptr &&
-                                   connection_->received_bytes() >= StrangerLimits::kMostBytes;
-    if (has_said_too_much || now_ms >= connection_->began_ms() + patience_ms) return transport_.forget(id_);
+                                   connection_->received_bytes() >= UnauthenticatedLimits::kMostBytes;
+    if (has_said_too_much || now_ms >= connection_->began_ms() + timeout_ms) return transport_.forget(id_);
     connection_->resume_reading();
   } else if (node_id() == 0) {
     check_silence(now_ms);
@@ -83,13 +84,13 @@ void Transport::Inbound::check_silence(uint64_t now_ms) {
   const uint64_t received = connection_->received_bytes();
   if (received != heard_bytes_) heard_ms_ = now_ms;
   heard_bytes_ = received;
-  if (now_ms >= heard_ms_ + kStrangerSilenceMs) transport_.forget(id_);
+  if (now_ms >= heard_ms_ + kUnauthenticatedIdleMs) transport_.forget(id_);
 }
 
 size_t Transport::Inbound::bytes_wanted(Connection& connection) {
-  if (greeted_) return SIZE_MAX;  // a member in plain text
-  const uint64_t left =
-      StrangerLimits::kMostBytes - std::min(StrangerLimits::kMostBytes, connection.received_bytes());
+  if (hello_received_) return SIZE_MAX;  // a member in plain text
+  const uint64_t left = UnauthenticatedLimits::kMostBytes -
+                        std::min(UnauthenticatedLimits::kMostBytes, connection.received_bytes());
   return transport_.limits_.has_time(pool_) ? left : 0;
 }
 
@@ -103,9 +104,9 @@ void Transport::Inbound::on_first_bytes(Connection& connection, ByteView bytes) 
   if (transport_.closed_ && !is_http(bytes)) return transport_.forget(id_);
   const tls::Peer* peer = connection.peer();
   if (!transport_.is_encrypted() && bytes.front() == tls::kHandshakeRecord)
-    return connection.turn_away(encode(Refusal{{Code::kRefused, "this node has no tls="}}));
+    return connection.reject(encode(Refusal{{Code::kRefused, "this node has no tls="}}));
   if (transport_.is_encrypted() && peer == nullptr && !transport_.context_.security.allows_plaintext)
-    return connection.turn_away(answer_to_plain_text(bytes));
+    return connection.reject(answer_to_plain_text(bytes));
   if (classify_first_word(bytes) == FirstWord::kUnknown) return hand_over(bytes);
   if (peer != nullptr && peer->rights != tls::Rights::kNode)
     refuse(tls::showed_client_key(connection.peer_text()));
@@ -121,7 +122,7 @@ void Transport::Inbound::hand_over(ByteView first_bytes) {
 void Transport::Inbound::on_frame(Connection&, const Frame& frame) {
   arrived_ms_ = uv_now(transport_.context_.loop);
   if (frame.type == FrameType::kHello) return handle_hello(frame);
-  if (!greeted_) return refuse({Code::kInvalid, "a connection begins with a greeting"});
+  if (!hello_received_) return refuse({Code::kInvalid, "a connection begins with a greeting"});
   if (frame.type == FrameType::kPing) return handle_ping(frame);
   if (frame.type == FrameType::kJoinRequest) return handle_request(frame);
   if (frame.type == FrameType::kFoundingRequest) return handle_founding(frame);
@@ -131,20 +132,20 @@ void Transport::Inbound::on_frame(Connection&, const Frame& frame) {
 }
 
 void Transport::Inbound::handle_hello(const Frame& frame) {
-  if (greeted_) return refuse({Code::kInvalid, "a second greeting on one connection"});
+  if (hello_received_) return refuse({Code::kInvalid, "a second greeting on one connection"});
   Result<Hello> hello = decode_hello(frame.body);
   Status judged = hello ? check_versions(*hello) : hello.status();
-  if (judged) judged = transport_.delegate_.judge_greeting(*hello);
+  if (judged) judged = transport_.delegate_.judge_hello(*hello);
   if (!judged) return refuse(judged);
-  greeted_ = true;
+  hello_received_ = true;
   hello_ = std::move(*hello);
   transport_.limits_.remove(id_);
   if (hello_.node_id != 0) {
     connection_->set_max_body(kMaxFrameBody);
     transport_.note_key(hello_.node_id, connection_->peer());
   }
-  send(encode(HelloAck{transport_.delegate_.greeting(hello_.node_id)}));
-  transport_.greeted(*this);
+  send(encode(HelloAck{transport_.delegate_.make_hello(hello_.node_id)}));
+  transport_.hello_received(*this);
 }
 
 void Transport::Inbound::handle_ping(const Frame& frame) {
@@ -188,7 +189,8 @@ void Transport::Inbound::handle_member_frame(const Frame& frame) {
 
 void Transport::Inbound::on_partial(Connection&, FrameType type) {
   arrived_ms_ = uv_now(transport_.context_.loop);
-  if (greeted_ && hello_.node_id != 0 && type == FrameType::kRaft) transport_.note_partial(hello_.node_id);
+  if (hello_received_ && hello_.node_id != 0 && type == FrameType::kRaft)
+    transport_.note_partial(hello_.node_id);
 }
 
 void Transport::Inbound::on_closed(Connection&, const Status&) {

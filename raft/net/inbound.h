@@ -10,7 +10,7 @@ class Transport::Inbound final : public ConnectionOwner {
   Inbound(Transport& transport, ConnectionId id) : transport_(transport), id_(id) {}
   ~Inbound() override;
 
-  void attach(Connection* connection, StrangerLimits::Pool pool) {
+  void attach(Connection* connection, UnauthenticatedLimits::Pool pool) {
     connection_ = connection;
     pool_ = pool;
   }
@@ -47,8 +47,8 @@ class Transport::Inbound final : public ConnectionOwner {
   Transport& transport_;
   const ConnectionId id_;
   Connection* connection_ = nullptr;
-  StrangerLimits::Pool pool_ = StrangerLimits::Pool::kStrangers;
-  bool greeted_ = false;
+  UnauthenticatedLimits::Pool pool_ = UnauthenticatedLimits::Pool::kUnknown;
+  bool hello_received_ = false;
   Hello hello_;
   uint64_t arrived_ms_ = 0;
   // When a node without a cluster last sent something, and how many bytes had arrived then.

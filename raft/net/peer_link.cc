@@ -8,7 +8,7 @@ namespace {
 
 constexpr uint64_t kFirstBackoffMs = 20;
 constexpr uint64_t kMaxBackoffMs = 1000;
-constexpr uint64_t kGreetingTimeoutMs = 3000;
+constexpr uint64_t kHelloTimeoutMs = 3000;
 constexpr uint64_t kPingIntervalMs = 1000;
 constexpr uint64_t kSilenceMs = 5000;  // a connection without a pong or a byte taken for so long is dead
 constexpr size_t kMaxQueuedBytes = 64 << 20;
@@ -76,11 +76,11 @@ void PeerLink::renew() {
 
 void PeerLink::begin() {
   if (context_.security.keyring) offered_generation_ = context_.security.keyring->generation();
-  state_ = State::kGreeting;
+  state_ = State::kAwaitingHello;
   connection_ = Connection::connect(context_, *this, address_, attempts_++);
 }
 
-void PeerLink::note_place(const Connection& connection) {
+void PeerLink::note_address(const Connection& connection) {
   if (!connection.place().host.empty()) tried_at_ = connection.place();
 }
 
@@ -96,7 +96,7 @@ std::vector<Address> PeerLink::lost_at() const {
 void PeerLink::lose(const Status& why) {
   const bool was_ready = state_ == State::kReady;
   if (connection_ != nullptr) {
-    note_place(*connection_);
+    note_address(*connection_);
     connection_->close();
   }
   connection_ = nullptr;
@@ -110,11 +110,11 @@ void PeerLink::lose(const Status& why) {
 }
 
 void PeerLink::on_connected(Connection& connection) {
-  connection.send(encode(delegate_.greeting_for(peer_)));
+  connection.send(encode(delegate_.hello_for(peer_)));
 }
 
 void PeerLink::on_frame(Connection&, const Frame& frame) {
-  if (state_ == State::kGreeting) return handle_greeting_answer(frame);
+  if (state_ == State::kAwaitingHello) return handle_hello_answer(frame);
   if (frame.type == FrameType::kRefusal) {
     Result<Refusal> refusal = decode_refusal(frame.body);
     return lose(refusal ? refusal->reason : refusal.status());
@@ -122,7 +122,7 @@ void PeerLink::on_frame(Connection&, const Frame& frame) {
   if (frame.type != FrameType::kPong) delegate_.link_frame(peer_, frame);
 }
 
-void PeerLink::handle_greeting_answer(const Frame& frame) {
+void PeerLink::handle_hello_answer(const Frame& frame) {
   if (frame.type == FrameType::kRefusal) {
     Result<Refusal> refusal = decode_refusal(frame.body);
     return lose(refusal ? refusal->reason.in(address_.text()) : refusal.status());
@@ -154,7 +154,7 @@ void PeerLink::become_ready() {
 }
 
 void PeerLink::on_closed(Connection& connection, const Status& why) {
-  note_place(connection);
+  note_address(connection);
   connection_ = nullptr;
   lose(why);
 }
@@ -164,8 +164,8 @@ void PeerLink::tick(uint64_t now_ms) {
     case State::kIdle:
     case State::kClosed:
       break;
-    case State::kGreeting:
-      if (!connection_->is_resolving() && now_ms >= connection_->began_ms() + kGreetingTimeoutMs)
+    case State::kAwaitingHello:
+      if (!connection_->is_resolving() && now_ms >= connection_->began_ms() + kHelloTimeoutMs)
         lose({Code::kTimeout, address_.text() + " does not answer"});
       break;
     case State::kReady:

@@ -19,7 +19,7 @@ namespace dqlite::raft::net {
 class PeerLinkDelegate {
  public:
   virtual ~PeerLinkDelegate() = default;
-  virtual Hello greeting_for(NodeId peer) = 0;
+  virtual Hello hello_for(NodeId peer) = 0;
   // Checks that the node that answered is the wanted member. A failure closes the connection.
   virtual Status check_ack(NodeId peer, const Hello& answer) = 0;
   virtual void link_frame(NodeId peer, const Frame& frame) = 0;
@@ -65,15 +65,15 @@ class PeerLink final : private ConnectionOwner {
   [[nodiscard]] uint64_t progress_ms() const { return progress_ms_; }
 
  private:
-  enum class State : uint8_t { kIdle, kGreeting, kReady, kWaiting, kClosed };
+  enum class State : uint8_t { kIdle, kAwaitingHello, kReady, kWaiting, kClosed };
 
   void begin();
   void lose(const Status& why);
-  void note_place(const Connection& connection);
+  void note_address(const Connection& connection);
   void on_connected(Connection& connection) override;
   void on_frame(Connection& connection, const Frame& frame) override;
   void on_closed(Connection& connection, const Status& why) override;
-  void handle_greeting_answer(const Frame& frame);
+  void handle_hello_answer(const Frame& frame);
   void become_ready();
   void check_silence(uint64_t now_ms);
 

@@ -13,12 +13,12 @@ constexpr uint16_t kFoundingVersion = 2;
 
 class Probes::Probe final : private ConnectionOwner {
  public:
-  Probe(Context& context, const Address& address, unsigned choice, uint64_t patience_ms, Hello hello,
+  Probe(Context& context, const Address& address, unsigned choice, uint64_t timeout_ms, Hello hello,
         std::optional<FoundingRequest> question, Done done)
       : hello_(std::move(hello)),
         question_(std::move(question)),
         target_(address.text()),
-        deadline_ms_(uv_now(context.loop) + patience_ms),
+        deadline_ms_(uv_now(context.loop) + timeout_ms),
         done_(std::move(done)),
         connection_(Connection::connect(context, *this, address, choice)) {}
   ~Probe() override { close(); }
@@ -42,7 +42,7 @@ class Probes::Probe final : private ConnectionOwner {
   void on_frame(Connection& connection, const Frame& frame) override {
     switch (frame.type) {
       case FrameType::kHelloAck:
-        return greeted(connection, decode_hello_ack(frame.body));
+        return hello_received(connection, decode_hello_ack(frame.body));
       case FrameType::kFoundingReply: {
         Result<FoundingReply> reply = decode_founding_reply(frame.body);
         if (!reply) return finish(reply.status());
@@ -57,7 +57,7 @@ class Probes::Probe final : private ConnectionOwner {
         return finish(Status(Code::kCorrupt, target_ + ": an unexpected message arrived"));
     }
   }
-  void greeted(Connection& connection, const Result<HelloAck>& ack) {
+  void hello_received(Connection& connection, const Result<HelloAck>& ack) {
     if (!ack) return finish(ack.status());
     answer_.hello = ack->hello;
     const bool can_be_asked = ack->hello.node_id == 0 && ack->hello.max_version >= kFoundingVersion;
@@ -84,13 +84,13 @@ class Probes::Probe final : private ConnectionOwner {
   Connection* connection_;
 };
 
-Probes::Probes(Context& context, uint64_t patience_ms) : context_(context), patience_ms_(patience_ms) {}
+Probes::Probes(Context& context, uint64_t timeout_ms) : context_(context), timeout_ms_(timeout_ms) {}
 
 Probes::~Probes() = default;
 
 void Probes::ask(const Address& address, unsigned choice, const Hello& hello,
                  std::optional<FoundingRequest> question, Done done) {
-  probes_.push_back(std::make_unique<Probe>(context_, address, choice, patience_ms_, hello,
+  probes_.push_back(std::make_unique<Probe>(context_, address, choice, timeout_ms_, hello,
                                             std::move(question), std::move(done)));
 }
 

@@ -25,8 +25,8 @@ class Probes {
  public:
   using Done = std::function<void(const Result<ProbeAnswer>&)>;
 
-  // `patience_ms`: how long an answer may take.
-  explicit Probes(Context& context, uint64_t patience_ms = 2000);
+  // `timeout_ms`: how long an answer may take.
+  explicit Probes(Context& context, uint64_t timeout_ms = 2000);
   ~Probes();
 
   // `choice`: see Connection::connect.
@@ -44,7 +44,7 @@ class Probes {
   class Probe;
 
   Context& context_;
-  const uint64_t patience_ms_;
+  const uint64_t timeout_ms_;
   std::vector<std::unique_ptr<Probe>> probes_;
 };
 

@@ -1,6 +1,6 @@
 // Finds out whether other nodes can connect to this one.
 //
-// A member that accepts a greeting connects back at once (Transport::greeted). So if members answer this
+// A member that accepts a greeting connects back at once (Transport::hello_received). So if members answer this
 // node for a while and none has a connection to it, its address does not lead to this process. That is the
 // case in a container that publishes no port, behind a firewall, and with a wrong `advertise=`.
 //
@@ -25,7 +25,7 @@ class ReachabilityTracker {
   // within this time.
   static constexpr uint64_t kCallBackMs = 3000;
 
-  void note_greeting() { was_called_ = true; }
+  void note_hello() { was_called_ = true; }
   // `is_outbound_only`: see Network::is_outbound_only.
   void observe(bool is_outbound_only, uint64_t now_ms) {
     if (!started_ms_) started_ms_ = now_ms;

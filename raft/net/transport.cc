@@ -47,17 +47,17 @@ void Transport::accept_one(int descriptor) {
   Connection* connection = Connection::accept(context_, *inbound, descriptor);
   if (connection == nullptr) return;
   if (inbound_.size() >= kMaxInbound) return connection->close();
-  const StrangerLimits::Pool pool = pool_of(connection->peer_text());
+  const UnauthenticatedLimits::Pool pool = pool_of(connection->peer_text());
   inbound->attach(connection, pool);
   inbound_.emplace(id, std::move(inbound));
   if (const std::optional<ConnectionId> oldest = limits_.add(id, pool)) forget(*oldest);
 }
 
-StrangerLimits::Pool Transport::pool_of(const std::string& host) const {
+UnauthenticatedLimits::Pool Transport::pool_of(const std::string& host) const {
   const auto is_there = [&host](const auto& link) { return link.second->is_at(host); };
   // Without TLS nobody can prove anything, and everybody has the wider limits.
   const bool is_known = !is_encrypted() || std::any_of(links_.begin(), links_.end(), is_there);
-  return is_known ? StrangerLimits::Pool::kAcquainted : limits_.pool_of(host);
+  return is_known ? UnauthenticatedLimits::Pool::kAcquainted : limits_.pool_of(host);
 }
 
 void Transport::log_refusal(const Status& refusal) {
@@ -106,8 +106,8 @@ Transport::Inbound* Transport::find(ConnectionId id) {
 
 // A member has one connection to this node, so a new one replaces the older ones. It also shows that the
 // member is there, so this node's link to it need not wait.
-void Transport::greeted(Inbound& inbound) {
-  reachability_.note_greeting();
+void Transport::hello_received(Inbound& inbound) {
+  reachability_.note_hello();
   const NodeId node = inbound.node_id();
   if (node == 0) return;
   std::vector<ConnectionId> older;
@@ -292,8 +292,8 @@ Status Transport::link_refusal(NodeId peer) const {
   return is_unreachable ? Status::ok() : failure;
 }
 
-Hello Transport::greeting_for(NodeId peer) {
-  Hello hello = delegate_.greeting(peer);
+Hello Transport::hello_for(NodeId peer) {
+  Hello hello = delegate_.make_hello(peer);
   hello.expected_id = peer;
   return hello;
 }

@@ -5,7 +5,7 @@
 // reached, a full queue), and Raft repeats what matters. Every connection begins with a greeting that the
 // delegate judges: another cluster, an unknown version or a copied directory is refused with a message. A
 // hostile or broken sender costs its own connection and nothing else. With a keyring in the context, every
-// connection begins with a TLS handshake before that (raft/net/stranger_limits.h).
+// connection begins with a TLS handshake before that (raft/net/unauthenticated_limits.h).
 #pragma once
 
 #include <functional>
@@ -18,7 +18,7 @@
 #include "raft/net/peer_link.h"
 #include "raft/net/reachability.h"
 #include "raft/net/requests.h"
-#include "raft/net/stranger_limits.h"
+#include "raft/net/unauthenticated_limits.h"
 
 namespace dqlite::raft::net {
 
@@ -26,9 +26,9 @@ class TransportDelegate {
  public:
   virtual ~TransportDelegate() = default;
   // Returns this node's greeting for the member `peer`; 0: for any node.
-  virtual Hello greeting(NodeId peer) = 0;
+  virtual Hello make_hello(NodeId peer) = 0;
   // Decides whether that node may talk to this one. A failure is sent back as a refusal.
-  virtual Status judge_greeting(const Hello& hello) = 0;
+  virtual Status judge_hello(const Hello& hello) = 0;
   // Decides whether the node that answered is the member `peer`.
   virtual Status judge_answer(NodeId peer, const Hello& answer) = 0;
   virtual void handle_message(Message message) = 0;
@@ -104,7 +104,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   bool send_or_wake(NodeId peer, const T& request);
   class Inbound;
 
-  Hello greeting_for(NodeId peer) override;
+  Hello hello_for(NodeId peer) override;
   Status check_ack(NodeId peer, const Hello& answer) override;
   void link_frame(NodeId peer, const Frame& frame) override;
   void link_lost(NodeId peer) override;
@@ -113,10 +113,10 @@ class Transport final : public Network, private PeerLinkDelegate {
   void accept_one(int descriptor);
   void forget(ConnectionId id);
   Inbound* find(ConnectionId id);
-  void greeted(Inbound& inbound);
+  void hello_received(Inbound& inbound);
   void note_partial(NodeId from);
   [[nodiscard]] bool is_encrypted() const { return context_.security.keyring != nullptr; }
-  [[nodiscard]] StrangerLimits::Pool pool_of(const std::string& host) const;
+  [[nodiscard]] UnauthenticatedLimits::Pool pool_of(const std::string& host) const;
   void log_refusal(const Status& refusal);
   void renew_one_link(uint64_t now_ms);
 
@@ -130,7 +130,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   std::map<NodeId, std::unique_ptr<PeerLink>> links_;
   std::map<NodeId, uint64_t> partial_noted_ms_;
   uint64_t messages_sent_ = 0;
-  StrangerLimits limits_;
+  UnauthenticatedLimits limits_;
   ReachabilityTracker reachability_;
   std::map<NodeId, std::string> keys_;
   std::string logged_refusal_;

@@ -20,7 +20,7 @@ Driver::Driver(const Parts& parts)
       handshake_(parts.file, parts.reader),
       identity_(parts.file.identity()),
       probes_(loop_.context()),
-      lost_probes_(loop_.context(), kPatienceWithLostMs),
+      lost_probes_(loop_.context(), kLostProbeTimeoutMs),
       reporter_(parts.options.directory.substr(0, parts.options.directory.rfind('/')), kLostAfterMs) {
   loop_.context().security = parts.options.security;
   set_address("");
@@ -49,7 +49,7 @@ void Driver::on_tick() {
   life_ms_ += static_cast<uint64_t>(parts_.options.tick_ms);
   answer_unclaimed();
   look_for_members();
-  greet_lost_members();
+  probe_lost_members();
   look_around();
   if (member_) member_->tick();
 }
@@ -77,11 +77,11 @@ void Driver::on_soon() {
   if (phase_ != Phase::kEnded && member_) member_->soon();
 }
 
-void Driver::on_turn_end() {
+void Driver::on_iteration_end() {
   if (phase_ == Phase::kEnded) return;
   const NodeId leader_before = parts_.shared.leader.load();
   const NodeState before = parts_.shared.node_state.load();
-  if (member_) member_->turn();
+  if (member_) member_->iterate();
   if (phase_ == Phase::kEnded) return;
   maybe_end_new_cluster();
   // Whoever sees a change of the voters applied must find it in the status, too.
@@ -92,7 +92,7 @@ void Driver::on_turn_end() {
   if (changed || details_are_stale_) refresh_details();
 }
 
-void Driver::on_turn_sent() {
+void Driver::on_iteration_sent() {
   if (phase_ != Phase::kEnded && member_) member_->wake_threads();
 }
 
@@ -113,9 +113,9 @@ void Driver::refresh_details() {
 
 // Sets the new address of a member that moved at once: the change of the configuration may need its vote
 // [C3].
-Status Driver::judge_greeting(const net::Hello& hello) {
+Status Driver::judge_hello(const net::Hello& hello) {
   if (handshake_.is_of_another_cluster(hello)) claims_.heard(hello, life_ms_);
-  Status judged = handshake_.judge_greeting(hello);
+  Status judged = handshake_.judge_hello(hello);
   if (!judged || hello.node_id == 0) return judged;
   Result<net::Address> address = net::parse_address(hello.address);
   if (address) transport_.set_peer(hello.node_id, *address);

@@ -45,7 +45,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
     const NodeOptions& options;
     Disk& disk;
     IdentityFile& file;
-    StateMachine& machine;
+    StateMachine& state_machine;
     SharedNodeState& shared;
     Worker& reader;
     LogWriter& writer;
@@ -77,7 +77,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   // joined.
   void join(const Addresses& targets, IndexCompletion completion);
   // Addresses where a member looks for the others while it hears of no leader.
-  void look_for_members_at(const Addresses& places) { places_ = places; }
+  void set_discovery_addresses(const Addresses& places) { places_ = places; }
   // Founds the cluster without those machines of the list that do not answer. Completed when this node
   // belongs to a cluster.
   void found_without_missing(StatusCompletion completion);
@@ -118,16 +118,16 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   // --- LoopDelegate ---
   void on_tick() override;
   void on_soon() override;
-  void on_turn_end() override;
-  void on_turn_sent() override;
+  void on_iteration_end() override;
+  void on_iteration_sent() override;
   [[nodiscard]] bool may_poll() const override {
     return transport_.has_peers() && !(member_ && member_->moves_snapshot());
   }
   [[nodiscard]] bool is_gathering() const override { return member_ && member_->is_gathering(); }
 
   // --- net::TransportDelegate ---
-  net::Hello greeting(NodeId peer) override { return handshake_.greeting(peer); }
-  Status judge_greeting(const net::Hello& hello) override;
+  net::Hello make_hello(NodeId peer) override { return handshake_.make_hello(peer); }
+  Status judge_hello(const net::Hello& hello) override;
   Status judge_answer(NodeId peer, const net::Hello& answer) override {
     return handshake_.judge_answer(peer, answer);
   }
@@ -173,12 +173,12 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void found_with_list();
   void look_for_members();
   Status met(const Result<net::ProbeAnswer>& answer);
-  [[nodiscard]] net::Hello greeting_of_member() const;
+  [[nodiscard]] net::Hello member_hello() const;
 
   // --- the address of a lost member (driver_claims.cc) ---
   void answer_unclaimed();
   [[nodiscard]] std::string warning_of_claims() const;
-  void greet_lost_members();
+  void probe_lost_members();
 
   // --- becoming a cluster of one (driver_recovery.cc) ---
   void quorum_probed(bool force, const Status& refusal, const NewClusterCompletion& completion);
@@ -218,9 +218,9 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   unsigned looks_ = 0;
   int ticks_to_look_ = 0;
   bool has_looking_warning_ = false;
-  static constexpr uint64_t kPatienceWithLostMs = 10000;
+  static constexpr uint64_t kLostProbeTimeoutMs = 10000;
   net::Probes lost_probes_;
-  int ticks_to_greet_ = 0;
+  int ticks_to_hello_ = 0;
   AddressClaims claims_;
   EventReporter reporter_;
   // Age of the driver, counted in ticks: after a pause of the whole process, the greetings that wait are read

@@ -6,9 +6,9 @@ namespace dqlite::raft {
 
 namespace {
 
-constexpr int kGreetIntervalMs = 150;
+constexpr int kDiscoveryIntervalMs = 150;
 // Time in which a new node hears each of these members, even if one greeting is lost or late.
-constexpr uint64_t kListenMs = 2 * kGreetIntervalMs;
+constexpr uint64_t kListenMs = 2 * kDiscoveryIntervalMs;
 
 }  // namespace
 
@@ -40,14 +40,14 @@ std::string Driver::warning_of_claims() const {
 // Greets lost members far more often than their links try to connect, and does not wait for a connection: at
 // a machine that is down each attempt would take seconds. A process that hangs gets no second greeting before
 // it answers, or it would find hundreds of them when it goes on.
-void Driver::greet_lost_members() {
-  if (phase_ != Phase::kMember || --ticks_to_greet_ > 0 || member_->is_removed()) return;
-  ticks_to_greet_ = kGreetIntervalMs / parts_.options.tick_ms;
+void Driver::probe_lost_members() {
+  if (phase_ != Phase::kMember || --ticks_to_hello_ > 0 || member_->is_removed()) return;
+  ticks_to_hello_ = kDiscoveryIntervalMs / parts_.options.tick_ms;
   lost_probes_.cancel_unreached();
   lost_probes_.tick();
   for (const auto& [id, place] : transport_.lost_peers()) {
     if (lost_probes_.awaits(place)) continue;
-    net::Hello hello = greeting_of_member();
+    net::Hello hello = member_hello();
     hello.expected_id = id;
     lost_probes_.ask(place, 0, hello, std::nullopt,
                      [this, peer = id](const Result<net::ProbeAnswer>& answer) {

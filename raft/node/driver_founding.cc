@@ -22,7 +22,7 @@ net::FoundingReply without_list(net::FoundingCode code) {
 
 void Driver::begin_asking_all(const Addresses& list) {
   founding_client_ = std::make_unique<FoundingClient>(
-      loop_.context(), list, handshake_.greeting(), promise_, parts_.options.roles.voters,
+      loop_.context(), list, handshake_.make_hello(), promise_, parts_.options.roles.voters,
       FoundingClient::Events{[this](const net::Address& member) { ask_member(member); },
                              [this] { found_with_list(); },
                              [this] { parts_.shared.set_warning(founding_client_->problem()); }});
@@ -49,7 +49,7 @@ void Driver::look_up_target() {
 
 void Driver::ask_member(const net::Address& member) {
   join_client_ = std::make_unique<JoinClient>(
-      loop_.context(), member, handshake_.greeting(),
+      loop_.context(), member, handshake_.make_hello(),
       JoinClient::Events{[this](const net::JoinReply& reply) { taken_in(reply); },
                          [this] { join_held_up(); }},
       net::text(founding_client_->places()));
@@ -69,7 +69,7 @@ void Driver::found_with_list() {
   phase_ = Phase::kFounding;
   parts_.reader.post([this, address = address_] {
     auto files = std::make_shared<Result<MemberFiles>>(
-        found_cluster(parts_.disk, parts_.options, parts_.file, address, false, parts_.machine));
+        found_cluster(parts_.disk, parts_.options, parts_.file, address, false, parts_.state_machine));
     loop_.post([this, files] { founded(*files); });
   });
 }
@@ -114,8 +114,8 @@ void Driver::handle_founding(net::ConnectionId from, const net::FoundingRequest&
 
 // --- as a member ---
 
-net::Hello Driver::greeting_of_member() const {
-  net::Hello hello = handshake_.greeting();
+net::Hello Driver::member_hello() const {
+  net::Hello hello = handshake_.make_hello();
   hello.node_id = 0;  // only asks whether a node is of the same cluster
   return hello;
 }
@@ -131,13 +131,12 @@ void Driver::look_for_members() {
   ticks_to_look_ = kLookIntervalMs / parts_.options.tick_ms;
   looks_++;
   for (const net::Address& place : places_) {
-    probes_.ask(place, looks_, greeting_of_member(), std::nullopt,
-                [this](const Result<net::ProbeAnswer>& answer) {
-                  const Status same = met(answer);
-                  if (same || same.code() != Code::kRefused || parts_.shared.leader.load() != 0) return;
-                  has_looking_warning_ = true;
-                  parts_.shared.set_warning("looking for the other members: " + same.message());
-                });
+    probes_.ask(place, looks_, member_hello(), std::nullopt, [this](const Result<net::ProbeAnswer>& answer) {
+      const Status same = met(answer);
+      if (same || same.code() != Code::kRefused || parts_.shared.leader.load() != 0) return;
+      has_looking_warning_ = true;
+      parts_.shared.set_warning("looking for the other members: " + same.message());
+    });
   }
 }
 

@@ -41,7 +41,7 @@ void Driver::bootstrap(bool adopted, StatusCompletion completion) {
   founding_waiters_.push_back(std::move(completion));
   parts_.reader.post([this, adopted, address = address_] {
     auto files = std::make_shared<Result<MemberFiles>>(
-        found_cluster(parts_.disk, parts_.options, parts_.file, address, adopted, parts_.machine));
+        found_cluster(parts_.disk, parts_.options, parts_.file, address, adopted, parts_.state_machine));
     loop_.post([this, files] { founded(*files); });
   });
 }
@@ -74,7 +74,7 @@ void Driver::founded(const Result<MemberFiles>& files) {
 void Driver::become_member(const MemberFiles& files) {
   set_identity(files.identity);
   const MemberServices services{parts_.options,
-                                parts_.machine,
+                                parts_.state_machine,
                                 parts_.shared,
                                 loop_,
                                 parts_.reader,
@@ -87,9 +87,9 @@ void Driver::become_member(const MemberFiles& files) {
                                 [this] { store_removal(); },
                                 [this](uint64_t start) { renumber(start); },
                                 [this](const net::Address& address, net::Probes::Done done) {
-                                  net::Hello stranger = greeting_of_member();
-                                  stranger.cluster_id = {};
-                                  probes_.ask(address, 0, stranger, std::nullopt, std::move(done));
+                                  net::Hello outsider = member_hello();
+                                  outsider.cluster_id = {};
+                                  probes_.ask(address, 0, outsider, std::nullopt, std::move(done));
                                 }};
   member_ = std::make_unique<MemberRuntime>(services, identity_, address_, files);
   phase_ = Phase::kMember;
@@ -207,7 +207,7 @@ void Driver::begin_asking(const Addresses& targets) {
   publish_node_state(NodeState::kJoining);
   if (targets.size() > 1) return begin_asking_all(targets);
   join_client_ = std::make_unique<JoinClient>(
-      loop_.context(), targets.front(), handshake_.greeting(),
+      loop_.context(), targets.front(), handshake_.make_hello(),
       JoinClient::Events{[this](const net::JoinReply& reply) { taken_in(reply); },
                          [this] { join_held_up(); }});
 }
@@ -267,7 +267,7 @@ void Driver::taken_in(const net::JoinReply& reply) {
   finished_join_client_ = std::move(join_client_);
   parts_.reader.post([this, reply, leader] {
     auto files = std::make_shared<Result<MemberFiles>>(enter_cluster(
-        parts_.disk, parts_.options, parts_.file, reply.cluster_id, reply.node_id, parts_.machine));
+        parts_.disk, parts_.options, parts_.file, reply.cluster_id, reply.node_id, parts_.state_machine));
     loop_.post([this, reply, leader, files] { entered(reply, leader, *files); });
   });
 }
@@ -297,7 +297,7 @@ void Driver::join_as_member(const Addresses& targets, const IndexCompletion& com
     if (!*link) return completion->complete(Status(Code::kRefused, link->message()));
     return completion->complete(member_->commit_index());
   }
-  probes_.ask(target, 0, greeting_of_member(), std::nullopt,
+  probes_.ask(target, 0, member_hello(), std::nullopt,
               [this, target, completion](const Result<net::ProbeAnswer>& answer) {
                 const Status same = met(answer);
                 if (same) return completion->complete(member_->commit_index());

@@ -22,7 +22,7 @@ constexpr size_t kMaxApplierBacklog = 64 << 20;
 
 // Times for a member in doubt, in shortest election time-outs: how long it leaves it to others to lead, and
 // how often it tries to hand leadership over. No member can write during such an attempt.
-constexpr int kDoubtfulPatience = 20;
+constexpr int kCorruptTimeoutFactor = 20;
 constexpr int kDoubtfulRetry = 60;
 
 // Times in shortest election time-outs: for which the applier may finish nothing, and for which a member may be
@@ -59,7 +59,7 @@ CoreOptions core_options(const NodeOptions& options, const Identity& identity, c
   result.skipped_terms = identity.boot_nonce % options.skipped_terms_below;
   result.heartbeat_ticks = options.heartbeat_ticks;
   result.election_ticks = options.election_ticks;
-  result.disk_patience_ticks = options.disk_patience_ticks;
+  result.disk_timeout_ticks = options.disk_timeout_ticks;
   result.max_voters = options.roles.voters;
   result.avoids_two_voters = true;
   result.hears_others_first = true;
@@ -76,14 +76,15 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       log_(files.log),
       core_(core_options(services.options, identity, files), files.recovered),
       links_(core_, services.network, services.handshake, services.options.election_ticks),
-      sender_(core_, services.network, services.loop, services.reader, services.machine,
+      sender_(core_, services.network, services.loop, services.reader, services.state_machine,
               services.options.election_ticks, identity.boot_nonce),
-      receiver_(core_, services.network, services.loop, services.reader, services.applier, services.machine,
-                services.disk, files.log, services.options.directory,
+      receiver_(core_, services.network, services.loop, services.reader, services.applier,
+                services.state_machine, services.disk, files.log, services.options.directory,
                 {[this](const LogStart& start) { installed(start); }, services.poison}),
       compactor_(
-          core_, services.loop, services.reader, services.machine, files.log, services.options.log_tail_bytes,
-          [this] { return sender_.pinned(); }, [this] { return has_followers(); }),
+          core_, services.loop, services.reader, services.state_machine, files.log,
+          services.options.log_tail_bytes, [this] { return sender_.pinned(); },
+          [this] { return has_followers(); }),
       replacement_(core_, services.handshake,
                    {services.look, [this](NodeId id) { return role_manager_.silent_ms(id); },
                     [this](NodeId id) { return membership_handler_.check_majority_without(id); },
@@ -102,12 +103,12 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                      [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); }),
       role_manager_(core_, services.handshake, services.options),
       quorum_probe_(core_, services.network, services.handshake, services.options.election_ticks),
-      state_queries_(identity.node_id, services.network, services.loop, services.machine,
+      state_queries_(identity.node_id, services.network, services.loop, services.state_machine,
                      identity.boot_nonce),
       space_(files.log, services.writer, services.options),
       peer_records_({core_, services.network, services.loop, services.reader, services.disk,
                      services.handshake, services.options.directory,
-                     [this](const RepairMarker& marker) { set_back(marker); }, services_.renumber},
+                     [this](const RepairMarker& marker) { restored(marker); }, services_.renumber},
                     identity.cluster_id, files.recovered.commit) {
   core_.applied(files.applied);
   apply_sent_ = applied_told_ = std::max(files.applied, files.recovered.start.last.index);
@@ -116,7 +117,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
   lost_ = files.lost;
   held_ = files.held;
   // A mute member does not know what it acknowledged, so it has not caught up before it is repaired.
-  if (core_.is_mute()) caught_up_at_ = std::numeric_limits<Index>::max();
+  if (core_.is_vote_suspended()) caught_up_at_ = std::numeric_limits<Index>::max();
   services_.writer.begin(log_);
   services_.applier.begin(log_, apply_sent_);
   services_.shared.caught_up.store(false);
@@ -284,7 +285,7 @@ Result<Index> MemberRuntime::force_new_cluster(const Identity& identity) {
   services_.network.keep_peers({});
   // Members of the old cluster are refused on connections that exist already.
   services_.network.refuse_members(
-      [this](const net::Hello& hello) { return services_.handshake.judge_greeting(hello); });
+      [this](const net::Hello& hello) { return services_.handshake.judge_hello(hello); });
   sender_.cancel_all();
   log_->set_cluster_id(identity.cluster_id.high, identity.cluster_id.low);
   handler_.set_cluster(identity.cluster_id);
@@ -294,7 +295,7 @@ Result<Index> MemberRuntime::force_new_cluster(const Identity& identity) {
 
 // --- outputs ---
 
-void MemberRuntime::turn() {
+void MemberRuntime::iterate() {
   tell_core_persisted();
   tell_core_applied();
   for (Output output = core_.take(); !output.empty(); output = core_.take()) {
@@ -303,7 +304,7 @@ void MemberRuntime::turn() {
   }
   // `process` has only queued the messages. The log writer is woken first: that is quicker than a send.
   if (leads_others()) services_.writer.wake();
-  space_.turn_over();
+  space_.iteration_ended();
   handler_.answer_committed();
   membership_handler_.answer_committed();
   if (!removed_ && is_removed()) become_removed();
@@ -320,7 +321,7 @@ bool MemberRuntime::leads_others() const {
 }
 
 // Called when this turn's messages, for which other members wait, are on the wire. The log writer of a
-// leader that has followers was woken before that, by `turn`.
+// leader that has followers was woken before that, by `iterate`.
 void MemberRuntime::wake_threads() {
   if (!leads_others()) services_.writer.wake_by(services_.loop);
   const bool is_late = std::exchange(is_late_, false);
@@ -366,7 +367,7 @@ void MemberRuntime::tell_core_applied() {
 // commits, and a proposal's entry is announced before it is cut off or applied.
 void MemberRuntime::process(Output& output) {
   if (output.configuration_changed) process_configuration();
-  if (output.set_back) peer_records_.found_out(*output.set_back);
+  if (output.restored) peer_records_.found_out(*output.restored);
   if (output.repaired) repaired();
   for (const LeadershipEvent& event : output.leadership) process_leadership(event);
   for (const ProposalOutcome& outcome : output.proposals) process_proposal(outcome);
@@ -401,7 +402,7 @@ void MemberRuntime::process_configuration() {
   const Member* own = configuration.find(core_.self());
   services_.shared.has_its_role.store(own != nullptr && (own->role == MemberRole::kVoter || !own->promote));
   links_.configuration_changed();
-  peer_records_.greet_unheard();
+  peer_records_.dial_unheard();
   if (!has_followers()) compactor_.ask();
 }
 
@@ -469,9 +470,9 @@ void MemberRuntime::watch_progress() {
 void MemberRuntime::give_way() {
   const bool has_others = core_.configuration().voter_count() > 1;
   const bool is_unfit = unfit_ticks_ > kLongestUnfit * services_.options.election_ticks;
-  const bool gives_way = (!doubt_.empty() || is_unfit || space_.is_lasting()) && has_others;
+  const bool gives_way = (!corruption_.empty() || is_unfit || space_.is_lasting()) && has_others;
   unled_ticks_ = gives_way && !hears_leader() ? unled_ticks_ + 1 : 0;
-  const bool nobody_leads = unled_ticks_ > kDoubtfulPatience * services_.options.election_ticks;
+  const bool nobody_leads = unled_ticks_ > kCorruptTimeoutFactor * services_.options.election_ticks;
   core_.set_may_campaign(!removed_ && (!gives_way || nobody_leads));
   if (!gives_way) hands_over_at_ = 0;
   if (!gives_way || core_.role() != Role::kLeader || ticks_ < hands_over_at_) return;
@@ -497,7 +498,7 @@ void MemberRuntime::process_persist(Persist& persist) {
   if (persist.truncate_from != 0) {
     services_.applier.truncated(persist.truncate_from);
     // Entries that are overwritten now were never acknowledged as committed.
-    if (!core_.is_mute()) caught_up_at_ = std::min(caught_up_at_, persist.truncate_from - 1);
+    if (!core_.is_vote_suspended()) caught_up_at_ = std::min(caught_up_at_, persist.truncate_from - 1);
   }
   outstanding_.push_back({persist.token, std::move(persist.after)});
   services_.writer.put(std::move(persist));
@@ -549,12 +550,12 @@ void MemberRuntime::read_committed(Index from, size_t max_bytes, const EntriesCo
 void MemberRuntime::installed(const LogStart& start) {
   apply_sent_ = std::max(apply_sent_, start.last.index);
   applied_told_ = std::max(applied_told_, start.last.index);
-  if (!core_.is_mute()) caught_up_at_ = std::min(caught_up_at_, start.last.index);
+  if (!core_.is_vote_suspended()) caught_up_at_ = std::min(caught_up_at_, start.last.index);
   core_.snapshot_installed(start);
 }
 
 // Makes readers wait until this member has again what it had confirmed, unless they were let in before.
-void MemberRuntime::set_back(const RepairMarker& marker) {
+void MemberRuntime::restored(const RepairMarker& marker) {
   damage_ = being_repaired(marker);
   lost_ = marker.damage;
   caught_up_at_ = std::numeric_limits<Index>::max();

@@ -40,7 +40,7 @@ using EntriesCompletion = std::shared_ptr<Completion<Result<std::vector<Entry>>>
 
 struct MemberServices {
   const NodeOptions& options;
-  StateMachine& machine;
+  StateMachine& state_machine;
   SharedNodeState& shared;
   EventLoop& loop;
   Worker& reader;
@@ -90,7 +90,7 @@ class MemberRuntime {
   void durable_point_moved() { compactor_.ask(); }
   void drop_prefix(BytesCompletion completion) { compactor_.ask(std::move(completion)); }
   void read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion);
-  void set_corruption(const std::string& reason) { doubt_ = reason; }
+  void set_corruption(const std::string& reason) { corruption_ = reason; }
 
   // --- leaving a cluster that has lost its majority (raft/recovery/force_new_cluster.h) ---
   // Finds out whether a majority answers. Ok: none does.
@@ -98,7 +98,9 @@ class MemberRuntime {
   [[nodiscard]] NewClusterPlan new_cluster_plan() const;
   // False for a member that is mute or installs a snapshot: what its log lacks can only be settled when its
   // files are opened again.
-  [[nodiscard]] bool can_force_new_cluster() const { return !core_.is_mute() && !core_.is_installing(); }
+  [[nodiscard]] bool can_force_new_cluster() const {
+    return !core_.is_vote_suspended() && !core_.is_installing();
+  }
   // Forgets the other members and makes this one a cluster of one, as its identity already says. Returns the
   // index of the entry that does it.
   Result<Index> force_new_cluster(const Identity& identity);
@@ -110,7 +112,7 @@ class MemberRuntime {
   // Does what could wait for a moment (`EventLoop::call_soon`).
   void soon();
   // Carries out what follows from all that arrived in this turn.
-  void turn();
+  void iterate();
   // Wakes the log writer and the applier for what the turn left to them. Called when the turn's messages are
   // sent.
   void wake_threads();
@@ -158,7 +160,7 @@ class MemberRuntime {
   void read_log(const LogReadRequest& request);
   void installed(const LogStart& start);
   void repaired();
-  void set_back(const RepairMarker& marker);
+  void restored(const RepairMarker& marker);
   [[nodiscard]] std::string own_trouble() const;
   [[nodiscard]] std::string problem_of(const Member& member) const;
   void propose_as(Origin origin, Proposal proposal);
@@ -205,7 +207,7 @@ class MemberRuntime {
   std::string damage_;                 // sentence on the damaged log, while this member is mute
   std::string lost_;                   // sentence on the damage alone
   Index held_ = 0;                     // newest entry that the state machine held at the start
-  std::string doubt_;                  // reason why the state machine doubts its state
+  std::string corruption_;             // reason why the state machine doubts its state
   int unled_ticks_ = 0;                // without a leader, while others should lead
   int unfit_ticks_ = 0;                // for which this member could not have committed as the leader
   int blocked_ticks_ = 0;              // the same, and also while it waits (Fitness::kWaiting)

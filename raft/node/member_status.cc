@@ -109,7 +109,8 @@ std::optional<Status> MemberRuntime::link_to(const std::string& address) const {
 std::string MemberRuntime::own_trouble() const {
   std::string all = damage_;
   // The log of a removed node is expected to lack the cluster's newer entries.
-  for (const std::string& trouble : {doubt_, space_.trouble(), removed_ ? "" : peer_records_.trouble()}) {
+  for (const std::string& trouble :
+       {corruption_, space_.trouble(), removed_ ? "" : peer_records_.trouble()}) {
     if (!trouble.empty()) all += (all.empty() ? "" : "; ") + trouble;
   }
   return all;
@@ -147,7 +148,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.is_handing_over =
       hand_over_seen_at_ && ticks_ - *hand_over_seen_at_ < services_.options.election_ticks;
   status.warning = own_trouble();
-  status.corruption = doubt_;
+  status.corruption = corruption_;
   status.log_full = space_.is_full() ? space_.trouble() : "";
   std::tie(status.snapshot_received, status.snapshot_size) = receiver_.progress();
   status.members.clear();

@@ -62,7 +62,7 @@ class CompletionAnswer final : public PendingAnswer {
 // end in the opposite order.
 class RealNode final : public Node {
  public:
-  RealNode(const NodeOptions& options, std::unique_ptr<IdentityFile> identity, StateMachine& machine)
+  RealNode(const NodeOptions& options, std::unique_ptr<IdentityFile> identity, StateMachine& state_machine)
       : options_(within_file_size_limit(options)),
         file_(std::move(identity)),
         reader_(std::make_unique<ThreadExecutor>()),
@@ -71,13 +71,13 @@ class RealNode final : public Node {
                  [this](const Status& status) {
                    driver_.loop().post([this, status] { driver_.disk_full(status); });
                  }}),
-        applier_(std::make_unique<ThreadExecutor>(), machine, shared_,
+        applier_(std::make_unique<ThreadExecutor>(), state_machine, shared_,
                  {[this] { driver_.loop().poke(); }, [this](const Status& reason) { report_fault(reason); },
                   [this](uint64_t ticket, const Result<Index>& outcome) {
                     driver_.loop().post([this, ticket, outcome] { driver_.ticket_decided(ticket, outcome); });
                   }}),
-        driver_({options_, posix_disk(), *file_, machine, shared_, reader_, writer_, applier_}),
-        machine_(machine) {}
+        driver_({options_, posix_disk(), *file_, state_machine, shared_, reader_, writer_, applier_}),
+        state_machine_(state_machine) {}
 
   // Called by tests alone: a host process leaks its nodes. Waits for every thread.
   ~RealNode() override {
@@ -91,7 +91,7 @@ class RealNode final : public Node {
   Status bootstrap(bool adopted, Deadline deadline) override;
   Status join(const std::string& address, Deadline deadline) override;
   Status found_without_missing(Deadline deadline) override;
-  void look_for_members_at(const std::string& addresses) override;
+  void set_discovery_addresses(const std::string& addresses) override;
   Result<MemberAnswer> change_members(const MemberChange& change, Deadline deadline) override;
   Result<std::string> recover(bool force, Deadline deadline) override;
   void stop(Deadline deadline) override;
@@ -159,7 +159,7 @@ class RealNode final : public Node {
   LogWriter writer_;
   Applier applier_;
   mutable Driver driver_;  // `status` posts to its loop
-  StateMachine& machine_;
+  StateMachine& state_machine_;
   std::string listening_on_;
   bool is_on_network_ = false;
   Index replay_to_ = 0;                        // last entry that `open` waits for
@@ -226,7 +226,7 @@ Status RealNode::listen() {
 Status RealNode::begin_as_what_it_is() {
   const Identity& identity = file_->identity();
   if (identity.node_id != 0) {
-    Result<MemberFiles> files = open_member_files(posix_disk(), options_, *file_, machine_);
+    Result<MemberFiles> files = open_member_files(posix_disk(), options_, *file_, state_machine_);
     if (!files) return files.status();
     failed_ = files->failed;
     if (!failed_ && files->may_force_new_cluster) failed_plan_ = plan_for(files->identity, *files);
@@ -313,9 +313,9 @@ Status RealNode::found_without_missing(Deadline deadline) {
   return warning.empty() ? timed_out("this node belonged to a cluster") : Status(Code::kTimeout, warning);
 }
 
-void RealNode::look_for_members_at(const std::string& addresses) {
+void RealNode::set_discovery_addresses(const std::string& addresses) {
   Result<Addresses> places = net::parse_address_list(addresses);
-  if (places) driver_.loop().post([this, where = *places] { driver_.look_for_members_at(where); });
+  if (places) driver_.loop().post([this, where = *places] { driver_.set_discovery_addresses(where); });
 }
 
 Result<MemberAnswer> RealNode::change_members(const MemberChange& change, Deadline deadline) {
@@ -344,15 +344,15 @@ Result<std::string> RealNode::recover(bool force, Deadline deadline) {
   if (!failed_) return recover_failed(force);
   auto completion = std::make_shared<Completion<Result<NewClusterAnswer>>>();
   if (!driver_.loop().post([this, force, completion] { driver_.recover(force, completion); })) return ended();
-  const Deadline patience = std::max(deadline, Clock::now() + kDecision);
-  Result<NewClusterAnswer> answer = completion->wait(patience).value_or(
-      Status(Code::kUnknown,
-             "the node did not answer in time: it may or may not become a "
-             "cluster of one, and cluster_id in dqlite_status tells"));
+  const Deadline timeout = std::max(deadline, Clock::now() + kDecision);
+  Result<NewClusterAnswer> answer =
+      completion->wait(timeout).value_or(Status(Code::kUnknown,
+                                                "the node did not answer in time: it may or may not become a "
+                                                "cluster of one, and cluster_id in dqlite_status tells"));
   if (!answer) return answer.status();
   if (!answer->leads) return answer->text;
   // `bootstrap` founds nothing here: it waits until this member leads its cluster of one.
-  Status leads = bootstrap(false, patience);
+  Status leads = bootstrap(false, timeout);
   if (!leads && leads.code() != Code::kTimeout) return leads;
   return answer->text;
 }
@@ -571,8 +571,8 @@ void RealNode::close_after_fork() {
 }  // namespace
 
 Result<std::unique_ptr<Node>> Node::open(const NodeOptions& options, std::unique_ptr<IdentityFile> identity,
-                                         StateMachine& machine) {
-  auto node = std::make_unique<RealNode>(options, std::move(identity), machine);
+                                         StateMachine& state_machine) {
+  auto node = std::make_unique<RealNode>(options, std::move(identity), state_machine);
   Status started = node->start();
   if (!started) return started;
   return std::unique_ptr<Node>(std::move(node));

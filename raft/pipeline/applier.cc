@@ -16,7 +16,7 @@ size_t size_of(const std::vector<Entry>& entries) {
 
 Status Applier::start() {
   const auto ended_by_exception = [this](const Status& reason) {
-    machine_.poisoned({Code::kPoisoned, reason.message()});
+    state_machine_.poisoned({Code::kPoisoned, reason.message()});
     events_.failed(reason);
   };
   return executor_->start("dqlite-apply", {[this] { work(); }}, ended_by_exception);
@@ -81,14 +81,14 @@ Status Applier::apply_one(const Entry& entry) {
   const std::optional<Origin> own = decide(entry);
   const bool is_machines = own && own->ticket == 0;
   Status applied =
-      machine_.apply(entry, is_machines ? std::optional<ProposalId>(own->machine_id) : std::nullopt);
+      state_machine_.apply(entry, is_machines ? std::optional<ProposalId>(own->machine_id) : std::nullopt);
   if (!applied) return applied.in("applying entry " + std::to_string(entry.index));
   applied_ = entry.index;
   if (gaining_ && entry.index == gaining_->noop) {
     leads_ = true;
     const Term term = gaining_->term;
     gaining_.reset();
-    machine_.leadership_gained(term);
+    state_machine_.leadership_gained(term);
   }
   // Only now: whoever sees that the no-op is applied, such as the write that founds a cluster, expects to write.
   shared_.applied.store(applied_);
@@ -130,7 +130,7 @@ void Applier::handle(LeadershipEvent& event) {
   gaining_.reset();
   if (!leads_) return;
   leads_ = false;
-  machine_.leadership_lost();
+  state_machine_.leadership_lost();
 }
 
 void Applier::handle(Appended& appended) {
@@ -161,7 +161,7 @@ void Applier::drop(Origin origin, const Status& reason) {
   if (origin.ticket != 0) {
     events_.ticket_decided(origin.ticket, reason);
   } else {
-    machine_.proposal_dropped(origin.machine_id, reason);
+    state_machine_.proposal_dropped(origin.machine_id, reason);
   }
 }
 
@@ -187,7 +187,7 @@ void Applier::handle(Poison& poison) {
   pending_.clear();
   overwritten_.clear();
   gaining_.reset();
-  machine_.poisoned(poison.reason);
+  state_machine_.poisoned(poison.reason);
 }
 
 }  // namespace dqlite::raft

@@ -44,9 +44,9 @@ class Applier {
     std::function<void(uint64_t ticket, Result<Index>)> ticket_decided;
   };
 
-  Applier(std::unique_ptr<SerialExecutor> executor, StateMachine& machine, SharedNodeState& shared,
+  Applier(std::unique_ptr<SerialExecutor> executor, StateMachine& state_machine, SharedNodeState& shared,
           Events events)
-      : machine_(machine),
+      : state_machine_(state_machine),
         shared_(shared),
         events_(std::move(events)),
         mailbox_(*executor),
@@ -138,7 +138,7 @@ class Applier {
   void fail(const Status& reason);
   void note_applied(Index index);
 
-  StateMachine& machine_;
+  StateMachine& state_machine_;
   SharedNodeState& shared_;
   const Events events_;
   Mailbox<Item> mailbox_;

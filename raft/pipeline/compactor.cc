@@ -5,13 +5,13 @@
 
 namespace dqlite::raft {
 
-Compactor::Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& machine,
+Compactor::Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& state_machine,
                      std::shared_ptr<Log> log, uint64_t tail_bytes,
                      std::function<std::optional<Index>()> pinned, std::function<bool()> has_followers)
     : core_(core),
       loop_(loop),
       reader_(reader),
-      machine_(machine),
+      state_machine_(state_machine),
       log_(std::move(log)),
       tail_bytes_(tail_bytes),
       pinned_(std::move(pinned)),
@@ -45,7 +45,7 @@ void Compactor::maybe_begin() {
   served_with_room_.swap(waiting_for_room_);
   reader_.post([this, is_wanted = has_followers_(), held = held_by_all()] {
     constexpr uint64_t kShortTailShare = 16;
-    const Index durable = machine_.durable_point().index;
+    const Index durable = state_machine_.durable_point().index;
     const Result<uint64_t> free = log_->free_bytes();
     const bool has_room = is_wanted && !log_->is_short_of_space();
     const uint64_t tail_bytes = !has_room ? 0 : free ? std::min(tail_bytes_, *free / 2) : tail_bytes_;

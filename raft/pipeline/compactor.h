@@ -25,8 +25,8 @@ using BytesCompletion = std::shared_ptr<Completion<Result<uint64_t>>>;
 
 class Compactor {
  public:
-  Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& machine, std::shared_ptr<Log> log,
-            uint64_t tail_bytes, std::function<std::optional<Index>()> pinned,
+  Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& state_machine,
+            std::shared_ptr<Log> log, uint64_t tail_bytes, std::function<std::optional<Index>()> pinned,
             std::function<bool()> has_followers);
 
   // Called when the durable point has risen.
@@ -50,7 +50,7 @@ class Compactor {
   Core& core_;
   EventLoop& loop_;
   Worker& reader_;
-  StateMachine& machine_;
+  StateMachine& state_machine_;
   const std::shared_ptr<Log> log_;
   const uint64_t tail_bytes_;
   const std::function<std::optional<Index>()> pinned_;

@@ -20,11 +20,11 @@ class DiskSpaceMonitor {
 
   // Called once per tick. Returns true from time to time while space is short: the caller should free some.
   bool tick();
-  // Admits a transaction on this leader. Ok: its size counts as used until `turn_over`. kFull: there is no
+  // Admits a transaction on this leader. Ok: its size counts as used until `iteration_ended`. kFull: there is no
   // space.
   Status admit(size_t bytes);
   // Called when everything admitted is with the log writer, or was refused.
-  void turn_over() { admitted_bytes_ = 0; }
+  void iteration_ended() { admitted_bytes_ = 0; }
   // True if space has been short for so long that another member should lead.
   [[nodiscard]] bool is_lasting() const;
   // True if space is short, and the last transaction was refused or not even a small one would fit.

@@ -28,14 +28,14 @@ bool is_untouched(const Status& status) {
 }  // namespace
 
 SnapshotReceiver::SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, Worker& reader,
-                                   Applier& applier, StateMachine& machine, Disk& disk,
+                                   Applier& applier, StateMachine& state_machine, Disk& disk,
                                    std::shared_ptr<Log> log, std::string directory, Events events)
     : core_(core),
       network_(network),
       loop_(loop),
       reader_(reader),
       applier_(applier),
-      machine_(machine),
+      state_machine_(state_machine),
       disk_(disk),
       log_(std::move(log)),
       directory_(std::move(directory)),
@@ -100,7 +100,7 @@ bool SnapshotReceiver::begin(const Message& message, const SnapshotChunk& chunk)
   leftover_ticks_ = 0;
   reader_.post(
       [this, id = chunk.stream, incoming = stream_->incoming, last = chunk.last, total = chunk.total] {
-        Result<std::unique_ptr<SnapshotSink>> sink = machine_.begin_install(last, total);
+        Result<std::unique_ptr<SnapshotSink>> sink = state_machine_.begin_install(last, total);
         incoming->failure = sink.status();
         if (!sink) return;
         incoming->sink = std::move(*sink);
@@ -225,7 +225,7 @@ void SnapshotReceiver::tick() {
   if (!stream_) {
     if (!may_have_leftover_ || ++leftover_ticks_ <= kMaxIdleTicks) return;
     may_have_leftover_ = false;
-    reader_.post([this] { machine_.discard_kept_install(); });
+    reader_.post([this] { state_machine_.discard_kept_install(); });
     return;
   }
   stream_->idle_ticks++;

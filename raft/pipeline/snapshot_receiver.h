@@ -39,7 +39,7 @@ class SnapshotReceiver {
   };
 
   SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, Worker& reader, Applier& applier,
-                   StateMachine& machine, Disk& disk, std::shared_ptr<Log> log, std::string directory,
+                   StateMachine& state_machine, Disk& disk, std::shared_ptr<Log> log, std::string directory,
                    Events events);
 
   // Called when every thread of the node has ended. The pieces that came are kept for the next start.
@@ -99,7 +99,7 @@ class SnapshotReceiver {
   EventLoop& loop_;
   Worker& reader_;
   Applier& applier_;
-  StateMachine& machine_;
+  StateMachine& state_machine_;
   Disk& disk_;
   const std::shared_ptr<Log> log_;
   const std::string directory_;

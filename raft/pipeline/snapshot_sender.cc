@@ -29,12 +29,12 @@ uint64_t extend_chain(uint64_t chain, uint64_t piece_checksum) {
 }
 
 SnapshotSender::SnapshotSender(Core& core, net::Network& network, EventLoop& loop, Worker& reader,
-                               StateMachine& machine, int election_ticks, uint64_t first_stream)
+                               StateMachine& state_machine, int election_ticks, uint64_t first_stream)
     : core_(core),
       network_(network),
       loop_(loop),
       reader_(reader),
-      machine_(machine),
+      state_machine_(state_machine),
       election_ticks_(election_ticks),
       next_stream_(first_stream) {}
 
@@ -46,7 +46,7 @@ void SnapshotSender::begin(NodeId peer) {
   streams_[id].peer = peer;
   streams_[id].term = core_.term();
   reader_.post([this, id] {
-    Result<std::unique_ptr<SnapshotSource>> source = machine_.open_snapshot();
+    Result<std::unique_ptr<SnapshotSource>> source = state_machine_.open_snapshot();
     const std::shared_ptr<SnapshotSource> shared = source ? std::move(*source) : nullptr;
     loop_.post([this, id, shared, status = source.status()] { opened(id, shared, status); });
   });

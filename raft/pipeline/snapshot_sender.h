@@ -34,8 +34,8 @@ uint64_t extend_chain(uint64_t chain, uint64_t piece_checksum);
 
 class SnapshotSender {
  public:
-  SnapshotSender(Core& core, net::Network& network, EventLoop& loop, Worker& reader, StateMachine& machine,
-                 int election_ticks, uint64_t first_stream);
+  SnapshotSender(Core& core, net::Network& network, EventLoop& loop, Worker& reader,
+                 StateMachine& state_machine, int election_ticks, uint64_t first_stream);
 
   void begin(NodeId peer);
   void handle_ack(const Message& message);
@@ -83,7 +83,7 @@ class SnapshotSender {
   net::Network& network_;
   EventLoop& loop_;
   Worker& reader_;
-  StateMachine& machine_;
+  StateMachine& state_machine_;
   const int election_ticks_;
   uint64_t next_stream_;
   Streams streams_;

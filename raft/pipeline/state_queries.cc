@@ -74,7 +74,7 @@ void StateQueries::send_reply(net::ConnectionId to, net::InquiryReply reply) {
 }
 
 void StateQueries::begin_work(net::Inquiry inquiry) {
-  machine_.inquire(std::move(inquiry.question), [this, id = inquiry.id](Result<Bytes> answer) {
+  state_machine_.inquire(std::move(inquiry.question), [this, id = inquiry.id](Result<Bytes> answer) {
     loop_.post([this, id, answer = std::move(answer)]() mutable {
       const auto done = works_.find(id);
       if (done == works_.end()) return;

@@ -22,8 +22,9 @@ using AnswerCompletion = std::shared_ptr<Completion<Result<Bytes>>>;
 class StateQueries {
  public:
   // `first_id`: the id of the first question of this process; a random number will do.
-  StateQueries(NodeId self, net::Network& network, EventLoop& loop, StateMachine& machine, uint64_t first_id)
-      : self_(self), network_(network), loop_(loop), machine_(machine), next_id_(first_id) {}
+  StateQueries(NodeId self, net::Network& network, EventLoop& loop, StateMachine& state_machine,
+               uint64_t first_id)
+      : self_(self), network_(network), loop_(loop), state_machine_(state_machine), next_id_(first_id) {}
 
   // Completed with kTimeout when the member has been silent for `silence`. A question is dropped when nobody
   // else holds its completion any more.
@@ -60,7 +61,7 @@ class StateQueries {
   const NodeId self_;
   net::Network& network_;
   EventLoop& loop_;
-  StateMachine& machine_;
+  StateMachine& state_machine_;
   uint64_t next_id_;
   std::map<uint64_t, Ask> asks_;
   std::map<uint64_t, Work> works_;

@@ -33,7 +33,7 @@ OpenedLog as_far_as_readable(std::unique_ptr<Log> log, const std::string& why,
                                         ": nothing was changed on its disk, and plain reads see what is "
                                         "readable in front of the damage. " +
                                         what_to_do};
-  opened.mute_below = log->highest_term() + 1;
+  opened.vote_suspended_below = log->highest_term() + 1;
   opened.lost = log->damage();
   opened.log = std::move(log);
   return opened;
@@ -47,21 +47,22 @@ bool is_alone(const Log& log, NodeId self) {
 }
 
 // Does steps 1 to 3.
-Result<OpenedLog> put_aside(Disk& disk, const NodeOptions& options, const Identity& identity,
-                            std::unique_ptr<Log> readable, const std::optional<RepairMarker>& before) {
+Result<OpenedLog> move_aside(Disk& disk, const NodeOptions& options, const Identity& identity,
+                             std::unique_ptr<Log> readable, const std::optional<RepairMarker>& before) {
   RepairMarker marker{readable->highest_term() + 1, readable->damage()};
   // `before` is set if the log is damaged again during a repair: all that was acknowledged lies below both
   // terms.
-  if (before) marker.mute_below = std::max(marker.mute_below, before->mute_below);
+  if (before)
+    marker.vote_suspended_below = std::max(marker.vote_suspended_below, before->vote_suspended_below);
   readable.reset();
   Status marked = write_repair_marker(disk, options.directory, marker);
   if (!marked) return marked;
   Result<std::unique_ptr<Log>> log =
-      open_log(disk, options, identity, OnDamage::kPutAside, marker.mute_below);
+      open_log(disk, options, identity, OnDamage::kMoveAside, marker.vote_suspended_below);
   if (!log) return log.status();
   OpenedLog opened;
   opened.log = std::move(*log);
-  opened.mute_below = marker.mute_below;
+  opened.vote_suspended_below = marker.vote_suspended_below;
   opened.damage = being_repaired(marker);
   opened.lost = marker.damage;
   return opened;
@@ -84,7 +85,7 @@ Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Ide
     opened.is_alone = true;
     return opened;
   }
-  Result<OpenedLog> opened = put_aside(disk, options, identity, std::move(*readable), marker);
+  Result<OpenedLog> opened = move_aside(disk, options, identity, std::move(*readable), marker);
   if (opened || opened.status().code() != Code::kFull) return opened;
   const std::string full = opened.status().message();
   readable = open_log(disk, options, identity, OnDamage::kKeepReadable);
@@ -97,7 +98,7 @@ Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Ide
 
 std::string being_repaired(const RepairMarker& marker) {
   const std::string kept =
-      marker.is_set_back ? ""
+      marker.is_restored ? ""
                          : ". The damaged files are kept beside the log under names that begin with damaged-";
   return marker.damage + kept +
          ". This member neither votes nor campaigns until a leader, elected by the others, has sent it what is missing, "
@@ -136,18 +137,18 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
     return open_damaged(disk, options, identity, knows_peers, log.status().message(), *marker);
   }
   if (!log) return log.status();
-  if (*marker && (*marker)->is_set_back && (*log)->hard_state().term < (*marker)->mute_below) {
+  if (*marker && (*marker)->is_restored && (*log)->hard_state().term < (*marker)->vote_suspended_below) {
     // The process ended between steps 1 and 2. Opening the log shows no damage that would begin the repair
     // again, so step 2 is done here.
     log->reset();
-    log = open_log(disk, options, identity, OnDamage::kPutAside, (*marker)->mute_below);
+    log = open_log(disk, options, identity, OnDamage::kMoveAside, (*marker)->vote_suspended_below);
     if (!log) return log.status();
   }
   OpenedLog opened;
-  if (*marker && (*log)->hard_state().term >= (*marker)->mute_below) {
-    opened.mute_below = (*marker)->mute_below;
+  if (*marker && (*log)->hard_state().term >= (*marker)->vote_suspended_below) {
+    opened.vote_suspended_below = (*marker)->vote_suspended_below;
     opened.damage = being_repaired(**marker);
-    opened.was_set_back = (*marker)->is_set_back;
+    opened.was_restored = (*marker)->is_restored;
     opened.lost = (*marker)->damage;
   } else if (*marker) {
     // The process ended between steps 1 and 2, and all of the log is readable again: nothing was lost.
@@ -158,8 +159,8 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
   return opened;
 }
 
-Result<OpenedLog> open_log_as_set_back(Disk& disk, const NodeOptions& options, const Identity& identity,
-                                       Term seen, const std::string& reason) {
+Result<OpenedLog> open_restored_log(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                    Term seen, const std::string& reason) {
   const RepairMarker marker{seen + kUnheardTerms, reason, true};
   Status marked = write_repair_marker(disk, options.directory, marker);
   if (!marked) return marked;

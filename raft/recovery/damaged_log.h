@@ -2,7 +2,7 @@
 // and words what it reports about that.
 //
 // The damaged part of a log is put aside (renamed), and the member goes on from the readable part in front of
-// it. It is mute, with a raised term (see `Core::State::maybe_end_mute`), until a leader has brought it up to
+// it. It is mute, with a raised term (see `Core::State::maybe_resume_voting`), until a leader has brought it up to
 // date. A crash between any of these steps leaves either the damage as it was found, or a mute member:
 //   1. write the marker `repairing`, with the term below which the member stays mute
 //      (raft/recovery/repair_marker.h)
@@ -33,8 +33,8 @@ struct OpenedLog {
   Status failed;
   // True if there is no other voter: everything in the log is committed then.
   bool is_alone = false;
-  Term mute_below = 0;  // see `Recovered::mute_below`
-  bool was_set_back = false;
+  Term vote_suspended_below = 0;  // see `Recovered::vote_suspended_below`
+  bool was_restored = false;
   // Sentence on what is damaged and what is being done about it; empty if nothing is.
   std::string damage;
   // Sentence on the damage alone: file, offset, entries in doubt.
@@ -43,8 +43,8 @@ struct OpenedLog {
 
 // Opens a log that is sound but older than what the member had confirmed, as `reason` says: steps 1 and 2.
 // `seen`: the highest term known of.
-Result<OpenedLog> open_log_as_set_back(Disk& disk, const NodeOptions& options, const Identity& identity,
-                                       Term seen, const std::string& reason);
+Result<OpenedLog> open_restored_log(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                    Term seen, const std::string& reason);
 // Sentence that a mute member shows in its status.
 std::string being_repaired(const RepairMarker& marker);
 

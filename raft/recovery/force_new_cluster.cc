@@ -34,7 +34,7 @@ Result<std::unique_ptr<Log>> open_what_is_left(Disk& disk, const NodeOptions& op
     log = Log::open(disk, options.directory, with);
   }
   if (!log) return log;
-  with.on_damage = OnDamage::kPutAside;
+  with.on_damage = OnDamage::kMoveAside;
   with.raise_term_to = (*log)->highest_term() + 1;
   (*log).reset();
   return Log::open(disk, options.directory, with);
@@ -137,7 +137,7 @@ Result<ClusterId> random_cluster_id() {
 Result<Identity> decide_new_cluster(IdentityFile& file) {
   Result<ClusterId> cluster = random_cluster_id();
   if (!cluster) return cluster.status();
-  Identity identity = file.at_this_place();
+  Identity identity = file.at_current_location();
   identity.former_clusters.push_back(identity.cluster_id);
   identity.cluster_id = *cluster;
   identity.forces_new_cluster = true;
@@ -149,11 +149,12 @@ Result<Identity> decide_new_cluster(IdentityFile& file) {
   return identity;
 }
 
-Status finish_new_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file, StateMachine& machine) {
+Status finish_new_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
+                          StateMachine& state_machine) {
   {
     Result<std::unique_ptr<Log>> log = open_what_is_left(disk, options, file.identity());
     if (!log) return log.status();
-    Status appended = append_configuration(**log, file.identity(), options, machine.newest_held());
+    Status appended = append_configuration(**log, file.identity(), options, state_machine.newest_held());
     if (!appended) return appended;
   }
   // Markers of the old cluster go: neither its repair nor its snapshot will be completed.

@@ -57,7 +57,8 @@ Result<ClusterId> random_cluster_id();
 // Step 1; returns the new identity. A failure of the class kTemporary left everything as it was.
 Result<Identity> decide_new_cluster(IdentityFile& file);
 // Steps 2 and 3, for a member that is not running.
-Status finish_new_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file, StateMachine& machine);
+Status finish_new_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
+                          StateMachine& state_machine);
 // Step 3.
 Status end_new_cluster(IdentityFile& file);
 

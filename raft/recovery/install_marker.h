@@ -2,7 +2,7 @@
 //
 // It holds the log start that belongs to the snapshot, and is written before the state machine replaces its
 // state. A crash after that, and before the log is reset, leaves a state that is ahead of its log; the next
-// start repairs it with this marker (`mend_interrupted_install`).
+// start repairs it with this marker (`repair_interrupted_install`).
 //
 // Body of the checked file (raft/log/checked_file.h):
 //   u64   index of the last entry in the snapshot

@@ -19,7 +19,7 @@ const Configuration& newest_members(const Recovered& recovered) {
 // Completes the install of a snapshot that was cut off: if the state machine has the snapshot, the log must
 // start after it. A log that has got there by itself stays as it is, since it goes on with entries that this
 // node may have acknowledged.
-Status mend_interrupted_install(Disk& disk, const NodeOptions& options, Log& log, EntryId durable) {
+Status repair_interrupted_install(Disk& disk, const NodeOptions& options, Log& log, EntryId durable) {
   Result<std::optional<LogStart>> note = read_install_marker(disk, options.directory);
   if (!note) return note.status();
   if (!*note) return Status::ok();
@@ -129,14 +129,14 @@ Status make_first_entry(Log& log, const std::string& address, uint64_t instance,
 
 // Does step 3, and then opens the files as every other start does.
 Result<MemberFiles> become_member(Disk& disk, const NodeOptions& options, IdentityFile& file, NodeId node_id,
-                                  StateMachine& machine) {
+                                  StateMachine& state_machine) {
   Identity identity = file.identity();
   identity.node_id = node_id;
   identity.join_target.clear();
   // The disk may have either identity after a failure, so this process must act as neither.
   Status saved = file.save(identity);
   if (!saved) return Status(Code::kPoisoned, saved.message());
-  return open_member_files(disk, options, file, machine);
+  return open_member_files(disk, options, file, state_machine);
 }
 
 void refuse_copy(const NodeOptions& options, MemberFiles& files) {
@@ -151,8 +151,8 @@ void refuse_copy(const NodeOptions& options, MemberFiles& files) {
           kForceNewCluster};
   files.may_force_new_cluster = true;
   // The member takes part in nothing until it has failed, which is at once.
-  files.recovered.mute_below = std::max(recovered.hard_state.term, files.log->highest_term()) + 1;
-  files.recovered.hard_state = {files.recovered.mute_below, 0};
+  files.recovered.vote_suspended_below = std::max(recovered.hard_state.term, files.log->highest_term()) + 1;
+  files.recovered.hard_state = {files.recovered.vote_suspended_below, 0};
   files.recovered.commit = recovered.last_index;
 }
 
@@ -161,7 +161,7 @@ void refuse_copy(const NodeOptions& options, MemberFiles& files) {
 // mostly the only one, and a copy beside its original must not pass for that one. With a cluster id of its
 // own the node is right in both cases.
 Result<MemberFiles> settle_copy(Disk& disk, const NodeOptions& options, IdentityFile& file,
-                                StateMachine& machine, MemberFiles files) {
+                                StateMachine& state_machine, MemberFiles files) {
   const Configuration& members = newest_members(files.recovered);
   if (members.members.size() > 1) return files;
   if (!file.was_copied_here() || !members.is_voter(files.identity.node_id)) {
@@ -170,41 +170,42 @@ Result<MemberFiles> settle_copy(Disk& disk, const NodeOptions& options, Identity
   }
   files.log.reset();
   Status settled = decide_new_cluster(file).status();
-  if (settled) settled = finish_new_cluster(disk, options, file, machine);
+  if (settled) settled = finish_new_cluster(disk, options, file, state_machine);
   if (!settled) return settled.in("giving a copied directory a cluster of its own");
-  return open_member_files(disk, options, file.identity(), false, machine);
+  return open_member_files(disk, options, file.identity(), false, state_machine);
 }
 
 }  // namespace
 
 Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, IdentityFile& file,
-                                      StateMachine& machine) {
+                                      StateMachine& state_machine) {
   if (file.identity().forces_new_cluster) {
-    Status finished = finish_new_cluster(disk, options, file, machine);
+    Status finished = finish_new_cluster(disk, options, file, state_machine);
     if (!finished) return finished.in("making this node a cluster of one");
   }
-  Result<MemberFiles> files = open_member_files(disk, options, file.identity(), file.knows_peers(), machine);
+  Result<MemberFiles> files =
+      open_member_files(disk, options, file.identity(), file.knows_peers(), state_machine);
   if (!files || !files->failed || !file.was_copied()) return files;
-  return settle_copy(disk, options, file, machine, std::move(*files));
+  return settle_copy(disk, options, file, state_machine, std::move(*files));
 }
 
 Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, const Identity& identity,
-                                      bool knows_peers, StateMachine& machine) {
+                                      bool knows_peers, StateMachine& state_machine) {
   MemberFiles files;
   files.identity = identity;
   Result<OpenedLog> opened = open_log_of_member(disk, options, identity, knows_peers);
   if (!opened) return opened.status();
   files.failed = opened->failed;
-  files.held = machine.newest_held().index;
+  files.held = state_machine.newest_held().index;
   files.damage = opened->damage;
   files.lost = opened->lost;
   files.may_force_new_cluster = opened->log == nullptr || opened->is_alone;
   if (opened->log == nullptr) return files;
-  const EntryId durable = machine.durable_point();
+  const EntryId durable = state_machine.durable_point();
   const Index start_before = opened->log->start().last.index;
   if (files.failed) {
-    Status mended = mend_interrupted_install(disk, options, *opened->log, durable);
-    if (!mended) return mended;
+    Status repaired = repair_interrupted_install(disk, options, *opened->log, durable);
+    if (!repaired) return repaired;
   }
   if (opened->log->start().last.index != start_before) {
     opened->log.reset();
@@ -213,32 +214,32 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
     opened->log = std::move(*again);
   }
   if (const std::string mixture = find_mixture(options, *opened->log, durable);
-      opened->mute_below == 0 && !mixture.empty()) {
+      opened->vote_suspended_below == 0 && !mixture.empty()) {
     const Term seen = std::max({opened->log->highest_term(), opened->log->hard_state().term, durable.term});
     opened->log.reset();
-    opened = open_log_as_set_back(disk, options, identity, seen, mixture);
+    opened = open_restored_log(disk, options, identity, seen, mixture);
     if (!opened) return opened.status();
     files.damage = opened->damage;
     files.lost = opened->lost;
   }
-  const bool is_damaged = opened->mute_below != 0;
+  const bool is_damaged = opened->vote_suspended_below != 0;
   Status agrees = check_agreement(*opened->log, durable, is_damaged);
   if (!agrees) return agrees;
   files.log = std::move(opened->log);
   files.recovered = files.log->recovered();
-  files.recovered.mute_below = opened->mute_below;
-  files.recovered.was_set_back = opened->was_set_back;
+  files.recovered.vote_suspended_below = opened->vote_suspended_below;
+  files.recovered.was_restored = opened->was_restored;
   files.recovered.heard = read_peer_records(disk, options.directory, identity.cluster_id);
   if (opened->is_alone) files.recovered.commit = files.recovered.last_index;
   // Term and vote are kept in memory alone if the log cannot be written: this member says nothing that
   // depends on them.
-  if (!files.failed) files.recovered.hard_state = {opened->mute_below, 0};
+  if (!files.failed) files.recovered.hard_state = {opened->vote_suspended_below, 0};
   files.applied = replay_behind(*files.log, durable, is_damaged);
   return files;
 }
 
 Result<MemberFiles> found_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
-                                  const std::string& address, bool adopted, StateMachine& machine) {
+                                  const std::string& address, bool adopted, StateMachine& state_machine) {
   Result<ClusterId> cluster = random_cluster_id();
   if (!cluster) return cluster.status();
   {
@@ -247,16 +248,16 @@ Result<MemberFiles> found_cluster(Disk& disk, const NodeOptions& options, Identi
     Status made = make_first_entry(**log, address, file.identity().instance, adopted);
     if (!made) return made;
   }
-  return become_member(disk, options, file, 1, machine);
+  return become_member(disk, options, file, 1, state_machine);
 }
 
 Result<MemberFiles> enter_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
-                                  const ClusterId& cluster, NodeId node_id, StateMachine& machine) {
+                                  const ClusterId& cluster, NodeId node_id, StateMachine& state_machine) {
   {
     Result<std::unique_ptr<Log>> log = begin_log(disk, options, file, cluster);
     if (!log) return log.status();
   }
-  return become_member(disk, options, file, node_id, machine);
+  return become_member(disk, options, file, node_id, state_machine);
 }
 
 }  // namespace dqlite::raft

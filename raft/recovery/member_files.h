@@ -40,18 +40,18 @@ struct MemberFiles {
 // A member that is alone, in a directory that was copied or moved, has no other member to judge whether the
 // original lives [B7]. On the same machine it goes on as a new cluster; on another one it has failed.
 Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, IdentityFile& file,
-                                      StateMachine& machine);
+                                      StateMachine& state_machine);
 // Opens the files for an identity that is in no file, as that of a simulation. `knows_peers`: see
 // IdentityFile.
 Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, const Identity& identity,
-                                      bool knows_peers, StateMachine& machine);
+                                      bool knows_peers, StateMachine& state_machine);
 
 // Steps 1 to 3, for a founder and for a node that joins. kPoisoned: step 3 failed, and the next start may
 // find a member. `address`: as other members will reach this node; may be empty. `adopted`: see
 // Node::bootstrap.
 Result<MemberFiles> found_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
-                                  const std::string& address, bool adopted, StateMachine& machine);
+                                  const std::string& address, bool adopted, StateMachine& state_machine);
 Result<MemberFiles> enter_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
-                                  const ClusterId& cluster, NodeId node_id, StateMachine& machine);
+                                  const ClusterId& cluster, NodeId node_id, StateMachine& state_machine);
 
 }  // namespace dqlite::raft

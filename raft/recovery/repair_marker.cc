@@ -9,17 +9,17 @@ namespace {
 constexpr uint32_t kRepairMagic = 0x70525144;  // "DQRp"
 constexpr char kRepairName[] = "repairing";
 constexpr uint64_t kDamaged = 1;
-constexpr uint64_t kSetBack = 2;
+constexpr uint64_t kRestored = 2;
 
 }  // namespace
 
 Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& marker) {
   Bytes body;
   codec::Writer writer(body);
-  writer.u64(marker.mute_below);
+  writer.u64(marker.vote_suspended_below);
   writer.text(marker.damage);
   return replace_file(disk, directory, kRepairName,
-                      encode_checked(kRepairMagic, marker.is_set_back ? kSetBack : kDamaged, body));
+                      encode_checked(kRepairMagic, marker.is_restored ? kRestored : kDamaged, body));
 }
 
 Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::string& directory) {
@@ -33,10 +33,10 @@ Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::st
   if (!content) return content.status();
   codec::Reader reader(content->body);
   RepairMarker marker;
-  marker.mute_below = reader.u64();
+  marker.vote_suspended_below = reader.u64();
   marker.damage = reader.text();
-  marker.is_set_back = content->sequence == kSetBack;
-  if (!reader.finished() || marker.mute_below == 0)
+  marker.is_restored = content->sequence == kRestored;
+  if (!reader.finished() || marker.vote_suspended_below == 0)
     return Status(Code::kCorrupt, path + ": the note of a damaged log is malformed");
   return std::optional<RepairMarker>(std::move(marker));
 }

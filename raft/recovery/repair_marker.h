@@ -2,7 +2,7 @@
 // whole directory was set back to an older state (raft/core/peer_record.h).
 //
 // The marker is written before anything of a damaged log is touched, and removed when the member may vote
-// again (see `Core::State::maybe_end_mute`). While it is there the member is mute, also after a restart.
+// again (see `Core::State::maybe_resume_voting`). While it is there the member is mute, also after a restart.
 //
 // Body of the checked file (raft/log/checked_file.h), with the term 9 and "log-1 is damaged" as an example:
 //   u64   term below which the member stays mute   09 00 00 00 00 00 00 00
@@ -20,9 +20,9 @@
 namespace dqlite::raft {
 
 struct RepairMarker {
-  Term mute_below = 0;
+  Term vote_suspended_below = 0;
   std::string damage;
-  bool is_set_back = false;
+  bool is_restored = false;
 };
 
 Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& marker);

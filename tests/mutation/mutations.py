@@ -19,10 +19,10 @@ def mutation(name, file, *texts):
 # --- directories that were set back ---
 TESTIMONY = "raft/core/peer_record.cc"
 mutation("nobody is told what it had promised", TESTIMONY, ".promised = known == promises.end() ? Promise() : known->second,", ".promised = {},")
-mutation("a member that was set back goes on voting", TESTIMONY, "  is_set_back = true;\n  out.set_back", "  out.set_back")
+mutation("a member that was set back goes on voting", TESTIMONY, "  is_restored = true;\n  out.restored", "  out.restored")
 mutation("a vote is given before the others were heard", TESTIMONY, "  return unheard().empty();", "  return true;")
 mutation("what was heard to be committed is not asked of a candidate", TESTIMONY,
-         "!is_set_back && !is_mute() && !lacks_committed", "!is_set_back && !is_mute()")
+         "!is_restored && !is_vote_suspended() && !lacks_committed", "!is_restored && !is_vote_suspended()")
 mutation("a consent counts as a vote", "raft/core/election.cc", "  consents.insert(message.from);\n", "  votes[message.from] = true;\n")
 mutation("who may know of a newer log is not asked", TESTIMONY,
          "[&](const auto& told) { return is_newer(told.second, candidate); }", "[&](const auto&) { return false; }")
@@ -48,10 +48,10 @@ mutation("a second candidate of the term gets a vote, too", ELECTION,
          " &&\n                       (vote == message.from || (vote == 0 && leader == 0));\n  if (granted && vote == 0)",
          ";\n  if (granted && vote == 0)")
 mutation("a member whose disk forgot entries votes", TESTIMONY,
-         "!is_set_back && !is_mute() && !lacks_committed", "!is_set_back && !lacks_committed")
-mutation("a member with a damaged log consents", TESTIMONY, " || (is_mute() && !may_consent)", "")
+         "!is_restored && !is_vote_suspended() && !lacks_committed", "!is_restored && !lacks_committed")
+mutation("a member with a damaged log consents", TESTIMONY, " || (is_vote_suspended() && !may_consent)", "")
 mutation("a damaged member counts as repaired by an entry that it had before", ELECTION,
-         "value_or(0) < mute_below) return;", "value_or(0) + 1 < mute_below) return;")
+         "value_or(0) < vote_suspended_below) return;", "value_or(0) + 1 < vote_suspended_below) return;")
 mutation("a damaged member stays in the term it took part in", "raft/recovery/damaged_log.cc",
          "RepairMarker marker{readable->highest_term() + 1,", "RepairMarker marker{readable->highest_term(),")
 mutation("the vote is not stored", ELECTION,
@@ -78,7 +78,7 @@ mutation("a member campaigns while its disk is behind", ELECTION, " && !installi
 mutation("a member campaigns while it installs a snapshot", ELECTION,
          " && !installing && storage.is_idle()", " && storage.is_idle()")
 mutation("one that may not campaign does", ELECTION, "is_member && may_campaign &&", "is_member &&")
-mutation("a removed member's request for a vote is answered", ELECTION, "was_removed(message.from) || is_set_back", "is_set_back")
+mutation("a removed member's request for a vote is answered", ELECTION, "was_removed(message.from) || is_restored", "is_restored")
 mutation("a campaign without pre-vote", ELECTION,
          "  if (may_campaign_now()) return campaign_pre_vote();", "  if (may_campaign_now()) return campaign(false);")
 
@@ -172,7 +172,7 @@ mutation("a standby believes in a leader that is gone", "raft/core/election.cc",
 mutation("a transfer never ends", TRANSFER, "static_cast<uint64_t>(options.election_ticks)) return;",
          "static_cast<uint64_t>(options.election_ticks) * 1000) return;")
 mutation("leadership goes to one that would not lead", TRANSFER, " || peer.cannot_lead) continue;", ") continue;")
-mutation("leadership goes again to one that did not take it", TRANSFER, "  if (one.transfers_in_vain != other.transfers_in_vain)",
+mutation("leadership goes again to one that did not take it", TRANSFER, "  if (one.failed_transfers != other.failed_transfers)",
          "  if (false)")
 mutation("leadership goes to one that does not vote", TRANSFER, "  if (!configuration().is_voter(target)) {", "  if (false) {")
 mutation("a read is answered before the leader's term has a commit", "raft/core/read_index.cc",
@@ -288,7 +288,7 @@ mutation("a member goes on alone while a majority answers", ROLL_CALL,
          "if (!others || answering.members.size() < configuration.quorum()) return", "return")
 mutation("a member goes on alone beside a leader that it hears", ROLL_CALL, "    if (!is_heard) continue;", "    if (!is_heard || true) continue;")
 mutation("a member that refuses this one does not answer", ROLL_CALL, "return refuses || network_.answers", "return (refuses && false) || network_.answers")
-mutation("a roll is over with the first look", ROLL_CALL, "ticks_ >= kPatience * election_ticks_;", "ticks_ >= election_ticks_;")
+mutation("a roll is over with the first look", ROLL_CALL, "ticks_ >= kTimeout * election_ticks_;", "ticks_ >= election_ticks_;")
 mutation("only the newest configuration is asked for a majority", ROLL_CALL,
          "  if (judged) judged = judge_voters(core_.committed_configuration());\n", "")
 mutation("a member that goes on alone stays in its term", "raft/core/membership.cc", "become_follower(term + 1, 0);", "become_follower(term, 0);")
@@ -302,9 +302,9 @@ mutation("a damaged log that goes on alone is in a term that it was in before", 
          "std::max({log.hard_state().term, log.highest_term(), held.term}) + 1;", "log.hard_state().term + 1;")
 mutation("new entries lie below what the databases hold", LONE, "  if (is_beyond(log, held)) {", "  if (false && is_beyond(log, held)) {")
 mutation("the end of a decision comes before the log says so", LONE,
-         "    Status appended = append_configuration(**log, file.identity(), options, machine.newest_held());",
+         "    Status appended = append_configuration(**log, file.identity(), options, state_machine.newest_held());",
          "    Status appended = end_new_cluster(file);\n"
-         "    if (appended) appended = append_configuration(**log, file.identity(), options, machine.newest_held());")
+         "    if (appended) appended = append_configuration(**log, file.identity(), options, state_machine.newest_held());")
 mutation("the old cluster's id is forgotten with its segments in the log", LONE,
          "  identity.former_clusters.push_back(identity.cluster_id);\n", "")
 mutation("a moved directory that is alone leads", "raft/recovery/member_files.cc", "!file.was_copied()) return files;", "true) return files;")
@@ -343,7 +343,7 @@ STAGE = "vfs/commit/transaction_stage.cc"
 SET = "vfs/replica/database_set.cc"
 PARTS = "vfs/commit/committer_proposals.cc"
 mutation("the log may lose parts of a set that is open", SET,
-         "return floor && floor->index < applied.index ? *floor : applied;", "return applied;")
+         "return retention_point && retention_point->index < applied.index ? *retention_point : applied;", "return applied;")
 mutation("a snapshot passes the first part of a set that is open", "vfs/replica/snapshot.cc",
          "last = databases.settled_point();", "last = databases.applied_point();")
 mutation("parts outlive the term of their leader", STAGE, "return set.term < term;", "return set.term + 100 < term;")

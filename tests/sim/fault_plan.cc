@@ -62,7 +62,7 @@ constexpr std::array<Usual, 27> kUsual{{
     {Fault::kPause, 2 * kSecond, 15 * kSecond, 250},
     {Fault::kDiskError, 4 * kSecond, 20 * kSecond, 250},
     {Fault::kFullDisk, 2 * kSecond, 8 * kSecond, 250},
-    {Fault::kRot, 2 * kSecond, 8 * kSecond, 500},
+    {Fault::kCorrupt, 2 * kSecond, 8 * kSecond, 500},
     {Fault::kHungDisk, 4 * kSecond, 15 * kSecond, 200},
     {Fault::kCut, 2 * kSecond, 10 * kSecond, 350},
     {Fault::kOneWayCut, 2 * kSecond, 10 * kSecond, 250},
@@ -77,21 +77,21 @@ constexpr std::array<Usual, 27> kUsual{{
     {Fault::kCheckpoint, 200 * kMillisecond, 4 * kSecond, 700},
     {Fault::kForward, 50 * kMillisecond, 1 * kSecond, 500},
     {Fault::kRead, 50 * kMillisecond, 1 * kSecond, 500},
-    {Fault::kSetBack, 500 * kMillisecond, 3 * kSecond, 300},
-    {Fault::kSetBackMany, 200 * kMillisecond, 1 * kSecond, 100},
+    {Fault::kRestore, 500 * kMillisecond, 3 * kSecond, 300},
+    {Fault::kRestoreMany, 200 * kMillisecond, 1 * kSecond, 100},
     {Fault::kReplace, 300 * kMillisecond, 4 * kSecond, 400},
     {Fault::kBorrow, 40 * kMillisecond, 600 * kMillisecond, 600},
 }};
 
 // Faults that a seed with set-back-many may have besides. With hosts that are away as well, or members that
 // come and go, there would be no promise left to check.
-constexpr std::array<Fault, 5> kBesideSetBackMany{Fault::kSetBackMany, Fault::kTransfer, Fault::kCheckpoint,
+constexpr std::array<Fault, 5> kBesideRestoreMany{Fault::kRestoreMany, Fault::kTransfer, Fault::kCheckpoint,
                                                   Fault::kForward, Fault::kRead};
 
-void leave_only_set_backs(FaultPlan& plan) {
+void leave_only_restores(FaultPlan& plan) {
   for (size_t i = 0; i < kFaults; i++) {
-    const auto* const end = kBesideSetBackMany.end();
-    if (std::find(kBesideSetBackMany.begin(), end, static_cast<Fault>(i)) == end) plan.interval.at(i) = 0;
+    const auto* const end = kBesideRestoreMany.end();
+    if (std::find(kBesideRestoreMany.begin(), end, static_cast<Fault>(i)) == end) plan.interval.at(i) = 0;
   }
   plan.is_early = false;
   plan.hosts = 3 + plan.hosts % 3;
@@ -164,7 +164,7 @@ FaultPlan::FaultPlan(uint64_t seed, const std::set<Fault>& without) {
     interval.at(static_cast<size_t>(Fault::kAddMember)) = 0;
     is_early = false;
   }
-  if (interval_of(Fault::kSetBackMany) != 0) leave_only_set_backs(*this);
+  if (interval_of(Fault::kRestoreMany) != 0) leave_only_restores(*this);
 }
 
 }  // namespace dqlite::raft::sim

@@ -24,7 +24,7 @@ enum class Fault : uint8_t {
   kPause,
   kDiskError,
   kFullDisk,
-  kRot,
+  kCorrupt,
   kHungDisk,
   kCut,
   kOneWayCut,
@@ -50,9 +50,9 @@ enum class Fault : uint8_t {
   kEarly,  // the faults begin before the cluster is formed
   // A disk goes back to an earlier state, again and again. Stands behind the others, so that these keep their
   // numbers.
-  kSetBack,
+  kRestore,
   // Several disks, or all, go back once: more than the other hosts can make up for.
-  kSetBackMany,
+  kRestoreMany,
   kReplace,  // the next process of the machine takes the node over
   kBorrow,   // a transaction borrows the write turn
   kEnd,

@@ -43,7 +43,7 @@ class FoundingWorld {
   void start(size_t at) {
     Machine& machine = machines_[at];
     if (machine.founding != nullptr) return;
-    machine.life = ++lives_;
+    machine.generation = ++generations_;
     machine.founding =
         std::make_unique<Founding>(machine.disk.instance, machine.address, machine.disk.promise);
     machine.places = machine.list;
@@ -102,7 +102,7 @@ class FoundingWorld {
   struct Machine {
     std::string address;
     DiskState disk;
-    uint64_t life = 0;
+    uint64_t generation = 0;
     std::vector<size_t> list;            // for its next start
     std::vector<size_t> places;          // for the present one
     std::unique_ptr<Founding> founding;  // null: down
@@ -113,8 +113,8 @@ class FoundingWorld {
 
   // Runs the job on the machine, unless the process of now has ended by then.
   void later(size_t at, uint64_t delay, std::function<void()> job) {
-    this->at(now_ + delay, [this, at, life = machines_[at].life, job = std::move(job)] {
-      if (machines_[at].founding != nullptr && machines_[at].life == life) job();
+    this->at(now_ + delay, [this, at, generation = machines_[at].generation, job = std::move(job)] {
+      if (machines_[at].founding != nullptr && machines_[at].generation == generation) job();
     });
   }
   uint64_t delay() { return 1 + random_.below(unrest_ && random_.below(10) == 0 ? 3000 : 20); }
@@ -138,8 +138,8 @@ class FoundingWorld {
     for (const Founding::Question& question : questions) {
       const size_t place = question.place;
       const size_t to = machines_[at].places[place];
-      deliver(at, to, [this, at, to, round, question, life = machines_[at].life] {
-        respond(at, to, life, round, question);
+      deliver(at, to, [this, at, to, round, question, generation = machines_[at].generation] {
+        respond(at, to, generation, round, question);
       });
       later(at, kAnswerTimeoutMs, [this, at, round, place] {
         heard(at, round, place, {Sighting::Kind::kSilent, "no answer"});
@@ -148,7 +148,8 @@ class FoundingWorld {
     if (questions.empty()) go_on(at);
   }
 
-  void respond(size_t asker, size_t self, uint64_t life, uint64_t round, const Founding::Question& question) {
+  void respond(size_t asker, size_t self, uint64_t generation, uint64_t round,
+               const Founding::Question& question) {
     Machine& machine = machines_[self];
     Sighting seen{Sighting::Kind::kNew, "", machine.disk.instance, machine.address};
     uint64_t disk_ms = 0;
@@ -163,10 +164,10 @@ class FoundingWorld {
       if (promise) disk_ms = delay();
     }
     const size_t place = question.place;
-    later(self, disk_ms, [this, self, asker, life, round, place, seen, promise] {
+    later(self, disk_ms, [this, self, asker, generation, round, place, seen, promise] {
       if (promise) machines_[self].disk.promise = *promise;
-      deliver(self, asker, [this, asker, life, round, place, seen] {
-        if (machines_[asker].life == life) heard(asker, round, place, seen);
+      deliver(self, asker, [this, asker, generation, round, place, seen] {
+        if (machines_[asker].generation == generation) heard(asker, round, place, seen);
       });
     });
   }
@@ -182,7 +183,7 @@ class FoundingWorld {
     const Founding::Step step = machines_[at].founding->next();
     if (step.kind != Founding::Step::Kind::kWait) disturb();
     switch (step.kind) {
-      case Founding::Step::Kind::kGoOn:
+      case Founding::Step::Kind::kContinue:
         return ask(at);
       case Founding::Step::Kind::kWait:
         return later(at, 100 + random_.below(200), [this, at] { ask(at); });
@@ -215,11 +216,11 @@ class FoundingWorld {
   void join(size_t at, size_t place) {
     const size_t member = machines_[at].places[place];
     const auto ended = std::make_shared<bool>(false);
-    deliver(at, member, [this, at, member, ended, life = machines_[at].life] {
+    deliver(at, member, [this, at, member, ended, generation = machines_[at].generation] {
       const uint64_t cluster = machines_[member].disk.cluster;
       if (cluster == 0) return;
-      deliver(member, at, [this, at, ended, life, cluster] {
-        if (machines_[at].life != life || std::exchange(*ended, true)) return;
+      deliver(member, at, [this, at, ended, generation, cluster] {
+        if (machines_[at].generation != generation || std::exchange(*ended, true)) return;
         later(at, delay(), [this, at, cluster] { machines_[at].disk.cluster = cluster; });
       });
     });
@@ -235,7 +236,7 @@ class FoundingWorld {
   bool unrest_ = true;
   bool loses_disks_ = true;
   uint64_t now_ = 0;
-  uint64_t lives_ = 0;
+  uint64_t generations_ = 0;
   uint64_t founded_ = 0;
   size_t most_clusters_ = 0;
 };

@@ -15,7 +15,8 @@ class SimScenario : public Utest {
   void teardown() override { STRCMP_EQUAL("", cluster.violation().c_str()); }
   // Checks the writes on the leader, which has applied all of its log.
   void check_acked_writes() {
-    cluster.world.checker.check_acked_are_there(cluster.leader()->process()->machine().state().last.index);
+    cluster.world.checker.check_acked_are_there(
+        cluster.leader()->process()->state_machine().state().last.index);
   }
 
   SimCluster cluster{1};

@@ -64,7 +64,7 @@ TEST(SimReplace, a_follower_catches_up_at_once) {
   }
 }
 
-TEST(SimReplace, A13_a_leader_that_was_set_back_with_a_majority_is_told_before_it_campaigns) {
+TEST(SimReplace, A13_a_leader_that_was_restored_with_a_majority_is_told_before_it_campaigns) {
   cluster.form(3);
   const std::vector<SimHost*> majority{cluster.leader(), &cluster.follower()};
   for (SimHost* host : majority) host->take_snapshot();
@@ -75,10 +75,10 @@ TEST(SimReplace, A13_a_leader_that_was_set_back_with_a_majority_is_told_before_i
   cluster.run_for(2 * kSecond);
   CHECK(cluster.write(1));
   CHECK(cluster.settle());
-  for (SimHost* host : majority) host->set_back();
+  for (SimHost* host : majority) host->restore();
   for (SimHost* host : majority) host->start();
   cluster.run_for(400 * kMillisecond);
-  for (SimHost* host : majority) CHECK(host->process()->core().is_mute());
+  for (SimHost* host : majority) CHECK(host->process()->core().is_vote_suspended());
   CHECK(cluster.settle());
   check_acked_writes();
 }

@@ -40,7 +40,7 @@ TEST(SimRestart, X3_restart_with_unapplied_commits) {
   SimHost& late = cluster.follower();
   cluster.begin_load(5 * kMillisecond);
   CHECK(cluster.run_until([&] {
-    return late.process()->core().commit_index() > late.process()->machine().state().last.index + 100;
+    return late.process()->core().commit_index() > late.process()->state_machine().state().last.index + 100;
   }));
   cluster.stop_load();
   cluster.restart(late);
@@ -100,9 +100,9 @@ TEST(SimNetworkFaults, N1_loss30_replay50_reorder) {
 
 TEST(SimNetworkFaults, N2_asymmetric_send_only) {
   cluster.form(3);
-  SimHost& mute = *cluster.leader();  // hears no other host, and goes on sending
-  for (auto& [number, host] : cluster.hosts()) cluster.world.network.cut_one_way(number, mute.number());
-  CHECK(cluster.run_until([&] { return cluster.leader() != nullptr && cluster.leader() != &mute; }));
+  SimHost& deaf = *cluster.leader();  // hears no other host, and goes on sending
+  for (auto& [number, host] : cluster.hosts()) cluster.world.network.cut_one_way(number, deaf.number());
+  CHECK(cluster.run_until([&] { return cluster.leader() != nullptr && cluster.leader() != &deaf; }));
   CHECK(cluster.write(20));
 }
 
@@ -170,7 +170,7 @@ TEST(SimMembers, a_follower_behind_several_changes_answers_a_leader_that_it_does
   CHECK(cluster.settle());
 }
 
-TEST(SimMembers, M6_a_follower_answers_a_leader_whom_it_removed_in_vain) {
+TEST(SimMembers, M6_a_follower_answers_a_leader_whose_removal_was_rolled_back) {
   cluster.form(3);
   SimHost& deposed = *cluster.leader();
   SimHost& removed = cluster.follower();

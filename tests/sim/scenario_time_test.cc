@@ -249,6 +249,7 @@ TEST(SimSnapshots, S11_db_image_hash_equal_on_all_nodes_at_same_index) {
   CHECK(cluster.settle());  // compares the states
   CHECK(cluster.write(20));
   CHECK(cluster.settle());
-  const MachineState& state = cluster.host(1).process()->machine().state();
-  for (auto& [number, host] : cluster.hosts()) CHECK(host->process()->machine().state().hash == state.hash);
+  const AppliedState& state = cluster.host(1).process()->state_machine().state();
+  for (auto& [number, host] : cluster.hosts())
+    CHECK(host->process()->state_machine().state().hash == state.hash);
 }

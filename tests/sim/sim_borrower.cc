@@ -15,11 +15,11 @@ constexpr Micros kCatchUpTime = 150 * kMillisecond;
 
 }  // namespace
 
-SimBorrower::SimBorrower(SimHost& host, Micros patience)
-    : host_(host), world_(host.world), deadline_(host.world.timeline.now() + patience) {}
+SimBorrower::SimBorrower(SimHost& host, Micros timeout)
+    : host_(host), world_(host.world), deadline_(host.world.timeline.now() + timeout) {}
 
-std::shared_ptr<SimBorrower> SimBorrower::begin(SimHost& host, Micros patience) {
-  auto lease_client = std::make_shared<SimBorrower>(host, patience);
+std::shared_ptr<SimBorrower> SimBorrower::begin(SimHost& host, Micros timeout) {
+  auto lease_client = std::make_shared<SimBorrower>(host, timeout);
   lease_client->borrow();
   return lease_client;
 }
@@ -66,9 +66,9 @@ void SimBorrower::borrow() {
 }
 
 void SimBorrower::catch_up(const Grant& turn, Micros until) {
-  if (host_.is_running() && host_.process()->machine().newest(kLentStream).index >= turn.newest) {
+  if (host_.is_running() && host_.process()->state_machine().newest(kLentStream).index >= turn.newest) {
     request_.name = world_.checker.new_write();
-    request_.base_content = content_after(host_.process()->machine().newest(kLentStream));
+    request_.base_content = content_after(host_.process()->state_machine().newest(kLentStream));
     if (before_commit) before_commit();
     commit(turn);
   } else if (world_.timeline.now() < until) {

@@ -14,8 +14,8 @@ namespace dqlite::raft::sim {
 
 class SimBorrower : public std::enable_shared_from_this<SimBorrower> {
  public:
-  static std::shared_ptr<SimBorrower> begin(SimHost& host, Micros patience);
-  SimBorrower(SimHost& host, Micros patience);
+  static std::shared_ptr<SimBorrower> begin(SimHost& host, Micros timeout);
+  SimBorrower(SimHost& host, Micros timeout);
 
   // Ok, kNotCommitted or kUnknown; nothing while it is under way.
   [[nodiscard]] std::optional<Code> outcome() const { return outcome_; }

@@ -61,7 +61,8 @@ void SimCluster::await_voters(size_t count) {
 SimHost* SimCluster::leader() {
   SimHost* newest = nullptr;
   for (auto& [number, each] : hosts_) {
-    if (!each->is_running() || !each->process()->leads() || each->process()->machine().leads() == 0) continue;
+    if (!each->is_running() || !each->process()->leads() || each->process()->state_machine().leads() == 0)
+      continue;
     if (newest == nullptr || each->process()->core().term() > newest->process()->core().term())
       newest = each.get();
   }
@@ -120,14 +121,14 @@ void SimCluster::load(uint64_t generation, Micros interval, size_t padding) {
 bool SimCluster::is_settled() {
   SimHost* leads = leader();
   if (leads == nullptr) return false;
-  const MachineState& state = leads->process()->machine().state();
+  const AppliedState& state = leads->process()->state_machine().state();
   if (state.last.index < leads->process()->core().last().index) return false;
   for (const Member& member : leads->process()->core().configuration().members) {
     SimHost* each = find(member.id);
     if (member.role == MemberRole::kSpare || each == nullptr || each->is_lost() || each->is_paused())
       continue;
     if (!each->is_up() || each->process()->member() == nullptr) return false;
-    const MachineState& other = each->process()->machine().state();
+    const AppliedState& other = each->process()->state_machine().state();
     if (other.last != state.last || other.hash != state.hash) return false;
   }
   return true;
@@ -179,7 +180,7 @@ std::string SimCluster::describe() {
       text += " role " + std::to_string(static_cast<int>(core.role())) + " term " +
               std::to_string(core.term()) + " last " + std::to_string(core.last().index) + " commit " +
               std::to_string(core.commit_index()) + " applied " +
-              std::to_string(each->process()->machine().state().last.index) + " of";
+              std::to_string(each->process()->state_machine().state().last.index) + " of";
       for (const PeerStatus& peer : core.peers()) {
         const Member& other = peer.member;
         const char* role = other.role == MemberRole::kVoter ? "v" : other.promote ? "p" : "-";

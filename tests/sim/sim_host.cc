@@ -96,12 +96,12 @@ Status SimHost::open_process() {
   const Result<bool> was_repairing = disk.exists(options.directory + "/repairing");
   if (was_repairing && *was_repairing) is_damaged_ = true;
   Result<MemberFiles> files =
-      open_member_files(disk, options, identity, !peer_boots.empty(), process_->machine());
+      open_member_files(disk, options, identity, !peer_boots.empty(), process_->state_machine());
   if (!files) return files.status();
   if (Status judged = judge_damage(*files); !judged) return judged;
   if (!files->log->recovery_note().empty()) world.counters[Count::kTailsCut]++;
   const HardState stored = files->log->hard_state();
-  if (!is_set_back_ && stored.term < world.checker.promised_term(identity.node_id))
+  if (!is_restored_ && stored.term < world.checker.promised_term(identity.node_id))
     world.checker.fail("h" + std::to_string(number_) + " forgot the term it promised");
   process_->become_member(*files);
   return Status::ok();
@@ -113,21 +113,21 @@ Status SimHost::judge_damage(const MemberFiles& files) {
   if (!is_damaged())
     world.checker.fail("h" + std::to_string(number_) + " takes a sound log for damaged: " + message);
   world.trace.note(number_, "damage");
-  process_->machine().expect_replay();
+  process_->state_machine().expect_replay();
   if (!std::exchange(is_found_, true)) world.counters[Count::kDamageFound]++;
   if (files.failed) return Status::ok();
   is_lost_ = !is_full_;  // with a full disk, it repairs itself when there is space
   return files.failed;
 }
 
-void SimHost::note_mute() {
+void SimHost::note_vote_suspended() {
   if (!is_damaged_ && confirmed_to_ == 0)
     world.checker.fail("h" + std::to_string(number_) + " was never set back, and is mute");
-  if (is_set_back_ && !std::exchange(is_told_, true)) world.counters[Count::kSetBacksFoundOut]++;
+  if (is_restored_ && !std::exchange(is_told_, true)) world.counters[Count::kRestoresDetected]++;
 }
 
 void SimHost::note_sound(Index committed) {
-  if (committed >= confirmed_to_) is_set_back_ = false;
+  if (committed >= confirmed_to_) is_restored_ = false;
   if (!std::exchange(is_found_, false)) return;
   is_damaged_ = false;
   world.counters[Count::kRepairs]++;
@@ -172,7 +172,7 @@ void SimHost::end(End how, bool in_the_middle) {
   }
   world.network.detach(*process_, has_successor_);
   if (std::exchange(has_successor_, false)) world.timeline.after(kOpening, [this] { start(); });
-  process_->machine().die();
+  process_->state_machine().die();
   ended_.push_back(std::move(process_));
   is_paused_ = is_stopping_ = false;
 }
@@ -193,17 +193,17 @@ void SimHost::replace_process(bool in_order) {
 
 void SimHost::resume() {
   if (!std::exchange(is_paused_, false)) return;
-  for (auto& [life, event] : std::exchange(deferred_, {})) schedule(0, life, std::move(event));
+  for (auto& [generation, event] : std::exchange(deferred_, {})) schedule(0, generation, std::move(event));
 }
 
-void SimHost::schedule(Micros delay, uint64_t life, std::function<void()> event) {
-  world.timeline.after(delay, [this, life, happens = std::move(event)] { run(life, happens); });
+void SimHost::schedule(Micros delay, uint64_t generation, std::function<void()> event) {
+  world.timeline.after(delay, [this, generation, happens = std::move(event)] { run(generation, happens); });
 }
 
-void SimHost::run(uint64_t life, const std::function<void()>& event) {
-  if (!is_up() || process_->life() != life) return;
+void SimHost::run(uint64_t generation, const std::function<void()>& event) {
+  if (!is_up() || process_->generation() != generation) return;
   if (is_paused_) {
-    deferred_.emplace_back(life, event);
+    deferred_.emplace_back(generation, event);
     return;
   }
   event();
@@ -260,24 +260,24 @@ void SimHost::take_snapshot() {
   snapshot_ = Snapshot{disk.clone(), identity, address, peer_boots, storage};
 }
 
-bool SimHost::may_be_set_back() const {
+bool SimHost::may_be_restored() const {
   return snapshot_ && snapshot_->identity.node_id != 0 && snapshot_->address == address && is_running() &&
          !is_stopping_;
 }
 
 // Any part of what was not synced when the copy was made may be missing in it.
-void SimHost::set_back() {
+void SimHost::restore() {
   confirmed_to_ = process_->core().durable_index();
   end(End::kKill, false);
   world.trace.note(number_, "set back");
-  world.counters[Count::kSetBacks]++;
+  world.counters[Count::kRestores]++;
   disk.go_back_to(*snapshot_->disk);
   const uint64_t loss_seed = random.next();
   disk.power_loss(static_cast<test::FaultDisk::Survival>(random.below(3)), loss_seed);
   identity = snapshot_->identity;
   peer_boots = snapshot_->peer_boots;
   storage = snapshot_->storage;
-  is_set_back_ = true;
+  is_restored_ = true;
   is_told_ = false;
 }
 

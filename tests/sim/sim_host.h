@@ -12,8 +12,8 @@
 
 #include "raft/recovery/member_files.h"
 #include "tests/raft/log/fault_disk.h"
-#include "tests/sim/sim_machine.h"
 #include "tests/sim/sim_network.h"
+#include "tests/sim/sim_state_machine.h"
 
 namespace dqlite::raft::sim {
 
@@ -29,7 +29,7 @@ struct World {
   Trace trace;
   InvariantChecker checker;
   SimNetwork network;
-  uint64_t next_life = 1;
+  uint64_t next_generation = 1;
   uint64_t next_lease = 1;
 };
 
@@ -79,11 +79,11 @@ class SimHost {
   [[nodiscard]] bool is_lost() const { return is_lost_; }
   [[nodiscard]] bool is_stopping() const { return is_stopping_; }
   // True from the damage to the end of its repair.
-  [[nodiscard]] bool is_damaged() const { return is_damaged_ || is_set_back_; }
+  [[nodiscard]] bool is_damaged() const { return is_damaged_ || is_restored_; }
   // Called by a process that is not mute: its log is sound, or no other member has told it yet that it is
   // not.
   void note_sound(Index committed);
-  void note_mute();
+  void note_vote_suspended();
   [[nodiscard]] bool is_member() const { return identity.node_id != 0; }
 
   // --- faults ---
@@ -95,16 +95,16 @@ class SimHost {
   void hang_disk(Micros duration);
   // Copies everything that outlives a process, while the process runs.
   void take_snapshot();
-  [[nodiscard]] bool may_be_set_back() const;
+  [[nodiscard]] bool may_be_restored() const;
   // Ends the process and puts the copy back.
-  void set_back();
+  void restore();
   // Called when no other host has what this one confirmed behind this entry.
   void give_up_behind(Index last) { confirmed_to_ = std::min(confirmed_to_, std::max<Index>(last, 1)); }
   // Cuts the next start off at that call to the disk.
   void crash_next_start(uint64_t call) { crash_start_at_ = call; }
 
   // Runs the event on this host after `delay`: not while it is paused, and not if that process has ended.
-  void schedule(Micros delay, uint64_t life, std::function<void()> event);
+  void schedule(Micros delay, uint64_t generation, std::function<void()> event);
   [[nodiscard]] Micros latency(Micros usual);
   [[nodiscard]] Micros disk_latency();
   // Checks that a copy of the disk, as a power failure would leave it, holds all that `log` says is durable.
@@ -132,7 +132,7 @@ class SimHost {
     std::map<uint64_t, uint64_t> peer_boots;
     Storage storage;
   };
-  void run(uint64_t life, const std::function<void()>& event);
+  void run(uint64_t generation, const std::function<void()>& event);
   Status open_process();
   Status judge_start(const Status& status);
   Status judge_damage(const MemberFiles& files);
@@ -147,7 +147,7 @@ class SimHost {
   bool is_lost_ = false;
   bool is_damaged_ = false;
   std::optional<Snapshot> snapshot_;
-  bool is_set_back_ = false;
+  bool is_restored_ = false;
   bool is_told_ = false;    // other members have told it
   Index confirmed_to_ = 0;  // last entry that it confirmed before it was set back
   bool is_found_ = false;   // the damage was found, and is being repaired

@@ -20,20 +20,21 @@ Status ask_again() {
 
 // Proposals of earlier terms were withdrawn from the tip, decided or not.
 bool SimLender::is_drained() const {
-  return std::none_of(proposed_.begin(), proposed_.end(),
-                      [this](const auto& item) { return item.second.term == process_.machine().leads(); });
+  return std::none_of(proposed_.begin(), proposed_.end(), [this](const auto& item) {
+    return item.second.term == process_.state_machine().leads();
+  });
 }
 
 void SimLender::serve_line() {
   if (line_.empty()) return;
-  const SimMachine& machine = process_.machine();
-  if (machine.leads() == 0) {
+  const SimStateMachine& state_machine = process_.state_machine();
+  if (state_machine.leads() == 0) {
     for (const Answer<Grant>& answer : std::exchange(line_, {})) answer(ask_again());
     return;
   }
   if ((lent_.lease != 0 && world_.timeline.now() < granted_at_ + kLoanTime) || !is_drained()) return;
-  lent_ = {world_.next_lease++, machine.leads(), machine.state().last.index,
-           machine.newest(kLentStream).index};
+  lent_ = {world_.next_lease++, state_machine.leads(), state_machine.state().last.index,
+           state_machine.newest(kLentStream).index};
   granted_at_ = world_.timeline.now();
   process_.tell_commit();
   line_.front()(lent_);
@@ -55,13 +56,13 @@ void SimLender::commit(const NamedCommit& request, Answer<Index> answer) {
     world_.counters[Count::kNamesFound]++;
     return answer(earlier);
   }
-  if (term != process_.machine().leads() || term < request.sent_term) return answer(ask_again());
+  if (term != process_.state_machine().leads() || term < request.sent_term) return answer(ask_again());
   if (earlier.status().code() != Code::kNotFound) {
     world_.counters[Count::kNamesForgotten]++;
     return answer(earlier);
   }
   if (request.sent_term != 0) world_.counters[Count::kNamesAbsent]++;
-  const EntryId tip = process_.machine().newest(kLentStream);
+  const EntryId tip = process_.state_machine().newest(kLentStream);
   if (content_after(tip) != request.base_content)
     return answer(Status(Code::kNotCommitted, "others were first"));
   const Write write{world_.checker.new_attempt(request.name), kLentStream, tip};
@@ -74,7 +75,7 @@ void SimLender::commit(const NamedCommit& request, Answer<Index> answer) {
 }
 
 Result<Index> SimLender::find_earlier(const NamedCommit& request) {
-  if (request.sent_term == 0 || process_.machine().newest(kLentStream).index <= request.sent_after)
+  if (request.sent_term == 0 || process_.state_machine().newest(kLentStream).index <= request.sent_after)
     return Status(Code::kNotFound, "");
   return outcomes_.find(vfs::Outcomes::name_of(request.name), request.sent_after);
 }
@@ -93,7 +94,7 @@ void SimLender::decided(uint64_t write, const Result<Index>& outcome) {
   process_.tell_commit();
   // A refused transaction may still fit the tip of the next leader.
   const bool is_refused = !outcome && outcome.status().code() != Code::kUnknown;
-  proposed.answer(is_refused && proposed.term != process_.machine().leads() ? ask_again() : outcome);
+  proposed.answer(is_refused && proposed.term != process_.state_machine().leads() ? ask_again() : outcome);
 }
 
 }  // namespace dqlite::raft::sim

@@ -20,30 +20,31 @@ constexpr Micros kHeardFor = 2500 * kMillisecond;
 
 void SimNetwork::attach(const std::string& address, NetworkHost& process) {
   addresses_[address] = &process;
-  lives_[process.life()] = &process;
+  generations_[process.generation()] = &process;
 }
 
 void SimNetwork::detach(NetworkHost& process, bool is_noticed) {
   std::erase_if(addresses_, [&](const auto& item) { return item.second == &process; });
-  lives_.erase(process.life());
-  const uint64_t life = process.life();
+  generations_.erase(process.generation());
+  const uint64_t generation = process.generation();
   // The connections of this process are gone, and the other ends see it in time.
-  const NodeId gone = process.greeting(0).node_id;
-  for (const auto& [id, other] : lives_) {
+  const NodeId gone = process.make_hello(0).node_id;
+  for (const auto& [id, other] : generations_) {
     NetworkHost* told = other;
-    told->arrive(is_noticed ? plan_.delay : random_.below(kLinkLossAfter), [this, told, gone, life] {
-      heard_[told->life()].erase(life);
+    told->arrive(is_noticed ? plan_.delay : random_.below(kLinkLossAfter), [this, told, gone, generation] {
+      heard_[told->generation()].erase(generation);
       told->link_lost(gone);
     });
   }
-  heard_.erase(life);
-  std::erase_if(greeted_, [&](const auto& pair) { return pair.first == life || pair.second == life; });
-  std::erase_if(askers_, [&](const auto& item) { return item.second.life == life; });
+  heard_.erase(generation);
+  std::erase_if(hello_received_,
+                [&](const auto& pair) { return pair.first == generation || pair.second == generation; });
+  std::erase_if(askers_, [&](const auto& item) { return item.second.generation == generation; });
 }
 
-NetworkHost* SimNetwork::find(uint64_t life) const {
-  const auto found = lives_.find(life);
-  return found == lives_.end() ? nullptr : found->second;
+NetworkHost* SimNetwork::find(uint64_t generation) const {
+  const auto found = generations_.find(generation);
+  return found == generations_.end() ? nullptr : found->second;
 }
 
 NetworkHost* SimNetwork::process_at(const std::string& address) const {
@@ -89,26 +90,26 @@ Micros SimNetwork::transit(int from, int to) {
   return arrival - timeline_.now();
 }
 
-void SimNetwork::lose(uint64_t from_life, NodeId to, bool is_request) {
+void SimNetwork::lose(uint64_t from_generation, NodeId to, bool is_request) {
   counters_[Count::kMessagesLost]++;
   if (!is_request && !chance(100)) return;
-  NetworkHost* asker = find(from_life);
+  NetworkHost* asker = find(from_generation);
   if (asker == nullptr) return;
   asker->arrive(random_.below(kLinkLossAfter), [asker, to] { asker->link_lost(to); });
 }
 
 void SimNetwork::send(NetworkHost& from, const std::string& address, NodeId expected, Bytes frame,
                       bool is_request) {
-  const auto parcel =
-      std::make_shared<Parcel>(Parcel{from.life(), from.host(), address, expected, std::move(frame), 0});
+  const auto parcel = std::make_shared<Parcel>(
+      Parcel{from.generation(), from.host(), address, expected, std::move(frame), 0});
   const auto to = addresses_.find(address);
   if (to == addresses_.end() || is_cut(from.host(), to->second->host()) || chance(plan_.loss)) {
     trace_.note(from.host(), "lost", expected);
-    return lose(from.life(), expected, is_request);
+    return lose(from.generation(), expected, is_request);
   }
   if (is_request) {
     parcel->connection = next_connection_++;
-    askers_[parcel->connection] = {from.life(), expected};
+    askers_[parcel->connection] = {from.generation(), expected};
   } else if (chance(plan_.repeat)) {
     counters_[Count::kMessagesRepeated]++;
     timeline_.after(transit(from.host(), to->second->host()), [this, parcel] { deliver(parcel); });
@@ -119,7 +120,7 @@ void SimNetwork::send(NetworkHost& from, const std::string& address, NodeId expe
 void SimNetwork::deliver(const std::shared_ptr<Parcel>& parcel) {
   const auto to = addresses_.find(parcel->address);
   if (to == addresses_.end() || is_cut(parcel->from_host, to->second->host()))
-    return lose(parcel->from_life, parcel->expected, parcel->connection != 0);
+    return lose(parcel->from_generation, parcel->expected, parcel->connection != 0);
   NetworkHost* receiver = to->second;
   receiver->arrive(0, [this, receiver, parcel] { hand_over(*receiver, *parcel); });
 }
@@ -127,10 +128,10 @@ void SimNetwork::deliver(const std::shared_ptr<Parcel>& parcel) {
 // Hands a message to its receiver. Damage on the way costs the connection, and with it the message; never
 // more.
 void SimNetwork::hand_over(NetworkHost& to, const Parcel& parcel) {
-  NetworkHost* from = find(parcel.from_life);
+  NetworkHost* from = find(parcel.from_generation);
   if (from == nullptr) return;  // a dead process's connections are gone, with all that was sent
-  if (!greet(*from, to, parcel.expected))
-    return lose(parcel.from_life, parcel.expected, parcel.connection != 0);
+  if (!send_hello(*from, to, parcel.expected))
+    return lose(parcel.from_generation, parcel.expected, parcel.connection != 0);
   Bytes frame = parcel.frame;
   const bool is_damaged = chance(plan_.corrupt);
   if (is_damaged) {
@@ -140,16 +141,17 @@ void SimNetwork::hand_over(NetworkHost& to, const Parcel& parcel) {
   net::FrameReader reader(net::kMaxFrameBody);
   reader.append(frame);
   Result<std::optional<net::Frame>> cut_out = reader.next();
-  if (!cut_out || !*cut_out) return lose(parcel.from_life, parcel.expected, parcel.connection != 0);
-  const NodeId sender = from->greeting(0).node_id;
+  if (!cut_out || !*cut_out) return lose(parcel.from_generation, parcel.expected, parcel.connection != 0);
+  const NodeId sender = from->make_hello(0).node_id;
   trace_.note(to.host(), "frame", codec::checksum(frame), sender);
-  const net::Hello hello = from->greeting(0);
-  if (sender != 0) heard_[to.life()][parcel.from_life] = {hello.instance, hello.boot_nonce, timeline_.now()};
+  const net::Hello hello = from->make_hello(0);
+  if (sender != 0)
+    heard_[to.generation()][parcel.from_generation] = {hello.instance, hello.boot_nonce, timeline_.now()};
   to.handle_frame(parcel.connection, sender, **cut_out);
 }
 
 bool SimNetwork::hears(const NetworkHost& host, uint64_t instance, uint64_t boot_nonce) const {
-  const auto heard = heard_.find(host.life());
+  const auto heard = heard_.find(host.generation());
   if (heard == heard_.end()) return false;
   return std::any_of(heard->second.begin(), heard->second.end(), [&](const auto& item) {
     const Heard& each = item.second;
@@ -158,49 +160,49 @@ bool SimNetwork::hears(const NetworkHost& host, uint64_t instance, uint64_t boot
   });
 }
 
-bool SimNetwork::greet(NetworkHost& from, NetworkHost& to, NodeId expected) {
-  if (greeted_.contains({from.life(), to.life()})) return true;
-  const Status greeted = greet_anew(from, to, expected);
-  const bool is_member = from.greeting(0).node_id != 0;
-  if (is_member) from.link_judged(expected, greeted);
-  if (!greeted) {
+bool SimNetwork::send_hello(NetworkHost& from, NetworkHost& to, NodeId expected) {
+  if (hello_received_.contains({from.generation(), to.generation()})) return true;
+  const Status hello_received = exchange_hellos(from, to, expected);
+  const bool is_member = from.make_hello(0).node_id != 0;
+  if (is_member) from.link_judged(expected, hello_received);
+  if (!hello_received) {
     counters_[Count::kGreetingsRefused]++;
   } else if (is_member) {  // a node without an id greets on every connection
-    greeted_.insert({from.life(), to.life()});
+    hello_received_.insert({from.generation(), to.generation()});
   }
-  return greeted.is_ok();
+  return hello_received.is_ok();
 }
 
-Status SimNetwork::greet_anew(NetworkHost& from, NetworkHost& to, NodeId expected) {
-  net::Hello hello = from.greeting(expected);
+Status SimNetwork::exchange_hellos(NetworkHost& from, NetworkHost& to, NodeId expected) {
+  net::Hello hello = from.make_hello(expected);
   hello.expected_id = expected;
   const Bytes sent = net::encode(hello);
-  net::FrameReader reader(net::kMaxStrangerBody);
+  net::FrameReader reader(net::kMaxUnauthenticatedBody);
   reader.append(sent);
   const Result<std::optional<net::Frame>> frame = reader.next();
   const Result<net::Hello> heard = net::decode_hello((*frame)->body);
-  Status judged = heard ? to.judge_greeting(*heard) : heard.status();
+  Status judged = heard ? to.judge_hello(*heard) : heard.status();
   if (!judged || hello.node_id == 0) return judged;
-  return from.judge_answer(expected, to.greeting(hello.node_id));
+  return from.judge_answer(expected, to.make_hello(hello.node_id));
 }
 
 bool SimNetwork::is_connected(const NetworkHost& from, const std::string& address) const {
   const auto to = addresses_.find(address);
-  return to != addresses_.end() && greeted_.contains({from.life(), to->second->life()});
+  return to != addresses_.end() && hello_received_.contains({from.generation(), to->second->generation()});
 }
 
 void SimNetwork::refuse(NetworkHost& host, const std::function<Status(const net::Hello&)>& judge) {
-  for (auto each = greeted_.begin(); each != greeted_.end();) {
-    NetworkHost* from = each->second == host.life() ? find(each->first) : nullptr;
-    const Status judged = from == nullptr ? Status::ok() : judge(from->greeting(0));
+  for (auto each = hello_received_.begin(); each != hello_received_.end();) {
+    NetworkHost* from = each->second == host.generation() ? find(each->first) : nullptr;
+    const Status judged = from == nullptr ? Status::ok() : judge(from->make_hello(0));
     if (!judged) {
-      const NodeId refusing = host.greeting(0).node_id;
+      const NodeId refusing = host.make_hello(0).node_id;
       from->arrive(transit(host.host(), from->host()), [from, refusing, judged] {
         from->link_judged(refusing, judged);
         from->link_lost(refusing);
       });
     }
-    each = judged ? std::next(each) : greeted_.erase(each);
+    each = judged ? std::next(each) : hello_received_.erase(each);
   }
 }
 
@@ -209,9 +211,10 @@ void SimNetwork::reply(NetworkHost& from, net::ConnectionId to, Bytes frame) {
   if (found == askers_.end()) return;
   const Asker asker = found->second;
   askers_.erase(found);
-  NetworkHost* receiver = find(asker.life);
+  NetworkHost* receiver = find(asker.generation);
   if (receiver == nullptr) return;
-  if (is_cut(from.host(), receiver->host()) || chance(plan_.loss)) return lose(asker.life, asker.asked, true);
+  if (is_cut(from.host(), receiver->host()) || chance(plan_.loss))
+    return lose(asker.generation, asker.asked, true);
   const NodeId sender = asker.asked;
   auto bytes = std::make_shared<const Bytes>(std::move(frame));
   receiver->arrive(transit(from.host(), receiver->host()), [this, receiver, sender, bytes] {

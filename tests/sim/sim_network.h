@@ -24,11 +24,11 @@ class NetworkHost {
  public:
   virtual ~NetworkHost() = default;
   [[nodiscard]] virtual int host() const = 0;
-  [[nodiscard]] virtual uint64_t life() const = 0;  // number of the process, never used twice
+  [[nodiscard]] virtual uint64_t generation() const = 0;  // number of the process, never used twice
   // Runs the job on the host's loop after `delay`, unless the process has ended by then.
   virtual void arrive(Micros delay, std::function<void()> job) = 0;
-  virtual net::Hello greeting(NodeId peer) = 0;
-  virtual Status judge_greeting(const net::Hello& hello) = 0;
+  virtual net::Hello make_hello(NodeId peer) = 0;
+  virtual Status judge_hello(const net::Hello& hello) = 0;
   virtual Status judge_answer(NodeId peer, const net::Hello& answer) = 0;
   virtual void handle_frame(net::ConnectionId from, NodeId sender, const net::Frame& frame) = 0;
   virtual void link_lost(NodeId peer) = 0;
@@ -82,7 +82,7 @@ class SimNetwork {
 
  private:
   struct Asker {
-    uint64_t life;
+    uint64_t generation;
     NodeId asked;  // the member that was asked, or 0
   };
   struct Heard {
@@ -91,7 +91,7 @@ class SimNetwork {
     Micros at;
   };
   struct Parcel {
-    uint64_t from_life;
+    uint64_t from_generation;
     int from_host;
     std::string address;
     NodeId expected;
@@ -100,14 +100,14 @@ class SimNetwork {
   };
 
   bool chance(uint64_t per_thousand) { return per_thousand > 0 && random_.below(1000) < per_thousand; }
-  [[nodiscard]] NetworkHost* find(uint64_t life) const;
+  [[nodiscard]] NetworkHost* find(uint64_t generation) const;
   Micros earliest_arrival(int from, int to);
   Micros transit(int from, int to);
   void deliver(const std::shared_ptr<Parcel>& parcel);
   void hand_over(NetworkHost& to, const Parcel& parcel);
-  bool greet(NetworkHost& from, NetworkHost& to, NodeId expected);
-  static Status greet_anew(NetworkHost& from, NetworkHost& to, NodeId expected);
-  void lose(uint64_t from_life, NodeId to, bool is_request);
+  bool send_hello(NetworkHost& from, NetworkHost& to, NodeId expected);
+  static Status exchange_hellos(NetworkHost& from, NetworkHost& to, NodeId expected);
+  void lose(uint64_t from_generation, NodeId to, bool is_request);
 
   Timeline& timeline_;
   Trace& trace_;
@@ -115,12 +115,12 @@ class SimNetwork {
   Random random_;
   NetworkPlan plan_;
   std::map<std::string, NetworkHost*> addresses_;
-  std::map<uint64_t, NetworkHost*> lives_;
+  std::map<uint64_t, NetworkHost*> generations_;
   std::map<std::pair<int, int>, Micros> last_arrival_;
   std::map<std::pair<int, int>, Micros> clogged_until_;
   std::set<std::pair<int, int>> cuts_;
-  std::set<std::pair<uint64_t, uint64_t>> greeted_;      // pairs of processes
-  std::map<uint64_t, std::map<uint64_t, Heard>> heard_;  // by receiving process, then by sending process
+  std::set<std::pair<uint64_t, uint64_t>> hello_received_;  // pairs of processes
+  std::map<uint64_t, std::map<uint64_t, Heard>> heard_;     // by receiving process, then by sending process
   std::map<net::ConnectionId, Asker> askers_;
   net::ConnectionId next_connection_ = 1;
 };

@@ -40,15 +40,15 @@ std::string describe(const Message& message) {
 
 SimProcess::SimProcess(SimHost& host)
     : host_(host),
-      life_(host.world.next_life++),
-      machine_(
+      generation_(host.world.next_generation++),
+      state_machine_(
           host.storage, host.world.checker, host.random, host.plan.snapshot_bytes,
           {[this](const Entry& entry) { handle_applied(entry); },
-           [this](uint64_t write, Index index) { handle_own_fate(write, Result<Index>(index)); },
-           [this](uint64_t write, const Status& reason) { handle_own_fate(write, Result<Index>(reason)); },
+           [this](uint64_t write, Index index) { handle_own_outcome(write, Result<Index>(index)); },
+           [this](uint64_t write, const Status& reason) { handle_own_outcome(write, Result<Index>(reason)); },
            [this] {
              host_.world.counters[Count::kSnapshotsInstalled]++;
-             lease_server_.installed(machine_.state().last.index);
+             lease_server_.installed(state_machine_.state().last.index);
            }}),
       reader_(executor(reader_executor_, [this] { return host_.latency(host_.plan.read); })),
       writer_(executor(writer_executor_, [this] { return host_.disk_latency(); }),
@@ -57,9 +57,9 @@ SimProcess::SimProcess(SimHost& host)
                [this](const Status& status) {
                  if (!status) host_.world.counters[Count::kFullDisks]++;
                }}),
-      applier_(executor(applier_executor_, [this] { return host_.latency(host_.plan.apply); }), machine_,
-               shared_,
-               {[this] { request_turn(); },
+      applier_(executor(applier_executor_, [this] { return host_.latency(host_.plan.apply); }),
+               state_machine_, shared_,
+               {[this] { request_iteration(); },
                 [this](const Status& reason) { post([this, reason] { poison(reason); }); },
                 [this](uint64_t ticket, const Result<Index>& outcome) {
                   post([this, ticket, outcome] {
@@ -67,7 +67,7 @@ SimProcess::SimProcess(SimHost& host)
                   });
                 }}),
       handshake_(*this, reader_) {
-  machine_.set_full_installs(host.plan.full_installs);
+  state_machine_.set_full_installs(host.plan.full_installs);
   handshake_.set_identity(host.identity, host.address);
   handshake_.set_hears([this](uint64_t instance, uint64_t nonce) { return hears(instance, nonce); });
   handshake_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
@@ -89,13 +89,13 @@ std::unique_ptr<SimExecutor> SimProcess::executor(SimExecutor*& kept, const SimE
 
 bool SimProcess::post(Job job) {
   jobs_.push_back(std::move(job));
-  request_turn();
+  request_iteration();
   return true;
 }
 
-void SimProcess::request_turn() {
-  if (std::exchange(turn_is_due_, true)) return;
-  schedule(host_.latency(host_.plan.loop), [this] { turn(); });
+void SimProcess::request_iteration() {
+  if (std::exchange(iteration_is_due_, true)) return;
+  schedule(host_.latency(host_.plan.loop), [this] { iterate(); });
 }
 
 void SimProcess::call_soon(int delay_ms) {
@@ -104,7 +104,7 @@ void SimProcess::call_soon(int delay_ms) {
     soon_is_due_ = false;
     if (poisoned_) return;
     member_->soon();
-    request_turn();
+    request_iteration();
   });
 }
 
@@ -113,12 +113,12 @@ Deadline SimProcess::now() const {
   return Deadline(std::chrono::microseconds(local));
 }
 
-// Follows the order of Driver::on_turn_end and on_turn_sent.
-void SimProcess::turn() {
-  turn_is_due_ = false;
+// Follows the order of Driver::on_iteration_end and on_iteration_sent.
+void SimProcess::iterate() {
+  iteration_is_due_ = false;
   for (Job& job : std::exchange(jobs_, {})) job();
   if (!member_) return;
-  if (!poisoned_) member_->turn();
+  if (!poisoned_) member_->iterate();
   if (!poisoned_) member_->wake_threads();
   settle_questions();
   lease_server_.serve_line();
@@ -136,14 +136,14 @@ void SimProcess::tick() {
   schedule(usual * 1000 / host_.plan.clock_per_thousand, [this] { tick(); });
   if (!member_ || host_.world.timeline.now() < starved_until_) return;
   member_->tick();
-  request_turn();
+  request_iteration();
 }
 
 void SimProcess::jump_clock(int ticks) {
   if (!member_ || poisoned_) return;
   clock_ahead_ += static_cast<Micros>(ticks) * static_cast<Micros>(host_.options.tick_ms) * kMillisecond;
   for (; ticks > 0 && !poisoned_; ticks--) member_->tick();
-  request_turn();
+  request_iteration();
 }
 
 // Does what Driver::end does.
@@ -266,9 +266,9 @@ void SimProcess::arrive(Micros delay, std::function<void()> job) {
   }
 }
 
-// Sets the new address of a member that moved at once, as Driver::judge_greeting does.
-Status SimProcess::judge_greeting(const net::Hello& hello) {
-  Status judged = handshake_.judge_greeting(hello);
+// Sets the new address of a member that moved at once, as Driver::judge_hello does.
+Status SimProcess::judge_hello(const net::Hello& hello) {
+  Status judged = handshake_.judge_hello(hello);
   if (judged && hello.node_id != 0) peers_[hello.node_id] = hello.address;
   return judged;
 }
@@ -315,7 +315,7 @@ void SimProcess::become_member(const MemberFiles& files) {
   seen_commit_ = files.recovered.commit;
   note_logged();
   const MemberServices services{.options = host_.options,
-                                .machine = machine_,
+                                .state_machine = state_machine_,
                                 .shared = shared_,
                                 .loop = *this,
                                 .reader = reader_,
@@ -333,7 +333,7 @@ void SimProcess::become_member(const MemberFiles& files) {
                                       handshake_.set_identity(host_.identity, host_.address);
                                     }};
   member_ = std::make_unique<MemberRuntime>(services, files.identity, host_.address, files);
-  request_turn();
+  request_iteration();
 }
 
 void SimProcess::begin_joining() {
@@ -348,8 +348,8 @@ void SimProcess::ask_to_join(const std::string& target) {
   host_.world.network.send(*this, target, 0, net::encode(request), true);
   asked_ = target;
   // A request without an answer is repeated, from the first target on.
-  constexpr Micros kPatience = 10 * kSecond;
-  schedule(kPatience, [this, attempt = ++join_attempt_] {
+  constexpr Micros kTimeout = 10 * kSecond;
+  schedule(kTimeout, [this, attempt = ++join_attempt_] {
     if (attempt == join_attempt_) ask_to_join(host_.join_target);
   });
 }
@@ -389,7 +389,7 @@ void SimProcess::enter(const net::JoinReply& reply) {
   identity.node_id = reply.node_id;
   host_.world.counters[Count::kJoins]++;
   host_.world.trace.note(host(), "member", reply.node_id);
-  Result<MemberFiles> files = open_member_files(host_.disk, host_.options, identity, false, machine_);
+  Result<MemberFiles> files = open_member_files(host_.disk, host_.options, identity, false, state_machine_);
   if (!files) return poison(files.status());
   become_member(*files);
   peers_[reply.leader] = asked_;
@@ -434,7 +434,7 @@ bool SimProcess::work_now() {
 void SimProcess::log_progressed() {
   note_logged();
   if (!host_.is_damaged() && host_.random.below(kProofInterval) == 0) host_.prove_durable(*log_);
-  request_turn();
+  request_iteration();
 }
 
 }  // namespace dqlite::raft::sim

@@ -55,10 +55,10 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
 
   // --- NetworkHost ---
   [[nodiscard]] int host() const override { return host_.number(); }
-  [[nodiscard]] uint64_t life() const override { return life_; }
+  [[nodiscard]] uint64_t generation() const override { return generation_; }
   void arrive(Micros delay, std::function<void()> job) override;
-  net::Hello greeting(NodeId peer) override { return handshake_.greeting(peer); }
-  Status judge_greeting(const net::Hello& hello) override;
+  net::Hello make_hello(NodeId peer) override { return handshake_.make_hello(peer); }
+  Status judge_hello(const net::Hello& hello) override;
   Status judge_answer(NodeId peer, const net::Hello& answer) override {
     return handshake_.judge_answer(peer, answer);
   }
@@ -66,7 +66,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void link_lost(NodeId peer) override;
   void link_judged(NodeId peer, const Status& status) override {
     link_status_[peer] = status;
-    request_turn();
+    request_iteration();
   }
 
   // --- its life ---
@@ -83,10 +83,10 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
 
   // --- requests of clients and operators; each outcome goes to the invariant checker ---
   void write(uint64_t stream, size_t padding);
-  void write_anywhere(size_t padding, Micros patience);
+  void write_anywhere(size_t padding, Micros timeout);
   void confirm_leadership();
   void hand_over();
-  void change_members(const MemberChange& change, Micros patience);
+  void change_members(const MemberChange& change, Micros timeout);
   // Changes the leader's core at once, for scenarios.
   Result<Index> change(const std::function<Result<Index>(Core&)>& change);
   void make_checkpoint();
@@ -101,11 +101,11 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   // Valid for a member only.
   [[nodiscard]] const Core& core() const { return member_->core(); }
   [[nodiscard]] Log& log() const { return *log_; }
-  [[nodiscard]] const SimMachine& machine() const { return machine_; }
+  [[nodiscard]] const SimStateMachine& state_machine() const { return state_machine_; }
   [[nodiscard]] const SharedNodeState& shared() const { return shared_; }
   [[nodiscard]] bool is_poisoned() const { return poisoned_.has_value(); }
   [[nodiscard]] const Status& fault() const { return *poisoned_; }
-  [[nodiscard]] SimMachine& machine() { return machine_; }
+  [[nodiscard]] SimStateMachine& state_machine() { return state_machine_; }
   [[nodiscard]] bool leads() const { return member_ && !poisoned_ && core().role() == Role::kLeader; }
 
  private:
@@ -119,15 +119,17 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   };
 
   std::unique_ptr<SimExecutor> executor(SimExecutor*& kept, const SimExecutor::Latency& latency);
-  void schedule(Micros delay, std::function<void()> event) { host_.schedule(delay, life_, std::move(event)); }
-  void request_turn();
-  void turn();
+  void schedule(Micros delay, std::function<void()> event) {
+    host_.schedule(delay, generation_, std::move(event));
+  }
+  void request_iteration();
+  void iterate();
   void tick();
   void poison(const Status& reason);
   void ask_to_join(const std::string& target);
   void handle_join_reply(const net::JoinReply& reply);
   void enter(const net::JoinReply& reply);
-  void handle_own_fate(uint64_t write, const Result<Index>& outcome);
+  void handle_own_outcome(uint64_t write, const Result<Index>& outcome);
   void handle_applied(const Entry& entry);
   void log_progressed();
   void settle_questions();
@@ -139,11 +141,11 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   static constexpr Index kNoIndex = UINT64_MAX;
 
   SimHost& host_;
-  const uint64_t life_;
+  const uint64_t generation_;
   std::map<NodeId, std::string> peers_;
   std::map<NodeId, Status> link_status_;
   std::vector<Job> jobs_;
-  bool turn_is_due_ = false;
+  bool iteration_is_due_ = false;
   bool soon_is_due_ = false;
   std::optional<Status> poisoned_;
   Micros clock_ahead_ = 0;
@@ -174,7 +176,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
 
   // --- the production code ---
   SharedNodeState shared_;
-  SimMachine machine_;
+  SimStateMachine state_machine_;
   SimExecutor* reader_executor_ = nullptr;
   SimExecutor* writer_executor_ = nullptr;
   SimExecutor* applier_executor_ = nullptr;

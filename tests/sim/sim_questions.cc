@@ -21,13 +21,13 @@ auto answer_of(const std::shared_ptr<Completion<T>>& completion) {
 // --- requests ---
 
 void SimProcess::write(uint64_t stream, size_t padding) {
-  const Term term = machine_.leads();
+  const Term term = state_machine_.leads();
   if (!member_ || poisoned_ || term == 0) return;
   Write write{host_.world.checker.new_write(), stream, {}};
   Proposal proposal;
   proposal.id = write.id;
   if (stream != 0) {
-    write.base = machine_.newest(stream);
+    write.base = state_machine_.newest(stream);
     proposal.term = term;
     proposal.bases = {{stream, write.base}};
   }
@@ -51,20 +51,20 @@ std::string SimProcess::leader_address() const {
   return leads() ? host_.address : address_of(shared_.leader.load());
 }
 
-void SimProcess::write_anywhere(size_t padding, Micros patience) {
+void SimProcess::write_anywhere(size_t padding, Micros timeout) {
   if (!member_ || poisoned_) return;
   const Write write{host_.world.checker.new_write(), 0, {}};
   auto completion = std::make_shared<Completion<Result<Index>>>();
   commands_.push_back({write.id, completion});
   auto payload = std::make_shared<const Bytes>(encode(write, padding));
-  post([this, payload, patience, completion] {
+  post([this, payload, timeout, completion] {
     if (!poisoned_)
-      member_->propose_anywhere(payload, now() + std::chrono::microseconds(patience), completion);
+      member_->propose_anywhere(payload, now() + std::chrono::microseconds(timeout), completion);
   });
 }
 
 void SimProcess::confirm_leadership() {
-  const Term term = machine_.leads();
+  const Term term = state_machine_.leads();
   if (!member_ || poisoned_ || term == 0) return;
   auto completion = std::make_shared<Completion<Status>>();
   reads_.push_back({host_.world.checker.highest_acked(), completion});
@@ -82,23 +82,23 @@ void SimProcess::hand_over() {
   });
 }
 
-void SimProcess::change_members(const MemberChange& change, Micros patience) {
+void SimProcess::change_members(const MemberChange& change, Micros timeout) {
   if (!member_ || poisoned_) return;
   auto completion = std::make_shared<MemberCompletion::element_type>();
   changes_.push_back(completion);
-  post([this, change, patience, completion] {
-    if (!poisoned_) member_->change_members(change, now() + std::chrono::microseconds(patience), completion);
+  post([this, change, timeout, completion] {
+    if (!poisoned_) member_->change_members(change, now() + std::chrono::microseconds(timeout), completion);
   });
 }
 
 Result<Index> SimProcess::change(const std::function<Result<Index>(Core&)>& change) {
   Result<Index> changed = change(const_cast<Core&>(member_->core()));
-  request_turn();
+  request_iteration();
   return changed;
 }
 
 void SimProcess::make_checkpoint() {
-  if (!member_ || poisoned_ || !machine_.checkpoint()) return;
+  if (!member_ || poisoned_ || !state_machine_.checkpoint()) return;
   host_.world.counters[Count::kCheckpoints]++;
   post([this] {
     if (!poisoned_) member_->durable_point_moved();
@@ -107,7 +107,7 @@ void SimProcess::make_checkpoint() {
 
 // --- answers ---
 
-void SimProcess::handle_own_fate(uint64_t write, const Result<Index>& outcome) {
+void SimProcess::handle_own_outcome(uint64_t write, const Result<Index>& outcome) {
   if (write == 0) return;
   lease_server_.decided(write, outcome);
   InvariantChecker& checker = host_.world.checker;
@@ -130,7 +130,7 @@ void SimProcess::handle_applied(const Entry& entry) {
     host_.world.checker.fail("applied beyond the log: h" + std::to_string(host()) + " at " +
                              text(entry.id()));
   host_.world.checker.committed(host(), entry.id(), core().term());
-  host_.world.checker.applied(host(), entry, machine_.state().hash);
+  host_.world.checker.applied(host(), entry, state_machine_.state().hash);
   lease_server_.applied(entry);
 }
 
@@ -139,7 +139,7 @@ void SimProcess::settle_questions() {
     const auto answer = answer_of(command.completion);
     if (!answer) return false;
     if (*answer) host_.world.counters[Count::kForwardsAcked]++;
-    handle_own_fate(command.write, *answer);
+    handle_own_outcome(command.write, *answer);
     return true;
   });
   std::erase_if(reads_, [this](const Read& read) {
@@ -147,7 +147,7 @@ void SimProcess::settle_questions() {
     if (!answer) return false;
     if (!*answer) return true;
     host_.world.counters[Count::kReadsConfirmed]++;
-    const Index applied = machine_.state().last.index;
+    const Index applied = state_machine_.state().last.index;
     if (applied < read.acked_before) {
       host_.world.checker.fail("stale read: h" + std::to_string(host()) + " stands at entry " +
                                std::to_string(applied) + ", and " + std::to_string(read.acked_before) +
@@ -215,8 +215,8 @@ void SimProcess::observe() {
   if (core.role() != seen_role_ || is_new_term)
     host_.world.trace.note(host(), "role", static_cast<uint64_t>(core.role()), core.term());
   seen_role_ = core.role();
-  if (core.is_mute()) {
-    host_.note_mute();
+  if (core.is_vote_suspended()) {
+    host_.note_vote_suspended();
   } else {
     host_.note_sound(core.commit_index());
   }

@@ -91,8 +91,8 @@ SimHost& Simulation::any_host(Random& random) {
 void Simulation::happen(Fault fault, Random& random) {
   SimHost& host = any_host(random);
   cluster_.world.trace.note(host.number(), name(fault));
-  if (fault == Fault::kSetBack) return set_back(host, random);
-  if (fault == Fault::kSetBackMany) return set_back_many(random);
+  if (fault == Fault::kRestore) return restore(host, random);
+  if (fault == Fault::kRestoreMany) return restore_many(random);
   if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
   if (fault <= Fault::kPause) return harm_process(fault, host, random);
   if (fault <= Fault::kHungDisk) return harm_disk(fault, host, random);
@@ -133,7 +133,7 @@ void Simulation::harm_disk(Fault fault, SimHost& host, Random& random) {
     case Fault::kFullDisk:
       host.fill_disk();
       return cluster_.world.timeline.after(random.below(4 * kSecond), [&host] { host.empty_disk(); });
-    case Fault::kRot:
+    case Fault::kCorrupt:
       if (!may_be_damaged() || !host.flip_bit()) return;
       counters[Count::kBitFlips]++;
       // Damage is found at the next start or by a later read; both must happen.
@@ -145,8 +145,8 @@ void Simulation::harm_disk(Fault fault, SimHost& host, Random& random) {
   }
 }
 
-void Simulation::set_back(SimHost& host, Random& random) {
-  if (!host.may_be_set_back() || random.below(4) == 0) {
+void Simulation::restore(SimHost& host, Random& random) {
+  if (!host.may_be_restored() || random.below(4) == 0) {
     // A member that goes back to when it was the only voter needs nobody to lead. It is told only if the others
     // reach it in time, which cuts and crashes prevent.
     const bool is_alone = host.is_running() && host.process()->member() != nullptr &&
@@ -154,7 +154,7 @@ void Simulation::set_back(SimHost& host, Random& random) {
     if (host.is_running() && !host.is_damaged() && !is_alone) host.take_snapshot();
     return;
   }
-  if (may_be_damaged() && others_know_all(host)) host.set_back();
+  if (may_be_damaged() && others_know_all(host)) host.restore();
 }
 
 // True if the others can make up for all that this host forgets when it is set back. They must have every
@@ -234,8 +234,8 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
       }
       return;
     case Fault::kForward: {
-      const Micros patience = random.below(3 * kSecond) + 10 * kMillisecond;
-      return process->write_anywhere(random.below(200), patience);
+      const Micros timeout = random.below(3 * kSecond) + 10 * kMillisecond;
+      return process->write_anywhere(random.below(200), timeout);
     }
     case Fault::kBorrow:
       SimBorrower::begin(host, random.below(kStillUnderWay));
@@ -366,12 +366,12 @@ void Simulation::calm() {
     host->hang_disk(0);
     host->resume();
     // A leader that cannot read an old entry holds up the members that need it. A restart finds the damage.
-    if (host->is_up() && !has_set_back_many_ && (host->process()->is_poisoned() || host->is_damaged()))
+    if (host->is_up() && !has_restored_many_ && (host->process()->is_poisoned() || host->is_damaged()))
       host->end(SimHost::End::kKill, false);
     host->crash_next_start(0);
     host->plan.disk = 500;
     host->plan.full_installs = 0;
-    if (host->is_up()) host->process()->machine().set_full_installs(0);
+    if (host->is_up()) host->process()->state_machine().set_full_installs(0);
     if (!host->is_up()) host->start();
   }
 }
@@ -390,7 +390,7 @@ bool Simulation::may_be_promoted(NodeId member) {
 void Simulation::freeze_some() {
   // Addresses travel by way of a leader: members that joined and moved meanwhile may need a host between them
   // to elect one.
-  if (cluster_.world.counters[Count::kMoves] > 0 || has_set_back_many_) return;
+  if (cluster_.world.counters[Count::kMoves] > 0 || has_restored_many_) return;
   for (const auto& item : cluster_.hosts()) {
     SimHost* host = item.second.get();
     if (client_random_.below(2) == 0 || host->is_lost() || may_be_promoted(host->identity.node_id)) continue;
@@ -410,7 +410,7 @@ void Simulation::live() {
   cluster_.run_for(kSecond);
   if (!cluster_.settle(limit)) return cluster_.world.checker.fail("not settled:" + cluster_.describe());
   if (SimHost* leads = cluster_.leader())
-    cluster_.world.checker.check_acked_are_there(leads->process()->machine().state().last.index);
+    cluster_.world.checker.check_acked_are_there(leads->process()->state_machine().state().last.index);
   check_loss_is_told();
 }
 

@@ -45,8 +45,8 @@ class Simulation {
   void take_care();
   void clients();
   SimHost& any_host(Random& random);
-  void set_back(SimHost& host, Random& random);
-  void set_back_many(Random& random);
+  void restore(SimHost& host, Random& random);
+  void restore_many(Random& random);
   void note_loss(const std::set<int>& gone_back);
   [[nodiscard]] bool is_whole();
   [[nodiscard]] bool may_be_damaged();
@@ -66,7 +66,7 @@ class Simulation {
   Random client_random_;
   std::array<Random, kFaults> randoms_;
   bool is_calm_ = false;
-  bool has_set_back_many_ = false;
+  bool has_restored_many_ = false;
   bool is_loss_known_ = false;     // to a host that did not go back
   Micros vote_is_lost_until_ = 0;  // a voter may be on its way out
 };

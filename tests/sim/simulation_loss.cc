@@ -10,12 +10,12 @@
 
 namespace dqlite::raft::sim {
 
-void Simulation::set_back_many(Random& random) {
-  if (has_set_back_many_ || !is_whole()) return;
+void Simulation::restore_many(Random& random) {
+  if (has_restored_many_ || !is_whole()) return;
   std::set<int> chosen;
   const bool is_everybody = random.below(3) == 0;
   for (const auto& [number, host] : cluster_.hosts()) {
-    if (host->may_be_set_back() && (is_everybody || random.below(2) == 0)) chosen.insert(number);
+    if (host->may_be_restored() && (is_everybody || random.below(2) == 0)) chosen.insert(number);
   }
   if (chosen.size() < 2 || random.below(3) != 0) {
     for (const auto& [number, host] : cluster_.hosts()) {
@@ -23,8 +23,8 @@ void Simulation::set_back_many(Random& random) {
     }
     return;
   }
-  has_set_back_many_ = true;
-  for (const int number : chosen) cluster_.host(number).set_back();
+  has_restored_many_ = true;
+  for (const int number : chosen) cluster_.host(number).restore();
   for (const int number : chosen) cluster_.host(number).start();
   note_loss(chosen);
 }

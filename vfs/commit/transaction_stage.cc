@@ -33,14 +33,14 @@ void TransactionStage::clear() {
 }
 
 void TransactionStage::note_open() {
-  std::optional<LogPoint> floor;
+  std::optional<LogPoint> retention_point;
   uint64_t size_bytes = 0;
   for (const auto& [name, set] : sets_) {
-    if (!floor || set.before.index < floor->index) floor = set.before;
+    if (!retention_point || set.before.index < retention_point->index) retention_point = set.before;
     size_bytes += set.bytes;
   }
   std::lock_guard lock(mutex_);
-  floor_ = floor;
+  retention_point_ = retention_point;
   size_bytes_ = size_bytes;
 }
 
@@ -59,9 +59,9 @@ std::string TransactionStage::waiting_for() const {
   return waiting_for_;
 }
 
-std::optional<LogPoint> TransactionStage::floor() const {
+std::optional<LogPoint> TransactionStage::retention_point() const {
   std::lock_guard lock(mutex_);
-  return floor_;
+  return retention_point_;
 }
 
 Status TransactionStage::add(const codec::TransactionFragment& part, uint64_t index, uint64_t term,

@@ -7,7 +7,7 @@
 // the log at the close would stop all databases for as long as decoding takes.)
 //
 // Nothing here is durable: after a restart the log brings the fragments again. So neither log compaction nor
-// a snapshot may pass `floor()` while a set is open.
+// a snapshot may pass `retention_point()` while a set is open.
 //
 // A set ends with
 //
@@ -84,7 +84,7 @@ class TransactionStage {
   [[nodiscard]] bool empty() const { return sets_.empty(); }
 
   // The entry before the first fragment of all open sets. Any thread.
-  [[nodiscard]] std::optional<LogPoint> floor() const;
+  [[nodiscard]] std::optional<LogPoint> retention_point() const;
   // Bytes of the pages in open sets, as a checkpoint will write them. Any thread.
   [[nodiscard]] uint64_t size_bytes() const;
   // Says what is missing for frames that wait for space; empty if none do. Any thread.
@@ -118,7 +118,7 @@ class TransactionStage {
   const std::function<bool()> goes_on_;
   std::map<uint64_t, Set> sets_;  // open ones, by id
   mutable std::mutex mutex_;      // guards what follows
-  std::optional<LogPoint> floor_;
+  std::optional<LogPoint> retention_point_;
   uint64_t size_bytes_ = 0;
   std::string waiting_for_;
 };

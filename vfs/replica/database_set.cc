@@ -409,12 +409,12 @@ DatabaseSet::Point DatabaseSet::applied_point() {
   return applied_;
 }
 
-// Reads the applied point first. If a set was open then, and is closed when the floor is read, its frames are
+// Reads the applied point first. If a set was open then, and is closed when the retention point is read, its frames are
 // published, and not in a file yet.
 DatabaseSet::Point DatabaseSet::settled_point() {
   const Point applied = applied_point();
-  const std::optional<LogPoint> floor = stage_.floor();
-  return floor && floor->index < applied.index ? *floor : applied;
+  const std::optional<LogPoint> retention_point = stage_.retention_point();
+  return retention_point && retention_point->index < applied.index ? *retention_point : applied;
 }
 
 DatabaseSet::Point DatabaseSet::durable_point() {

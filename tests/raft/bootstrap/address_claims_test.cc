@@ -73,7 +73,7 @@ TEST_GROUP(NodeClaims) {
     return eventually([&] { return !fresh.node->check_unclaimed(false); });
   }
   static void remove(const TestNode& asked, const std::string& address) {
-    WORKS(asked.node->change_members({MemberAction::kRemove, 0, address, MemberRole::kVoter}, patience())
+    WORKS(asked.node->change_members({MemberAction::kRemove, 0, address, MemberRole::kVoter}, timeout())
               .status());
   }
 };
@@ -112,7 +112,7 @@ TEST(NodeClaims, a_member_that_comes_back_waits_for_nothing_and_is_told_nothing)
   write_somewhere({&b, &c}, "while it was away");
   a.start();
   WORKS(a.node->check_unclaimed(false));
-  CHECK(a.machine->wait_event("applied while it was away"));
+  CHECK(a.state_machine->wait_event("applied while it was away"));
   STRCMP_EQUAL("", a.node->status().warning.c_str());
 }
 

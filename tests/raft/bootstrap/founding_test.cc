@@ -61,15 +61,15 @@ TEST_GROUP(Founding) {
 };
 
 TEST(Founding, it_founds_when_all_others_have_promised_in_one_round) {
-  CHECK(look() == Step::kGoOn);
+  CHECK(look() == Step::kContinue);
   const Founding::Sighting promised = new_node(30, "a:1", FoundingCode::kPromised);
   CHECK(round(promised, new_node(40, "c:1", FoundingCode::kBound)) == Step::kWait);
   STRCMP_CONTAINS("promise of c:1", founding.problem().c_str());
-  CHECK(look() == Step::kGoOn);
+  CHECK(look() == Step::kContinue);
   CHECK(round(promised, silent()) == Step::kWait);
-  CHECK(look() == Step::kGoOn);
+  CHECK(look() == Step::kContinue);
   CHECK(round(promised, new_node(41, "c:1", FoundingCode::kPromised)) == Step::kWait);  // another node
-  CHECK(look() == Step::kGoOn);
+  CHECK(look() == Step::kContinue);
   CHECK(round(promised, new_node(40, "c:1", FoundingCode::kPromised)) == Step::kFound);
   CHECK(asked(10, "a:1") == FoundingCode::kFounding);
 }
@@ -113,7 +113,7 @@ TEST(Founding, copies_of_one_directory_found_nothing_also_by_force) {
     STRCMP_CONTAINS("the nodes at a:1 and c:1 have the same identity", founding.problem().c_str());
     founding.force();
   }
-  CHECK(look() == Step::kGoOn);
+  CHECK(look() == Step::kContinue);
 }
 
 TEST(Founding, a_member_is_joined_and_two_clusters_are_not_chosen_from) {
@@ -139,7 +139,7 @@ TEST(Founding, a_promise_binds_to_one_node_also_in_the_next_life) {
 }
 
 TEST(Founding, who_promises_gives_up_its_own_round) {
-  CHECK(look() == Step::kGoOn);
+  CHECK(look() == Step::kContinue);
   founding.begin_round();
   CHECK(asked(30, "a:1") == FoundingCode::kRival);  // node 30 comes later in the order
   CHECK(asked(10, "a:1") == FoundingCode::kPromised);
@@ -158,17 +158,17 @@ TEST(Founding, a_promise_ends_when_its_owner_is_seen_not_to_count_on_it) {
   Founding::Sighting seeking = new_node(30, "a:1");
   seeking.reply.seeks = true;
   CHECK(round(seeking, new_node(40, "c:1")) == Step::kWait);
-  CHECK(look() == Step::kGoOn);
+  CHECK(look() == Step::kContinue);
 }
 
 TEST(Founding, a_promise_ends_when_another_new_node_is_at_its_owners_address) {
   CHECK(asked(30, "a:1") == FoundingCode::kPromised);
-  CHECK(round(new_node(31, "a:1"), new_node(40, "c:1")) == Step::kGoOn);
+  CHECK(round(new_node(31, "a:1"), new_node(40, "c:1")) == Step::kContinue);
 }
 
 TEST(Founding, by_force_those_that_answer_are_enough) {
   founding.force();
-  CHECK(round(silent(), new_node(40, "c:1")) == Step::kGoOn);
+  CHECK(round(silent(), new_node(40, "c:1")) == Step::kContinue);
   const std::vector<Founding::Question> questions = founding.begin_round();
   LONGS_EQUAL(1, questions.size());
   CHECK(questions.front().request.wish == FoundingWish::kForce);
@@ -187,7 +187,7 @@ TEST(Founding, force_voids_no_promise_to_a_node_that_started_during_the_look_tha
   STRCMP_CONTAINS("the node at a:1 founds a cluster", founding.problem().c_str());
   CHECK(asked(40, "c:1", FoundingWish::kForce) == FoundingCode::kBound);
   // The founder is lost if it does not answer in a whole round.
-  CHECK(round(silent(), new_node(40, "c:1")) == Step::kGoOn);
+  CHECK(round(silent(), new_node(40, "c:1")) == Step::kContinue);
 }
 
 TEST(Founding, force_voids_no_promise_that_is_newer_than_the_last_look) {

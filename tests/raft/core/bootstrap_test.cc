@@ -25,7 +25,7 @@ TEST(Bootstrap, B8_an_adopted_start_bootstraps_behind_it_and_joiners_need_a_snap
   Cluster cluster(0);
   TestMember& m = cluster.add_blank(1);
   m.disk.start.last = {1, 1};
-  m.durable_machine.last = {1, 1};
+  m.durable_state_machine.last = {1, 1};
   cluster.restart(1);
   CHECK(m.core->bootstrap(4242, "here:1").is_ok());
   cluster.collect(m);
@@ -84,7 +84,7 @@ TEST(Bootstrap, C2_who_leads_or_has_no_state_of_its_own_does_not_go_on_alone) {
   CHECK(blank.core->force_new_cluster(909, "here:9").status().code() == Code::kRefused);
   cluster.member(3).disk.rot(kBase + 1);
   cluster.restart(3);
-  CHECK(cluster.core(3).is_mute());
+  CHECK(cluster.core(3).is_vote_suspended());
   CHECK(cluster.core(3).force_new_cluster(303, "here:3").status().code() == Code::kBusy);
 }
 

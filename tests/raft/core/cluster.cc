@@ -36,7 +36,7 @@ Cluster::Cluster(int voters, Index base) {
     m.core.reset();
     m.disk.start = {{base, base == 0 ? 0ULL : 1ULL}, first_configuration, base};
     m.disk.hard_state.term = base == 0 ? 0 : 1;
-    m.durable_machine.last = m.disk.start.last;
+    m.durable_state_machine.last = m.disk.start.last;
     start(m);
   }
 }
@@ -56,13 +56,13 @@ void Cluster::start(TestMember& m) {
   m.log_reads.clear();
   m.install.reset();
   m.apply_to = 0;
-  m.machine = m.durable_machine;
+  m.state_machine = m.durable_state_machine;
   m.seen_term = 0;
   m.seen_commit = m.disk.start.last.index;
   m.seen_leading = false;
   m.options.first_question += 1ULL << 32;
   m.core = std::make_unique<Core>(m.options, m.disk.recovered());
-  if (m.machine.last.index > m.disk.start.last.index) m.core->applied(m.machine.last.index);
+  if (m.state_machine.last.index > m.disk.start.last.index) m.core->applied(m.state_machine.last.index);
   collect(m);
 }
 
@@ -124,7 +124,7 @@ void Cluster::route(TestMember& m, Message message) {
 void Cluster::collect(TestMember& m) {
   Output out = m.core->take();
   if (out.poisoned) m.poisoned = out.poisoned;
-  if (out.repaired) m.disk.mute_below = 0;
+  if (out.repaired) m.disk.vote_suspended_below = 0;
   for (Persist& persist : out.persist) {
     if (persist.truncate_from != 0) m.log.resize(persist.truncate_from - m.disk.start.last.index - 1);
     for (const Entry& entry : persist.entries) {
@@ -166,27 +166,27 @@ bool Cluster::write_one(TestMember& m) {
 }
 
 bool Cluster::apply_some(TestMember& m, Index count) {
-  if (!m.core || m.machine.last.index >= m.apply_to) return false;
-  for (; count > 0 && m.machine.last.index < m.apply_to; count--) {
-    const Entry& entry = m.log[m.machine.last.index - m.disk.start.last.index];
-    m.machine.hash = mix(mix(m.machine.hash, entry.term), hash_of(entry));
-    m.machine.last = entry.id();
+  if (!m.core || m.state_machine.last.index >= m.apply_to) return false;
+  for (; count > 0 && m.state_machine.last.index < m.apply_to; count--) {
+    const Entry& entry = m.log[m.state_machine.last.index - m.disk.start.last.index];
+    m.state_machine.hash = mix(mix(m.state_machine.hash, entry.term), hash_of(entry));
+    m.state_machine.last = entry.id();
     if (entry.kind == EntryKind::kCommand && entry.payload && !entry.payload->empty() &&
         entry.payload->front() == kStreamMark) {
       codec::Reader reader(*entry.payload);
       reader.u8();
       const uint64_t stream = reader.u64();
       const EntryId base{reader.u64(), reader.u64()};
-      const EntryId newest = m.machine.streams[stream];
+      const EntryId newest = m.state_machine.streams[stream];
       if (newest != base) {
         observer.fail("[A1] entry " + name(entry.id()) + " of stream " + std::to_string(stream) +
                       " stands on " + name(base) + ", but the stream's newest is " + name(newest));
       }
-      m.machine.streams[stream] = entry.id();
+      m.state_machine.streams[stream] = entry.id();
     }
     observer.applied(m, entry);
   }
-  m.core->applied(m.machine.last.index);
+  m.core->applied(m.state_machine.last.index);
   collect(m);
   return true;
 }
@@ -210,17 +210,17 @@ bool Cluster::answer_log_read(TestMember& m) {
 // The whole state fits into one chunk: the machine's hash, and its streams as bytes.
 void Cluster::send_snapshot(TestMember& m, NodeId to) {
   if (!m.core || m.core->role() != Role::kLeader) return;
-  const LogStart start = m.core->log_start_at(m.machine.last.index).value();
+  const LogStart start = m.core->log_start_at(m.state_machine.last.index).value();
   Bytes state;
   codec::Writer writer(state);
-  writer.u64(m.machine.hash);
-  for (const auto& [stream, newest] : m.machine.streams) {
+  writer.u64(m.state_machine.hash);
+  for (const auto& [stream, newest] : m.state_machine.streams) {
     writer.u64(stream);
     writer.u64(newest.index);
     writer.u64(newest.term);
   }
   SnapshotChunk chunk;
-  chunk.stream = m.machine.last.index;
+  chunk.stream = m.state_machine.last.index;
   chunk.last = start.last;
   chunk.configuration = encode(start.configuration);
   chunk.configuration_index = start.configuration_index;
@@ -246,15 +246,15 @@ bool Cluster::finish_install(TestMember& m, bool ok) {
     m.disk.commit = chunk.last.index;
     m.log.clear();
     codec::Reader reader(*chunk.data);
-    m.machine = {};
-    m.machine.last = chunk.last;
-    m.machine.hash = reader.u64();
+    m.state_machine = {};
+    m.state_machine.last = chunk.last;
+    m.state_machine.hash = reader.u64();
     while (reader.remaining() > 0) {
       const uint64_t stream = reader.u64();
       const Index index = reader.u64();
-      m.machine.streams[stream] = {index, reader.u64()};
+      m.state_machine.streams[stream] = {index, reader.u64()};
     }
-    m.durable_machine = m.machine;
+    m.durable_state_machine = m.state_machine;
     m.apply_to = std::max(m.apply_to, chunk.last.index);
     m.core->snapshot_installed(m.disk.start);
   } else {
@@ -298,8 +298,8 @@ void Cluster::restart(NodeId id) {
 
 void Cluster::compact(TestMember& m, Index keep) {
   if (!m.core || m.install) return;
-  m.durable_machine = m.machine;
-  const Index at = m.machine.last.index > keep ? m.machine.last.index - keep : 0;
+  m.durable_state_machine = m.state_machine;
+  const Index at = m.state_machine.last.index > keep ? m.state_machine.last.index - keep : 0;
   if (at <= m.disk.start.last.index) return;
   const LogStart start_at = m.core->log_start_at(at).value();
   const auto cut = static_cast<std::ptrdiff_t>(at - m.disk.start.last.index);

@@ -29,14 +29,14 @@ TEST(DamagedMember, D3_faulty_node_does_not_vote_until_repaired) {
   DamagedAcknowledgement cluster;
   cluster.crash(1);
   cluster.restart(3);
-  CHECK(cluster.core(3).is_mute());
+  CHECK(cluster.core(3).is_vote_suspended());
   for (int i = 0; i < 200; i++) cluster.tick_all();
   CHECK_EQUAL(0, cluster.leader());  // member 2 lacks the entry, and no vote of member 3 helps it
   CHECK(cluster.core(2).role() != Role::kLeader && cluster.core(3).role() == Role::kFollower);
   cluster.heal();
   cluster.restart(1);
-  for (int i = 0; i < 200 && cluster.core(3).is_mute(); i++) cluster.tick_all();
-  CHECK(!cluster.core(3).is_mute());
+  for (int i = 0; i < 200 && cluster.core(3).is_vote_suspended(); i++) cluster.tick_all();
+  CHECK(!cluster.core(3).is_vote_suspended());
   CHECK_EQUAL(1, cluster.leader());
   // Member 3 votes again, and its log counts: without member 1 the entry survives.
   cluster.tick_all(5);
@@ -57,8 +57,8 @@ TEST(DamagedMember, C4_D3_a_damaged_member_makes_a_leader_of_before_step_down_an
   // In its old term member 1 may believe that member 3 has the entry. As the leader of a later term it does
   // not.
   CHECK(cluster.core(1).term() > before);
-  for (int i = 0; i < 200 && cluster.core(3).is_mute(); i++) cluster.tick_all();
-  CHECK(!cluster.core(3).is_mute());
+  for (int i = 0; i < 200 && cluster.core(3).is_vote_suspended(); i++) cluster.tick_all();
+  CHECK(!cluster.core(3).is_vote_suspended());
   CHECK(cluster.core(3).last().term > before);
 }
 
@@ -70,7 +70,7 @@ TEST(DamagedMember, D3_a_damaged_member_stays_mute_through_a_restart_in_the_midd
   for (int i = 0; i < 200 && cluster.leader() == 0; i++) cluster.tick_all();
   cluster.crash(3);
   cluster.restart(3);
-  CHECK(cluster.core(3).is_mute());
+  CHECK(cluster.core(3).is_vote_suspended());
 }
 
 TEST(DamagedMember, D3_a_damaged_member_does_not_campaign_when_it_is_asked_to_or_is_alone) {
@@ -106,7 +106,7 @@ TEST(DamagedMember, S1_D3_a_snapshot_of_a_later_leader_repairs_a_damaged_member)
   cluster.settle();
   cluster.compact(lead, 0);
   cluster.heal();
-  for (int i = 0; i < 200 && cluster.core(3).is_mute(); i++) {
+  for (int i = 0; i < 200 && cluster.core(3).is_vote_suspended(); i++) {
     cluster.tick_all();
     while (!lead.snapshots.empty()) {
       lead.snapshots.pop_back();
@@ -115,7 +115,7 @@ TEST(DamagedMember, S1_D3_a_snapshot_of_a_later_leader_repairs_a_damaged_member)
       cluster.finish_install(cluster.member(3), true);
     }
   }
-  CHECK(!cluster.core(3).is_mute());
+  CHECK(!cluster.core(3).is_vote_suspended());
   CHECK_EQUAL(lead.disk.start.last.index, cluster.member(3).disk.start.last.index);
 }
 

@@ -356,7 +356,7 @@ TEST(Election, R15_a_leader_with_a_hung_disk_falls_silent_and_another_one_leads)
 
 TEST(Election, R15_a_leader_whose_disk_takes_longer_than_an_election_goes_on) {
   Cluster cluster(3);
-  cluster.set_options([](CoreOptions& options) { options.disk_patience_ticks = 100; });
+  cluster.set_options([](CoreOptions& options) { options.disk_timeout_ticks = 100; });
   cluster.elect(1);
   cluster.member(1).disk_held = true;
   cluster.propose(1, "a");

@@ -67,8 +67,8 @@ void Observer::committed(const TestMember& member, Index index, const Entry& ent
 }
 
 void Observer::applied(const TestMember& member, const Entry& entry) {
-  const auto [found, is_new] = state_hashes_.try_emplace(entry.index, member.machine.hash);
-  if (found->second != member.machine.hash) {
+  const auto [found, is_new] = state_hashes_.try_emplace(entry.index, member.state_machine.hash);
+  if (found->second != member.state_machine.hash) {
     fail("state equality: " + name(member) + " differs after " + name(entry.id()));
   }
   if (entry.index > member.disk.last_index()) {

@@ -27,7 +27,7 @@ TEST(PeerRecord, A13_a_member_that_starts_votes_only_after_the_others_could_tell
   cluster.time_out(2);
   cluster.settle();  // member 3 gets the vote request
   for (const NodeId other : {2, 1}) {
-    cluster.core(3).greeted(other, cluster.core(other).peer_record_for(3), true);
+    cluster.core(3).hello_received(other, cluster.core(other).peer_record_for(3), true);
     cluster.collect(cluster.member(3));
   }
   cluster.settle();
@@ -43,7 +43,7 @@ TEST(PeerRecord, A13_no_vote_for_a_candidate_that_lacks_what_was_heard_to_be_com
   Cluster cluster(3);
   cluster.set_log(1, {1, 1, 2}, 2, 3);
   for (const NodeId id : {2, 3}) cluster.set_log(id, {1, 1}, 2, 2);
-  cluster.core(3).greeted(1, cluster.core(1).peer_record_for(3), true);
+  cluster.core(3).hello_received(1, cluster.core(1).peer_record_for(3), true);
   cluster.collect(cluster.member(3));
   cluster.isolate(1);
   cluster.time_out(2);
@@ -60,9 +60,10 @@ TEST(PeerRecord, A13_no_consent_to_a_loss_while_a_member_has_told_of_a_newer_log
   cluster.set_log(3, {1, 1}, 2, 2);
   const auto consents = [&cluster](EntryId end_of_1) {
     const HeardCommit committed{{3, 2}, 2};
-    cluster.core(3).greeted(
+    cluster.core(3).hello_received(
         1, PeerRecord{.term = 2, .last = end_of_1, .committed = committed, .promised = {}}, true);
-    cluster.core(3).greeted(2, PeerRecord{.term = 2, .last = {2, 1}, .committed = {}, .promised = {}}, true);
+    cluster.core(3).hello_received(2, PeerRecord{.term = 2, .last = {2, 1}, .committed = {}, .promised = {}},
+                                   true);
     cluster.core(3).step({2, 3, 3, VoteRequest{.pre_vote = true, .last = {2, 1}}});
     cluster.collect(cluster.member(3));
     return !cluster
@@ -82,7 +83,7 @@ TEST(PeerRecord, A13_a_follower_that_restarts_counts_only_with_what_it_confirms_
   cluster.settle();
   cluster.heal();
   for (const NodeId id : {2, 4, 5}) cluster.isolate(id);
-  cluster.core(1).greeted(2, PeerRecord(), true);
+  cluster.core(1).hello_received(2, PeerRecord(), true);
   cluster.tick_all(6);
   CHECK_EQUAL(entry.term, cluster.member(3).disk.term_at(entry.index));
   CHECK(cluster.core(1).commit_index() < entry.index);
@@ -105,7 +106,8 @@ TEST(PeerRecord, A13_a_question_to_a_new_leader_proves_no_stored_term) {
 TEST(PeerRecord, A13_who_passes_on_what_is_committed_leaves_the_term_in_which_it_was_known) {
   Cluster cluster(3);
   const HeardCommit committed{{50, 3}, 4};
-  cluster.core(1).greeted(2, PeerRecord{.term = 9, .last = {}, .committed = committed, .promised = {}}, true);
+  cluster.core(1).hello_received(2, PeerRecord{.term = 9, .last = {}, .committed = committed, .promised = {}},
+                                 true);
   CHECK(cluster.core(1).peer_record_for(3).committed == committed);
   cluster.core(3).step({1, 3, 9, PromiseReport{committed}});
   CHECK(cluster.core(3).peer_record_for(2).committed == committed);
@@ -119,9 +121,9 @@ TEST(PeerRecord, A13_a_member_that_went_back_to_an_older_version_is_told_no_prom
     return false;
   };
   cluster.elect(1);
-  cluster.core(1).greeted(2, PeerRecord(), true);
-  cluster.core(1).greeted(3, PeerRecord(), true);
-  cluster.core(1).greeted(2, std::nullopt, true);
+  cluster.core(1).hello_received(2, PeerRecord(), true);
+  cluster.core(1).hello_received(3, PeerRecord(), true);
+  cluster.core(1).hello_received(2, std::nullopt, true);
   cluster.tick_all(3 * static_cast<int>(cluster.member(1).options.election_ticks));
   CHECK_FALSE(told.empty());
   for (const NodeId id : told) CHECK_EQUAL(3, id);

@@ -53,7 +53,7 @@ TEST(Resume, A13_it_hears_all_others_first) {
   replace_process(1);
   for (NodeId id = 2; id <= 3; id++) {
     CHECK(cluster.network.empty());
-    cluster.core(1).greeted(id, cluster.core(id).peer_record_for(1), true);
+    cluster.core(1).hello_received(id, cluster.core(id).peer_record_for(1), true);
     cluster.collect(cluster.member(1));
   }
   cluster.settle();
@@ -75,8 +75,8 @@ TEST(Resume, entries_that_it_had_only_sent_are_returned_to_it) {
 TEST(Resume, nothing_is_returned_to_an_older_version) {
   const EntryId last = send_without_storing();
   replace_process(1);
-  cluster.core(2).greeted(1, PeerRecord(), true);
-  cluster.core(3).greeted(1, std::nullopt, true);
+  cluster.core(2).hello_received(1, PeerRecord(), true);
+  cluster.core(3).hello_received(1, std::nullopt, true);
   cluster.settle();
   CHECK_EQUAL(last.index - 1, cluster.core(1).last().index);
 }

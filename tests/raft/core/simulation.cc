@@ -145,7 +145,7 @@ void Simulation::crash_now(TestMember& m) {
 
 bool Simulation::is_any_damaged() const {
   return std::any_of(members.begin(), members.end(),
-                     [](const auto& member) { return member.second->disk.mute_below != 0; });
+                     [](const auto& member) { return member.second->disk.vote_suspended_below != 0; });
 }
 
 // Damages a member's log while the member is down: it loses the end, some of which it may have acknowledged.
@@ -154,7 +154,7 @@ void Simulation::rot(TestMember& m) {
   const bool others_live = std::any_of(members.begin(), members.end(),
                                        [](const auto& member) { return member.second->core != nullptr; });
   if (is_any_damaged() || !others_live || !can_spare(m.id)) return;
-  const Index kept = std::max(m.durable_machine.last.index, m.disk.start.last.index);
+  const Index kept = std::max(m.durable_state_machine.last.index, m.disk.start.last.index);
   m.disk.rot(kept + 1 + random_.below(m.disk.last_index() - kept + 1));
   counts_.rots++;
 }
@@ -257,9 +257,9 @@ void Simulation::propose_stream(TestMember& m) {
   }
   Index noop = 0;
   for (const LeadershipEvent& event : m.leadership) noop = event.gained ? event.noop : 0;
-  if (noop == 0 || m.machine.last.index < noop) return;
+  if (noop == 0 || m.state_machine.last.index < noop) return;
   Tip& tip = tips_[m.id];
-  if (tip.term != m.core->term()) tip = {m.core->term(), m.machine.streams};
+  if (tip.term != m.core->term()) tip = {m.core->term(), m.state_machine.streams};
   const uint64_t count = 1 + random_.below(4);
   for (uint64_t i = 0; i < count; i++) {
     const uint64_t stream = 1 + random_.below(3);

@@ -18,7 +18,7 @@ struct TestDisk {
   LogStart start;
   std::vector<Entry> entries;
   Index commit = 0;
-  Term mute_below = 0;
+  Term vote_suspended_below = 0;
 
   [[nodiscard]] Index last_index() const { return start.last.index + entries.size(); }
   [[nodiscard]] Term term_at(Index index) const;
@@ -30,7 +30,7 @@ struct TestDisk {
 
 // A state machine whose hash shows whether two members have applied the same entries. It also knows the
 // newest entry of each stream.
-struct TestMachine {
+struct TestStateMachine {
   EntryId last;
   uint64_t hash = 0;
   std::map<uint64_t, EntryId> streams;
@@ -40,13 +40,13 @@ struct TestMember {
   NodeId id = 0;
   CoreOptions options;
   TestDisk disk;
-  TestMachine durable_machine;  // survives a crash
+  TestStateMachine durable_state_machine;  // survives a crash
 
   // Members from here to `install` are lost in a crash.
   std::unique_ptr<Core> core;
   std::vector<Entry> log;  // all entries behind disk.start as the core sees them: on disk or on their way
   std::deque<Persist> writes;
-  TestMachine machine;
+  TestStateMachine state_machine;
   Index apply_to = 0;
   std::vector<LogReadRequest> log_reads;
   size_t log_reads_asked = 0;

@@ -22,7 +22,7 @@ TEST(EntryIndex, knows_where_an_entry_is_and_of_which_term) {
   add(1, 2);
   add(4, 2);
   LONGS_EQUAL(4, index.last_index());
-  EntryPlace third = index.place(3);
+  EntryExtent third = index.place(3);
   LONGS_EQUAL(3, third.segment);
   LONGS_EQUAL(4096 + 2 * 104, third.offset);
   LONGS_EQUAL(104, third.record_bytes);

@@ -61,7 +61,7 @@ class FaultDisk::FaultFile : public File {
 
   Status write(uint64_t offset, ByteView bytes) override {
     std::lock_guard lock(disk_.mutex_);
-    Outcome outcome = fate_of_call();
+    Outcome outcome = outcome_of_call();
     if (outcome == Outcome::kDead) return disk_.failure(outcome, "write to " + path_);
     if (inode_->forgets_writes && outcome == Outcome::kNormal) return Status::ok();
     uint64_t more = growth(offset + bytes.size());
@@ -74,7 +74,7 @@ class FaultDisk::FaultFile : public File {
 
   Status sync_data() override {
     std::lock_guard lock(disk_.mutex_);
-    Outcome outcome = fate_of_call();
+    Outcome outcome = outcome_of_call();
     if (outcome == Outcome::kNormal) disk_.sync_calls_++;
     if (outcome == Outcome::kNormal) make_durable(*inode_);
     if (outcome == Outcome::kFail) {  // the pages count as clean, but are not on the disk
@@ -87,7 +87,7 @@ class FaultDisk::FaultFile : public File {
 
   Status truncate(uint64_t size) override {
     std::lock_guard lock(disk_.mutex_);
-    Outcome outcome = fate_of_call();
+    Outcome outcome = outcome_of_call();
     if (outcome == Outcome::kNormal || outcome == Outcome::kCrash) {
       inode_->cached.resize(size);
       inode_->length_changed = true;
@@ -103,7 +103,7 @@ class FaultDisk::FaultFile : public File {
   }
 
  private:
-  Outcome fate_of_call() { return generation_ == disk_.generation_ ? disk_.next_call() : Outcome::kDead; }
+  Outcome outcome_of_call() { return generation_ == disk_.generation_ ? disk_.next_call() : Outcome::kDead; }
 
   [[nodiscard]] uint64_t growth(uint64_t end) const {
     return end > inode_->cached.size() ? end - inode_->cached.size() : 0;

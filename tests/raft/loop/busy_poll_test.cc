@@ -17,7 +17,7 @@ TEST_GROUP(BusyPoll) {
     for (int i = 0; i < count; i++) poll.ended(each);
   }
   [[nodiscard]] bool looks_out() const {
-    return poll.patience(now) > Clock::duration::zero();
+    return poll.timeout(now) > Clock::duration::zero();
   }
 };
 
@@ -27,7 +27,7 @@ TEST(BusyPoll, who_is_woken_soon_again_and_again_looks_out) {
   CHECK_FALSE(looks_out());
   waits(1, microseconds(50));
   CHECK(looks_out());
-  CHECK(poll.patience(now) == BusyPoll::kShortWait);
+  CHECK(poll.timeout(now) == BusyPoll::kShortWait);
 }
 
 TEST(BusyPoll, one_long_wait_is_forgiven_and_after_two_the_next_ones_are_slept_through) {

@@ -27,7 +27,7 @@ TEST_GROUP(ThreadExecutor) {
   }
   void teardown() override {
     executor.close();
-    CHECK(executor.wait_ended(patience()));
+    CHECK(executor.wait_ended(timeout()));
   }
   void wait_seen(int value) {
     for (int now = seen.load(); now != value; now = seen.load()) seen.wait(now);
@@ -61,7 +61,7 @@ TEST(ThreadExecutor, many_wakes_are_one_call) {
   go_on.notify_all();
   CHECK(eventually([this] { return calls == 2; }));
   executor.close();
-  CHECK(executor.wait_ended(patience()));
+  CHECK(executor.wait_ended(timeout()));
   LONGS_EQUAL(3, calls);
 }
 
@@ -69,7 +69,7 @@ TEST(ThreadExecutor, at_the_close_it_works_once_more_and_then_ends) {
   start();
   asked = 7;
   executor.close();
-  CHECK(executor.wait_ended(patience()));
+  CHECK(executor.wait_ended(timeout()));
   LONGS_EQUAL(7, seen);
   LONGS_EQUAL(1, calls);
   LONGS_EQUAL(1, ends);
@@ -92,7 +92,7 @@ TEST(ThreadExecutor, a_wake_does_not_shorten_a_rest_and_the_close_does) {
   wait_seen(1);
   executor.wake();
   executor.close();
-  CHECK(executor.wait_ended(patience()));
+  CHECK(executor.wait_ended(timeout()));
   LONGS_EQUAL(2, calls);
 }
 
@@ -100,7 +100,7 @@ TEST(ThreadExecutor, an_exception_ends_it_and_is_told) {
   in_work = [] { throw std::bad_alloc(); };
   start();
   executor.wake();
-  CHECK(executor.wait_ended(patience()));
+  CHECK(executor.wait_ended(timeout()));
   LONGS_EQUAL(1, failures);
   LONGS_EQUAL(0, ends);
 }
@@ -129,7 +129,7 @@ TEST(ThreadExecutor, what_comes_while_another_thread_works_for_it_is_done_by_its
   CHECK(eventually([this] { return executor.work_here(); }));
   CHECK(eventually([this] { return calls == 2; }));
   executor.close();
-  CHECK(executor.wait_ended(patience()));
+  CHECK(executor.wait_ended(timeout()));
   CHECK(worker != std::this_thread::get_id());
 }
 
@@ -148,7 +148,7 @@ TEST(ThreadExecutor, an_exception_on_another_thread_is_the_lanes_own) {
   start();
   CHECK(eventually([this] { return executor.work_here(); }));
   CHECK_FALSE(executor.work_here());
-  CHECK(executor.wait_ended(patience()));
+  CHECK(executor.wait_ended(timeout()));
   LONGS_EQUAL(1, failures);
   LONGS_EQUAL(0, ends);
 }

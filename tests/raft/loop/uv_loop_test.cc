@@ -30,20 +30,20 @@ struct BusyExecutor {
     may_end = true;
     may_end.notify_all();
     executor.close();
-    CHECK(executor.wait_ended(patience()));
+    CHECK(executor.wait_ended(timeout()));
   }
 };
 
 }  // namespace
 
 TEST_GROUP(UvLoop) {
-  class Turns final : public LoopDelegate {
+  class Iterations final : public LoopDelegate {
    public:
     std::string order;  // t: turn ended, s: sent, p: posted job
     void on_tick() override {}
     void on_soon() override {}
-    void on_turn_end() override { order += 't'; }
-    void on_turn_sent() override {
+    void on_iteration_end() override { order += 't'; }
+    void on_iteration_sent() override {
       order += 's';
       at_sent();
     }
@@ -58,8 +58,8 @@ TEST_GROUP(UvLoop) {
     bool is_among_others = false;
     mutable bool was_asked = false;
   };
-  Turns turns;
-  UvLoop loop{turns};
+  Iterations iterations;
+  UvLoop loop{iterations};
   std::atomic<int> failures{0};
   std::atomic<bool> took_jobs_when_told{false};
 
@@ -83,7 +83,7 @@ TEST(UvLoop, one_that_failed_takes_no_more_jobs_and_keeps_none) {
   }));
   kept.reset();
   start();
-  CHECK(loop.wait_ended(patience()));
+  CHECK(loop.wait_ended(timeout()));
   LONGS_EQUAL(1, failures);
   CHECK_FALSE(took_jobs_when_told);
   CHECK_FALSE(loop.post([] {}));
@@ -93,21 +93,21 @@ TEST(UvLoop, one_that_failed_takes_no_more_jobs_and_keeps_none) {
 TEST(UvLoop, one_that_was_ended_takes_no_more_jobs) {
   CHECK(loop.post([this] { loop.end(); }));
   start();
-  CHECK(loop.wait_ended(patience()));
+  CHECK(loop.wait_ended(timeout()));
   LONGS_EQUAL(0, failures);
   CHECK_FALSE(loop.post([] {}));
 }
 
 TEST(UvLoop, what_a_job_asks_for_is_sent_before_the_threads_are_told) {
-  CHECK(loop.post([this] { turns.order += 'p'; }));
+  CHECK(loop.post([this] { iterations.order += 'p'; }));
   CHECK(loop.post([this] { loop.end(); }));
   start();
-  CHECK(loop.wait_ended(patience()));
-  STRCMP_EQUAL("tsp", turns.order.c_str());
+  CHECK(loop.wait_ended(timeout()));
+  STRCMP_EQUAL("tsp", iterations.order.c_str());
 }
 
 TEST(UvLoop, gathered_jobs_keep_their_order_and_run_without_another_job) {
-  turns.gathers = true;
+  iterations.gathers = true;
   start();
   std::string order;
   base::Wakeup ran;
@@ -116,16 +116,16 @@ TEST(UvLoop, gathered_jobs_keep_their_order_and_run_without_another_job) {
     loop.post([&] { order += 'b'; });
     for (int alone = 0; alone < 2; alone++) {
       loop.post_gathered([&] { ran.wake(); });
-      CHECK(ran.wait_until(patience()));
+      CHECK(ran.wait_until(timeout()));
     }
   }
   CHECK(loop.post_gathered([this] { loop.end(); }));
-  CHECK(loop.wait_ended(patience()));
+  CHECK(loop.wait_ended(timeout()));
   STRCMP_EQUAL("ababab", order.c_str());
 }
 
 TEST(UvLoop, one_that_looks_out_for_what_comes_misses_nothing) {
-  turns.is_among_others = true;
+  iterations.is_among_others = true;
   start();
   std::binary_semaphore ran{0};
   for (int job = 0; job < 5000; job++) {
@@ -135,9 +135,9 @@ TEST(UvLoop, one_that_looks_out_for_what_comes_misses_nothing) {
     if (job % 500 == 0) std::this_thread::sleep_for(2 * BusyPoll::kShortWait);
   }
   CHECK(loop.post([this] { loop.end(); }));
-  CHECK(loop.wait_ended(patience()));
+  CHECK(loop.wait_ended(timeout()));
   LONGS_EQUAL(0, failures);
-  CHECK(turns.was_asked);  // the loop has polled
+  CHECK(iterations.was_asked);  // the loop has polled
 }
 
 TEST(UvLoop, no_wake_of_many_threads_is_lost) {
@@ -162,16 +162,16 @@ TEST(UvLoop, no_wake_of_many_threads_is_lost) {
   }
   for (std::thread& thread : threads) thread.join();
   CHECK(loop.post([this] { loop.end(); }));
-  CHECK(loop.wait_ended(patience()));
+  CHECK(loop.wait_ended(timeout()));
   LONGS_EQUAL(kThreads * kJobs, done);
 }
 
 TEST(UvLoop, what_its_thread_does_for_a_lane_holds_it_up_for_a_moment_only) {
   BusyExecutor busy;
   // Only the loop's thread uses it; in the first turns the second thread may not be ready.
-  int turns_before = 5;
-  turns.at_sent = [&] {
-    if (--turns_before == 0) loop.attend(busy.executor);
+  int iterations_before = 5;
+  iterations.at_sent = [&] {
+    if (--iterations_before == 0) loop.attend(busy.executor);
   };
   start();
   busy.is_at_work.wait(false);
@@ -180,7 +180,7 @@ TEST(UvLoop, what_its_thread_does_for_a_lane_holds_it_up_for_a_moment_only) {
   ran.acquire();
   // The end of the loop does not wait for the executor either.
   CHECK(loop.post([this] { loop.end(); }));
-  CHECK(loop.wait_ended(patience()));
+  CHECK(loop.wait_ended(timeout()));
   busy.end();
 }
 
@@ -188,7 +188,7 @@ TEST(UvLoop, a_lane_that_is_at_work_elsewhere_keeps_it_from_nothing) {
   BusyExecutor busy;
   busy.executor.wake();
   busy.is_at_work.wait(false);
-  turns.at_sent = [&] { loop.attend(busy.executor); };  // the executor always seems to have work
+  iterations.at_sent = [&] { loop.attend(busy.executor); };  // the executor always seems to have work
   start();
   std::binary_semaphore ran{0};
   for (int i = 0; i < 100; i++) {
@@ -196,6 +196,6 @@ TEST(UvLoop, a_lane_that_is_at_work_elsewhere_keeps_it_from_nothing) {
     ran.acquire();
   }
   CHECK(loop.post([this] { loop.end(); }));
-  CHECK(loop.wait_ended(patience()));
+  CHECK(loop.wait_ended(timeout()));
   busy.end();
 }

@@ -19,7 +19,7 @@ TEST_GROUP(HandshakePolicy) {
   }
   void teardown() override {
     reader.close();
-    CHECK(reader.wait_ended(patience()));
+    CHECK(reader.wait_ended(timeout()));
   }
   // Starts this node again, as member 1 of cluster 5.
   void begin_life() {
@@ -56,32 +56,32 @@ TEST_GROUP(HandshakePolicy) {
   void settle() {
     auto done = std::make_shared<Completion<Status>>();
     reader.post([done] { done->complete(Status::ok()); });
-    CHECK(done->wait(patience()).has_value());
+    CHECK(done->wait(timeout()).has_value());
   }
 };
 
 TEST(HandshakePolicy, a_member_is_welcome_and_its_address_remembered) {
   net::Hello hello = of_member_2();
   hello.address = "moved:3";
-  WORKS(handshake->judge_greeting(hello));
+  WORKS(handshake->judge_hello(hello));
   STRCMP_EQUAL("moved:3", handshake->heard_address(member_2())->c_str());
 }
 
 TEST(HandshakePolicy, the_version_of_a_member_is_that_of_its_newest_start) {
   STRCMP_EQUAL("", handshake->version_of(member_2()).c_str());
-  CHECK_FALSE(handshake->needs_greeting(member_2()));
-  WORKS(handshake->judge_greeting(of_member_2()));
+  CHECK_FALSE(handshake->needs_hello(member_2()));
+  WORKS(handshake->judge_hello(of_member_2()));
   STRCMP_EQUAL("0.1.0", handshake->version_of(member_2()).c_str());
 
   WORKS(handshake->learn({{{22, 2, 7, true}}}, true));
   STRCMP_EQUAL("", handshake->version_of(member_2()).c_str());
-  CHECK_TRUE(handshake->needs_greeting(member_2()));
+  CHECK_TRUE(handshake->needs_hello(member_2()));
 
   net::Hello upgraded = of_member_2(2, 7);
   upgraded.release = "3.4.5";
   WORKS(handshake->judge_answer(2, upgraded));
   STRCMP_EQUAL("3.4.5", handshake->version_of(member_2()).c_str());
-  CHECK_FALSE(handshake->needs_greeting(member_2()));
+  CHECK_FALSE(handshake->needs_hello(member_2()));
 }
 
 TEST(HandshakePolicy, only_what_a_member_says_to_this_one_is_a_testimony) {
@@ -91,7 +91,7 @@ TEST(HandshakePolicy, only_what_a_member_says_to_this_one_is_a_testimony) {
   LONGS_EQUAL(0, heard);
   WORKS(handshake->judge_answer(2, of_member_2()));
   LONGS_EQUAL(1, heard);
-  WORKS(handshake->judge_greeting(of_member_2()));
+  WORKS(handshake->judge_hello(of_member_2()));
   LONGS_EQUAL(2, heard);
 }
 
@@ -102,9 +102,9 @@ TEST(HandshakePolicy, C2_a_member_of_a_cluster_that_was_left_by_force_is_told_so
   identity.former_clusters = {{5, 5}};
   handshake->set_identity(identity, "here:1");
   FAILS_WITH(Code::kRefused, "was made a new cluster of its own by dqlite_recover('force')",
-             handshake->judge_greeting(of_member_2()));
+             handshake->judge_hello(of_member_2()));
   FAILS_WITH(Code::kRefused, "empty its directory, and let it join here:1",
-             handshake->judge_greeting(of_member_2()));
+             handshake->judge_hello(of_member_2()));
 }
 
 TEST(HandshakePolicy, C3_what_another_member_heard_of_where_a_member_is_now_is_believed) {
@@ -126,78 +126,78 @@ TEST(HandshakePolicy, one_who_is_not_in_the_configuration_yet_is_welcome) {
   net::Hello hello = of_member_2();
   hello.node_id = 3;
   hello.instance = 33;
-  WORKS(handshake->judge_greeting(hello));
+  WORKS(handshake->judge_hello(hello));
 }
 
 TEST(HandshakePolicy, M12_another_cluster_is_refused) {
   net::Hello hello = of_member_2();
   hello.cluster_id = {6, 6};
-  FAILS_WITH(Code::kRefused, "belongs to cluster", handshake->judge_greeting(hello));
+  FAILS_WITH(Code::kRefused, "belongs to cluster", handshake->judge_hello(hello));
   FAILS_WITH(Code::kRefused, "belongs to cluster", handshake->judge_answer(2, hello));
   hello.node_id = 0;
-  FAILS_WITH(Code::kRefused, "belongs to cluster", handshake->judge_greeting(hello));
+  FAILS_WITH(Code::kRefused, "belongs to cluster", handshake->judge_hello(hello));
 }
 
 TEST(HandshakePolicy, M11_another_instance_under_a_members_id_is_refused) {
   net::Hello hello = of_member_2();
   hello.instance = 23;
-  FAILS_WITH(Code::kRefused, "is not the node that joined under this id", handshake->judge_greeting(hello));
+  FAILS_WITH(Code::kRefused, "is not the node that joined under this id", handshake->judge_hello(hello));
 }
 
 TEST(HandshakePolicy, M9_one_that_was_removed_is_told_so_whomever_it_looks_for) {
   handshake->set_removed([](NodeId id) { return id == 2; });
-  FAILS_WITH(Code::kNotFound, "was removed from the cluster", handshake->judge_greeting(of_member_2()));
+  FAILS_WITH(Code::kNotFound, "was removed from the cluster", handshake->judge_hello(of_member_2()));
   net::Hello hello = of_member_2();
   hello.expected_id = 9;
-  FAILS_WITH(Code::kNotFound, "was removed from the cluster", handshake->judge_greeting(hello));
+  FAILS_WITH(Code::kNotFound, "was removed from the cluster", handshake->judge_hello(hello));
   hello.cluster_id = {6, 6};
-  FAILS_WITH(Code::kRefused, "belongs to cluster", handshake->judge_greeting(hello));
+  FAILS_WITH(Code::kRefused, "belongs to cluster", handshake->judge_hello(hello));
 }
 
 TEST(HandshakePolicy, M13_this_nodes_own_id_is_refused) {
   net::Hello hello = of_member_2();
   hello.node_id = 1;
-  FAILS_WITH(Code::kRefused, "one of the two directories is a copy", handshake->judge_greeting(hello));
+  FAILS_WITH(Code::kRefused, "one of the two directories is a copy", handshake->judge_hello(hello));
 }
 
 TEST(HandshakePolicy, one_who_looks_for_another_member_is_told) {
   net::Hello hello = of_member_2();
   hello.expected_id = 9;
-  FAILS_WITH(Code::kRefused, "member 9 was expected", handshake->judge_greeting(hello));
+  FAILS_WITH(Code::kRefused, "member 9 was expected", handshake->judge_hello(hello));
   FAILS_WITH(Code::kRefused, "member 3 was expected, but this is member 2",
              handshake->judge_answer(3, of_member_2()));
 }
 
 TEST(HandshakePolicy, B7_a_boot_counter_that_goes_back_is_refused_also_after_a_restart) {
-  WORKS(handshake->judge_greeting(of_member_2(7, 1)));
-  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_greeting(of_member_2(6, 2)));
+  WORKS(handshake->judge_hello(of_member_2(7, 1)));
+  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_hello(of_member_2(6, 2)));
   settle();
   begin_life();
-  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_greeting(of_member_2(6, 2)));
-  WORKS(handshake->judge_greeting(of_member_2(8, 3)));
+  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_hello(of_member_2(6, 2)));
+  WORKS(handshake->judge_hello(of_member_2(8, 3)));
 }
 
 TEST(HandshakePolicy, B7_the_same_boot_with_another_nonce_is_a_copy) {
-  WORKS(handshake->judge_greeting(of_member_2(7, 1)));
-  WORKS(handshake->judge_greeting(of_member_2(7, 1)));
-  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_greeting(of_member_2(7, 2)));
+  WORKS(handshake->judge_hello(of_member_2(7, 1)));
+  WORKS(handshake->judge_hello(of_member_2(7, 1)));
+  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_hello(of_member_2(7, 2)));
 }
 
 TEST(HandshakePolicy, B7_a_node_that_is_no_member_yet_takes_no_part) {
   handshake->set_identity(file->identity(), "here:1");
-  FAILS_WITH(Code::kNoQuorum, "is member of no cluster yet", handshake->judge_greeting(of_member_2()));
+  FAILS_WITH(Code::kNoQuorum, "is member of no cluster yet", handshake->judge_hello(of_member_2()));
   net::Hello joiner;
-  WORKS(handshake->judge_greeting(joiner));
+  WORKS(handshake->judge_hello(joiner));
 }
 
 TEST(HandshakePolicy, B7_what_another_member_knows_of_a_start_is_believed_also_after_a_restart) {
-  WORKS(handshake->judge_greeting(of_member_2(3, 1)));
+  WORKS(handshake->judge_hello(of_member_2(3, 1)));
   CHECK(handshake->take_news());
   WORKS(handshake->learn({{{22, 7, 9, false}}}, false));
   CHECK(handshake->take_news() && !handshake->take_news());
   LONGS_EQUAL(7, handshake->boot_counter_of(22));
-  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_greeting(of_member_2(6, 2)));
-  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_greeting(of_member_2(7, 2)));
+  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_hello(of_member_2(6, 2)));
+  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_hello(of_member_2(7, 2)));
   // This connection belongs to the previous start.
   FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_again(of_member_2(3, 1)));
   WORKS(handshake->judge_again(of_member_2(7, 9)));
@@ -206,40 +206,40 @@ TEST(HandshakePolicy, B7_what_another_member_knows_of_a_start_is_believed_also_a
   LONGS_EQUAL(7, handshake->boot_counter_of(22));
   settle();
   begin_life();
-  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_greeting(of_member_2(6, 2)));
+  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_hello(of_member_2(6, 2)));
   const net::BootReport report = handshake->report();
   LONGS_EQUAL(2, report.starts.size());
   LONGS_EQUAL(7, report.starts[1].counter);
 }
 
 TEST(HandshakePolicy, M13_a_start_is_refused_while_another_process_of_the_member_is_heard) {
-  WORKS(handshake->judge_greeting(of_member_2(3, 1)));
+  WORKS(handshake->judge_hello(of_member_2(3, 1)));
   bool heard = true;
   handshake->set_hears(
       [&](uint64_t instance, uint64_t nonce) { return heard && instance == 22 && nonce == 1; });
-  WORKS(handshake->judge_greeting(of_member_2(3, 1)));
+  WORKS(handshake->judge_hello(of_member_2(3, 1)));
   FAILS_WITH(Code::kBusy, "runs as another process at this moment",
-             handshake->judge_greeting(of_member_2(4, 2)));
+             handshake->judge_hello(of_member_2(4, 2)));
   // The news is not believed either if it does not come from a leader.
   WORKS(handshake->learn({{{22, 4, 2, false}}}, false));
   LONGS_EQUAL(3, handshake->boot_counter_of(22));
   heard = false;
-  WORKS(handshake->judge_greeting(of_member_2(4, 2)));
+  WORKS(handshake->judge_hello(of_member_2(4, 2)));
 }
 
 TEST(HandshakePolicy, M13_whom_the_leader_hears_is_not_replaced_until_its_word_is_old) {
   WORKS(handshake->learn({{{22, 3, 1, true}}}, true));
-  FAILS_WITH(Code::kBusy, "runs as another process", handshake->judge_greeting(of_member_2(4, 2)));
+  FAILS_WITH(Code::kBusy, "runs as another process", handshake->judge_hello(of_member_2(4, 2)));
   handshake->forget_alive();
-  WORKS(handshake->judge_greeting(of_member_2(4, 2)));
+  WORKS(handshake->judge_hello(of_member_2(4, 2)));
 }
 
 TEST(HandshakePolicy, M13_of_two_processes_with_one_start_the_leaders_counts_and_the_other_fails) {
-  WORKS(handshake->judge_greeting(of_member_2(3, 1)));
+  WORKS(handshake->judge_hello(of_member_2(3, 1)));
   WORKS(handshake->learn({{{22, 3, 2, false}}}, false));
-  WORKS(handshake->judge_greeting(of_member_2(3, 1)));
+  WORKS(handshake->judge_hello(of_member_2(3, 1)));
   WORKS(handshake->learn({{{22, 3, 2, false}}}, true));
-  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_greeting(of_member_2(3, 1)));
+  FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_hello(of_member_2(3, 1)));
   const Identity& own = file->identity();
   WORKS(handshake->learn({{{own.instance, own.boot_counter, own.boot_nonce, false}}}, true));
   WORKS(handshake->learn({{{own.instance, own.boot_counter, own.boot_nonce + 1, false}}}, false));
@@ -251,22 +251,22 @@ TEST(HandshakePolicy, M13_of_two_processes_with_one_start_the_leaders_counts_and
 
 TEST(HandshakePolicy, A13_who_was_started_from_an_older_directory_learns_which_start_it_replaces) {
   handshake->set_peer_record_hooks({[](NodeId) { return PeerRecord(); }, [](const net::Hello&) {}});
-  CHECK_FALSE(handshake->greeting(2).ended_start.has_value());
-  WORKS(handshake->judge_greeting(of_member_2(3, 1)));
+  CHECK_FALSE(handshake->make_hello(2).ended_start.has_value());
+  WORKS(handshake->judge_hello(of_member_2(3, 1)));
   bool heard = true;
   handshake->set_hears([&](uint64_t, uint64_t nonce) { return heard && nonce == 1; });
-  CHECK_FALSE(handshake->greeting(2).ended_start.has_value());
+  CHECK_FALSE(handshake->make_hello(2).ended_start.has_value());
   heard = false;
-  CHECK(handshake->greeting(2).ended_start == (net::MemberStart{3, 1}));
-  CHECK_FALSE(handshake->greeting(3).ended_start.has_value());
+  CHECK(handshake->make_hello(2).ended_start == (net::MemberStart{3, 1}));
+  CHECK_FALSE(handshake->make_hello(3).ended_start.has_value());
   // An earlier start of this node has heard member 2. This start may only not have heard it yet, so it does
   // not report that member 2 has ended.
   settle();
   begin_life();
   handshake->set_peer_record_hooks({[](NodeId) { return PeerRecord(); }, [](const net::Hello&) {}});
-  CHECK_FALSE(handshake->greeting(2).ended_start.has_value());
+  CHECK_FALSE(handshake->make_hello(2).ended_start.has_value());
   handshake->set_has_listened();
-  CHECK(handshake->greeting(2).ended_start == (net::MemberStart{3, 0}));
+  CHECK(handshake->make_hello(2).ended_start == (net::MemberStart{3, 0}));
   const Identity& own = file->identity();
   CHECK_FALSE(handshake->is_older_than({own.boot_counter, own.boot_nonce}));
   CHECK_FALSE(handshake->is_older_than({own.boot_counter, 0}));

@@ -14,7 +14,7 @@ using namespace dqlite::raft::net;
 
 namespace {
 
-constexpr std::chrono::seconds kConnectionPatience{30};
+constexpr std::chrono::seconds kConnectionTimeout{30};
 
 class Owner final : public ConnectionOwner {
  public:
@@ -43,7 +43,7 @@ TEST_GROUP(Connection) {
   }
   template <typename Condition>
   bool run_until(Condition condition) {
-    const auto deadline = std::chrono::steady_clock::now() + kConnectionPatience;
+    const auto deadline = std::chrono::steady_clock::now() + kConnectionTimeout;
     while (!condition()) {
       if (std::chrono::steady_clock::now() > deadline) return false;
       context.flush_all();

@@ -19,12 +19,12 @@ TEST_GROUP(Reachability) {
 TEST(Reachability, silence_in_both_directions_proves_nothing) {
   CHECK(after(2999, false) == Reachability::kStarting);
   CHECK(after(1, false) == Reachability::kNeverCalled);
-  tracker.note_greeting();
+  tracker.note_hello();
   CHECK(after(1000000, false) == Reachability::kCalled);
 }
 
 TEST(Reachability, members_that_answer_and_do_not_call_back_show_that_the_node_is_unreachable) {
-  tracker.note_greeting();
+  tracker.note_hello();
   CHECK(after(2999, true) == Reachability::kCalled);
   CHECK(after(1, true) == Reachability::kUnreachable);
   CHECK(after(0, false) == Reachability::kCalled);

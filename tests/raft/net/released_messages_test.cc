@@ -34,7 +34,7 @@ SharedBytes payload_of(std::string_view text) {
 }
 
 // All fields differ, so that none can take another's place unnoticed.
-Hello greeting() {
+Hello make_hello() {
   return {.min_version = 1,
           .max_version = 1,
           .cluster_id = {0x11, 0x12},
@@ -94,8 +94,8 @@ std::map<std::string, Body> bodies() {
 std::map<std::string, Bytes> present_frames() {
   const Status later(Code::kBusy, "later");
   std::map<std::string, Bytes> frames = {
-      {"greeting", encode(greeting())},
-      {"greeting_answer", encode(HelloAck{greeting()})},
+      {"greeting", encode(make_hello())},
+      {"greeting_answer", encode(HelloAck{make_hello()})},
       {"refusal", encode(Refusal{later})},
       {"join_request", encode(JoinRequest{0x61, "db2:9001", "db1:9001"})},
       {"join_reply",
@@ -108,7 +108,7 @@ std::map<std::string, Bytes> present_frames() {
       {"boot_report", encode(BootReport{{{0x77, 0x78, 0x79, true, "db1:9001"}, {0x7a, 0x7b, 0, false}}})},
       {"inquiry", encode(Inquiry{0x81, {1, 2}})},
       {"inquiry_reply", encode(InquiryReply{0x82, later, {3, 4}})}};
-  Hello of_member = greeting();
+  Hello of_member = make_hello();
   of_member.peer_record = PeerRecord{0x91, {0x92, 0x93}, {{0x94, 0x95}, 0x98}, {0x96, 0x97}};
   frames["greeting_of_member"] = encode(of_member);
   of_member.url = "https://db1";

@@ -13,7 +13,7 @@
 
 namespace dqlite::raft::net::fixtures {
 
-constexpr std::chrono::seconds kLoopPatience{30};
+constexpr std::chrono::seconds kLoopTimeout{30};
 
 // One member: greets others, accepts those of its cluster, and keeps what arrives.
 class End final : public TransportDelegate {
@@ -25,14 +25,14 @@ class End final : public TransportDelegate {
     CHECK_TEXT(listening.is_ok(), listening.message().c_str());
   }
 
-  Hello greeting(NodeId) override {
+  Hello make_hello(NodeId) override {
     Hello hello;
     hello.cluster_id = cluster_;
     hello.node_id = id_;
     hello.address = address.text();
     return hello;
   }
-  Status judge_greeting(const Hello& hello) override {
+  Status judge_hello(const Hello& hello) override {
     if (hello.cluster_id == cluster_) return Status::ok();
     return {Code::kRefused, "another cluster"};
   }
@@ -101,10 +101,10 @@ class End final : public TransportDelegate {
 };
 
 // A client that is no node: a plain socket.
-class Stranger {
+class UnauthenticatedPeer {
  public:
   // `from`: a loopback address.
-  explicit Stranger(const Address& address, const std::string& from = "127.0.0.1") {
+  explicit UnauthenticatedPeer(const Address& address, const std::string& from = "127.0.0.1") {
     sockaddr_storage to{};
     numeric_socket_address(address, to);
     socket_ = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -114,7 +114,7 @@ class Stranger {
     CHECK(connect(socket_, reinterpret_cast<sockaddr*>(&to), sizeof(sockaddr_in)) == 0);
     fcntl(socket_, F_SETFL, O_NONBLOCK);
   }
-  ~Stranger() { close(socket_); }
+  ~UnauthenticatedPeer() { close(socket_); }
   void send(const Bytes& bytes) {
     CHECK(::send(socket_, bytes.data(), bytes.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(bytes.size()));
   }
@@ -156,7 +156,7 @@ class TransportFixture : public Utest {
   }
 
   bool eventually(const std::function<bool()>& condition, const std::vector<Transport*>& transports) {
-    const auto deadline = std::chrono::steady_clock::now() + kLoopPatience;
+    const auto deadline = std::chrono::steady_clock::now() + kLoopTimeout;
     while (!condition()) {
       if (std::chrono::steady_clock::now() > deadline) return false;
       for (Transport* transport : transports) transport->tick();

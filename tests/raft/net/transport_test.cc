@@ -198,9 +198,9 @@ TEST(Transport, N5_garbage_costs_its_own_connection_and_nothing_else) {
   CHECK(eventually([&] { return a.messages.size() == 1; }, {&a.transport, &b.transport}));
   for (const Bytes& garbage : {Bytes(100, 'x'), Bytes{1, 0, 0, 0, 0, 0, 0, 0}, encode(ForwardRequest{1, {}}),
                                encode(JoinRequest{}), encode_empty(FrameType::kRaft)}) {
-    Stranger stranger(a.address);
-    stranger.send(garbage);
-    CHECK(eventually([&] { return stranger.is_closed(); }, {&a.transport, &b.transport}));
+    UnauthenticatedPeer outsider(a.address);
+    outsider.send(garbage);
+    CHECK(eventually([&] { return outsider.is_closed(); }, {&a.transport, &b.transport}));
   }
   b.send_to(a, TimeoutNow{});
   CHECK(eventually([&] { return a.messages.size() == 2; }, {&a.transport, &b.transport}));
@@ -209,7 +209,7 @@ TEST(Transport, N5_garbage_costs_its_own_connection_and_nothing_else) {
 TEST(Transport, the_socket_of_a_client_that_is_no_node_can_be_taken_with_what_it_said) {
   End a(*context, 1, 7);
   a.client = -1;
-  Stranger client(a.address);
+  UnauthenticatedPeer client(a.address);
   client.send({1, 0, 0, 0});
   CHECK(eventually([&] { return a.client >= 0; }, {&a.transport}));
   CHECK(a.client_said == (Bytes{1, 0, 0, 0}));
@@ -225,23 +225,23 @@ TEST(Transport, the_socket_of_a_client_that_is_no_node_can_be_taken_with_what_it
 
 TEST(Transport, N6_a_stranger_cannot_make_us_wait_for_a_long_message) {
   End a(*context, 1, 7);
-  Stranger stranger(a.address);
-  Bytes frame = seal_frame(FrameType::kHello, Bytes(kFrameHeaderSize + kMaxStrangerBody + 1));
+  UnauthenticatedPeer outsider(a.address);
+  Bytes frame = seal_frame(FrameType::kHello, Bytes(kFrameHeaderSize + kMaxUnauthenticatedBody + 1));
   frame.resize(kFrameHeaderSize);
-  stranger.send(frame);
-  CHECK(eventually([&] { return stranger.is_closed(); }, {&a.transport}));
+  outsider.send(frame);
+  CHECK(eventually([&] { return outsider.is_closed(); }, {&a.transport}));
 }
 
 TEST(Transport, a_node_without_a_cluster_may_only_ask_to_join) {
   End a(*context, 1, 7);
   Hello hello;
   hello.cluster_id = {7, 1};
-  Stranger asks(a.address);
+  UnauthenticatedPeer asks(a.address);
   asks.send(encode(hello));
   asks.send(encode(JoinRequest{1, "x:1", "y:2"}));
-  const size_t ack = encode(HelloAck{a.greeting(0)}).size();
+  const size_t ack = encode(HelloAck{a.make_hello(0)}).size();
   CHECK(eventually([&] { return !asks.is_closed() && asks.received.size() > ack; }, {&a.transport}));
-  Stranger forwards(a.address);
+  UnauthenticatedPeer forwards(a.address);
   forwards.send(encode(hello));
   forwards.send(encode(ForwardRequest{1, {}}));
   CHECK(eventually([&] { return forwards.is_closed(); }, {&a.transport}));
@@ -251,8 +251,8 @@ TEST(Transport, N6_a_stranger_that_asks_and_never_reads_loses_its_connection) {
   End a(*context, 1, 7);
   Hello hello;
   hello.cluster_id = {7, 1};
-  Stranger stranger(a.address);
-  stranger.send(encode(hello));
+  UnauthenticatedPeer outsider(a.address);
+  outsider.send(encode(hello));
   Bytes pings;
   while (pings.size() < (240 << 10)) {
     const Bytes ping = encode_empty(FrameType::kPing);
@@ -263,10 +263,10 @@ TEST(Transport, N6_a_stranger_that_asks_and_never_reads_loses_its_connection) {
   size_t part = 0;
   CHECK(eventually(
       [&] {
-        const size_t before = stranger.pushed;
-        is_open = stranger.push(Bytes(pings.begin() + static_cast<ptrdiff_t>(part), pings.end()));
-        part = (part + stranger.pushed - before) % pings.size();
-        return !is_open || stranger.pushed > kFarTooMuch;
+        const size_t before = outsider.pushed;
+        is_open = outsider.push(Bytes(pings.begin() + static_cast<ptrdiff_t>(part), pings.end()));
+        part = (part + outsider.pushed - before) % pings.size();
+        return !is_open || outsider.pushed > kFarTooMuch;
       },
       {&a.transport}));
   CHECK_FALSE(is_open);
@@ -276,20 +276,20 @@ TEST(Transport, N6_a_stranger_that_greets_and_falls_silent_loses_its_connection)
   End a(*context, 1, 7);
   Hello hello;
   hello.cluster_id = {7, 1};
-  Stranger stranger(a.address);
-  stranger.send(encode(hello));
-  CHECK(eventually([&] { return !stranger.is_closed() && !stranger.received.empty(); }, {&a.transport}));
+  UnauthenticatedPeer outsider(a.address);
+  outsider.send(encode(hello));
+  CHECK(eventually([&] { return !outsider.is_closed() && !outsider.received.empty(); }, {&a.transport}));
   tick_after(a.transport, 59000);
   for (int i = 0; i < 3; i++) {
-    stranger.send(encode_empty(FrameType::kPing));
-    const size_t before = stranger.received.size();
-    CHECK(eventually([&] { return stranger.is_closed() || stranger.received.size() > before; },
+    outsider.send(encode_empty(FrameType::kPing));
+    const size_t before = outsider.received.size();
+    CHECK(eventually([&] { return outsider.is_closed() || outsider.received.size() > before; },
                      {&a.transport}));
-    CHECK_FALSE(stranger.is_closed());
+    CHECK_FALSE(outsider.is_closed());
     tick_after(a.transport, 40000);
   }
   tick_after(a.transport, 61000);
-  CHECK(eventually([&] { return stranger.is_closed(); }, {&a.transport}));
+  CHECK(eventually([&] { return outsider.is_closed(); }, {&a.transport}));
 }
 
 TEST(Transport, a_member_may_be_silent) {
@@ -309,10 +309,10 @@ TEST(Transport, N8_a_node_of_another_version_is_refused_with_a_sentence) {
   hello.min_version = 5;
   hello.max_version = 9;
   hello.cluster_id = {7, 1};
-  Stranger stranger(a.address);
-  stranger.send(encode(hello));
-  CHECK(eventually([&] { return stranger.is_closed(); }, {&a.transport}));
-  const std::string said(stranger.received.begin(), stranger.received.end());
+  UnauthenticatedPeer outsider(a.address);
+  outsider.send(encode(hello));
+  CHECK(eventually([&] { return outsider.is_closed(); }, {&a.transport}));
+  const std::string said(outsider.received.begin(), outsider.received.end());
   STRCMP_CONTAINS("versions 5 to 9 were offered, this node knows 1 to 2",
                   said.c_str() + kFrameHeaderSize + 5);
 }

@@ -55,7 +55,7 @@ TEST_GROUP_BASE(TransportTls, TransportFixture) {
   }
   std::string refusal(End & from, End & to) {
     from.know(to);
-    const NodeId id = to.greeting(0).node_id;
+    const NodeId id = to.make_hello(0).node_id;
     CHECK(comes([&] { return from.send_to(to, SnapshotAck{}), !from.transport.link_refusal(id); }));
     CHECK(to.messages.empty());
     return from.transport.link_refusal(id).message();
@@ -63,14 +63,15 @@ TEST_GROUP_BASE(TransportTls, TransportFixture) {
   Bytes client_hello() const {
     return tls::fixtures::ChannelEnd(keys.open("key"), tls::SecureChannel::Side::kConnector, {}).output();
   }
-  static size_t count_closed(std::list<Stranger> & strangers) {
+  static size_t count_closed(std::list<UnauthenticatedPeer> & outsiders) {
     return static_cast<size_t>(
-        std::ranges::count_if(strangers, [](Stranger& each) { return each.is_closed(); }));
+        std::ranges::count_if(outsiders, [](UnauthenticatedPeer& each) { return each.is_closed(); }));
   }
   // Lets the loop take each stranger in, since the listener's queue is short.
-  void add_strangers(std::list<Stranger> & strangers, const End& at, const std::string& from, int count) {
+  void add_unauthenticated_peers(std::list<UnauthenticatedPeer> & outsiders, const End& at,
+                                 const std::string& from, int count) {
     for (int i = 0; i < count; i++) {
-      strangers.emplace_back(at.address, from);
+      outsiders.emplace_back(at.address, from);
       turn();
     }
   }
@@ -178,7 +179,7 @@ TEST(TransportTls, K9_K14_a_clients_key_cannot_greet_as_a_node) {
 TEST(TransportTls, K30_K14_a_client_without_tls_is_told_and_is_not_handed_over) {
   End& node = add("key");
   node.client = -1;
-  Stranger client(node.address);
+  UnauthenticatedPeer client(node.address);
   client.send({1, 0, 0, 0, 0, 0, 0, 0});
   CHECK(comes([&] { return client.is_closed(); }));
   const auto failure = codec::decode_failure(ByteView(client.received).subspan(codec::kMessageHeaderSize));
@@ -229,30 +230,30 @@ TEST(TransportTls, K27_frames_of_every_size_arrive_in_order_with_little_encrypte
 
 TEST(TransportTls, K17_strangers_who_say_too_little_are_gone_after_three_seconds) {
   End &a = add("key"), &b = add("key");
-  std::list<Stranger> strangers;
-  add_strangers(strangers, b, "127.0.0.2", 3);
+  std::list<UnauthenticatedPeer> outsiders;
+  add_unauthenticated_peers(outsiders, b, "127.0.0.2", 3);
   Bytes half = client_hello();
   half.resize(half.size() / 2);
-  strangers.front().send(half);
-  strangers.back().send({tls::kHandshakeRecord});
+  outsiders.front().send(half);
+  outsiders.back().send({tls::kHandshakeRecord});
   a.know(b);
   a.send_to(b, SnapshotAck{});
   CHECK(comes([&] { return b.messages.size() == 1; }));  // a slow handshake goes on with the next tick
-  strangers.back().send({3});
+  outsiders.back().send({3});
   turn();
-  CHECK_EQUAL(0, count_closed(strangers));
-  tick_after(b.transport, StrangerLimits::kPatienceMs);
-  CHECK(comes([&] { return count_closed(strangers) == 3; }, false));
+  CHECK_EQUAL(0, count_closed(outsiders));
+  tick_after(b.transport, UnauthenticatedLimits::kTimeoutMs);
+  CHECK(comes([&] { return count_closed(outsiders) == 3; }, false));
   CHECK_EQUAL(0, a.lost);
 }
 
 TEST(TransportTls, K18_strangers_push_out_each_other_and_no_member) {
   End& node = add("key");
   node.transport.set_peer(2, {"127.0.0.3", 1});
-  std::list<Stranger> member, oldest, newest;
-  add_strangers(member, node, "127.0.0.3", 1);
-  add_strangers(oldest, node, "127.0.0.2", 72);
-  add_strangers(newest, node, "127.0.0.2", 128);
+  std::list<UnauthenticatedPeer> member, oldest, newest;
+  add_unauthenticated_peers(member, node, "127.0.0.3", 1);
+  add_unauthenticated_peers(oldest, node, "127.0.0.2", 72);
+  add_unauthenticated_peers(newest, node, "127.0.0.2", 128);
   CHECK(comes([&] { return count_closed(oldest) == 72; }, false));
   CHECK_EQUAL(0, count_closed(newest) + count_closed(member));
 }
@@ -260,15 +261,15 @@ TEST(TransportTls, K18_strangers_push_out_each_other_and_no_member) {
 TEST(TransportTls, K19_strangers_have_a_share_of_each_tick_and_members_another) {
   End &a = add("key"), &b = add("key");
   b.know(a);
-  std::list<Stranger> strangers;
-  add_strangers(strangers, b, "127.0.0.2", 128);
+  std::list<UnauthenticatedPeer> outsiders;
+  add_unauthenticated_peers(outsiders, b, "127.0.0.2", 128);
   const Bytes hello = client_hello();
-  for (Stranger& each : strangers) each.send(hello);
+  for (UnauthenticatedPeer& each : outsiders) each.send(hello);
   const auto answered = [&] {
-    return std::ranges::count_if(strangers,
-                                 [](Stranger& each) { return each.is_closed() || !each.received.empty(); });
+    return std::ranges::count_if(
+        outsiders, [](UnauthenticatedPeer& each) { return each.is_closed() || !each.received.empty(); });
   };
-  Stranger member(b.address);
+  UnauthenticatedPeer member(b.address);
   member.send(hello);
   CHECK(comes([&] { return member.is_closed() || !member.received.empty(); }, false));
   CHECK(answered() < 128);  // no processor signs 128 times in 5 ms
@@ -277,17 +278,17 @@ TEST(TransportTls, K19_strangers_have_a_share_of_each_tick_and_members_another) 
 
 TEST(TransportTls, K20_a_stranger_is_read_up_to_a_limit) {
   End& node = add("key");
-  Stranger stranger(node.address);
+  UnauthenticatedPeer outsider(node.address);
   // Records of 16 KB, whose first one announces a ClientHello of 100 KB.
   Bytes record{tls::kHandshakeRecord, 3, 1, 0x40, 0, 1, 1, 0x90, 0};
   record.resize(5 + 0x4000);
-  for (int i = 0; i < 4; i++) stranger.send(record);
+  for (int i = 0; i < 4; i++) outsider.send(record);
   const uint64_t began_ms = uv_now(&loop);
   CHECK(comes(
       [&] {
         loop.time = began_ms;  // so that its three seconds never end
         node.transport.tick();
-        return stranger.is_closed();
+        return outsider.is_closed();
       },
       false));
 }

@@ -32,7 +32,7 @@ TEST_GROUP(MemberRuntime) {
   NodeOptions options;
   test::FaultDisk disk;
   Checkpoint file;
-  FakeMachine machine{file};
+  FakeStateMachine state_machine{file};
   SharedNodeState shared;
   ManualEventLoop loop;
   KeepingNetwork network;
@@ -43,7 +43,7 @@ TEST_GROUP(MemberRuntime) {
   LogWriter writer{std::unique_ptr<SerialExecutor>(writer_executor),
                    {[] {}, [](const Status&) {}, [](const Status&) {}}};
   Applier applier{std::unique_ptr<SerialExecutor>(applier_executor),
-                  machine,
+                  state_machine,
                   shared,
                   {[] {}, [](const Status&) {}, [](uint64_t, const Result<Index>&) {}}};
   NoMemory no_memory;
@@ -76,31 +76,31 @@ TEST_GROUP(MemberRuntime) {
     files.recovered = log->recovered();
     files.recovered.start.configuration = Cluster(3).first_configuration;
     member = std::make_unique<MemberRuntime>(
-        MemberServices{options, machine, shared, loop, reader, writer, applier, network, disk, handshake,
-                       [this](const Status& reason) { failure = reason; }, [] {}},
+        MemberServices{options, state_machine, shared, loop, reader, writer, applier, network, disk,
+                       handshake, [this](const Status& reason) { failure = reason; }, [] {}},
         files.identity, "here:1", files);
-    greet(2);
-    greet(3);
+    send_hello(2);
+    send_hello(3);
   }
   // Lets the member hear another one, before which it does not vote.
-  void greet(NodeId id) {
+  void send_hello(NodeId id) {
     handshake.set_identity(first_of_three(), "here:1");
     net::Hello hello;
     hello.node_id = id;
     hello.instance = 1000 + id;
-    WORKS(handshake.judge_greeting(hello));
+    WORKS(handshake.judge_hello(hello));
   }
   void teardown() override {
     WORKS(failure);
   }
   // Handles what has arrived, but writes nothing to the disk.
-  void turn() {
-    member->turn();
+  void iterate() {
+    member->iterate();
     member->wake_threads();
   }
   // Handles what has arrived, and all that follows, on the disk as well.
   void settle() {
-    do turn();
+    do iterate();
     while (writer_executor->run());
     applier_executor->run();
   }
@@ -124,12 +124,12 @@ TEST_GROUP(MemberRuntime) {
 
 TEST(MemberRuntime, E7_a_vote_leaves_when_the_log_writer_is_done_and_not_before) {
   member->step({2, 1, 5, VoteRequest{.pre_vote = false, .transfer = false, .last = {}}});
-  turn();
+  iterate();
   CHECK(network.sent.empty());
   LONGS_EQUAL(0, log->hard_state().term);
   CHECK_TRUE(writer_executor->run());
   LONGS_EQUAL(2, log->hard_state().vote);
-  turn();
+  iterate();
   CHECK(last_sent<VoteResponse>() != nullptr && last_sent<VoteResponse>()->granted);
 }
 
@@ -187,20 +187,20 @@ TEST(MemberRuntime, A2_a_spare_that_restarts_has_caught_up_with_what_it_knows_to
 
 TEST(MemberRuntime, an_acknowledgement_leaves_when_the_log_writer_is_done_and_not_before) {
   member->step(append(2, 1, 5, {0, 0}, {command_entry(1, 5), command_entry(2, 5)}, 2));
-  turn();
+  iterate();
   CHECK(network.sent.empty());
   LONGS_EQUAL(0, log->last_index());
   applier_executor->run();
-  CHECK(machine.commands().empty());  // the leader has committed it, but it is not durable here
+  CHECK(state_machine.commands().empty());  // the leader has committed it, but it is not durable here
   CHECK_TRUE(writer_executor->run());
   LONGS_EQUAL(2, log->last_index());
-  turn();
+  iterate();
   CHECK(last_sent<AppendResponse>() != nullptr);
   LONGS_EQUAL(2, last_sent<AppendResponse>()->match);
   member->soon();
-  turn();
+  iterate();
   CHECK_TRUE(applier_executor->run());
-  LONGS_EQUAL(2, machine.commands().size());
+  LONGS_EQUAL(2, state_machine.commands().size());
 }
 
 TEST(MemberRuntime, the_loop_writes_the_log_itself_unless_others_answer_meanwhile) {
@@ -224,20 +224,20 @@ TEST(MemberRuntime, the_loop_applies_the_last_entry_of_a_leader_itself) {
   loop.attended.clear();
   const Index last = log->last_index();
   member->step({2, 1, 6, AppendResponse{.match = last - 1}});
-  turn();
+  iterate();
   LONGS_EQUAL(last - 1, member->commit_index());
   CHECK(loop.attended.empty());
   member->step({2, 1, 6, AppendResponse{.match = last}});
-  turn();
+  iterate();
   LONGS_EQUAL(last, member->commit_index());
   CHECK(loop.attended == std::set<const SerialExecutor*>{applier_executor});
 }
 
 TEST(MemberRuntime, C2_a_member_that_goes_on_alone_hears_and_tells_the_old_cluster_nothing_more) {
   member->step(append(2, 1, 5, {0, 0}, {command_entry(1, 5)}, 0));
-  turn();
+  iterate();
   CHECK_TRUE(writer_executor->run());
-  turn();
+  iterate();
   Identity alone = first_of_three();
   alone.cluster_id = {6, 6};
   alone.former_clusters = {{5, 5}};
@@ -245,13 +245,13 @@ TEST(MemberRuntime, C2_a_member_that_goes_on_alone_hears_and_tells_the_old_clust
   net::Hello old;
   old.cluster_id = {5, 5};
   old.node_id = 2;
-  network.greeted = {old};
+  network.hello_received = {old};
   const Result<Index> at = member->force_new_cluster(alone);
   WORKS(at.status());
   LONGS_EQUAL(2, *at);
   CHECK(network.kept.has_value() && network.kept->empty());
-  CHECK(network.greeted.empty());
-  turn();
+  CHECK(network.hello_received.empty());
+  iterate();
   CHECK_TRUE(writer_executor->run());
   LONGS_EQUAL(2, log->last_index());
 }
@@ -260,7 +260,7 @@ TEST(MemberRuntime, who_waits_for_the_logs_prefix_to_go_is_told_when_the_member_
   const auto waiting = std::make_shared<Completion<Result<uint64_t>>>();
   const auto served = std::make_shared<Completion<Result<uint64_t>>>();
   member->drop_prefix(served);
-  turn();
+  iterate();
   member->drop_prefix(waiting);
   member->fail_all({Code::kPoisoned, "it has ended"});
   for (const auto& each : {waiting, served}) {
@@ -284,6 +284,6 @@ TEST(MemberRuntime, A1_a_proposal_that_the_next_leader_cut_off_at_once_hides_non
   settle();
   member->step({3, 1, 8, AppendResponse{.match = 5, .last = 5}});
   settle();
-  CHECK_TRUE(machine.has_event("applied theirs"));
-  CHECK_TRUE(machine.has_event("own 20"));
+  CHECK_TRUE(state_machine.has_event("applied theirs"));
+  CHECK_TRUE(state_machine.has_event("own 20"));
 }

@@ -34,14 +34,14 @@ std::vector<std::string> files_of(const TestNode& node, const std::string& begin
   return found;
 }
 
-struct RecordPlace {
+struct RecordLocation {
   std::string path;
   uint64_t offset = 0;
   RecordHeader header;
 };
 
 // Finds the record of the entry with this command.
-RecordPlace record_of(const TestNode& node, const std::string& command) {
+RecordLocation record_of(const TestNode& node, const std::string& command) {
   for (const std::string& path : files_of(node, "log-")) {
     const Bytes bytes = content_of(path);
     const uint64_t salt = codec::Reader(ByteView(bytes).subspan(16)).u64();
@@ -65,7 +65,7 @@ void flip_byte(const std::string& path, uint64_t offset) {
 
 // Damages the payload of the entry with this command.
 void rot(const TestNode& node, const std::string& command) {
-  const RecordPlace place = record_of(node, command);
+  const RecordLocation place = record_of(node, command);
   flip_byte(place.path, place.offset + kRecordHeaderBytes);
 }
 
@@ -78,7 +78,7 @@ TEST_GROUP(NodeDamage) {
     for (int i = 0; i < count; i++) {
       write_somewhere({&a, &b, &c}, name(i, size));
     }
-    CHECK(c.machine->wait_commands(static_cast<size_t>(count)));
+    CHECK(c.state_machine->wait_commands(static_cast<size_t>(count)));
   }
   static std::string name(int i, size_t size = 8) {
     std::string text = "command " + std::to_string(i);
@@ -89,10 +89,10 @@ TEST_GROUP(NodeDamage) {
     node.start();
     CHECK(eventually([&] { return node.node->status().warning.empty(); }));
     write_somewhere({&a, &b, &c}, "after the repair");
-    CHECK(node.machine->wait_event("applied after the repair"));
-    CHECK(other.machine->wait_event("applied after the repair"));
-    CHECK(node.machine->commands() == other.machine->commands());
-    WORKS(node.node->wait_caught_up(patience()));
+    CHECK(node.state_machine->wait_event("applied after the repair"));
+    CHECK(other.state_machine->wait_event("applied after the repair"));
+    CHECK(node.state_machine->commands() == other.state_machine->commands());
+    WORKS(node.node->wait_caught_up(timeout()));
     CHECK(node.node->status().fault.empty());
     CHECK(eventually([&] { return files_of(node, "repairing").empty(); }));
   }
@@ -115,19 +115,19 @@ TEST(NodeDamage, D3_damaged_follower_repairs_itself_and_votes_again) {
   c.start();
   CHECK(c.node->status().warning.empty());
   write_somewhere({&other, &c}, "and again");
-  CHECK(c.machine->wait_event("applied and again"));
+  CHECK(c.state_machine->wait_event("applied and again"));
 }
 
 TEST(NodeDamage, D4_faulty_node_does_not_vote_until_repaired) {
   found_three(a, b, c);
   for (const char* command : {"everywhere", "everywhere, too"}) {
     write_somewhere({&a}, command);
-    CHECK(b.machine->wait_event("applied " + std::string(command)));
-    CHECK(c.machine->wait_event("applied " + std::string(command)));
+    CHECK(b.state_machine->wait_event("applied " + std::string(command)));
+    CHECK(c.state_machine->wait_event("applied " + std::string(command)));
   }
   b.kill();
   write_somewhere({&a}, "on a and c only");
-  CHECK(c.machine->wait_event("applied on a and c only"));
+  CHECK(c.state_machine->wait_event("applied on a and c only"));
   c.stop();
   a.kill();
   rot(c, "on a and c only");
@@ -141,7 +141,7 @@ TEST(NodeDamage, D4_faulty_node_does_not_vote_until_repaired) {
   STRCMP_CONTAINS("offset", warning.c_str());
   STRCMP_CONTAINS("are in doubt", warning.c_str());
   STRCMP_CONTAINS("neither votes nor campaigns", warning.c_str());
-  CHECK(c.machine->has_event("applied everywhere"));  // readable entries are applied
+  CHECK(c.state_machine->has_event("applied everywhere"));  // readable entries are applied
   CHECK(!c.node->is_caught_up());
   // The member stays mute after a restart, although its log does not look damaged any more.
   c.kill();
@@ -149,20 +149,20 @@ TEST(NodeDamage, D4_faulty_node_does_not_vote_until_repaired) {
   FAILS_WITH(Code::kNoQuorum, "", b.node->wait_leader(a_while()));
   STRCMP_CONTAINS("neither votes nor campaigns", c.node->status().warning.c_str());
   a.start();
-  CHECK(b.machine->wait_event("applied on a and c only"));
-  CHECK(c.machine->wait_event("applied on a and c only"));
+  CHECK(b.state_machine->wait_event("applied on a and c only"));
+  CHECK(c.state_machine->wait_event("applied on a and c only"));
   CHECK(eventually([this] { return c.node->status().warning.empty(); }));
   // The entry survives without `a` now, since `c` has it again.
   a.kill();
   write_somewhere({&b, &c}, "without a");
-  CHECK(b.machine->has_event("applied on a and c only"));
+  CHECK(b.state_machine->has_event("applied on a and c only"));
 }
 
 TEST(NodeDamage, D7_a_follower_whose_disk_lost_a_write_repairs_itself) {
   found_three(a, b, c);
   write_many(20);
   c.stop();
-  const RecordPlace lost = record_of(c, name(12));
+  const RecordLocation lost = record_of(c, name(12));
   put(lost.path, lost.offset, Bytes(record_bytes(lost.header.payload_length)));
   heals(c, a);
 }
@@ -171,8 +171,8 @@ TEST(NodeDamage, D8_a_follower_with_a_write_in_the_wrong_place_repairs_itself) {
   found_three(a, b, c);
   write_many(20);
   c.stop();
-  const RecordPlace from = record_of(c, name(5));
-  const RecordPlace to = record_of(c, name(15));
+  const RecordLocation from = record_of(c, name(5));
+  const RecordLocation to = record_of(c, name(15));
   const Bytes bytes = content_of(from.path);
   put(to.path, to.offset, ByteView(bytes).subspan(from.offset, record_bytes(from.header.payload_length)));
   heals(c, a);
@@ -217,14 +217,14 @@ TEST(NodeDamage, D3_damage_below_the_checkpoint_takes_nothing_from_what_readers_
   a.kill();
   b.kill();
   c.start();
-  LONGS_EQUAL(20, c.machine->commands().size());
+  LONGS_EQUAL(20, c.state_machine->commands().size());
   a.start();
   b.start();
   CHECK(eventually([this] { return c.node->status().warning.empty(); }));
   write_somewhere({&a, &b, &c}, "next");
-  CHECK(c.machine->wait_event("applied next"));
-  CHECK(a.machine->wait_event("applied next"));
-  CHECK(c.machine->commands() == a.machine->commands());
+  CHECK(c.state_machine->wait_event("applied next"));
+  CHECK(a.state_machine->wait_event("applied next"));
+  CHECK(c.state_machine->commands() == a.state_machine->commands());
 }
 
 TEST(NodeDamage, S1_D3_a_damaged_node_that_holds_more_than_the_leaders_snapshot_keeps_what_it_holds) {
@@ -232,7 +232,7 @@ TEST(NodeDamage, S1_D3_a_damaged_node_that_holds_more_than_the_leaders_snapshot_
   found_three(a, b, c);
   write_many(20);
   for (TestNode* node : {&a, &b}) {
-    CHECK(node->machine->wait_commands(20));
+    CHECK(node->state_machine->wait_commands(20));
     node->checkpoint();
     CHECK(eventually([&] { return node->node->status().log_start >= 20; }));
   }
@@ -242,11 +242,11 @@ TEST(NodeDamage, S1_D3_a_damaged_node_that_holds_more_than_the_leaders_snapshot_
   rot(c, name(4));
   c.start();
   CHECK(eventually([this] { return c.node->status().warning.empty(); }));
-  CHECK(c.machine->has_event("kept newer"));
+  CHECK(c.state_machine->has_event("kept newer"));
   write_somewhere({&a, &b, &c}, "next");
-  CHECK(c.machine->wait_event("applied next"));
-  CHECK(a.machine->wait_event("applied next"));
-  CHECK(c.machine->commands() == a.machine->commands());
+  CHECK(c.state_machine->wait_event("applied next"));
+  CHECK(a.state_machine->wait_event("applied next"));
+  CHECK(c.state_machine->commands() == a.state_machine->commands());
 }
 
 TEST(NodeDamage, D3_a_node_that_is_alone_shows_what_is_readable_and_says_what_can_be_done) {
@@ -254,7 +254,7 @@ TEST(NodeDamage, D3_a_node_that_is_alone_shows_what_is_readable_and_says_what_ca
   a.found();
   for (int i = 0; i < 10; i++) a.write(name(i));
   a.stop();
-  const RecordPlace place = record_of(a, name(6));
+  const RecordLocation place = record_of(a, name(6));
   rot(a, name(6));
   const Bytes before = content_of(place.path);
   a.start();
@@ -263,8 +263,8 @@ TEST(NodeDamage, D3_a_node_that_is_alone_shows_what_is_readable_and_says_what_ca
   STRCMP_CONTAINS((place.path + ", offset " + std::to_string(place.offset)).c_str(), fault.c_str());
   STRCMP_CONTAINS("No other member could repair it", fault.c_str());
   STRCMP_CONTAINS(".backup", fault.c_str());
-  LONGS_EQUAL(6, a.machine->commands().size());
-  FAILS_WITH(Code::kPoisoned, "the log is damaged", a.node->confirm_leadership(0, patience()));
+  LONGS_EQUAL(6, a.state_machine->commands().size());
+  FAILS_WITH(Code::kPoisoned, "the log is damaged", a.node->confirm_leadership(0, timeout()));
   a.stop();
   CHECK(before == content_of(place.path));
   CHECK(files_of(a, "damaged-").empty() && files_of(a, "repairing").empty());
@@ -272,7 +272,7 @@ TEST(NodeDamage, D3_a_node_that_is_alone_shows_what_is_readable_and_says_what_ca
   flip_byte(place.path, place.offset + kRecordHeaderBytes);
   a.start();
   leader_of({&a}).write("more");
-  LONGS_EQUAL(11, a.machine->commands().size());
+  LONGS_EQUAL(11, a.state_machine->commands().size());
 }
 
 TEST(NodeDamage, D10_a_node_without_term_and_vote_is_there_to_be_read_and_takes_part_in_nothing) {
@@ -288,7 +288,7 @@ TEST(NodeDamage, D10_a_node_without_term_and_vote_is_there_to_be_read_and_takes_
   CHECK(c.node->node_state() == NodeState::kPoisoned);
   STRCMP_CONTAINS("term and vote cannot be read", c.node->status().fault.c_str());
   STRCMP_CONTAINS("let it join again", c.node->status().fault.c_str());
-  LONGS_EQUAL(5, c.machine->commands().size());
+  LONGS_EQUAL(5, c.state_machine->commands().size());
   // The node does not vote, so one of the others alone cannot lead.
   TestNode& leader = leader_of({&a, &b});
   TestNode& other = &leader == &a ? b : a;

@@ -28,9 +28,9 @@ TEST_GROUP(NodeInquiry) {
     return node.node->status().identity.node_id;
   }
   static Result<Bytes> ask(const TestNode& asker, NodeId asked, const std::string& text,
-                           Clock::duration silence = kPatience) {
+                           Clock::duration silence = kTimeout) {
     std::optional<Result<Bytes>> answer =
-        asker.node->inquire(asked, question_of(text), silence)->wait(patience());
+        asker.node->inquire(asked, question_of(text), silence)->wait(timeout());
     CHECK(answer.has_value());
     return *answer;
   }
@@ -50,12 +50,12 @@ TEST(NodeInquiry, is_answered_by_this_node_and_by_another_that_leads_or_follows)
 
 TEST(NodeInquiry, may_take_longer_than_silence_would_be_endured) {
   found_two();
-  b.machine->hold_inquiries();
+  b.state_machine->hold_inquiries();
   std::unique_ptr<PendingAnswer> answer = a.node->inquire(inquired_id(b), question_of("x"), kShortSilence);
   CHECK_FALSE(answer->wait(Clock::now() + 3 * kShortSilence).has_value());
-  LONGS_EQUAL(1, b.machine->held_inquiries());
-  b.machine->answer_inquiries();
-  std::optional<Result<Bytes>> answered = answer->wait(patience());
+  LONGS_EQUAL(1, b.state_machine->held_inquiries());
+  b.state_machine->answer_inquiries();
+  std::optional<Result<Bytes>> answered = answer->wait(timeout());
   CHECK(answered.has_value());
   STRCMP_EQUAL("answer to x", text_of(*answered).c_str());
 }
@@ -70,22 +70,22 @@ TEST(NodeInquiry, of_a_member_that_is_gone_ends_with_its_silence) {
 
 TEST(NodeInquiry, is_begun_anew_by_a_member_that_was_started_again) {
   found_two();
-  b.machine->hold_inquiries();
-  std::unique_ptr<PendingAnswer> answer = a.node->inquire(inquired_id(b), question_of("x"), kPatience);
-  CHECK(eventually([this] { return b.machine->held_inquiries() == 1; }));
+  b.state_machine->hold_inquiries();
+  std::unique_ptr<PendingAnswer> answer = a.node->inquire(inquired_id(b), question_of("x"), kTimeout);
+  CHECK(eventually([this] { return b.state_machine->held_inquiries() == 1; }));
   b.kill();
   b.start();
-  std::optional<Result<Bytes>> answered = answer->wait(patience());
+  std::optional<Result<Bytes>> answered = answer->wait(timeout());
   CHECK(answered.has_value());
   STRCMP_EQUAL("answer to x", text_of(*answered).c_str());
 }
 
 TEST(NodeInquiry, ends_with_the_node_that_asked) {
   found_two();
-  b.machine->hold_inquiries();
-  std::unique_ptr<PendingAnswer> answer = a.node->inquire(inquired_id(b), question_of("x"), kPatience);
-  a.node->stop(patience());
-  std::optional<Result<Bytes>> answered = answer->wait(patience());
+  b.state_machine->hold_inquiries();
+  std::unique_ptr<PendingAnswer> answer = a.node->inquire(inquired_id(b), question_of("x"), kTimeout);
+  a.node->stop(timeout());
+  std::optional<Result<Bytes>> answered = answer->wait(timeout());
   CHECK(answered.has_value());
   FAILS_WITH(Code::kPoisoned, "ended", answered->status());
   FAILS_WITH(Code::kPoisoned, "ended", ask(a, 1, "x").status());
@@ -94,7 +94,7 @@ TEST(NodeInquiry, ends_with_the_node_that_asked) {
 TEST(NodeInquiry, ends_when_the_loop_of_the_node_has_died) {
   a.start();
   a.found();
-  std::unique_ptr<PendingAnswer> answer = a.node->inquire(inquired_id(a), question_of("throw"), kPatience);
+  std::unique_ptr<PendingAnswer> answer = a.node->inquire(inquired_id(a), question_of("throw"), kTimeout);
   std::optional<Result<Bytes>> answered;
   CHECK(eventually([&] { return (answered = answer->wait(Clock::now())).has_value(); }));
   CHECK(answered->status().code() == Code::kPoisoned);
@@ -103,17 +103,17 @@ TEST(NodeInquiry, ends_when_the_loop_of_the_node_has_died) {
 TEST(NodeInquiry, many_at_once_wait_for_each_other_and_none_is_taken_for_silence) {
   found_two();
   for (TestNode* asked : {&a, &b}) {
-    asked->machine->hold_inquiries();
+    asked->state_machine->hold_inquiries();
     std::vector<std::unique_ptr<PendingAnswer>> answers;
     for (int i = 0; i < 150; i++) {
       answers.push_back(a.node->inquire(inquired_id(*asked), question_of(std::to_string(i)), kShortSilence));
     }
-    CHECK(eventually([&] { return asked->machine->held_inquiries() >= 64; }));
+    CHECK(eventually([&] { return asked->state_machine->held_inquiries() >= 64; }));
     CHECK_FALSE(answers.back()->wait(Clock::now() + 3 * kShortSilence).has_value());
-    LONGS_EQUAL(64, asked->machine->held_inquiries());
-    asked->machine->answer_inquiries();
+    LONGS_EQUAL(64, asked->state_machine->held_inquiries());
+    asked->state_machine->answer_inquiries();
     for (int i = 0; i < 150; i++) {
-      std::optional<Result<Bytes>> answered = answers[static_cast<size_t>(i)]->wait(patience());
+      std::optional<Result<Bytes>> answered = answers[static_cast<size_t>(i)]->wait(timeout());
       CHECK(answered.has_value());
       STRCMP_EQUAL(("answer to " + std::to_string(i)).c_str(), text_of(*answered).c_str());
     }

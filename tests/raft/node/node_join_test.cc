@@ -78,8 +78,8 @@ TEST(NodeJoin, B7_a_join_waits_for_a_target_that_is_new_until_somebody_writes_th
   a.found();
   a.write("x");
   b.join(a);
-  CHECK(b.machine->wait_event("applied x"));  // the entry may come after the join has returned
-  CHECK(b.machine->commands() == Commands{"x"});
+  CHECK(b.state_machine->wait_event("applied x"));  // the entry may come after the join has returned
+  CHECK(b.state_machine->commands() == Commands{"x"});
 }
 
 TEST(NodeJoin, B7_a_join_once_begun_forbids_to_found_a_cluster) {
@@ -101,7 +101,7 @@ TEST(NodeJoin, B7_a_join_cut_off_by_a_crash_goes_on_by_itself) {
   CHECK(b.node->node_state() == NodeState::kJoining);
   a.found();
   a.write("x");
-  CHECK(b.machine->wait_commands(1));
+  CHECK(b.state_machine->wait_commands(1));
   LONGS_EQUAL(2, a.node->status().members.size());
 }
 
@@ -116,7 +116,7 @@ TEST(NodeJoin, B7_a_node_that_died_before_it_stored_its_id_gets_the_same_id_agai
   CHECK(reply.code == net::JoinCode::kMember);
   begin_join(b, a.address());
   b.start();
-  CHECK(b.machine->wait_commands(1));
+  CHECK(b.state_machine->wait_commands(1));
   LONGS_EQUAL(reply.node_id, b.node->status().identity.node_id);
   LONGS_EQUAL(2, a.node->status().members.size());
 }
@@ -129,16 +129,16 @@ TEST(NodeJoin, B7_two_new_nodes_that_join_each_other_are_told_so) {
   // as a member already. After its restart `b` no longer knows that, and goes on. So the test asks `a`.
   b.kill();
   b.start();
-  FAILS_WITH(Code::kRefused, "are both new and join each other", a.node->join(b.address(), patience()));
+  FAILS_WITH(Code::kRefused, "are both new and join each other", a.node->join(b.address(), timeout()));
   // No cluster can count `a` as a member, so it may still found one.
   a.found();
   a.write("x");
-  CHECK(b.machine->wait_commands(1));
+  CHECK(b.state_machine->wait_commands(1));
 }
 
 TEST(NodeJoin, a_node_that_joins_itself_is_told_so) {
   a.start();
-  FAILS_WITH(Code::kRefused, "is this node itself", a.node->join(a.address(), patience()));
+  FAILS_WITH(Code::kRefused, "is this node itself", a.node->join(a.address(), timeout()));
   a.found();
 }
 
@@ -160,21 +160,21 @@ TEST(NodeJoin, B7_a_second_target_that_cannot_be_stored_leaves_the_join_with_the
   const std::string file = b.options.directory + "/identity";
   std::filesystem::rename(file, file + ".aside");
   std::filesystem::create_directory(file);  // a directory of this name makes the write fail
-  FAILS_WITH(Code::kIo, "storing the target", b.node->join("127.0.0.1:1", patience()));
+  FAILS_WITH(Code::kIo, "storing the target", b.node->join("127.0.0.1:1", timeout()));
   CHECK(b.node->node_state() == NodeState::kJoining);
   std::filesystem::remove(file);
   std::filesystem::rename(file + ".aside", file);
   a.start();
   a.found();
   a.write("x");
-  CHECK(b.machine->wait_commands(1));
+  CHECK(b.state_machine->wait_commands(1));
 }
 
 TEST(NodeJoin, B7_a_join_given_up_before_its_answer_came_may_have_had_an_effect) {
   const SilentListener listener;
   b.start();
   FAILS_WITH(Code::kTimeout, "no answer yet", b.node->join(listener.address(), soon()));
-  FAILS_WITH(Code::kRefused, "is this node itself", b.node->join(b.address(), patience()));
+  FAILS_WITH(Code::kRefused, "is this node itself", b.node->join(b.address(), timeout()));
   CHECK(b.node->node_state() == NodeState::kJoining);
   FAILS_WITH(Code::kRefused, "began to join", b.node->bootstrap(false, soon()));
 }
@@ -184,7 +184,7 @@ TEST(NodeJoin, M12_a_member_of_another_cluster_is_refused) {
   a.found();
   b.start();
   b.found();
-  FAILS_WITH(Code::kRefused, "is a member of cluster", b.node->join(a.address(), patience()));
+  FAILS_WITH(Code::kRefused, "is a member of cluster", b.node->join(a.address(), timeout()));
   LONGS_EQUAL(1, a.node->status().members.size());
 }
 
@@ -200,7 +200,7 @@ TEST(NodeJoin, M11_a_new_directory_cannot_take_the_place_of_a_member) {
   TestNode other;
   other.options.listen = c.options.listen;
   other.start();
-  FAILS_WITH(Code::kRefused, "dqlite_remove(", other.node->join(a.address(), patience()));
+  FAILS_WITH(Code::kRefused, "dqlite_remove(", other.node->join(a.address(), timeout()));
 }
 
 TEST(NodeJoin, A13_B7_a_directory_that_is_older_than_the_last_start_is_repaired) {
@@ -218,15 +218,15 @@ TEST(NodeJoin, A13_B7_a_directory_that_is_older_than_the_last_start_is_repaired)
     c.start();
     const std::string command = "life " + std::to_string(i);
     write_somewhere({&a, &b, &c}, command);
-    CHECK(c.machine->wait_event("applied " + command));
+    CHECK(c.state_machine->wait_event("applied " + command));
     c.stop();
   }
   std::filesystem::remove_all(c.options.directory);
   std::filesystem::rename(backup, c.options.directory);
   c.start();
   write_somewhere({&a, &b}, "after the restore");
-  CHECK(c.machine->wait_event("applied after the restore"));
-  CHECK(c.machine->commands() == a.machine->commands());
+  CHECK(c.state_machine->wait_event("applied after the restore"));
+  CHECK(c.state_machine->commands() == a.state_machine->commands());
   CHECK(eventually([this] { return c.node->status().warning.empty(); }));
 }
 
@@ -288,7 +288,7 @@ TEST(NodeJoin, M13_a_copy_of_a_running_nodes_directory_is_refused_and_the_origin
   copy.start();
   CHECK(eventually([&] { return has_problem(copy, "runs as another process"); }));
   write_somewhere({&a, &b, &c}, "with the original");
-  CHECK(c.machine->wait_event("applied with the original"));
+  CHECK(c.state_machine->wait_event("applied with the original"));
   FAILS_WITH(Code::kNoQuorum, "", copy.node->wait_leader(soon()));
 }
 

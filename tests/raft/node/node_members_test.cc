@@ -27,7 +27,7 @@ MemberChange role_of(NodeId id, MemberRole role) {
 }
 
 Result<MemberAnswer> change(const TestNode& asked, const MemberChange& wanted) {
-  return asked.node->change_members(wanted, patience());
+  return asked.node->change_members(wanted, timeout());
 }
 
 MemberAnswer done(const TestNode& asked, const MemberChange& wanted) {
@@ -68,12 +68,12 @@ TEST(NodeMembers, M9_a_member_is_removed_by_any_other_and_learns_it) {
   CHECK(status.members.back().is_removed);
   CHECK(status.members.back().is_self);
   FAILS_WITH(Code::kRefused, "was removed from its cluster", change(c, transfer_to(0)).status());
-  FAILS_WITH(Code::kRefused, "was removed from its cluster", c.node->read_barrier(patience()));
-  FAILS_WITH(Code::kRefused, "empty its directory", c.node->join(a.address(), patience()));
+  FAILS_WITH(Code::kRefused, "was removed from its cluster", c.node->read_barrier(timeout()));
+  FAILS_WITH(Code::kRefused, "empty its directory", c.node->join(a.address(), timeout()));
   const std::string text = "x";
   FAILS_WITH(
       Code::kRefused, "was removed from its cluster",
-      c.node->propose_anywhere(std::make_shared<const Bytes>(text.begin(), text.end()), patience()).status());
+      c.node->propose_anywhere(std::make_shared<const Bytes>(text.begin(), text.end()), timeout()).status());
   write_somewhere({&a, &b}, "goes on");
 }
 
@@ -110,7 +110,7 @@ TEST(NodeMembers, M11_a_lost_member_is_replaced_at_its_address) {
   next.options.listen = c.options.listen;
   next.start();
   const std::string advice = "dqlite_remove(" + std::to_string(lost) + ")";
-  FAILS_WITH(Code::kRefused, advice.c_str(), next.node->join(a.address(), patience()));
+  FAILS_WITH(Code::kRefused, advice.c_str(), next.node->join(a.address(), timeout()));
   MemberChange by_address = removal_of(0);
   by_address.address = c.options.listen;
   LONGS_EQUAL(2, done(b, by_address).member_count);
@@ -118,7 +118,7 @@ TEST(NodeMembers, M11_a_lost_member_is_replaced_at_its_address) {
   CHECK(id_of(next) > lost);
   CHECK(eventually([&] { return a.voters() == 3; }));
   write_somewhere({&a, &b, &next}, "goes on");
-  CHECK(next.machine->wait_event("applied goes on"));
+  CHECK(next.state_machine->wait_event("applied goes on"));
 }
 
 TEST(NodeMembers, M8_a_leader_that_removes_itself_hands_over_first) {
@@ -156,7 +156,7 @@ TEST(NodeMembers, C1_leaders_are_removed_until_one_member_is_left) {
   LONGS_EQUAL(1, done(last, removal_of(id_of(second))).member_count);
   CHECK(is_removed(second));
   write_somewhere({&last}, "alone");
-  CHECK(last.machine->wait_event("applied x"));
+  CHECK(last.state_machine->wait_event("applied x"));
   CHECK_FALSE(last.node->status().members.front().member.pinned);
 }
 
@@ -175,7 +175,7 @@ TEST(NodeMembers, M8_a_leader_gives_its_vote_back) {
   TestNode& next = leader_of({&b, &c});
   CHECK(id_of(next) != id);
   next.write("x");
-  CHECK(a.machine->wait_event("applied x"));
+  CHECK(a.state_machine->wait_event("applied x"));
 }
 
 TEST(NodeMembers, an_unknown_member_is_answered_with_the_known_ones) {
@@ -247,7 +247,7 @@ TEST(NodeMembers, a_spare_asks_around_to_get_its_vote_back) {
   write_somewhere({&a, &b}, "unseen");
   done(c, role_of(id, MemberRole::kVoter));
   LONGS_EQUAL(3, c.voters());
-  CHECK(c.machine->wait_event("applied unseen"));
+  CHECK(c.state_machine->wait_event("applied unseen"));
 }
 
 TEST(NodeMembers, changes_at_once_are_made_one_after_the_other) {
@@ -304,7 +304,7 @@ TEST(NodeMembers, a_silent_voter_is_replaced_by_the_standby_and_comes_back_as_on
   CHECK(eventually([&] { return role_in(a, fourth) == "voter" && role_in(a, dead) == "standby"; }));
   c.start();
   write_somewhere({&a, &b, &d}, "goes on");
-  CHECK(c.machine->wait_event("applied goes on"));
+  CHECK(c.state_machine->wait_event("applied goes on"));
   STRCMP_EQUAL("standby", role_in(c, dead).c_str());
   LONGS_EQUAL(3, a.voters());
 }

@@ -49,7 +49,7 @@ void rot_votes(const TestNode& node) {
 }
 
 std::string recovered_text(TestNode& node, bool force) {
-  Result<std::string> text = node.node->recover(force, patience());
+  Result<std::string> text = node.node->recover(force, timeout());
   CHECK_TEXT(text.is_ok(), text.status().message().c_str());
   return *text;
 }
@@ -62,7 +62,7 @@ TEST_GROUP(NodeRecovery) {
   // Writes an entry, and waits until all members know that it is committed.
   void write_everywhere(const std::string& command) {
     write_somewhere({&a, &b, &c}, command);
-    for (TestNode* node : {&a, &b, &c}) CHECK(node->machine->wait_event("applied " + command));
+    for (TestNode* node : {&a, &b, &c}) CHECK(node->state_machine->wait_event("applied " + command));
   }
   static std::string cluster_of(TestNode & node) {
     return node.node->status().identity.cluster_id.text();
@@ -87,7 +87,7 @@ TEST(NodeRecovery, C2_a_survivor_becomes_a_cluster_of_one_and_others_join_it) {
   STRCMP_CONTAINS("It forgot 1 (", report.c_str());
   STRCMP_CONTAINS("may have committed behind entry", report.c_str());
   leader_of({&c}).write("alone");
-  LONGS_EQUAL(21, c.machine->commands().size());
+  LONGS_EQUAL(21, c.state_machine->commands().size());
   // After a restart it is the same, with a log that has segments of both clusters.
   CHECK(eventually([this] { return !c.node->status().identity.forces_new_cluster; }));
   c.stop();
@@ -106,8 +106,8 @@ TEST(NodeRecovery, C2_a_survivor_becomes_a_cluster_of_one_and_others_join_it) {
   fresh.start();
   fresh.join(c);
   write_somewhere({&c}, "for both");
-  CHECK(fresh.machine->wait_event("applied for both"));
-  CHECK(fresh.machine->commands() == c.machine->commands());
+  CHECK(fresh.state_machine->wait_event("applied for both"));
+  CHECK(fresh.state_machine->commands() == c.state_machine->commands());
 }
 
 TEST(NodeRecovery, C2_without_the_word_force_nothing_is_changed) {
@@ -144,39 +144,39 @@ TEST(NodeRecovery, C2_what_only_the_lost_majority_may_have_acknowledged_is_kept)
   CHECK(eventually([&] { return leader.node->node_state() == NodeState::kLeaderless; }));
   const std::string report = recovered_text(leader, true);
   STRCMP_CONTAINS("also what it does not know to be committed", report.c_str());
-  CHECK(leader.machine->wait_one_of({"applied perhaps acknowledged"}) ||
-        leader.machine->commands().back() == "perhaps acknowledged");
+  CHECK(leader.state_machine->wait_one_of({"applied perhaps acknowledged"}) ||
+        leader.state_machine->commands().back() == "perhaps acknowledged");
 }
 
 TEST(NodeRecovery, C2_refused_while_a_majority_answers) {
   found_three(a, b, c);
   write_everywhere("x");
   TestNode& leader = leader_of({&a, &b, &c});
-  FAILS_WITH(Code::kRefused, "there is nothing to recover", leader.node->recover(true, patience()).status());
+  FAILS_WITH(Code::kRefused, "there is nothing to recover", leader.node->recover(true, timeout()).status());
   TestNode& follower = &leader == &a ? b : a;
-  FAILS_WITH(Code::kRefused, "a leader, member", follower.node->recover(true, patience()).status());
+  FAILS_WITH(Code::kRefused, "a leader, member", follower.node->recover(true, timeout()).status());
   STRCMP_CONTAINS("would be refused: the cluster has a leader", recovered_text(follower, false).c_str());
   leader.kill();
-  CHECK(!follower.node->recover(true, patience()).is_ok());
+  CHECK(!follower.node->recover(true, timeout()).is_ok());
   LONGS_EQUAL(3, follower.voters());
   write_somewhere({&a, &b, &c}, "y");
 }
 
 TEST(NodeRecovery, C2_a_node_that_holds_nothing_is_not_recovered) {
   a.start();
-  FAILS_WITH(Code::kRefused, "belongs to no cluster yet", a.node->recover(true, patience()).status());
+  FAILS_WITH(Code::kRefused, "belongs to no cluster yet", a.node->recover(true, timeout()).status());
   a.found();
-  FAILS_WITH(Code::kRefused, "there is nothing to recover", a.node->recover(true, patience()).status());
+  FAILS_WITH(Code::kRefused, "there is nothing to recover", a.node->recover(true, timeout()).status());
   b.start();
   b.join(a);
   CHECK(eventually([this] { return b.node->status().last_index >= b.node->status().identity.node_id; }));
   MemberChange change;
   change.action = MemberAction::kRemove;
   change.id = b.node->status().identity.node_id;
-  WORKS(a.node->change_members(change, patience()).status());
+  WORKS(a.node->change_members(change, timeout()).status());
   CHECK(eventually([this] { return b.node->node_state() == NodeState::kRemoved; }));
   a.kill();
-  FAILS_WITH(Code::kRefused, "was removed from its cluster", b.node->recover(true, patience()).status());
+  FAILS_WITH(Code::kRefused, "was removed from its cluster", b.node->recover(true, timeout()).status());
 }
 
 TEST(NodeRecovery, C2_a_standby_whose_only_voter_is_lost_goes_on_alone) {
@@ -186,8 +186,8 @@ TEST(NodeRecovery, C2_a_standby_whose_only_voter_is_lost_goes_on_alone) {
   b.join(a);
   LONGS_EQUAL(1, a.voters());
   a.write("x");
-  CHECK(b.machine->wait_event("applied x"));
-  FAILS_WITH(Code::kRefused, "the cluster has a leader", b.node->recover(true, patience()).status());
+  CHECK(b.state_machine->wait_event("applied x"));
+  FAILS_WITH(Code::kRefused, "the cluster has a leader", b.node->recover(true, timeout()).status());
   a.kill();
   recovered_text(b, true);
   leader_of({&b}).write("y");
@@ -212,7 +212,7 @@ TEST(NodeRecovery, C2_a_damaged_log_without_other_members_is_cut_at_the_damage) 
   a.stop();
   a.start();
   leader_of({&a}).write("after");
-  LONGS_EQUAL(7, a.machine->commands().size());
+  LONGS_EQUAL(7, a.state_machine->commands().size());
   LONGS_EQUAL(1, paths_of(a, "damaged-log-").size());
   a.stop();
   a.start();
@@ -231,11 +231,11 @@ TEST(NodeRecovery, A5_C2_a_log_cut_below_the_databases_begins_anew_behind_them) 
   a.stop();
   a.start();
   leader_of({&a}).write("after");
-  LONGS_EQUAL(11, a.machine->commands().size());
+  LONGS_EQUAL(11, a.state_machine->commands().size());
   b.start();
   b.join(a);
-  CHECK(b.machine->wait_event("installed") && b.machine->wait_commands(11));
-  CHECK(a.machine->commands() == b.machine->commands());
+  CHECK(b.state_machine->wait_event("installed") && b.state_machine->wait_commands(11));
+  CHECK(a.state_machine->commands() == b.state_machine->commands());
 }
 
 // Changes the machine id, as if the directory had come from another machine, or the machine had a new id.
@@ -255,7 +255,7 @@ TEST(NodeRecovery, B7_a_copy_beside_its_original_is_a_cluster_of_its_own) {
   std::filesystem::copy(a.options.directory, b.options.directory);
   b.start();
   leader_of({&b}).write("copy");
-  CHECK(b.machine->commands() == (std::vector<std::string>{"original", "copy"}));
+  CHECK(b.state_machine->commands() == (std::vector<std::string>{"original", "copy"}));
   const std::string own = cluster_of(b);
   b.stop();
   b.start();
@@ -287,7 +287,7 @@ TEST(NodeRecovery, B7_a_copy_on_another_machine_does_not_lead_until_it_is_told) 
   b.start();
   CHECK(b.node->node_state() == NodeState::kPoisoned);
   STRCMP_CONTAINS("was copied, restored or moved", b.node->status().fault.c_str());
-  CHECK(b.machine->has_event("applied original"));
+  CHECK(b.state_machine->has_event("applied original"));
   b.stop();
   b.start();
   CHECK(b.node->node_state() == NodeState::kPoisoned);
@@ -314,7 +314,7 @@ TEST(NodeRecovery, D10_a_node_without_term_and_vote_goes_on_alone_with_its_log) 
   c.start();
   leader_of({&c}).write("after");
   CHECK(c.node->status().term > before + 1);
-  LONGS_EQUAL(11, c.machine->commands().size());
+  LONGS_EQUAL(11, c.state_machine->commands().size());
   c.stop();
   c.start();
   leader_of({&c}).write("again");
@@ -333,7 +333,7 @@ TEST(NodeRecovery, D3_C2_a_damaged_survivor_goes_on_with_what_it_can_read) {
   c.stop();
   c.start();
   leader_of({&c}).write("after");
-  LONGS_EQUAL(7, c.machine->commands().size());
+  LONGS_EQUAL(7, c.state_machine->commands().size());
   CHECK(paths_of(c, "repairing").empty());
   CHECK(c.node->status().warning.empty());
 }

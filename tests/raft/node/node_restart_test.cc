@@ -33,7 +33,7 @@ TEST_GROUP(NodeRestart) {
   }
   void write_many(TestNode & leader, int count) {
     for (int i = 0; i < count; i++) leader.propose("command " + std::to_string(i));
-    CHECK(leader.machine->wait_commands(static_cast<size_t>(count)));
+    CHECK(leader.state_machine->wait_commands(static_cast<size_t>(count)));
   }
   // Creates three members and kills `c`. No log has the entries any more that `c` needs to go on.
   void leave_behind_with_large_snapshot() {
@@ -45,8 +45,8 @@ TEST_GROUP(NodeRestart) {
     c.kill();
     const std::string large(30000, 'x');
     for (size_t i = 0; i < kSnapshotCommands; i++) write_somewhere({&a, &b}, std::to_string(i) + large);
-    CHECK(a.machine->wait_commands(kSnapshotCommands));
-    CHECK(b.machine->wait_commands(kSnapshotCommands));
+    CHECK(a.state_machine->wait_commands(kSnapshotCommands));
+    CHECK(b.state_machine->wait_commands(kSnapshotCommands));
     // Both must do this, since either may lead later.
     for (TestNode* node : {&a, &b}) {
       node->checkpoint();
@@ -65,9 +65,9 @@ TEST(NodeRestart, A2_an_orderly_stop_keeps_all_and_the_next_open_returns_with_al
   write_many(a, 100);
   a.stop();
   a.start();
-  LONGS_EQUAL(100, a.machine->commands().size());
-  WORKS(a.node->wait_caught_up(patience()));
-  CHECK(leader_of({&a}).machine->wait_commands(100));
+  LONGS_EQUAL(100, a.state_machine->commands().size());
+  WORKS(a.node->wait_caught_up(timeout()));
+  CHECK(leader_of({&a}).state_machine->wait_commands(100));
 }
 
 TEST(NodeRestart, a_killed_node_knows_all_when_it_leads_again) {
@@ -76,9 +76,9 @@ TEST(NodeRestart, a_killed_node_knows_all_when_it_leads_again) {
   write_many(a, 100);
   a.kill();
   a.start();
-  WORKS(a.node->wait_caught_up(patience()));
+  WORKS(a.node->wait_caught_up(timeout()));
   leader_of({&a}).write("next");
-  LONGS_EQUAL(101, a.machine->commands().size());
+  LONGS_EQUAL(101, a.state_machine->commands().size());
 }
 
 TEST(NodeRestart, replay_begins_behind_the_checkpoint) {
@@ -89,22 +89,22 @@ TEST(NodeRestart, replay_begins_behind_the_checkpoint) {
   leader_of({&a}).write("next");
   a.stop();
   a.start();
-  LONGS_EQUAL(11, a.machine->commands().size());
-  LONGS_EQUAL(1, a.machine->count_events("applied"));
+  LONGS_EQUAL(11, a.state_machine->commands().size());
+  LONGS_EQUAL(1, a.state_machine->count_events("applied"));
 }
 
 TEST(NodeRestart, A2_a_follower_shows_only_what_it_knows_to_be_committed_until_a_leader_speaks) {
   found_two();
   a.write("x");
-  CHECK(b.machine->wait_commands(1));
+  CHECK(b.state_machine->wait_commands(1));
   a.kill();
   b.kill();
   b.start();
-  CHECK(!b.node->is_caught_up() || b.machine->commands() == Commands{"x"});
+  CHECK(!b.node->is_caught_up() || b.state_machine->commands() == Commands{"x"});
   a.start();
-  WORKS(b.node->wait_caught_up(patience()));
-  WORKS(a.node->wait_caught_up(patience()));
-  CHECK(b.machine->wait_commands(1));
+  WORKS(b.node->wait_caught_up(timeout()));
+  WORKS(a.node->wait_caught_up(timeout()));
+  CHECK(b.state_machine->wait_commands(1));
 }
 
 TEST(NodeRestart, a_follower_that_was_away_catches_up_from_the_log) {
@@ -115,55 +115,55 @@ TEST(NodeRestart, a_follower_that_was_away_catches_up_from_the_log) {
   c.kill();
   write_many(a, 300);
   c.start();
-  CHECK(c.machine->wait_commands(300));
-  CHECK(c.machine->commands() == a.machine->commands());
-  LONGS_EQUAL(0, c.machine->count_events("installed"));
+  CHECK(c.state_machine->wait_commands(300));
+  CHECK(c.state_machine->commands() == a.state_machine->commands());
+  LONGS_EQUAL(0, c.state_machine->count_events("installed"));
 }
 
 TEST(NodeRestart, S1_a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_there) {
   leave_behind_with_large_snapshot();
   c.start();
-  CHECK(c.machine->wait_event("installed"));
+  CHECK(c.state_machine->wait_event("installed"));
   write_somewhere({&a, &b, &c}, "next");
-  CHECK(a.machine->wait_commands(301) && c.machine->wait_commands(301));
-  CHECK(c.machine->commands() == a.machine->commands());
+  CHECK(a.state_machine->wait_commands(301) && c.state_machine->wait_commands(301));
+  CHECK(c.state_machine->commands() == a.state_machine->commands());
   // The snapshot is durable: log and state match at the next start.
   c.kill();
   c.start();
-  CHECK(c.machine->wait_commands(301));
+  CHECK(c.state_machine->wait_commands(301));
 }
 
 TEST(NodeRestart, S3_follower_restart_mid_install_resumes) {
   leave_behind_with_large_snapshot();
   c.hold_incoming_at = kMuchOfSnapshot;
   c.start();
-  CHECK(c.machine->wait_incoming_held());
+  CHECK(c.state_machine->wait_incoming_held());
   CHECK(eventually([this] { return c.node->status().snapshot_received >= kFirstPiece; }));
   CHECK(c.node->status().snapshot_size > kMuchOfSnapshot);
   CHECK(c.node->status().snapshot_received <= c.node->status().snapshot_size);
   c.kill();
   c.start();
-  CHECK(c.machine->wait_event("installed"));
+  CHECK(c.state_machine->wait_event("installed"));
   CHECK(eventually([this] { return c.node->status().snapshot_size == 0; }));
-  CHECK(c.machine->commands() == a.machine->commands());
-  CHECK(c.machine->incoming_bytes_written() <= encode(a.file).size() - kMuchOfSnapshot + kFirstPiece);
+  CHECK(c.state_machine->commands() == a.state_machine->commands());
+  CHECK(c.state_machine->incoming_bytes_written() <= encode(a.file).size() - kMuchOfSnapshot + kFirstPiece);
 }
 
 TEST(NodeRestart, S4_leader_change_mid_install) {
   leave_behind_with_large_snapshot();
   c.hold_incoming_at = kMuchOfSnapshot;
   c.start();
-  CHECK(c.machine->wait_incoming_held());
+  CHECK(c.state_machine->wait_incoming_held());
   TestNode& old = leader_of({&a, &b});
   TestNode& next = &old == &a ? b : a;
   old.kill();
-  const uint64_t before = c.machine->incoming_bytes_written();
-  c.machine->open_gate();
-  CHECK(c.machine->wait_event("installed"));
+  const uint64_t before = c.state_machine->incoming_bytes_written();
+  c.state_machine->open_gate();
+  CHECK(c.state_machine->wait_event("installed"));
   CHECK(next.leads());
-  CHECK(c.machine->commands() == next.machine->commands());
+  CHECK(c.state_machine->commands() == next.state_machine->commands());
   // The new leader sent only the pieces that the old one had not sent.
-  CHECK(c.machine->incoming_bytes_written() - before <=
+  CHECK(c.state_machine->incoming_bytes_written() - before <=
         encode(next.file).size() - kMuchOfSnapshot + kFirstPiece);
 }
 
@@ -171,13 +171,13 @@ TEST(NodeRestart, S10_corrupt_chunk_detected_and_refetched) {
   leave_behind_with_large_snapshot();
   c.hold_incoming_at = kMuchOfSnapshot;
   c.start();
-  CHECK(c.machine->wait_incoming_held());
+  CHECK(c.state_machine->wait_incoming_held());
   c.kill();
   // Stored pieces are read again and checked. Only those that are right are not sent again.
   c.file.incoming[kMuchOfSnapshot / 2] ^= 1;
   c.start();
-  CHECK(c.machine->wait_event("installed"));
-  CHECK(c.machine->commands() == a.machine->commands());
+  CHECK(c.state_machine->wait_event("installed"));
+  CHECK(c.state_machine->commands() == a.state_machine->commands());
 }
 
 TEST(NodeRestart, B8_an_adopted_state_reaches_a_joiner_by_a_snapshot) {
@@ -187,11 +187,11 @@ TEST(NodeRestart, B8_an_adopted_state_reaches_a_joiner_by_a_snapshot) {
   a.write("x");
   b.start();
   b.join(a);
-  CHECK(b.machine->commands() == (Commands{"adopted", "x"}));
-  LONGS_EQUAL(1, b.machine->count_events("installed"));
+  CHECK(b.state_machine->commands() == (Commands{"adopted", "x"}));
+  LONGS_EQUAL(1, b.state_machine->count_events("installed"));
   a.stop();
   a.start();
-  CHECK(a.machine->wait_commands(2));
+  CHECK(a.state_machine->wait_commands(2));
 }
 
 TEST(NodeRestart, B5_the_log_of_a_node_that_is_alone_is_cut_behind_the_checkpoint) {
@@ -199,10 +199,10 @@ TEST(NodeRestart, B5_the_log_of_a_node_that_is_alone_is_cut_behind_the_checkpoin
   a.found();
   write_many(a, 100);
   LONGS_EQUAL(0, a.node->status().log_start);
-  LONGS_EQUAL(0, *a.node->drop_log_prefix(patience()));
+  LONGS_EQUAL(0, *a.node->drop_log_prefix(timeout()));
   const uint64_t before = a.node->status().log_bytes;
   a.checkpoint();
-  const uint64_t dropped = *a.node->drop_log_prefix(patience());
+  const uint64_t dropped = *a.node->drop_log_prefix(timeout());
   CHECK(dropped > 100 && dropped <= before);
   CHECK(eventually([this] { return a.node->status().log_start >= 100; }));
   LONGS_EQUAL(before - dropped, a.node->status().log_bytes);
@@ -212,16 +212,16 @@ TEST(NodeRestart, B5_the_log_of_a_node_that_is_alone_is_cut_behind_the_checkpoin
 TEST(NodeRestart, B5_the_log_keeps_a_tail_as_long_as_another_member_may_need_it) {
   found_two();
   write_many(a, 20);
-  CHECK(b.machine->wait_commands(20));
+  CHECK(b.state_machine->wait_commands(20));
   const Index start = a.node->status().log_start;
   a.checkpoint();
-  LONGS_EQUAL(0, *a.node->drop_log_prefix(patience()));
+  LONGS_EQUAL(0, *a.node->drop_log_prefix(timeout()));
   LONGS_EQUAL(start, a.node->status().log_start);
   MemberChange change;
   change.action = MemberAction::kSetRole;
   change.id = b.node->status().identity.node_id;
   change.role = MemberRole::kSpare;
-  WORKS(a.node->change_members(change, patience()).status());
+  WORKS(a.node->change_members(change, timeout()).status());
   CHECK(eventually([this] { return a.node->status().log_start >= 20; }));
 }
 
@@ -274,10 +274,10 @@ TEST(NodeRestart, S5_an_install_cut_off_behind_the_state_is_finished_at_the_next
   a.start();
   LONGS_EQUAL(100, a.node->status().log_start);
   write_somewhere({&a}, "y");
-  CHECK(a.machine->commands() == (Commands{"from the snapshot", "y"}));
+  CHECK(a.state_machine->commands() == (Commands{"from the snapshot", "y"}));
   a.stop();
   a.start();
-  CHECK(a.machine->wait_commands(2));
+  CHECK(a.state_machine->wait_commands(2));
 }
 
 TEST(NodeRestart, S5_an_install_cut_off_before_the_state_never_was) {
@@ -288,7 +288,7 @@ TEST(NodeRestart, S5_an_install_cut_off_before_the_state_never_was) {
   WORKS(write_install_marker(posix_disk(), a.options.directory, {{100, 9}, {}, 50}));
   a.start();
   LONGS_EQUAL(0, a.node->status().log_start);
-  CHECK(a.machine->wait_commands(1));
+  CHECK(a.state_machine->wait_commands(1));
   Result<std::optional<LogStart>> note = read_install_marker(posix_disk(), a.options.directory);
   CHECK(note.is_ok() && !*note);
 }
@@ -298,11 +298,11 @@ TEST(NodeRestart, a_preface_is_applied_before_its_entry_and_is_no_own_proposal) 
   a.found();
   const auto letter = [](uint8_t it) { return std::make_shared<const Bytes>(1, it); };
   a.node->propose({.id = 7, .payload = letter('e'), .preface = letter('p')});
-  CHECK(a.machine->wait_event("own 7"));
-  LONGS_EQUAL(1, a.machine->count_events("own"));
+  CHECK(a.state_machine->wait_event("own 7"));
+  LONGS_EQUAL(1, a.state_machine->count_events("own"));
   a.stop();
   a.start();
-  CHECK((a.machine->commands() == Commands{"p", "e"}));
+  CHECK((a.state_machine->commands() == Commands{"p", "e"}));
 }
 
 TEST(NodeRestart, a_member_knows_who_lends_and_which_term_is_led_only_from_the_others) {
@@ -322,18 +322,18 @@ TEST(NodeRestart, a_node_that_has_left_gives_its_directory_and_address_to_the_ne
   a.found();
   write_many(a, 10);
   a.options.listen = a.address();
-  CHECK(a.node->leave(patience()));
+  CHECK(a.node->leave(timeout()));
   FAILS_WITH(Code::kBusy, "in use", IdentityFile::open(posix_disk(), a.options.directory).status());
   a.node->release_directory();
-  const std::unique_ptr<FakeMachine> former_machine = std::move(a.machine);
+  const std::unique_ptr<FakeStateMachine> former_state_machine = std::move(a.state_machine);
   const std::unique_ptr<Node> former = std::move(a.node);
   a.start();
-  LONGS_EQUAL(10, a.machine->commands().size());
+  LONGS_EQUAL(10, a.state_machine->commands().size());
   former->release_directory();
   former->tell_commit();
   CHECK(former->status().node_state == NodeState::kStopped);
   LONGS_EQUAL(0, former->leader_term());
-  FAILS_WITH(Code::kPoisoned, "ended", former->read_barrier(patience()));
+  FAILS_WITH(Code::kPoisoned, "ended", former->read_barrier(timeout()));
 }
 
 TEST(NodeRestart, G29_the_lock_stays_while_a_thread_may_still_write) {
@@ -355,7 +355,7 @@ TEST(NodeRestart, G29_the_lock_stays_while_a_thread_may_still_write) {
   let_go.set_value();
   CHECK_FALSE(has_left);
   FAILS_WITH(Code::kBusy, "in use", opened);
-  a.node->stop(patience());
+  a.node->stop(timeout());
   a.node->release_directory();
   WORKS(IdentityFile::open(posix_disk(), a.options.directory).status());
 }
@@ -366,6 +366,6 @@ TEST(NodeRestart, a_node_that_is_alone_leads_before_its_first_tick) {
   a.found();
   a.kill();
   a.start();
-  WORKS(a.node->wait_leader(patience()));
+  WORKS(a.node->wait_leader(timeout()));
   a.write("at once");
 }

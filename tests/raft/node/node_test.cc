@@ -27,16 +27,16 @@ TEST(Node, a_new_node_belongs_to_no_cluster_and_proposes_nothing) {
   CHECK(a.node->node_state() == NodeState::kNew);
   CHECK(a.node->is_caught_up());
   const ProposalId id = a.propose("x");
-  CHECK(a.machine->wait_event("dropped " + std::to_string(id)));
-  FAILS_WITH(Code::kNoQuorum, "no cluster", a.machine->drop_reason(id));
-  FAILS_WITH(Code::kNoQuorum, "no cluster", a.node->wait_leader(patience()));
+  CHECK(a.state_machine->wait_event("dropped " + std::to_string(id)));
+  FAILS_WITH(Code::kNoQuorum, "no cluster", a.state_machine->drop_reason(id));
+  FAILS_WITH(Code::kNoQuorum, "no cluster", a.node->wait_leader(timeout()));
 }
 
 TEST(Node, bootstrap_makes_a_leader_that_commits_alone) {
   a.start();
   a.found();
   a.write("x");
-  CHECK(a.machine->commands() == Commands{"x"});
+  CHECK(a.state_machine->commands() == Commands{"x"});
   LONGS_EQUAL(1, a.node->status().identity.node_id);
   CHECK(a.node->status().identity.cluster_id.is_set());
 }
@@ -45,7 +45,7 @@ TEST(Node, leadership_is_gained_after_the_noop_and_before_any_command) {
   a.start();
   a.found();
   a.write("x");
-  const std::vector<std::string> events = a.machine->events();
+  const std::vector<std::string> events = a.state_machine->events();
   STRCMP_EQUAL("gained 2", events.at(0).c_str());
   STRCMP_EQUAL("applied x", events.at(1).c_str());
 }
@@ -77,7 +77,7 @@ TEST(Node, a_node_without_network_is_a_cluster_of_one) {
   a.start();
   a.found();
   a.write("x");
-  FAILS_WITH(Code::kRefused, "listen=host:port", a.node->join("127.0.0.1:1", patience()));
+  FAILS_WITH(Code::kRefused, "listen=host:port", a.node->join("127.0.0.1:1", timeout()));
 }
 
 TEST(Node, two_more_join_and_apply_everything) {
@@ -87,13 +87,13 @@ TEST(Node, two_more_join_and_apply_everything) {
   b.start();
   b.join(a);
   // All that was committed before the join is there when it returns.
-  CHECK(b.machine->commands() == Commands{"x"});
+  CHECK(b.state_machine->commands() == Commands{"x"});
   c.start();
   c.join(a);
   a.write("y");
-  CHECK(b.machine->wait_commands(2));
-  CHECK(c.machine->wait_commands(2));
-  CHECK(c.machine->commands() == (Commands{"x", "y"}));
+  CHECK(b.state_machine->wait_commands(2));
+  CHECK(c.state_machine->wait_commands(2));
+  CHECK(c.state_machine->commands() == (Commands{"x", "y"}));
   CHECK(eventually([this] { return a.voters() == 3; }));
   CHECK(a.node->status().identity.cluster_id == c.node->status().identity.cluster_id);
 }
@@ -103,7 +103,7 @@ TEST(Node, a_join_sent_to_a_follower_is_sent_on_to_the_leader) {
   c.start();
   c.join(b);
   a.write("x");
-  CHECK(c.machine->wait_commands(1));
+  CHECK(c.state_machine->wait_commands(1));
 }
 
 TEST(Node, a_join_again_is_the_same_membership) {
@@ -118,42 +118,42 @@ TEST(Node, a_join_again_is_the_same_membership) {
 TEST(Node, a_proposal_on_a_follower_is_dropped_and_named_once) {
   found_two();
   const ProposalId id = b.propose("x");
-  CHECK(b.machine->wait_event("dropped " + std::to_string(id)));
-  CHECK(b.machine->drop_reason(id).code() == Code::kNotLeader);
-  LONGS_EQUAL(1, b.machine->count_events("dropped"));
+  CHECK(b.state_machine->wait_event("dropped " + std::to_string(id)));
+  CHECK(b.state_machine->drop_reason(id).code() == Code::kNotLeader);
+  LONGS_EQUAL(1, b.state_machine->count_events("dropped"));
 }
 
 TEST(Node, every_proposal_of_a_leader_comes_back_once_and_in_order) {
   found_two();
   std::vector<ProposalId> ids;
   for (int i = 0; i < 500; i++) ids.push_back(a.propose("command " + std::to_string(i)));
-  CHECK(a.machine->wait_event("own " + std::to_string(ids.back())));
-  LONGS_EQUAL(500, a.machine->count_events("own "));
-  LONGS_EQUAL(0, a.machine->count_events("dropped"));
-  CHECK(b.machine->wait_commands(500));
-  CHECK(a.machine->commands() == b.machine->commands());
-  LONGS_EQUAL(0, b.machine->count_events("own "));
+  CHECK(a.state_machine->wait_event("own " + std::to_string(ids.back())));
+  LONGS_EQUAL(500, a.state_machine->count_events("own "));
+  LONGS_EQUAL(0, a.state_machine->count_events("dropped"));
+  CHECK(b.state_machine->wait_commands(500));
+  CHECK(a.state_machine->commands() == b.state_machine->commands());
+  LONGS_EQUAL(0, b.state_machine->count_events("own "));
 }
 
 TEST(Node, A1_a_proposal_of_another_term_is_dropped) {
   a.start();
   a.found();
   const ProposalId id = a.propose("x", 1);
-  CHECK(a.machine->wait_event("dropped " + std::to_string(id)));
-  CHECK(a.machine->drop_reason(id).code() == Code::kNotCommitted);
+  CHECK(a.state_machine->wait_event("dropped " + std::to_string(id)));
+  CHECK(a.state_machine->drop_reason(id).code() == Code::kNotCommitted);
 }
 
 TEST(Node, a_command_may_be_proposed_anywhere) {
   found_two();
   const std::string text = "x";
   const Result<Index> index =
-      b.node->propose_anywhere(std::make_shared<const Bytes>(text.begin(), text.end()), patience());
+      b.node->propose_anywhere(std::make_shared<const Bytes>(text.begin(), text.end()), timeout());
   WORKS(index.status());
-  WORKS(b.node->wait_applied(*index, patience()));
-  CHECK(b.machine->commands() == Commands{"x"});
-  WORKS(a.node->wait_applied(*index, patience()));
-  LONGS_EQUAL(0, a.machine->count_events("own "));  // no member counts it as its own proposal
-  LONGS_EQUAL(0, a.machine->count_events("dropped"));
+  WORKS(b.node->wait_applied(*index, timeout()));
+  CHECK(b.state_machine->commands() == Commands{"x"});
+  WORKS(a.node->wait_applied(*index, timeout()));
+  LONGS_EQUAL(0, a.state_machine->count_events("own "));  // no member counts it as its own proposal
+  LONGS_EQUAL(0, a.state_machine->count_events("dropped"));
 }
 
 TEST(Node, a_command_without_a_leader_waits_for_one_until_its_deadline) {
@@ -168,29 +168,29 @@ TEST(Node, a_command_without_a_leader_waits_for_one_until_its_deadline) {
 
 TEST(Node, Q1_only_the_leader_confirms_its_leadership) {
   found_two();
-  WORKS(a.node->confirm_leadership(a.node->status().term, patience()));
-  FAILS_WITH(Code::kNotLeader, "", a.node->confirm_leadership(a.node->status().term + 1, patience()));
-  FAILS_WITH(Code::kNotLeader, "", b.node->confirm_leadership(b.node->status().term, patience()));
+  WORKS(a.node->confirm_leadership(a.node->status().term, timeout()));
+  FAILS_WITH(Code::kNotLeader, "", a.node->confirm_leadership(a.node->status().term + 1, timeout()));
+  FAILS_WITH(Code::kNotLeader, "", b.node->confirm_leadership(b.node->status().term, timeout()));
 }
 
 TEST(Node, Q5_follower_read_index_forwarded) {
   found_two();
   for (int i = 0; i < 20; i++) {
     a.write(std::to_string(i));
-    WORKS(b.node->read_barrier(patience()));
-    LONGS_EQUAL(i + 1, b.machine->commands().size());
+    WORKS(b.node->read_barrier(timeout()));
+    LONGS_EQUAL(i + 1, b.state_machine->commands().size());
   }
-  WORKS(a.node->read_barrier(patience()));
+  WORKS(a.node->read_barrier(timeout()));
 }
 
 TEST(Node, Q5_a_read_survives_its_leader) {
   found_three(a, b, c);
   a.write("x");
   a.kill();
-  WORKS(b.node->read_barrier(patience()));
-  WORKS(c.node->read_barrier(patience()));
-  LONGS_EQUAL(1, b.machine->commands().size());
-  LONGS_EQUAL(1, c.machine->commands().size());
+  WORKS(b.node->read_barrier(timeout()));
+  WORKS(c.node->read_barrier(timeout()));
+  LONGS_EQUAL(1, b.state_machine->commands().size());
+  LONGS_EQUAL(1, c.state_machine->commands().size());
 }
 
 TEST(Node, Q5_a_read_without_a_majority_ends_at_its_deadline) {
@@ -202,21 +202,21 @@ TEST(Node, Q5_a_read_without_a_majority_ends_at_its_deadline) {
 
 TEST(Node, Q5_a_node_without_a_cluster_has_nothing_to_wait_for_and_says_so) {
   a.start();
-  FAILS_WITH(Code::kNoQuorum, "belongs to no cluster", a.node->read_barrier(patience()));
+  FAILS_WITH(Code::kNoQuorum, "belongs to no cluster", a.node->read_barrier(timeout()));
 }
 
 TEST(Node, a_leader_that_dies_is_replaced_and_nothing_is_lost) {
   found_three(a, b, c);
   a.write("x");
-  CHECK(b.machine->wait_commands(1));
-  CHECK(c.machine->wait_commands(1));
+  CHECK(b.state_machine->wait_commands(1));
+  CHECK(c.state_machine->wait_commands(1));
   a.kill();
   TestNode& next = leader_of({&b, &c});
   next.write("y");
-  CHECK(next.machine->commands() == (Commands{"x", "y"}));
+  CHECK(next.state_machine->commands() == (Commands{"x", "y"}));
   a.start();
-  CHECK(a.machine->wait_commands(2));
-  CHECK(a.machine->commands() == (Commands{"x", "y"}));
+  CHECK(a.state_machine->wait_commands(2));
+  CHECK(a.state_machine->commands() == (Commands{"x", "y"}));
 }
 
 TEST(Node, an_orderly_stop_hands_leadership_over) {
@@ -233,7 +233,7 @@ TEST(Node, a_leader_that_loses_its_majority_steps_down_and_tells_the_state_machi
   give_vote(a, b);
   a.write("x");
   b.kill();
-  CHECK(a.machine->wait_event("lost"));
+  CHECK(a.state_machine->wait_event("lost"));
   b.start();
   write_somewhere({&a, &b}, "y");
 }
@@ -241,18 +241,18 @@ TEST(Node, a_leader_that_loses_its_majority_steps_down_and_tells_the_state_machi
 TEST(Node, a_stopped_node_tells_its_state_machine_and_refuses_everything) {
   a.start();
   a.found();
-  a.node->stop(patience());
-  CHECK(a.machine->wait_event("poisoned"));
+  a.node->stop(timeout());
+  CHECK(a.state_machine->wait_event("poisoned"));
   CHECK(a.node->node_state() == NodeState::kStopped);
-  CHECK(!a.node->bootstrap(false, patience()));
-  CHECK(!a.node->wait_applied(1000, patience()));
-  CHECK(!a.node->confirm_leadership(0, patience()));
+  CHECK(!a.node->bootstrap(false, timeout()));
+  CHECK(!a.node->wait_applied(1000, timeout()));
+  CHECK(!a.node->confirm_leadership(0, timeout()));
 }
 
 TEST(Node, B6_a_stop_never_waits_beyond_its_deadline) {
   a.start();
   a.found();
-  a.machine->close_gate();
+  a.state_machine->close_gate();
   a.propose("x");
   a.node->stop(Clock::now() + std::chrono::milliseconds(50));
   CHECK(a.node->node_state() == NodeState::kStopped || a.node->node_state() == NodeState::kLeader);
@@ -261,12 +261,12 @@ TEST(Node, B6_a_stop_never_waits_beyond_its_deadline) {
 TEST(Node, a_failing_apply_poisons_the_node_and_says_why) {
   a.start();
   a.found();
-  a.machine->fail_with({Code::kIo, "the disk is on fire"});
+  a.state_machine->fail_with({Code::kIo, "the disk is on fire"});
   a.propose("x");
-  CHECK(a.machine->wait_event("poisoned"));
+  CHECK(a.state_machine->wait_event("poisoned"));
   CHECK(eventually([this] { return a.node->node_state() == NodeState::kPoisoned; }));
   STRCMP_CONTAINS("the disk is on fire", a.node->status().fault.c_str());
-  FAILS_WITH(Code::kPoisoned, "the disk is on fire", a.node->wait_applied(1000, patience()));
+  FAILS_WITH(Code::kPoisoned, "the disk is on fire", a.node->wait_applied(1000, timeout()));
 }
 
 TEST(Node, an_address_in_use_is_an_error_that_says_what_to_do) {

@@ -7,8 +7,8 @@ namespace dqlite::raft {
 
 class NullDelegate : public net::TransportDelegate {
  public:
-  net::Hello greeting(NodeId) override { return {}; }
-  Status judge_greeting(const net::Hello&) override { return Status::ok(); }
+  net::Hello make_hello(NodeId) override { return {}; }
+  Status judge_hello(const net::Hello&) override { return Status::ok(); }
   Status judge_answer(NodeId, const net::Hello&) override { return Status::ok(); }
   void handle_message(Message) override {}
   void handle_heard(NodeId) override {}

@@ -11,7 +11,7 @@ namespace dqlite::raft {
 std::atomic<ProposalId> TestNode::next_proposal_{1};
 
 bool eventually(const std::function<bool()>& condition) {
-  const Deadline deadline = patience();
+  const Deadline deadline = timeout();
   while (!condition()) {
     if (Clock::now() >= deadline) return false;
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
@@ -31,9 +31,9 @@ TestNode::TestNode() : directory(TemporaryDirectory::Place::kMemory) {
 Status TestNode::try_start() {
   Result<std::unique_ptr<IdentityFile>> identity = IdentityFile::open(posix_disk(), options.directory);
   if (!identity) return identity.status();
-  machine = std::make_unique<FakeMachine>(file);
-  machine->hold_incoming_at(std::exchange(hold_incoming_at, UINT64_MAX));
-  Result<std::unique_ptr<Node>> opened = Node::open(options, std::move(*identity), *machine);
+  state_machine = std::make_unique<FakeStateMachine>(file);
+  state_machine->hold_incoming_at(std::exchange(hold_incoming_at, UINT64_MAX));
+  Result<std::unique_ptr<Node>> opened = Node::open(options, std::move(*identity), *state_machine);
   if (!opened) return opened.status();
   node = std::move(*opened);
   return Status::ok();
@@ -46,22 +46,22 @@ void TestNode::start() {
 }
 
 void TestNode::stop() {
-  if (node) node->stop(patience());
+  if (node) node->stop(timeout());
   node.reset();
 }
 
 void TestNode::kill() {
-  if (machine) machine->open_gate();
+  if (state_machine) state_machine->open_gate();
   node.reset();
 }
 
 void TestNode::found(bool adopted) {
-  WORKS(node->bootstrap(adopted, patience()));
+  WORKS(node->bootstrap(adopted, timeout()));
   CHECK(leads());
 }
 
 void TestNode::join(TestNode& other) {
-  WORKS(node->join(other.address(), patience()));
+  WORKS(node->join(other.address(), timeout()));
 }
 
 ProposalId TestNode::propose(const std::string& command, Term term) {
@@ -80,12 +80,12 @@ void TestNode::write(const std::string& command) {
 
 bool TestNode::try_write(const std::string& command) {
   const std::string id = std::to_string(propose(command));
-  CHECK(machine->wait_one_of({"own " + id, "dropped " + id}));
-  return machine->has_event("own " + id);
+  CHECK(state_machine->wait_one_of({"own " + id, "dropped " + id}));
+  return state_machine->has_event("own " + id);
 }
 
 void TestNode::checkpoint() {
-  machine->checkpoint();
+  state_machine->checkpoint();
   node->durable_point_moved();
 }
 
@@ -107,7 +107,7 @@ void give_vote(TestNode& asked, const TestNode& member) {
   change.action = MemberAction::kSetRole;
   change.id = member.node->status().identity.node_id;
   change.role = MemberRole::kVoter;
-  WORKS(asked.node->change_members(change, patience()).status());
+  WORKS(asked.node->change_members(change, timeout()).status());
 }
 
 void found_three(TestNode& a, TestNode& b, TestNode& c) {
@@ -125,7 +125,7 @@ TestNode& leader_of(const std::vector<TestNode*>& nodes) {
   const bool found = eventually([&] {
     for (TestNode* each : nodes) {
       if (each->node && each->leads() &&
-          each->machine->count_events("gained") > each->machine->count_events("lost")) {
+          each->state_machine->count_events("gained") > each->state_machine->count_events("lost")) {
         leader = each;
       }
     }

@@ -11,15 +11,15 @@
 #include "codec/base/clock.h"
 #include "raft/node.h"
 #include "tests/lib/temporary_directory.h"
-#include "tests/raft/node/fake_machine.h"
+#include "tests/raft/node/fake_state_machine.h"
 
 #include <CppUTest/TestHarness.h>
 // clang-format on
 
 namespace dqlite::raft {
 
-inline Deadline patience() {
-  return Clock::now() + kPatience;
+inline Deadline timeout() {
+  return Clock::now() + kTimeout;
 }
 
 // Time for several elections, to see that none succeeds.
@@ -59,8 +59,8 @@ class TestNode {
   TemporaryDirectory directory;
   NodeOptions options;
   Checkpoint file;
-  uint64_t hold_incoming_at = UINT64_MAX;  // FakeMachine::hold_incoming_at of the next start
-  std::unique_ptr<FakeMachine> machine;
+  uint64_t hold_incoming_at = UINT64_MAX;  // FakeStateMachine::hold_incoming_at of the next start
+  std::unique_ptr<FakeStateMachine> state_machine;
   std::unique_ptr<Node> node;
 
  private:

@@ -10,13 +10,13 @@ using Events = std::vector<std::string>;
 
 TEST_GROUP(Applier) {
   Checkpoint file;
-  FakeMachine machine{file};
+  FakeStateMachine state_machine{file};
   SharedNodeState shared;
   std::mutex mutex;
   std::vector<std::pair<uint64_t, Result<Index>>> decided;
   Status failure;
   Applier applier{std::make_unique<ThreadExecutor>(),
-                  machine,
+                  state_machine,
                   shared,
                   {[] {},
                    [this](const Status& reason) {
@@ -35,7 +35,7 @@ TEST_GROUP(Applier) {
   // Waits until everything in the queue has been handled.
   void settle() {
     applier.close();
-    CHECK(applier.wait_ended(patience()));
+    CHECK(applier.wait_ended(timeout()));
   }
   static Entry command(Index index, Term term, const std::string& text) {
     return {index, term, EntryKind::kCommand, std::make_shared<const Bytes>(text.begin(), text.end())};
@@ -56,12 +56,12 @@ TEST(Applier, leadership_is_gained_right_behind_its_noop) {
   applier.apply({command(1, 1, "old")});
   applier.apply({noop(2, 3), command(3, 3, "new")});
   settle();
-  CHECK(machine.events() == (Events{"applied old", "gained 3", "applied new"}));
+  CHECK(state_machine.events() == (Events{"applied old", "gained 3", "applied new"}));
 }
 
 TEST(Applier, the_noop_shows_as_applied_only_after_leadership_is_gained) {
-  struct Observer : FakeMachine {
-    using FakeMachine::FakeMachine;
+  struct Observer : FakeStateMachine {
+    using FakeStateMachine::FakeStateMachine;
     void leadership_gained(Term) override { applied_then = state.applied.load(); }
     SharedNodeState state;
     Index applied_then = 0;
@@ -72,7 +72,7 @@ TEST(Applier, the_noop_shows_as_applied_only_after_leadership_is_gained) {
   observed.change_leadership(gained(3, 2));
   observed.apply({command(1, 1, "old"), noop(2, 3)});
   observed.close();
-  CHECK(observed.wait_ended(patience()));
+  CHECK(observed.wait_ended(timeout()));
   settle();
   LONGS_EQUAL(1, observer.applied_then);
   LONGS_EQUAL(2, observer.state.applied.load());
@@ -84,7 +84,7 @@ TEST(Applier, leadership_lost_before_its_noop_was_never_gained) {
   applier.change_leadership(lost());
   applier.apply({noop(2, 4)});
   settle();
-  CHECK(machine.events() == (Events{"applied old"}));
+  CHECK(state_machine.events() == (Events{"applied old"}));
 }
 
 TEST(Applier, A1_the_loss_comes_before_what_the_next_leader_commits) {
@@ -95,8 +95,8 @@ TEST(Applier, A1_the_loss_comes_before_what_the_next_leader_commits) {
   applier.truncated(2);
   applier.apply({command(2, 2, "theirs")});
   settle();
-  CHECK(machine.events() == (Events{"gained 1", "lost", "dropped 7", "applied theirs"}));
-  CHECK(machine.drop_reason(7).code() == Code::kNotCommitted);
+  CHECK(state_machine.events() == (Events{"gained 1", "lost", "dropped 7", "applied theirs"}));
+  CHECK(state_machine.drop_reason(7).code() == Code::kNotCommitted);
 }
 
 TEST(Applier, A1_an_entry_is_own_by_index_and_term_whoever_leads) {
@@ -105,7 +105,7 @@ TEST(Applier, A1_an_entry_is_own_by_index_and_term_whoever_leads) {
   applier.change_leadership(lost());
   applier.apply({command(1, 1, "mine"), command(2, 2, "theirs")});
   settle();
-  CHECK(machine.events() == (Events{"applied mine", "own 7", "dropped 8", "applied theirs"}));
+  CHECK(state_machine.events() == (Events{"applied mine", "own 7", "dropped 8", "applied theirs"}));
 }
 
 TEST(Applier, refused_proposals_are_dropped_in_their_place) {
@@ -113,8 +113,8 @@ TEST(Applier, refused_proposals_are_dropped_in_their_place) {
   applier.dropped({8, 0}, {Code::kBusy, "not now"});
   applier.apply({command(1, 1, "x")});
   settle();
-  CHECK(machine.events() == (Events{"dropped 8", "applied x", "own 7"}));
-  CHECK(machine.drop_reason(8).code() == Code::kBusy);
+  CHECK(state_machine.events() == (Events{"dropped 8", "applied x", "own 7"}));
+  CHECK(state_machine.drop_reason(8).code() == Code::kBusy);
 }
 
 TEST(Applier, what_was_overwritten_is_dropped_when_an_entry_of_a_later_term_is_committed) {
@@ -123,8 +123,9 @@ TEST(Applier, what_was_overwritten_is_dropped_when_an_entry_of_a_later_term_is_c
   applier.apply({command(1, 1, "x"), command(2, 1, "y")});
   applier.apply({noop(3, 2)});  // after this one, entry 4 of term 1 cannot come back
   settle();
-  CHECK(machine.events() == (Events{"applied x", "own 1", "applied y", "own 2", "dropped 3", "dropped 4"}));
-  CHECK(machine.drop_reason(4).code() == Code::kNotCommitted);
+  CHECK(state_machine.events() ==
+        (Events{"applied x", "own 1", "applied y", "own 2", "dropped 3", "dropped 4"}));
+  CHECK(state_machine.drop_reason(4).code() == Code::kNotCommitted);
 }
 
 // Entry 2 of term 1 is on two of five disks. The leader of term 2, which only one member hears, overwrites it
@@ -137,7 +138,7 @@ TEST(Applier, R2_an_entry_that_was_overwritten_and_comes_back_is_own) {
   applier.truncated(2);
   applier.apply({command(1, 1, "x"), command(2, 1, "y"), noop(3, 3)});
   settle();
-  CHECK(machine.events() == (Events{"applied x", "own 7", "applied y", "own 8", "dropped 9"}));
+  CHECK(state_machine.events() == (Events{"applied x", "own 7", "applied y", "own 8", "dropped 9"}));
 }
 
 TEST(Applier, an_entry_in_the_place_of_one_that_was_overwritten_has_its_own_fate) {
@@ -146,7 +147,7 @@ TEST(Applier, an_entry_in_the_place_of_one_that_was_overwritten_has_its_own_fate
   applier.appended({1, 3}, {8, 0});
   applier.apply({command(1, 3, "x")});
   settle();
-  CHECK(machine.events() == (Events{"dropped 7", "applied x", "own 8"}));
+  CHECK(state_machine.events() == (Events{"dropped 7", "applied x", "own 8"}));
 }
 
 TEST(Applier, a_ticket_is_the_nodes_own_business) {
@@ -154,7 +155,7 @@ TEST(Applier, a_ticket_is_the_nodes_own_business) {
   applier.dropped({0, 6}, {Code::kBusy, "not now"});
   applier.apply({command(1, 1, "x")});
   settle();
-  CHECK(machine.events() == (Events{"applied x"}));
+  CHECK(state_machine.events() == (Events{"applied x"}));
   LONGS_EQUAL(2, decided.size());
   LONGS_EQUAL(6, decided[0].first);
   CHECK(decided[0].second.status().code() == Code::kBusy);
@@ -164,7 +165,7 @@ TEST(Applier, a_ticket_is_the_nodes_own_business) {
 
 TEST(Applier, a_snapshot_leaves_the_fate_of_what_it_covers_unknown) {
   Checkpoint state{{10, 2}, {"a", "b"}};
-  Result<std::unique_ptr<SnapshotSink>> sink = machine.begin_install(state.last, 0);
+  Result<std::unique_ptr<SnapshotSink>> sink = state_machine.begin_install(state.last, 0);
   WORKS((*sink)->write(0, encode(state)));
   applier.appended({1, 1}, {7, 0});
   Status installed(Code::kUnknown, "never called");
@@ -172,8 +173,8 @@ TEST(Applier, a_snapshot_leaves_the_fate_of_what_it_covers_unknown) {
   applier.apply({command(11, 2, "c")});
   settle();
   WORKS(installed);
-  CHECK(machine.events() == (Events{"installed", "dropped 7", "applied c"}));
-  CHECK(machine.drop_reason(7).code() == Code::kUnknown);
+  CHECK(state_machine.events() == (Events{"installed", "dropped 7", "applied c"}));
+  CHECK(state_machine.drop_reason(7).code() == Code::kUnknown);
   LONGS_EQUAL(11, shared.applied.load());
 }
 
@@ -181,16 +182,16 @@ TEST(Applier, a_gap_is_refused_before_it_is_applied) {
   applier.apply({command(1, 1, "x"), command(3, 1, "z")});
   applier.apply({command(2, 1, "y")});
   settle();
-  CHECK(machine.events() == (Events{"applied x"}));
+  CHECK(state_machine.events() == (Events{"applied x"}));
   // The applier finds the gap itself, before the state machine sees the entry.
   FAILS_WITH(Code::kCorrupt, "entry 3 was to be applied behind entry 1", failure);
 }
 
 TEST(Applier, nothing_is_applied_or_answered_after_the_poison) {
   applier.close();
-  CHECK(applier.wait_ended(patience()));
+  CHECK(applier.wait_ended(timeout()));
   Checkpoint empty;
-  FakeMachine other(empty);
+  FakeStateMachine other(empty);
   SharedNodeState fresh;
   Applier second(std::make_unique<ThreadExecutor>(), other, fresh,
                  {[] {}, [](const Status&) {}, [](uint64_t, const Result<Index>&) {}});
@@ -201,15 +202,15 @@ TEST(Applier, nothing_is_applied_or_answered_after_the_poison) {
   second.dropped({8, 0}, {Code::kBusy, "late"});
   WORKS(second.start());
   second.close();
-  CHECK(second.wait_ended(patience()));
+  CHECK(second.wait_ended(timeout()));
   CHECK(other.events() == (Events{"poisoned"}));
 }
 
 TEST(Applier, an_exception_wakes_the_waiters_of_the_state_machine_and_tells_the_node) {
-  machine.fail_by_exception();
+  state_machine.fail_by_exception();
   applier.appended({1, 1}, {7, 0});
   applier.apply({command(1, 1, "x")});
   settle();
-  CHECK(machine.events() == (Events{"poisoned"}));
+  CHECK(state_machine.events() == (Events{"poisoned"}));
   CHECK(failure.code() == Code::kIo);
 }

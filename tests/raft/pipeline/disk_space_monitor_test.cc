@@ -71,7 +71,7 @@ TEST(DiskSpaceMonitor, B5_without_it_only_what_fits_into_what_the_log_has_is_adm
   CHECK_FALSE(space->admit(room / 2).is_ok());
   // Entries that wait for the log writer count, too.
   put(room / 2);
-  space->turn_over();
+  space->iteration_ended();
   CHECK_FALSE(space->admit(room / 2).is_ok());
   writer.wake();
   CHECK_TRUE(writer_executor->run());
@@ -83,7 +83,7 @@ TEST(DiskSpaceMonitor, B5_what_it_admits_finds_room_to_the_last_byte) {
   fill();
   while (space->admit(300).is_ok()) {
     write(300);
-    space->turn_over();
+    space->iteration_ended();
   }
   CHECK_FALSE(writer_executor->rests());
   CHECK(log->reserved_bytes() < options.segment_bytes / 8);

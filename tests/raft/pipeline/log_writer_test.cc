@@ -46,7 +46,7 @@ TEST_GROUP(LogWriter) {
   }
   void settle(Index commit) {
     writer.close(commit);
-    CHECK(writer.wait_ended(patience()));
+    CHECK(writer.wait_ended(timeout()));
   }
   void put(Index index, size_t bytes, Index commit = 0) {
     Persist persist;
@@ -142,7 +142,7 @@ TEST(LogWriter, D11_a_failed_sync_is_told_once_and_nothing_is_durable_afterwards
     std::lock_guard lock(mutex);
     return !failures.empty();
   }));
-  CHECK(writer.wait_ended(patience()));
+  CHECK(writer.wait_ended(timeout()));
   LONGS_EQUAL(1, failures.size());
   LONGS_EQUAL(1, writer.durable_token());
 }
@@ -174,7 +174,7 @@ TEST(LogWriter, B5_a_full_disk_is_asked_again_after_a_rest_and_given_up_at_the_c
   LONGS_EQUAL(1, full);
   by_hand.close(0);
   CHECK(executor.run());
-  CHECK(by_hand.wait_ended(patience()));
+  CHECK(by_hand.wait_ended(timeout()));
   LONGS_EQUAL(1, failed);
   LONGS_EQUAL(0, by_hand.durable_token());
 }

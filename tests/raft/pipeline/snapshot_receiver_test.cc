@@ -48,13 +48,13 @@ TEST_GROUP(SnapshotReceiver) {
   const Bytes bytes = encode(leaders);
   test::FaultDisk disk;
   Checkpoint file;
-  FakeMachine machine{file};
+  FakeStateMachine state_machine{file};
   SharedNodeState shared;
   ManualExecutor* applier_executor = new ManualExecutor;
   ManualExecutor* reader_executor = new ManualExecutor;
   Worker reader{std::unique_ptr<SerialExecutor>(reader_executor)};
   Applier applier{std::unique_ptr<SerialExecutor>(applier_executor),
-                  machine,
+                  state_machine,
                   shared,
                   {[] {}, [](const Status&) {}, [](uint64_t, const Result<Index>&) {}}};
   ManualEventLoop loop;
@@ -86,7 +86,7 @@ TEST_GROUP(SnapshotReceiver) {
       core.snapshot_installed(start);
     };
     receiver = std::make_unique<SnapshotReceiver>(
-        core, network, loop, reader, applier, machine, disk, log, "node",
+        core, network, loop, reader, applier, state_machine, disk, log, "node",
         SnapshotReceiver::Events{note, [this](const Status& reason) { failure = reason; }});
   }
   void run_all() {
@@ -158,7 +158,7 @@ TEST_GROUP(SnapshotReceiver) {
   void check_installed() {
     WORKS(failure);
     CHECK(installed.has_value());
-    CHECK(machine.commands() == leaders.commands);
+    CHECK(state_machine.commands() == leaders.commands);
     LONGS_EQUAL(leaders.last.index, log->start().last.index);
     LONGS_EQUAL(leaders.last.index, core.last().index);
     CHECK_FALSE(read_install_marker(disk, "node")->has_value());
@@ -215,7 +215,7 @@ TEST(SnapshotReceiver, S2_a_lost_piece_is_asked_for_by_the_offset_stored) {
   stored_up_to(kSnapshotPieceBytes);
   arrives(piece(0));  // an old piece comes again
   stored_up_to(kSnapshotPieceBytes);
-  CHECK(machine.commands().empty());
+  CHECK(state_machine.commands().empty());
   arrives(piece(1));
   arrives(piece(2));
   check_installed();
@@ -295,7 +295,7 @@ TEST(SnapshotReceiver, S10_pieces_that_are_right_but_not_of_one_snapshot_are_giv
   arrives(other);
   arrives(piece(2));
   CHECK_TRUE(last_answer().failed);
-  CHECK(machine.commands().empty());
+  CHECK(state_machine.commands().empty());
   LONGS_EQUAL(0, log->start().last.index);
   // The receiver accepts the next snapshot, and entries.
   takes_entries();

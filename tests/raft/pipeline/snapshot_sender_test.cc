@@ -16,18 +16,18 @@ namespace {
 constexpr NodeId kSender = 1;
 constexpr NodeId kPeer = 2;
 
-class NoTurns final : public LoopDelegate {
+class IdleDelegate final : public LoopDelegate {
  public:
   void on_tick() override {}
   void on_soon() override {}
-  void on_turn_end() override {}
-  void on_turn_sent() override {}
+  void on_iteration_end() override {}
+  void on_iteration_sent() override {}
 };
 
 // Keeps the messages that arrive.
 class Mirror final : public NullDelegate {
  public:
-  net::Hello greeting(NodeId) override {
+  net::Hello make_hello(NodeId) override {
     net::Hello hello;
     hello.node_id = kSender;
     return hello;
@@ -59,14 +59,14 @@ CoreOptions options_of_self() {
 
 TEST_GROUP(SnapshotSender) {
   Checkpoint file{{10, 1}, {std::string(4 * kSnapshotPieceBytes - 1000, 'x')}};
-  FakeMachine machine{file};
-  NoTurns no_turns;
+  FakeStateMachine state_machine{file};
+  IdleDelegate idle_delegate;
   Mirror mirror;
-  UvLoop loop{no_turns};
+  UvLoop loop{idle_delegate};
   net::Transport transport{loop.context(), mirror};
   Worker reader{std::make_unique<ThreadExecutor>()};
   Core core{options_of_self(), log_behind(file.last)};
-  SnapshotSender sender{core, transport, loop, reader, machine, 20, 1};
+  SnapshotSender sender{core, transport, loop, reader, state_machine, 20, 1};
 
   void setup() override {
     WORKS(loop.open());
@@ -84,14 +84,14 @@ TEST_GROUP(SnapshotSender) {
     sender.cancel_all();
     settle_reader();
     reader.close();
-    CHECK(reader.wait_ended(patience()));
+    CHECK(reader.wait_ended(timeout()));
   }
 
   // Waits until the reader thread has done its work. Its answers then wait for the loop.
   void settle_reader() {
     auto done = std::make_shared<Completion<Status>>();
     reader.post([done] { done->complete(Status::ok()); });
-    CHECK(done->wait(patience()).has_value());
+    CHECK(done->wait(timeout()).has_value());
   }
   void turn() {
     loop.context().flush_all();

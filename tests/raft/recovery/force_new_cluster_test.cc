@@ -26,7 +26,7 @@ TEST_GROUP(ForceNewCluster) {
   NodeOptions options;
   std::unique_ptr<IdentityFile> identity;
   Checkpoint file;
-  std::unique_ptr<FakeMachine> machine;
+  std::unique_ptr<FakeStateMachine> state_machine;
 
   void setup() override {
     options.directory = directory.path();
@@ -36,7 +36,7 @@ TEST_GROUP(ForceNewCluster) {
   }
   void begin_life() {
     identity.reset();
-    machine = std::make_unique<FakeMachine>(file);
+    state_machine = std::make_unique<FakeStateMachine>(file);
     Result<std::unique_ptr<IdentityFile>> opened = IdentityFile::open(*disk, directory.path());
     WORKS(opened.status());
     identity = std::move(*opened);
@@ -57,7 +57,7 @@ TEST_GROUP(ForceNewCluster) {
       WORKS(disk->sync_directory(directory.path().substr(0, slash)));
     }
     begin_life();
-    Result<MemberFiles> files = enter_cluster(*disk, options, *identity, kOldCluster, kSelf, *machine);
+    Result<MemberFiles> files = enter_cluster(*disk, options, *identity, kOldCluster, kSelf, *state_machine);
     WORKS(files.status());
     for (Index index = 1; index <= kLast; index++) {
       Persist persist;
@@ -77,7 +77,7 @@ TEST_GROUP(ForceNewCluster) {
     return std::make_shared<const Bytes>(encode(three));
   }
   Result<MemberFiles> open() {
-    return open_member_files(*disk, options, *identity, *machine);
+    return open_member_files(*disk, options, *identity, *state_machine);
   }
   Status decide_and_open() {
     Result<Identity> decided = decide_new_cluster(*identity);
@@ -117,7 +117,7 @@ TEST_GROUP(ForceNewCluster) {
   }
   static void is_alone(const MemberFiles& files) {
     WORKS(files.failed);
-    LONGS_EQUAL(0, files.recovered.mute_below);
+    LONGS_EQUAL(0, files.recovered.vote_suspended_below);
     CHECK(files.recovered.hard_state.term > kTerm);
     const Configuration& members = files.recovered.configurations.back().second;
     LONGS_EQUAL(1, members.members.size());
@@ -191,7 +191,7 @@ TEST(ForceNewCluster, C2_a_member_that_is_being_repaired_is_mute_no_more) {
   WORKS(write_repair_marker(*disk, directory.path(), {20, "a sector"}));
   before = open();
   WORKS(before.status());
-  LONGS_EQUAL(20, before->recovered.mute_below);
+  LONGS_EQUAL(20, before->recovered.vote_suspended_below);
   STRCMP_EQUAL("a sector", before->lost.c_str());
   before = Status(Code::kBusy, "closed");
   WORKS(decide_new_cluster(*identity).status());

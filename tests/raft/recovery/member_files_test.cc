@@ -16,7 +16,7 @@ TEST_GROUP(MemberFiles) {
   NodeOptions options;
   std::unique_ptr<IdentityFile> identity;
   Checkpoint file;
-  std::unique_ptr<FakeMachine> machine;
+  std::unique_ptr<FakeStateMachine> state_machine;
   uint64_t cut_at = 0;
 
   void setup() override {
@@ -45,7 +45,7 @@ TEST_GROUP(MemberFiles) {
 
   Status begin_life() {
     identity.reset();
-    machine = std::make_unique<FakeMachine>(file);
+    state_machine = std::make_unique<FakeStateMachine>(file);
     Result<std::unique_ptr<IdentityFile>> opened = IdentityFile::open(disk(), directory.path());
     if (opened) identity = std::move(*opened);
     return opened.status();
@@ -75,7 +75,7 @@ TEST_GROUP(MemberFiles) {
   void leave_note_beside_log(Term term) {
     WORKS(begin_life());
     {
-      Result<MemberFiles> files = found_cluster(disk(), options, *identity, "here:1", false, *machine);
+      Result<MemberFiles> files = found_cluster(disk(), options, *identity, "here:1", false, *state_machine);
       WORKS(files.status());
       Persist persist;
       persist.token = 1;
@@ -90,14 +90,14 @@ TEST_GROUP(MemberFiles) {
 
 TEST(MemberFiles, B7_a_founding_cut_off_anywhere_leaves_a_new_node_or_a_founder) {
   const auto found = [this] {
-    return found_cluster(disk(), options, *identity, "here:1", false, *machine).status();
+    return found_cluster(disk(), options, *identity, "here:1", false, *state_machine).status();
   };
   cut_everywhere(found, [this](bool through) {
     const bool is_member = identity->identity().node_id != 0;
     CHECK(is_member || !through);
-    Result<MemberFiles> files = is_member
-                                    ? open_member_files(disk(), options, *identity, *machine)
-                                    : found_cluster(disk(), options, *identity, "here:1", false, *machine);
+    Result<MemberFiles> files =
+        is_member ? open_member_files(disk(), options, *identity, *state_machine)
+                  : found_cluster(disk(), options, *identity, "here:1", false, *state_machine);
     WORKS(files.status());
     LONGS_EQUAL(1, files->recovered.last_index);
     LONGS_EQUAL(1, files->recovered.hard_state.term);
@@ -107,14 +107,15 @@ TEST(MemberFiles, B7_a_founding_cut_off_anywhere_leaves_a_new_node_or_a_founder)
 }
 
 TEST(MemberFiles, a_founding_that_failed_leaves_no_founder_unless_it_says_that_it_may) {
-  size_t in_doubt = 0;
+  size_t corrupt = 0;
   bool through = false;
   for (uint64_t call = 1; !through; call++) {
     CHECK(call < 500);
     new_disk();
     WORKS(begin_life());
     disk().fail_call(call, Code::kIo);
-    const Status founded = found_cluster(disk(), options, *identity, "here:1", false, *machine).status();
+    const Status founded =
+        found_cluster(disk(), options, *identity, "here:1", false, *state_machine).status();
     disk().fail_call(0, Code::kIo);
     through = founded.is_ok();
     const bool knows_it = identity->identity().node_id != 0;
@@ -124,21 +125,21 @@ TEST(MemberFiles, a_founding_that_failed_leaves_no_founder_unless_it_says_that_i
     const bool is_founder = identity->identity().node_id != 0;
     if (!is_founder || knows_it) continue;
     CHECK(founded.code() == Code::kPoisoned);
-    in_doubt++;
+    corrupt++;
   }
-  CHECK(in_doubt > 0);
+  CHECK(corrupt > 0);
 }
 
 TEST(MemberFiles, B8_an_adoption_cut_off_anywhere_leaves_a_new_node_or_a_founder) {
   const auto adopt = [this] {
     file.last = {1, 1};
-    return found_cluster(disk(), options, *identity, "here:1", true, *machine).status();
+    return found_cluster(disk(), options, *identity, "here:1", true, *state_machine).status();
   };
   cut_everywhere(adopt, [this](bool) {
     const bool is_member = identity->identity().node_id != 0;
-    Result<MemberFiles> files = is_member
-                                    ? open_member_files(disk(), options, *identity, *machine)
-                                    : found_cluster(disk(), options, *identity, "here:1", true, *machine);
+    Result<MemberFiles> files =
+        is_member ? open_member_files(disk(), options, *identity, *state_machine)
+                  : found_cluster(disk(), options, *identity, "here:1", true, *state_machine);
     WORKS(files.status());
     LONGS_EQUAL(1, files->recovered.start.last.index);
     LONGS_EQUAL(2, files->recovered.last_index);
@@ -151,14 +152,15 @@ TEST(MemberFiles, B7_an_entry_cut_off_anywhere_leaves_a_joining_node_or_a_member
     Identity joining = identity->identity();
     joining.join_target = "there:1";
     Status saved = identity->save(joining);
-    return saved ? enter_cluster(disk(), options, *identity, cluster, 5, *machine).status() : saved;
+    return saved ? enter_cluster(disk(), options, *identity, cluster, 5, *state_machine).status() : saved;
   };
   cut_everywhere(enter, [&](bool through) {
     const bool is_member = identity->identity().node_id != 0;
     CHECK(is_member || !through);
     CHECK(is_member == identity->identity().join_target.empty() || !identity->identity().cluster_id.is_set());
-    Result<MemberFiles> files = is_member ? open_member_files(disk(), options, *identity, *machine)
-                                          : enter_cluster(disk(), options, *identity, cluster, 5, *machine);
+    Result<MemberFiles> files = is_member
+                                    ? open_member_files(disk(), options, *identity, *state_machine)
+                                    : enter_cluster(disk(), options, *identity, cluster, 5, *state_machine);
     WORKS(files.status());
     LONGS_EQUAL(0, files->recovered.last_index);
     LONGS_EQUAL(5, files->identity.node_id);
@@ -173,7 +175,7 @@ TEST(MemberFiles, B7_a_join_cut_off_does_not_bind_the_node_to_that_cluster) {
   LogOptions log_options;
   log_options.cluster_id_high = log_options.cluster_id_low = 7;
   WORKS(Log::open(disk(), directory.path(), log_options).status());
-  Result<MemberFiles> files = enter_cluster(disk(), options, *identity, {8, 8}, 5, *machine);
+  Result<MemberFiles> files = enter_cluster(disk(), options, *identity, {8, 8}, 5, *state_machine);
   WORKS(files.status());
 }
 
@@ -191,26 +193,26 @@ TEST(MemberFiles, a_log_that_is_not_of_this_nodes_making_is_never_removed) {
     persist.entries.push_back({1, 3, EntryKind::kNoop, nullptr});
     WORKS((*log)->append({persist}));
   }
-  Result<MemberFiles> files = found_cluster(disk(), options, *identity, "here:1", false, *machine);
+  Result<MemberFiles> files = found_cluster(disk(), options, *identity, "here:1", false, *state_machine);
   CHECK(!files.status());
 }
 
 TEST(MemberFiles, S5_an_install_cut_off_anywhere_leaves_state_and_log_in_agreement) {
   const LogStart start{{100, 4}, {}, 50};
   const auto install = [&]() -> Status {
-    Result<MemberFiles> files = found_cluster(disk(), options, *identity, "here:1", false, *machine);
+    Result<MemberFiles> files = found_cluster(disk(), options, *identity, "here:1", false, *state_machine);
     if (!files) return files.status();
     Status done = write_install_marker(disk(), directory.path(), start);
     if (!done) return done;
-    machine->write_incoming(0, encode({start.last, {"x"}}));
-    machine->install();
+    state_machine->write_incoming(0, encode({start.last, {"x"}}));
+    state_machine->install();
     return finish_install(disk(), directory.path(), *files->log, start);
   };
   cut_everywhere(install, [&](bool through) {
     if (identity->identity().node_id == 0) return;
-    Result<MemberFiles> files = open_member_files(disk(), options, *identity, *machine);
+    Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);
     WORKS(files.status());
-    const bool installed = machine->durable_point().index == 100;
+    const bool installed = state_machine->durable_point().index == 100;
     CHECK(installed || !through);
     LONGS_EQUAL(installed ? 100 : 0, files->recovered.start.last.index);
     LONGS_EQUAL(installed ? 100 : 1, files->recovered.last_index);
@@ -223,7 +225,7 @@ TEST(MemberFiles, a_log_that_reached_a_snapshot_by_itself_outlives_the_note_of_i
   leave_note_beside_log(4);
   file.last = {7, 4};
   WORKS(begin_life());
-  Result<MemberFiles> files = open_member_files(disk(), options, *identity, *machine);
+  Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);
   WORKS(files.status());
   LONGS_EQUAL(0, files->recovered.start.last.index);
   LONGS_EQUAL(10, files->recovered.last_index);
@@ -235,19 +237,19 @@ TEST(MemberFiles, a_log_with_another_entry_where_an_installed_snapshot_stands_gi
   leave_note_beside_log(3);
   file.last = {5, 4};
   WORKS(begin_life());
-  Result<MemberFiles> files = open_member_files(disk(), options, *identity, *machine);
+  Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);
   WORKS(files.status());
   LONGS_EQUAL(5, files->recovered.start.last.index);
   LONGS_EQUAL(5, files->recovered.last_index);
 }
 
 TEST(MemberFiles, D3_a_repair_cut_off_anywhere_leaves_the_damage_as_it_was_or_a_mute_member) {
-  const auto open = [this] { return open_member_files(disk(), options, *identity, *machine); };
+  const auto open = [this] { return open_member_files(disk(), options, *identity, *state_machine); };
   const auto damage_and_open = [&]() -> Status {
     const uint64_t cut = cut_at;
     disk().crash_at(0);
     {
-      Result<MemberFiles> files = enter_cluster(disk(), options, *identity, {7, 7}, 5, *machine);
+      Result<MemberFiles> files = enter_cluster(disk(), options, *identity, {7, 7}, 5, *state_machine);
       WORKS(files.status());
       for (Index index = 1; index <= 3; index++) {
         Persist persist;
@@ -266,8 +268,8 @@ TEST(MemberFiles, D3_a_repair_cut_off_anywhere_leaves_the_damage_as_it_was_or_a_
   cut_everywhere(damage_and_open, [&](bool) {
     Result<MemberFiles> files = open();
     WORKS(files.status());
-    CHECK(files->recovered.mute_below > 4);  // above every term in which it may have voted
-    LONGS_EQUAL(files->recovered.mute_below, files->recovered.hard_state.term);
+    CHECK(files->recovered.vote_suspended_below > 4);  // above every term in which it may have voted
+    LONGS_EQUAL(files->recovered.vote_suspended_below, files->recovered.hard_state.term);
     LONGS_EQUAL(0, files->recovered.hard_state.vote);
     CHECK(files->recovered.last_index < 3);
     CHECK(!files->damage.empty());
@@ -276,11 +278,11 @@ TEST(MemberFiles, D3_a_repair_cut_off_anywhere_leaves_the_damage_as_it_was_or_a_
 
 TEST(MemberFiles, D13_a_sector_that_can_be_read_again_has_cost_nothing) {
   WORKS(begin_life());
-  WORKS(enter_cluster(disk(), options, *identity, {7, 7}, 5, *machine).status());
+  WORKS(enter_cluster(disk(), options, *identity, {7, 7}, 5, *state_machine).status());
   WORKS(write_repair_marker(disk(), directory.path(), {9, "unreadable for a while"}));
-  Result<MemberFiles> files = open_member_files(disk(), options, *identity, *machine);
+  Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);
   WORKS(files.status());
-  LONGS_EQUAL(0, files->recovered.mute_below);
+  LONGS_EQUAL(0, files->recovered.vote_suspended_below);
   Result<std::optional<RepairMarker>> marker = read_repair_marker(disk(), directory.path());
   CHECK(marker.is_ok() && !*marker);
 }

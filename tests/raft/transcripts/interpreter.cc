@@ -218,14 +218,14 @@ bool Interpreter::step_disk(TestMember& m) {
   return true;
 }
 
-bool Interpreter::step_machine(TestMember& m) {
+bool Interpreter::step_state_machine(TestMember& m) {
   if (!m.core) return false;
   const Moment before(m);
   const size_t sent = cluster_->network.size();
   bool moved = false;
-  if (!m.apply_held && m.machine.last.index < m.apply_to) {
+  if (!m.apply_held && m.state_machine.last.index < m.apply_to) {
     std::vector<Entry> entries;
-    for (Index i = m.machine.last.index + 1; i <= m.apply_to; i++) {
+    for (Index i = m.state_machine.last.index + 1; i <= m.apply_to; i++) {
       entries.push_back(m.log[i - m.disk.start.last.index - 1]);
     }
     say(std::to_string(m.id) + " applies " + entries_words(entries));
@@ -255,7 +255,7 @@ void Interpreter::pump(TestMember& m) {
   bool moved = true;
   while (moved && m.core && !m.poisoned) {
     moved = !m.disk_held && step_disk(m);
-    moved = step_machine(m) || moved;
+    moved = step_state_machine(m) || moved;
   }
 }
 

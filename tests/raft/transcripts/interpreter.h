@@ -42,7 +42,7 @@ class Interpreter {
   // Does `what` to one member, and reports how it, its disk and its state machine have changed.
   void act(TestMember& m, const std::function<void()>& what);
   bool step_disk(TestMember& m);
-  bool step_machine(TestMember& m);
+  bool step_state_machine(TestMember& m);
   void pump(TestMember& m);
   void say_changes(const Moment& before, TestMember& m, bool whole);
   void say_sent(size_t first_message);

@@ -176,7 +176,7 @@ Moment::Moment(const TestMember& m) : alive(m.core != nullptr), poisoned(m.poiso
   term = m.core->term();
   leader = m.core->leader();
   commit = m.core->commit_index();
-  applied = m.machine.last.index;
+  applied = m.state_machine.last.index;
   configuration = m.core->configuration();
   if (m.disk.start.last.index != 0) log = "(behind " + name(m.disk.start.last) + ") ";
   log += log_words(m.log);

@@ -3,24 +3,24 @@
 #include "tests/sim/scenario.h"
 
 // clang-format off
-TEST_GROUP_BASE(SimSetBack, SimScenario) {
+TEST_GROUP_BASE(SimRestored, SimScenario) {
   // Makes the host forget everything that it confirmed in these writes.
-  void set_back_after(SimHost& host, int writes) {
+  void restore_after(SimHost& host, int writes) {
     host.take_snapshot();
     CHECK(cluster.write(writes));
     CHECK(cluster.settle());
-    host.set_back();
+    host.restore();
   }
   static bool is_told(const SimHost& host) {
-    return host.is_up() && host.process()->core().is_mute();
+    return host.is_up() && host.process()->core().is_vote_suspended();
   }
 };
 // clang-format on
 
-TEST(SimSetBack, A13_a_follower_is_told_gets_all_again_and_votes_again) {
+TEST(SimRestored, A13_a_follower_is_told_gets_all_again_and_votes_again) {
   cluster.form(3);
   SimHost& host = cluster.follower();
-  set_back_after(host, 30);
+  restore_after(host, 30);
   host.start();
   CHECK(cluster.run_until([&] { return is_told(host); }));
   CHECK(cluster.write(10));
@@ -37,10 +37,10 @@ TEST(SimSetBack, A13_a_follower_is_told_gets_all_again_and_votes_again) {
   check_acked_writes();
 }
 
-TEST(SimSetBack, A13_a_leader_is_told_too) {
+TEST(SimRestored, A13_a_leader_is_told_too) {
   cluster.form(3);
   SimHost& host = *cluster.leader();
-  set_back_after(host, 30);
+  restore_after(host, 30);
   host.start();
   CHECK(cluster.run_until([&] { return is_told(host); }));
   CHECK(cluster.write(10));
@@ -48,7 +48,7 @@ TEST(SimSetBack, A13_a_leader_is_told_too) {
   check_acked_writes();
 }
 
-TEST(SimSetBack, A13_the_only_voter_hears_its_standby_before_it_leads) {
+TEST(SimRestored, A13_the_only_voter_hears_its_standby_before_it_leads) {
   cluster.form(1);
   SimHost& host = *cluster.leader();
   cluster.add_host();
@@ -59,14 +59,14 @@ TEST(SimSetBack, A13_the_only_voter_hears_its_standby_before_it_leads) {
   host.take_snapshot();
   CHECK(cluster.write(30));
   cluster.run_for(2 * kSecond);  // the standby learns what the voter has confirmed
-  host.set_back();
+  host.restore();
   host.start();
   CHECK(cluster.run_until([&] { return is_told(host); }));
   cluster.run_for(5 * kSecond);
   STRCMP_EQUAL("", cluster.violation().c_str());
 }
 
-TEST(SimSetBack, A13_a_state_behind_which_the_log_was_cut_comes_back_by_a_snapshot) {
+TEST(SimRestored, A13_a_state_behind_which_the_log_was_cut_comes_back_by_a_snapshot) {
   cluster.options.log_tail_bytes = 0;
   cluster.form(3);
   SimHost& host = cluster.follower();
@@ -76,7 +76,7 @@ TEST(SimSetBack, A13_a_state_behind_which_the_log_was_cut_comes_back_by_a_snapsh
   for (auto& [number, each] : cluster.hosts()) each->process()->make_checkpoint();
   cluster.run_for(5 * kSecond);
   CHECK(cluster.leader()->process()->log().start().last.index > 100);
-  host.set_back();
+  host.restore();
   host.start();
   CHECK(cluster.write(10));
   CHECK(cluster.settle());
@@ -85,7 +85,7 @@ TEST(SimSetBack, A13_a_state_behind_which_the_log_was_cut_comes_back_by_a_snapsh
 
 // Host b was down while a and c confirmed writes, and c comes back without them. The votes of b and c must
 // not decide that they are lost.
-TEST(SimSetBack, A13_what_only_one_has_left_is_not_voted_away) {
+TEST(SimRestored, A13_what_only_one_has_left_is_not_voted_away) {
   for (uint64_t seed = 1; seed <= 40; seed++) {
     SimCluster each(seed);
     each.form(3);
@@ -99,20 +99,20 @@ TEST(SimSetBack, A13_what_only_one_has_left_is_not_voted_away) {
     c.take_snapshot();
     b.end(SimHost::End::kPowerLoss, false);
     CHECK(each.write(20));
-    c.set_back();
+    c.restore();
     // All start at once, so that any of them may be the first to campaign.
     if (seed % 2 == 0) a.end(SimHost::End::kKill, false);
     for (SimHost* host : {&b, &c, &a}) host->start();
     CHECK(each.write(5));
     CHECK(each.settle());
-    each.world.checker.check_acked_are_there(each.leader()->process()->machine().state().last.index);
+    each.world.checker.check_acked_are_there(each.leader()->process()->state_machine().state().last.index);
     STRCMP_EQUAL("", each.violation().c_str());
   }
 }
 
 // Goes on where the test before ended: a, which alone has the writes, fails again as soon as the others know
 // of them.
-TEST(SimSetBack, A13_a_majority_that_ends_below_a_committed_entry_waits_for_who_has_it) {
+TEST(SimRestored, A13_a_majority_that_ends_below_a_committed_entry_waits_for_who_has_it) {
   cluster.form(3);
   SimHost& a = *cluster.leader();
   std::vector<SimHost*> others;
@@ -125,7 +125,7 @@ TEST(SimSetBack, A13_a_majority_that_ends_below_a_committed_entry_waits_for_who_
   b.end(SimHost::End::kPowerLoss, false);
   CHECK(cluster.write(20));
   const Index committed = a.process()->core().commit_index();
-  c.set_back();
+  c.restore();
   // Host a no longer leads, and is not elected with a disk that hangs. So it reports what is committed, but
   // sends no entry.
   cluster.run_for(3 * kSecond);
@@ -135,7 +135,7 @@ TEST(SimSetBack, A13_a_majority_that_ends_below_a_committed_entry_waits_for_who_
   cluster.run_for(20 * kMillisecond);
   a.end(SimHost::End::kPowerLoss, false);
   CHECK(b.process()->core().last().index < committed);
-  for (int life = 0; life < 2; life++) {
+  for (int generation = 0; generation < 2; generation++) {
     CHECK_FALSE(cluster.write(1, 100, 30 * kSecond));
     NodeStatus status;
     b.process()->member()->fill(status);

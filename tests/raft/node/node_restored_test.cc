@@ -37,22 +37,23 @@ bool says(const TestNode& node, const std::string& words) {
 
 }  // namespace
 
-TEST_GROUP(NodeSetBack) {
+TEST_GROUP(NodeRestored) {
   TestNode a, b, c;
 
   void write_all(int count, const std::string& what) {
     for (int i = 0; i < count; i++) write_somewhere({&a, &b, &c}, what + " " + std::to_string(i));
   }
   static void settles(const std::vector<TestNode*>& nodes, const std::string& last) {
-    for (TestNode* node : nodes) CHECK(node->machine->wait_event("applied " + last));
-    for (TestNode* node : nodes) CHECK(node->machine->commands() == nodes[0]->machine->commands());
+    for (TestNode* node : nodes) CHECK(node->state_machine->wait_event("applied " + last));
+    for (TestNode* node : nodes)
+      CHECK(node->state_machine->commands() == nodes[0]->state_machine->commands());
   }
 };
 
-TEST(NodeSetBack, A13_it_gives_no_vote_until_it_has_everything_again) {
+TEST(NodeRestored, A13_it_gives_no_vote_until_it_has_everything_again) {
   found_three(a, b, c);
   write_all(3, "before");
-  CHECK(c.machine->wait_event("applied before 2"));
+  CHECK(c.state_machine->wait_event("applied before 2"));
   const Backup old = back_up(c);
   write_all(3, "after");
   settles({&a, &b, &c}, "after 2");
@@ -78,13 +79,13 @@ TEST(NodeSetBack, A13_it_gives_no_vote_until_it_has_everything_again) {
   write_somewhere({&a, &b, &c}, "repaired");
   settles({&a, &b, &c}, "repaired");
   CHECK(eventually([&] { return c.node->status().warning.empty(); }));
-  WORKS(c.node->wait_caught_up(patience()));
+  WORKS(c.node->wait_caught_up(timeout()));
   leader_of({&a, &b, &c}).kill();
   write_somewhere({&a, &b, &c}, "with the vote of c");
 }
 
 // The backups come from different moments; that of b is the newest.
-TEST(NodeSetBack, A13_where_all_are_set_back_the_newest_log_goes_on_and_says_so) {
+TEST(NodeRestored, A13_where_all_are_set_back_the_newest_log_goes_on_and_says_so) {
   found_three(a, b, c);
   write_all(2, "first");
   settles({&a, &b, &c}, "first 1");
@@ -106,7 +107,7 @@ TEST(NodeSetBack, A13_where_all_are_set_back_the_newest_log_goes_on_and_says_so)
   for (TestNode* node : {&a, &c, &b}) node->start();
   write_somewhere({&a, &b, &c}, "goes on");
   settles({&a, &b, &c}, "goes on");
-  const std::vector<std::string> all = a.machine->commands();
+  const std::vector<std::string> all = a.state_machine->commands();
   LONGS_EQUAL(8, all.size());
   STRCMP_EQUAL("fourth 0", all[6].c_str());
   CHECK(eventually([&] { return says(a, "put back") || says(b, "put back") || says(c, "put back"); }));
@@ -114,7 +115,7 @@ TEST(NodeSetBack, A13_where_all_are_set_back_the_newest_log_goes_on_and_says_so)
 }
 
 // The third member kept running and has all entries. It leads with the consent of the others.
-TEST(NodeSetBack, A13_two_of_three_get_everything_again_from_the_third) {
+TEST(NodeRestored, A13_two_of_three_get_everything_again_from_the_third) {
   found_three(a, b, c);
   write_all(2, "first");
   settles({&a, &b, &c}, "first 1");
@@ -130,12 +131,12 @@ TEST(NodeSetBack, A13_two_of_three_get_everything_again_from_the_third) {
   c.start();
   write_somewhere({&a, &b, &c}, "goes on");
   settles({&a, &b, &c}, "goes on");
-  LONGS_EQUAL(8, a.machine->commands().size());
+  LONGS_EQUAL(8, a.state_machine->commands().size());
   CHECK(a.node->status().fault.empty());
 }
 
 // A copy by `rsync` of a running node has such files: the databases are copied last.
-TEST(NodeSetBack, A13_a_mixture_of_older_and_newer_files_is_repaired) {
+TEST(NodeRestored, A13_a_mixture_of_older_and_newer_files_is_repaired) {
   found_three(a, b, c);
   write_all(3, "before");
   settles({&a, &b, &c}, "before 2");
@@ -148,14 +149,14 @@ TEST(NodeSetBack, A13_a_mixture_of_older_and_newer_files_is_repaired) {
   put_back(c, mixture);
   c.start();
   write_somewhere({&a, &b, &c}, "repaired");
-  CHECK(c.machine->wait_event("applied repaired"));
-  CHECK(c.machine->commands() == a.machine->commands());
+  CHECK(c.state_machine->wait_event("applied repaired"));
+  CHECK(c.state_machine->commands() == a.state_machine->commands());
   CHECK(eventually([&] { return c.node->status().warning.empty(); }));
 }
 
 // The member comes back with the same boot counter each time. From the second time on, others have seen
 // another process with that number.
-TEST(NodeSetBack, A13_again_and_again_to_the_same_state) {
+TEST(NodeRestored, A13_again_and_again_to_the_same_state) {
   found_three(a, b, c);
   write_all(3, "before");
   settles({&a, &b, &c}, "before 2");

@@ -1,4 +1,4 @@
-#include "tests/sim/sim_machine.h"
+#include "tests/sim/sim_state_machine.h"
 
 #include <algorithm>
 
@@ -8,7 +8,7 @@ namespace dqlite::raft::sim {
 
 namespace {
 
-Bytes encode_state(const MachineState& state, size_t least_bytes) {
+Bytes encode_state(const AppliedState& state, size_t least_bytes) {
   Bytes bytes;
   codec::Writer writer(bytes);
   writer.u64(state.last.index);
@@ -24,9 +24,9 @@ Bytes encode_state(const MachineState& state, size_t least_bytes) {
   return bytes;
 }
 
-MachineState decode_state(ByteView bytes) {
+AppliedState decode_state(ByteView bytes) {
   codec::Reader reader(bytes);
-  MachineState state;
+  AppliedState state;
   state.last.index = reader.u64();
   state.last.term = reader.u64();
   state.hash = reader.u64();
@@ -40,7 +40,7 @@ MachineState decode_state(ByteView bytes) {
 
 }  // namespace
 
-class SimMachine::Source final : public SnapshotSource {
+class SimStateMachine::Source final : public SnapshotSource {
  public:
   Source(EntryId last, Bytes bytes) : last_(last), bytes_(std::move(bytes)) {}
   [[nodiscard]] EntryId last() const override { return last_; }
@@ -56,16 +56,17 @@ class SimMachine::Source final : public SnapshotSource {
   const Bytes bytes_;
 };
 
-class SimMachine::Sink final : public SnapshotSink {
+class SimStateMachine::Sink final : public SnapshotSink {
  public:
-  Sink(SimMachine& machine, EntryId last, uint64_t size) : machine_(machine), last_(last), size_(size) {}
+  Sink(SimStateMachine& state_machine, EntryId last, uint64_t size)
+      : state_machine_(state_machine), last_(last), size_(size) {}
 
   ~Sink() override {
-    if (!is_kept_ && !machine_.is_dead_) machine_.storage_.incoming.clear();
+    if (!is_kept_ && !state_machine_.is_dead_) state_machine_.storage_.incoming.clear();
   }
 
   Result<std::vector<uint64_t>> held(size_t piece_bytes) override {
-    const ByteView bytes = machine_.storage_.incoming;
+    const ByteView bytes = state_machine_.storage_.incoming;
     std::vector<uint64_t> checksums;
     for (size_t at = 0; at < bytes.size(); at += piece_bytes)
       checksums.push_back(codec::checksum(bytes.subspan(at, std::min(piece_bytes, bytes.size() - at))));
@@ -74,41 +75,42 @@ class SimMachine::Sink final : public SnapshotSink {
   void keep() override { is_kept_ = true; }
 
   Status write(uint64_t offset, ByteView bytes) override {
-    Bytes& incoming = machine_.storage_.incoming;
-    if (offset > incoming.size()) machine_.checker_.fail("a piece of a snapshot was left out");
+    Bytes& incoming = state_machine_.storage_.incoming;
+    if (offset > incoming.size()) state_machine_.checker_.fail("a piece of a snapshot was left out");
     incoming.resize(std::max<size_t>(incoming.size(), offset + bytes.size()));
     std::copy(bytes.begin(), bytes.end(), incoming.begin() + static_cast<ptrdiff_t>(offset));
     return Status::ok();
   }
 
   Status install() override {
-    if (machine_.random_.below(1000) < machine_.full_installs_)
+    if (state_machine_.random_.below(1000) < state_machine_.full_installs_)
       return {Code::kFull, "no space for a snapshot: injected fault"};
-    Bytes bytes = std::exchange(machine_.storage_.incoming, {});
+    Bytes bytes = std::exchange(state_machine_.storage_.incoming, {});
     if (bytes.size() > size_) bytes.resize(size_);  // the rest of a longer one before
-    const MachineState state = decode_state(bytes);
+    const AppliedState state = decode_state(bytes);
     if (bytes.size() != size_ || state.last != last_)
-      machine_.checker_.fail("a snapshot was installed that is not whole");
-    if (state.hash != machine_.checker_.state_hash(last_.index))
-      machine_.checker_.fail("state-machine equality: a snapshot at " + text(last_) + " holds another state");
-    if (state.last.index < machine_.state_.last.index) {
-      if (machine_.is_replayed_) return Status::ok();
-      machine_.checker_.fail("a snapshot took the state machine back to " + text(state.last));
+      state_machine_.checker_.fail("a snapshot was installed that is not whole");
+    if (state.hash != state_machine_.checker_.state_hash(last_.index))
+      state_machine_.checker_.fail("state-machine equality: a snapshot at " + text(last_) +
+                                   " holds another state");
+    if (state.last.index < state_machine_.state_.last.index) {
+      if (state_machine_.is_replayed_) return Status::ok();
+      state_machine_.checker_.fail("a snapshot took the state machine back to " + text(state.last));
     }
-    machine_.storage_.checkpoint = state;
-    machine_.state_ = state;
-    machine_.events_.installed();
+    state_machine_.storage_.checkpoint = state;
+    state_machine_.state_ = state;
+    state_machine_.events_.installed();
     return Status::ok();
   }
 
  private:
-  SimMachine& machine_;
+  SimStateMachine& state_machine_;
   const EntryId last_;
   const uint64_t size_;
   bool is_kept_ = false;
 };
 
-Status SimMachine::apply(const Entry& entry, std::optional<ProposalId> own) {
+Status SimStateMachine::apply(const Entry& entry, std::optional<ProposalId> own) {
   // A damaged log is replayed from its start, whatever the state machine holds already [A5].
   if (entry.index <= state_.last.index && is_replayed_) return Status::ok();
   if (entry.index != state_.last.index + 1) checker_.fail("an entry was left out or applied twice");
@@ -129,21 +131,21 @@ Status SimMachine::apply(const Entry& entry, std::optional<ProposalId> own) {
   return Status::ok();
 }
 
-Result<std::unique_ptr<SnapshotSource>> SimMachine::open_snapshot() {
+Result<std::unique_ptr<SnapshotSource>> SimStateMachine::open_snapshot() {
   return std::unique_ptr<SnapshotSource>(
       std::make_unique<Source>(storage_.checkpoint.last, encode_state(storage_.checkpoint, snapshot_bytes_)));
 }
 
-Result<std::unique_ptr<SnapshotSink>> SimMachine::begin_install(EntryId last, uint64_t size_bytes) {
+Result<std::unique_ptr<SnapshotSink>> SimStateMachine::begin_install(EntryId last, uint64_t size_bytes) {
   return std::unique_ptr<SnapshotSink>(std::make_unique<Sink>(*this, last, size_bytes));
 }
 
-EntryId SimMachine::newest(uint64_t stream) const {
+EntryId SimStateMachine::newest(uint64_t stream) const {
   const auto found = state_.streams.find(stream);
   return found == state_.streams.end() ? EntryId() : found->second;
 }
 
-bool SimMachine::checkpoint() {
+bool SimStateMachine::checkpoint() {
   if (storage_.checkpoint.last == state_.last) return false;
   storage_.checkpoint = state_;
   return true;

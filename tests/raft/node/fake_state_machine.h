@@ -16,7 +16,7 @@
 namespace dqlite::raft {
 
 // Time that a test waits for what must happen.
-constexpr std::chrono::seconds kPatience{60};
+constexpr std::chrono::seconds kTimeout{60};
 
 struct Checkpoint {
   EntryId last;
@@ -27,9 +27,9 @@ struct Checkpoint {
 Bytes encode(const Checkpoint& checkpoint);
 Checkpoint decode_checkpoint(ByteView bytes);
 
-class FakeMachine : public StateMachine {
+class FakeStateMachine : public StateMachine {
  public:
-  explicit FakeMachine(Checkpoint& file)
+  explicit FakeStateMachine(Checkpoint& file)
       : file_(file), commands_(file.commands), applied_(file.last), held_(file.last) {}
 
   // --- StateMachine ---

@@ -19,12 +19,12 @@
 
 namespace dqlite::raft::net {
 
-class StrangerLimits {
+class UnauthenticatedLimits {
  public:
-  static constexpr uint64_t kPatienceMs = 3000;  // for the handshake and the first word
+  static constexpr uint64_t kTimeoutMs = 3000;  // for the handshake and the first word
   static constexpr uint64_t kMostBytes = 64 << 10;
 
-  enum class Pool : uint8_t { kStrangers, kAcquainted, kSuspects };
+  enum class Pool : uint8_t { kUnknown, kAcquainted, kSuspects };
 
   // Counts a new connection. Returns the oldest one of its pool if that has to go.
   std::optional<ConnectionId> add(ConnectionId id, Pool pool);
@@ -55,7 +55,7 @@ class StrangerLimits {
   std::array<Share, 3> shares_ = {Share{128, std::chrono::milliseconds(5)},
                                   Share{512, std::chrono::milliseconds(25)},
                                   Share{16, std::chrono::microseconds(200)}};
-  std::map<std::string, Clock::duration> spent_as_stranger_;  // by host
+  std::map<std::string, Clock::duration> spent_unauthenticated_;  // by host
   uint64_t ticks_ = 0;
   std::set<std::string> proved_hosts_;
 };

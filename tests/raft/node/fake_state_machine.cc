@@ -1,4 +1,4 @@
-#include "tests/raft/node/fake_machine.h"
+#include "tests/raft/node/fake_state_machine.h"
 
 #include <algorithm>
 #include <new>
@@ -29,12 +29,12 @@ class FakeSource final : public SnapshotSource {
 
 class FakeSink final : public SnapshotSink {
  public:
-  explicit FakeSink(FakeMachine& machine) : machine_(machine) {}
+  explicit FakeSink(FakeStateMachine& state_machine) : state_machine_(state_machine) {}
   ~FakeSink() override {
-    if (!kept_) machine_.discard_kept_install();
+    if (!kept_) state_machine_.discard_kept_install();
   }
   Result<std::vector<uint64_t>> held(size_t piece_bytes) override {
-    const Bytes bytes = machine_.incoming();
+    const Bytes bytes = state_machine_.incoming();
     std::vector<uint64_t> checksums;
     for (size_t at = 0; at < bytes.size(); at += piece_bytes) {
       checksums.push_back(
@@ -44,16 +44,16 @@ class FakeSink final : public SnapshotSink {
   }
   void keep() override { kept_ = true; }
   Status write(uint64_t offset, ByteView bytes) override {
-    machine_.write_incoming(offset, bytes);
+    state_machine_.write_incoming(offset, bytes);
     return Status::ok();
   }
   Status install() override {
-    machine_.install();
+    state_machine_.install();
     return Status::ok();
   }
 
  private:
-  FakeMachine& machine_;
+  FakeStateMachine& state_machine_;
   bool kept_ = false;
 };
 
@@ -83,7 +83,7 @@ Checkpoint decode_checkpoint(ByteView bytes) {
   return checkpoint;
 }
 
-Status FakeMachine::apply(const Entry& entry, std::optional<ProposalId> own) {
+Status FakeStateMachine::apply(const Entry& entry, std::optional<ProposalId> own) {
   std::unique_lock lock(mutex_);
   changed_.wait(lock, [this] { return !gate_closed_; });
   if (!failure_) return failure_;
@@ -100,48 +100,48 @@ Status FakeMachine::apply(const Entry& entry, std::optional<ProposalId> own) {
   return Status::ok();
 }
 
-void FakeMachine::leadership_gained(Term term) {
+void FakeStateMachine::leadership_gained(Term term) {
   std::lock_guard lock(mutex_);
   note("gained " + std::to_string(term));
 }
 
-void FakeMachine::leadership_lost() {
+void FakeStateMachine::leadership_lost() {
   std::lock_guard lock(mutex_);
   note("lost");
 }
 
-void FakeMachine::proposal_dropped(ProposalId id, const Status& reason) {
+void FakeStateMachine::proposal_dropped(ProposalId id, const Status& reason) {
   std::lock_guard lock(mutex_);
   dropped_.emplace_back(id, reason);
   note("dropped " + std::to_string(id));
 }
 
-void FakeMachine::poisoned(const Status&) {
+void FakeStateMachine::poisoned(const Status&) {
   std::lock_guard lock(mutex_);
   note("poisoned");
 }
 
-EntryId FakeMachine::durable_point() {
+EntryId FakeStateMachine::durable_point() {
   std::lock_guard lock(mutex_);
   return file_.last;
 }
 
-Result<std::unique_ptr<SnapshotSource>> FakeMachine::open_snapshot() {
+Result<std::unique_ptr<SnapshotSource>> FakeStateMachine::open_snapshot() {
   std::lock_guard lock(mutex_);
   return std::unique_ptr<SnapshotSource>(std::make_unique<FakeSource>(file_.last, encode(file_)));
 }
 
-Result<std::unique_ptr<SnapshotSink>> FakeMachine::begin_install(EntryId, uint64_t) {
+Result<std::unique_ptr<SnapshotSink>> FakeStateMachine::begin_install(EntryId, uint64_t) {
   return std::unique_ptr<SnapshotSink>(std::make_unique<FakeSink>(*this));
 }
 
-void FakeMachine::checkpoint() {
+void FakeStateMachine::checkpoint() {
   std::lock_guard lock(mutex_);
   file_.last = applied_;
   file_.commands = commands_;
 }
 
-void FakeMachine::install() {
+void FakeStateMachine::install() {
   std::lock_guard lock(mutex_);
   Checkpoint state = decode_checkpoint(file_.incoming);
   if (state.last.index <= held_.index) return note("kept newer");
@@ -151,7 +151,7 @@ void FakeMachine::install() {
   note("installed");
 }
 
-void FakeMachine::inquire(Bytes question, std::function<void(Result<Bytes>)> answer) {
+void FakeStateMachine::inquire(Bytes question, std::function<void(Result<Bytes>)> answer) {
   const std::string text(question.begin(), question.end());
   if (text == "throw") throw std::bad_alloc();
   const auto give = [text, answer = std::move(answer)] {
@@ -166,12 +166,12 @@ void FakeMachine::inquire(Bytes question, std::function<void(Result<Bytes>)> ans
   give();
 }
 
-void FakeMachine::hold_inquiries() {
+void FakeStateMachine::hold_inquiries() {
   std::lock_guard lock(mutex_);
   holds_inquiries_ = true;
 }
 
-void FakeMachine::answer_inquiries() {
+void FakeStateMachine::answer_inquiries() {
   std::vector<std::function<void()>> held;
   {
     std::lock_guard lock(mutex_);
@@ -181,17 +181,17 @@ void FakeMachine::answer_inquiries() {
   for (const auto& give : held) give();
 }
 
-size_t FakeMachine::held_inquiries() const {
+size_t FakeStateMachine::held_inquiries() const {
   std::lock_guard lock(mutex_);
   return held_inquiries_.size();
 }
 
-void FakeMachine::discard_kept_install() {
+void FakeStateMachine::discard_kept_install() {
   std::lock_guard lock(mutex_);
   file_.incoming.clear();
 }
 
-void FakeMachine::write_incoming(uint64_t offset, ByteView bytes) {
+void FakeStateMachine::write_incoming(uint64_t offset, ByteView bytes) {
   std::unique_lock lock(mutex_);
   if (offset >= hold_incoming_at_) {
     incoming_held_ = true;
@@ -203,74 +203,74 @@ void FakeMachine::write_incoming(uint64_t offset, ByteView bytes) {
   incoming_written_ += bytes.size();
 }
 
-Bytes FakeMachine::incoming() const {
+Bytes FakeStateMachine::incoming() const {
   std::lock_guard lock(mutex_);
   return file_.incoming;
 }
 
-void FakeMachine::hold_incoming_at(uint64_t bytes) {
+void FakeStateMachine::hold_incoming_at(uint64_t bytes) {
   std::lock_guard lock(mutex_);
   hold_incoming_at_ = bytes;
 }
 
-bool FakeMachine::wait_incoming_held() const {
+bool FakeStateMachine::wait_incoming_held() const {
   return wait_for([this] { return incoming_held_; });
 }
 
-uint64_t FakeMachine::incoming_bytes_written() const {
+uint64_t FakeStateMachine::incoming_bytes_written() const {
   std::lock_guard lock(mutex_);
   return incoming_written_;
 }
 
-void FakeMachine::fail_with(const Status& status) {
+void FakeStateMachine::fail_with(const Status& status) {
   std::lock_guard lock(mutex_);
   failure_ = status;
 }
 
-void FakeMachine::fail_by_exception() {
+void FakeStateMachine::fail_by_exception() {
   std::lock_guard lock(mutex_);
   throws_ = true;
 }
 
-void FakeMachine::close_gate() {
+void FakeStateMachine::close_gate() {
   std::lock_guard lock(mutex_);
   gate_closed_ = true;
 }
 
-void FakeMachine::open_gate() {
+void FakeStateMachine::open_gate() {
   std::lock_guard lock(mutex_);
   gate_closed_ = false;
   hold_incoming_at_ = UINT64_MAX;
   changed_.notify_all();
 }
 
-void FakeMachine::note(const std::string& event) {
+void FakeStateMachine::note(const std::string& event) {
   events_.push_back(event);
   changed_.notify_all();
 }
 
-std::vector<std::string> FakeMachine::commands() const {
+std::vector<std::string> FakeStateMachine::commands() const {
   std::lock_guard lock(mutex_);
   return commands_;
 }
 
-std::vector<std::string> FakeMachine::events() const {
+std::vector<std::string> FakeStateMachine::events() const {
   std::lock_guard lock(mutex_);
   return events_;
 }
 
-bool FakeMachine::has_event(const std::string& event) const {
+bool FakeStateMachine::has_event(const std::string& event) const {
   return count_events(event) > 0;
 }
 
-size_t FakeMachine::count_events(const std::string& beginning) const {
+size_t FakeStateMachine::count_events(const std::string& beginning) const {
   std::lock_guard lock(mutex_);
   return static_cast<size_t>(std::count_if(events_.begin(), events_.end(), [&](const std::string& event) {
     return event.starts_with(beginning);
   }));
 }
 
-Status FakeMachine::drop_reason(ProposalId id) const {
+Status FakeStateMachine::drop_reason(ProposalId id) const {
   std::lock_guard lock(mutex_);
   for (const auto& [dropped, reason] : dropped_) {
     if (dropped == id) return reason;
@@ -279,12 +279,12 @@ Status FakeMachine::drop_reason(ProposalId id) const {
 }
 
 template <typename Condition>
-bool FakeMachine::wait_for(Condition condition) const {
+bool FakeStateMachine::wait_for(Condition condition) const {
   std::unique_lock lock(mutex_);
-  return changed_.wait_until(lock, std::chrono::steady_clock::now() + kPatience, condition);
+  return changed_.wait_until(lock, std::chrono::steady_clock::now() + kTimeout, condition);
 }
 
-bool FakeMachine::wait_one_of(const std::vector<std::string>& wanted) const {
+bool FakeStateMachine::wait_one_of(const std::vector<std::string>& wanted) const {
   return wait_for([&] {
     return std::any_of(wanted.begin(), wanted.end(), [this](const std::string& event) {
       return std::find(events_.begin(), events_.end(), event) != events_.end();
@@ -292,7 +292,7 @@ bool FakeMachine::wait_one_of(const std::vector<std::string>& wanted) const {
   });
 }
 
-bool FakeMachine::wait_commands(size_t count) const {
+bool FakeStateMachine::wait_commands(size_t count) const {
   return wait_for([&] { return commands_.size() >= count; });
 }
 

@@ -11,7 +11,7 @@
 
 namespace dqlite::raft::sim {
 
-struct MachineState {
+struct AppliedState {
   EntryId last;
   uint64_t hash = 0;
   std::map<uint64_t, EntryId> streams;
@@ -19,11 +19,11 @@ struct MachineState {
 
 // State that outlives a process.
 struct Storage {
-  MachineState checkpoint;
+  AppliedState checkpoint;
   Bytes incoming;  // snapshot that was cut off: the next one may go on from there
 };
 
-class SimMachine final : public StateMachine {
+class SimStateMachine final : public StateMachine {
  public:
   struct Events {
     std::function<void(const Entry&)> applied;
@@ -33,8 +33,8 @@ class SimMachine final : public StateMachine {
   };
 
   // `snapshot_bytes`: the size of every snapshot, whatever it holds.
-  SimMachine(Storage& storage, InvariantChecker& checker, Random& random, size_t snapshot_bytes,
-             Events events)
+  SimStateMachine(Storage& storage, InvariantChecker& checker, Random& random, size_t snapshot_bytes,
+                  Events events)
       : storage_(storage),
         checker_(checker),
         random_(random),
@@ -62,7 +62,7 @@ class SimMachine final : public StateMachine {
   void die() { is_dead_ = true; }
   // False: there is nothing new.
   bool checkpoint();
-  [[nodiscard]] const MachineState& state() const { return state_; }
+  [[nodiscard]] const AppliedState& state() const { return state_; }
   [[nodiscard]] EntryId newest(uint64_t stream) const;
   // Term in which it may write, or 0.
   [[nodiscard]] Term leads() const { return leads_; }
@@ -78,7 +78,7 @@ class SimMachine final : public StateMachine {
   Random& random_;
   const size_t snapshot_bytes_;
   const Events events_;
-  MachineState state_;
+  AppliedState state_;
   Term leads_ = 0;
   bool is_dead_ = false;
   bool is_replayed_ = false;

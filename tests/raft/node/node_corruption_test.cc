@@ -4,7 +4,7 @@
 using namespace dqlite;
 using namespace dqlite::raft;
 
-TEST_GROUP(NodeDoubt) {
+TEST_GROUP(NodeCorruption) {
   TestNode a, b, c;
 
   static bool warns(const TestNode& node, const std::string& of) {
@@ -12,19 +12,19 @@ TEST_GROUP(NodeDoubt) {
   }
 };
 
-TEST(NodeDoubt, B9_a_leader_in_doubt_hands_over_and_the_doubt_is_shown) {
+TEST(NodeCorruption, B9_a_leader_in_doubt_hands_over_and_the_doubt_is_shown) {
   found_three(a, b, c);
   CHECK(a.leads());
   a.node->set_corruption("page 7 is rotten");
   CHECK(eventually([this] { return b.leads() || c.leads(); }));
   CHECK(warns(a, "page 7 is rotten"));
   write_somewhere({&b, &c}, "x");
-  CHECK(a.machine->wait_commands(1));
+  CHECK(a.state_machine->wait_commands(1));
   a.node->set_corruption("");
   CHECK(eventually([this] { return warns(a, ""); }));
 }
 
-TEST(NodeDoubt, B9_a_follower_in_doubt_does_not_campaign) {
+TEST(NodeCorruption, B9_a_follower_in_doubt_does_not_campaign) {
   found_three(a, b, c);
   b.node->set_corruption("rot");
   CHECK(eventually([this] { return warns(b, "rot"); }));
@@ -32,10 +32,10 @@ TEST(NodeDoubt, B9_a_follower_in_doubt_does_not_campaign) {
   CHECK(eventually([this] { return b.leads() || c.leads(); }));
   CHECK(c.leads());
   c.write("x");
-  CHECK(b.machine->wait_commands(1));
+  CHECK(b.state_machine->wait_commands(1));
 }
 
-TEST(NodeDoubt, B9_a_leader_in_doubt_hands_over_to_the_one_that_is_in_none) {
+TEST(NodeCorruption, B9_a_leader_in_doubt_hands_over_to_the_one_that_is_in_none) {
   found_three(a, b, c);
   b.node->set_corruption("rot");
   CHECK(eventually([this] { return warns(b, "rot"); }));
@@ -44,7 +44,7 @@ TEST(NodeDoubt, B9_a_leader_in_doubt_hands_over_to_the_one_that_is_in_none) {
   CHECK_FALSE(b.leads());
 }
 
-TEST(NodeDoubt, B9_a_leader_in_doubt_like_all_others_hands_over_when_one_of_them_is_well) {
+TEST(NodeCorruption, B9_a_leader_in_doubt_like_all_others_hands_over_when_one_of_them_is_well) {
   for (TestNode* each : {&a, &b, &c}) each->options.tick_ms = 10;  // this takes hundreds of ticks
   found_three(a, b, c);
   for (TestNode* each : {&b, &c, &a}) each->node->set_corruption("rot");
@@ -55,7 +55,7 @@ TEST(NodeDoubt, B9_a_leader_in_doubt_like_all_others_hands_over_when_one_of_them
   CHECK(eventually([this] { return c.leads(); }));
 }
 
-TEST(NodeDoubt, B9_where_all_are_in_doubt_one_leads_after_a_while) {
+TEST(NodeCorruption, B9_where_all_are_in_doubt_one_leads_after_a_while) {
   for (TestNode* each : {&a, &b, &c}) each->options.tick_ms = 10;  // this takes hundreds of ticks
   found_three(a, b, c);
   for (TestNode* each : {&b, &c}) each->node->set_corruption("rot");
@@ -64,7 +64,7 @@ TEST(NodeDoubt, B9_where_all_are_in_doubt_one_leads_after_a_while) {
   CHECK(eventually([this] { return b.leads() || c.leads(); }));
 }
 
-TEST(NodeDoubt, a_node_that_is_alone_leads_on) {
+TEST(NodeCorruption, a_node_that_is_alone_leads_on) {
   a.start();
   a.found();
   a.node->set_corruption("rot");
@@ -73,7 +73,7 @@ TEST(NodeDoubt, a_node_that_is_alone_leads_on) {
   CHECK(a.leads());
 }
 
-TEST(NodeDoubt, a_state_that_is_wrong_for_good_ends_the_node) {
+TEST(NodeCorruption, a_state_that_is_wrong_for_good_ends_the_node) {
   a.start();
   a.found();
   a.node->fail({Code::kCorrupt, "it differs"});
