@@ -5,9 +5,9 @@
 
 namespace dqlite::extension {
 
-Result<SqlRows> run_here(const AdminCommand& routine, RunningNode& node, const CommandCall& call) {
-  Result<SqlRows> rows = routine.run(node, call);
-  if (!rows) return with_refusal(rows.status(), node.node());
+Result<SqlRows> run_locally(const AdminCommand& command, RunningNode& node, const CommandCall& call) {
+  Result<SqlRows> rows = command.run(node, call);
+  if (!rows) return with_refusal(rows.status(), node.consensus());
   return rows;
 }
 

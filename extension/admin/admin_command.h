@@ -41,9 +41,9 @@ struct CommandCall {
   SqlRow arguments{};
   int timeout_ms = 0;  // the connection's
   // True when nobody wants the rows any more. The routine may then end with `interrupted()`.
-  std::function<bool()> is_given_up = [] { return false; };
+  std::function<bool()> is_cancelled = [] { return false; };
   // Lets the application's busy handler wait for a moment, if set. False: it has no patience left.
-  std::function<bool()> patience{};
+  std::function<bool()> busy_handler{};
 
   // The cluster must answer by then.
   [[nodiscard]] Deadline deadline() const { return Clock::now() + std::chrono::milliseconds(timeout_ms); }
@@ -55,16 +55,16 @@ inline Status interrupted() {
 
 struct AdminCommand {
   enum class Effect : uint8_t {
-    kRepeatable,  // a second run does no harm, so the next host is asked if one ends meanwhile
+    kIdempotent,  // a second run does no harm, so the next host is asked if one ends meanwhile
     kOnce,
   };
 
   const char* name;  // travels between processes, which may be of different versions
   Result<SqlRows> (*run)(RunningNode& node, const CommandCall& call);
-  Effect effect = Effect::kRepeatable;
+  Effect effect = Effect::kIdempotent;
 };
 
 // Runs a routine in this process. A failure for lack of a leader gets its cause, if the node knows one.
-Result<SqlRows> run_here(const AdminCommand& routine, RunningNode& node, const CommandCall& call);
+Result<SqlRows> run_locally(const AdminCommand& command, RunningNode& node, const CommandCall& call);
 
 }  // namespace dqlite::extension

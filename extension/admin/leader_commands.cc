@@ -19,7 +19,7 @@ SqlRow route_through_members(const raft::NodeStatus& status) {
 }
 
 Result<SqlRows> find_route(RunningNode& node, const CommandCall&) {
-  const raft::NodeStatus status = node.node().status();
+  const raft::NodeStatus status = node.consensus().status();
   switch (status.node_state) {
     case raft::NodeState::kLeader:
       return SqlRows{SqlRow{kRouteHere}};
@@ -46,7 +46,7 @@ Result<SqlRows> find_route(RunningNode& node, const CommandCall&) {
 }
 
 Result<SqlRows> found_for_first_write(RunningNode& node, const CommandCall& call) {
-  if (node.node().node_state() == raft::NodeState::kNew) {
+  if (node.consensus().node_state() == raft::NodeState::kNew) {
     if (Status founded = node.cluster_bootstrap().found(call.deadline()); !founded) return founded;
   }
   return find_route(node, call);
@@ -59,14 +59,14 @@ bool gets_log_of(const raft::NodeStatus& status, const std::string& address) {
 }
 
 Result<SqlRows> catch_up_with_leader(RunningNode& node, const CommandCall& call) {
-  if (!gets_log_of(node.node().status(), text_at(call.arguments, 0))) return SqlRows{};
+  if (!gets_log_of(node.consensus().status(), text_at(call.arguments, 0))) return SqlRows{};
   const Deadline deadline = call.deadline();
-  const Result<raft::Index> index = node.node().read_index(deadline);
+  const Result<raft::Index> index = node.consensus().read_index(deadline);
   if (!index) return index.status();
   while (true) {
-    Status seen = node.node().wait_applied(*index, std::min(deadline, Clock::now() + kPauseInterval));
+    Status seen = node.consensus().wait_applied(*index, std::min(deadline, Clock::now() + kPauseInterval));
     if (seen) return SqlRows{};
-    if (seen.code() != Code::kTimeout || Clock::now() >= deadline || call.is_given_up()) return seen;
+    if (seen.code() != Code::kTimeout || Clock::now() >= deadline || call.is_cancelled()) return seen;
   }
 }
 

@@ -25,18 +25,18 @@ Result<SqlRows> join_cluster(RunningNode& node, const CommandCall& call) {
                   "dqlite_join takes the address of a member as text, as in dqlite_join('db1.example:9001')");
   }
   if (Status status = node.cluster_bootstrap().join(*address, call.deadline()); !status) return status;
-  return one_value(node.node().status().leader_address);
+  return one_value(node.consensus().status().leader_address);
 }
 
 Result<SqlRows> found_without_missing(RunningNode& node, const CommandCall& call) {
   if (Status status = node.cluster_bootstrap().found_without_missing(call.deadline()); !status) return status;
-  return one_value(node.node().status().leader_address);
+  return one_value(node.consensus().status().leader_address);
 }
 
 // Returns an empty text if this node leads without network, since it has no address, and NULL on a node that
 // has stopped, since it does not hear of leaders.
 Result<SqlRows> name_leader(RunningNode& node, const CommandCall&) {
-  raft::NodeStatus status = node.node().status();
+  raft::NodeStatus status = node.consensus().status();
   const bool hears =
       status.node_state != raft::NodeState::kPoisoned && status.node_state != raft::NodeState::kStopped;
   if (status.leader != 0 && hears) return one_value(status.leader_address);
@@ -45,11 +45,12 @@ Result<SqlRows> name_leader(RunningNode& node, const CommandCall&) {
 
 Result<SqlRows> checkpoint_cluster(RunningNode& node, const CommandCall& call) {
   const auto begin = std::chrono::steady_clock::now();
-  const uint64_t before = node.node().status().log_bytes_dropped;
-  Result<vfs::CheckpointReport> report = node.databases().checkpoint_cluster(call.deadline(), call.patience);
+  const uint64_t before = node.consensus().status().log_bytes_dropped;
+  Result<vfs::CheckpointReport> report =
+      node.databases().checkpoint_cluster(call.deadline(), call.busy_handler);
   if (!report) return report.status();
   // The checkpoint is done. A part of the log that cannot be dropped in time is dropped later.
-  const Result<uint64_t> dropped = node.node().drop_log_prefix(call.deadline());
+  const Result<uint64_t> dropped = node.consensus().drop_log_prefix(call.deadline());
   const uint64_t after = dropped ? *dropped : before;
   const std::chrono::duration<double, std::milli> duration = std::chrono::steady_clock::now() - begin;
   std::array<char, 200> json{};
@@ -99,7 +100,7 @@ Result<SqlRows> remove_member(RunningNode& node, const CommandCall& call) {
   MemberChange change;
   change.action = MemberAction::kRemove;
   if (Status status = name_member(call.arguments, "dqlite_remove", change); !status) return status;
-  Result<raft::MemberAnswer> answer = node.node().change_members(change, call.deadline());
+  Result<raft::MemberAnswer> answer = node.consensus().change_members(change, call.deadline());
   if (!answer) return answer.status();
   return one_value(static_cast<int64_t>(answer->member_count));
 }
@@ -117,7 +118,7 @@ Result<SqlRows> set_role(RunningNode& node, const CommandCall& call) {
   }
   if (!is_known)
     return Status(Code::kInvalid, "dqlite_role takes one of the roles 'voter', 'standby' and 'spare'");
-  Result<raft::MemberAnswer> answer = node.node().change_members(change, call.deadline());
+  Result<raft::MemberAnswer> answer = node.consensus().change_members(change, call.deadline());
   if (!answer) return answer.status();
   return one_value(wanted);
 }
@@ -130,7 +131,7 @@ Result<raft::MemberAnswer> transfer_between_transactions(RunningNode& node, cons
   std::list<vfs::LeasedLock> locks;
   (void)node.lease_server().hold_write_locks(locks,
                                              Clock::now() + std::chrono::milliseconds(timeout_ms / kShare));
-  return node.node().change_members(change, deadline);
+  return node.consensus().change_members(change, deadline);
 }
 
 const AdminCommand kJoinCommand = {"dqlite_join", join_cluster};

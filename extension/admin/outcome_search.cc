@@ -13,7 +13,7 @@ constexpr size_t kLongestNameEntry = 16;    // longer commands are not decoded
 // Limit for one question to the cluster, after which an interrupt is noticed.
 constexpr std::chrono::seconds kQuestionTime{1};
 // Time for the closing that follows a bar. None follows if the transaction was under way, or the leader changed.
-constexpr std::chrono::milliseconds kClosingTime{250};
+constexpr std::chrono::milliseconds kAbortRecordTime{250};
 
 // Tells `outcomes` of an entry as the applier would, but of no other name: so it forgets nothing.
 void replay_name(vfs::Outcomes& outcomes, const raft::Entry& entry, uint64_t name) {
@@ -31,10 +31,10 @@ void replay_name(vfs::Outcomes& outcomes, const raft::Entry& entry, uint64_t nam
 Result<bool> OutcomeSearch::decide() {
   Status obstacle(Code::kTimeout, "the leader has not decided it in time");
   for (Deadline ask_at = Clock::now();;) {
-    const uint64_t applied_before = node_.node().status().applied_index;
-    if (Status looked = look(); !looked) return looked;
+    const uint64_t applied_before = node_.consensus().status().applied_index;
+    if (Status searched = search(); !searched) return searched;
     if (outcome_ == Outcome::kCommitted) {
-      if (Status applied = node_.node().wait_applied(index_, deadline_); !applied) return applied;
+      if (Status applied = node_.consensus().wait_applied(index_, deadline_); !applied) return applied;
     }
     if (is_decided()) return outcome_ == Outcome::kCommitted;
     if (has_gap_ && is_caught_up_)
@@ -42,29 +42,29 @@ Result<bool> OutcomeSearch::decide() {
                     "this node's log does not reach back to the transaction; that of another one may");
     if (is_over()) return obstacle;
     if (Clock::now() < ask_at) {
-      const Status next = node_.node().wait_applied(applied_before + 1, std::min(ask_at, deadline_));
+      const Status next = node_.consensus().wait_applied(applied_before + 1, std::min(ask_at, deadline_));
       if (!next && next.code() != Code::kTimeout) return next;
       continue;
     }
-    const bool bars = is_caught_up_;
+    const bool sends_fence = is_caught_up_;
     const Status asked = ask_cluster();
     if (failure_class(asked.code()) == FailureClass::kFatal) return asked;
     if (!asked) obstacle = {Code::kTimeout, asked.message()};
-    if (bars || !asked) ask_at = Clock::now() + kClosingTime;
+    if (sends_fence || !asked) ask_at = Clock::now() + kAbortRecordTime;
   }
 }
 
 // Catches up first: a transaction that is committed needs no entry.
 Status OutcomeSearch::ask_cluster() {
-  raft::Node& node = node_.node();
+  raft::Node& node = node_.consensus();
   const Deadline end = std::min(deadline_, Clock::now() + kQuestionTime);
   if (!is_caught_up_) {
     Status barrier = node.read_barrier(end);
     is_caught_up_ = barrier.is_ok();
     return barrier;
   }
-  const codec::Command bar(codec::TransactionAbort{vfs::Outcomes::fence_of(name_)});
-  return node.propose_anywhere(std::make_shared<const Bytes>(codec::encode(bar)), end).status();
+  const codec::Command fence(codec::TransactionAbort{vfs::Outcomes::fence_of(name_)});
+  return node.propose_anywhere(std::make_shared<const Bytes>(codec::encode(fence)), end).status();
 }
 
 void OutcomeSearch::take(const vfs::Outcomes::Finding& found) {
@@ -74,7 +74,7 @@ void OutcomeSearch::take(const vfs::Outcomes::Finding& found) {
 }
 
 // A closing in memory counts only if nothing is missing before it.
-Status OutcomeSearch::look() {
+Status OutcomeSearch::search() {
   vfs::Outcomes& memory = node_.databases().outcomes();
   vfs::Outcomes::Finding found = memory.look_up(name_, after_);
   if (!found.is_complete && found.outcome != Outcome::kCommitted) {
@@ -90,10 +90,10 @@ Status OutcomeSearch::read_log() {
   vfs::Outcomes read;
   for (uint64_t from = after_ + 1; !is_decided();) {
     const Result<std::vector<raft::Entry>> entries =
-        node_.node().read_committed(from, kSearchedBytes, deadline_);
+        node_.consensus().read_committed(from, kSearchedBytes, deadline_);
     if (entries.status().code() == Code::kNotFound) {
       has_gap_ = true;
-      from = std::max(from + 1, node_.node().status().log_start + 1);
+      from = std::max(from + 1, node_.consensus().status().log_start + 1);
     } else if (!entries || entries->empty()) {
       return entries.status();
     } else {

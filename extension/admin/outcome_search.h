@@ -17,12 +17,12 @@ class RunningNode;
 class OutcomeSearch {
  public:
   // The node has applied the entry `named.after`.
-  OutcomeSearch(RunningNode& node, const vfs::TransactionName& named, std::function<bool()> is_given_up,
+  OutcomeSearch(RunningNode& node, const vfs::TransactionName& named, std::function<bool()> is_cancelled,
                 Deadline deadline)
       : node_(node),
         name_(named.name),
         after_(named.after),
-        is_given_up_(std::move(is_given_up)),
+        is_cancelled_(std::move(is_cancelled)),
         deadline_(deadline) {}
 
   // True: it is committed, and applied here. False: it never will be. A failure says why nobody knows.
@@ -31,19 +31,19 @@ class OutcomeSearch {
  private:
   using Outcome = vfs::Outcomes::Outcome;
 
-  Status look();
+  Status search();
   Status read_log();
   Status ask_cluster();
   void take(const vfs::Outcomes::Finding& found);
   [[nodiscard]] bool is_decided() const {
     return outcome_ == Outcome::kCommitted || (outcome_ == Outcome::kClosed && !has_gap_);
   }
-  [[nodiscard]] bool is_over() const { return Clock::now() >= deadline_ || is_given_up_(); }
+  [[nodiscard]] bool is_over() const { return Clock::now() >= deadline_ || is_cancelled_(); }
 
   RunningNode& node_;
   const uint64_t name_;
   uint64_t after_;  // what the entries up to here say is in `outcome_`
-  const std::function<bool()> is_given_up_;
+  const std::function<bool()> is_cancelled_;
   const Deadline deadline_;
   Outcome outcome_ = Outcome::kOpen;
   uint64_t index_ = 0;         // of the entry that says so

@@ -14,78 +14,78 @@ namespace dqlite::extension {
 namespace {
 
 // How soon a wait notices an interrupt.
-constexpr std::chrono::milliseconds kPlaceStep{50};
+constexpr std::chrono::milliseconds kWaitStep{50};
 
 std::optional<uint32_t> cluster_of(const raft::NodeStatus& status) {
   if (!status.identity.cluster_id.is_set()) return std::nullopt;
   return static_cast<uint32_t>(status.identity.cluster_id.high >> 32);
 }
 
-// Waits until the node has applied the entry of `place`. kTimeout: it has not in time.
-Status reach(RunningNode& node, const LogPlace& place, const CommandCall& call, Deadline deadline) {
+// Waits until the node has applied the entry of `position`. kTimeout: it has not in time.
+Status reach(RunningNode& node, const LogPosition& position, const CommandCall& call, Deadline deadline) {
   for (;;) {
     // A node that joins learns its cluster, and dqlite_recover() changes it.
-    const raft::NodeStatus status = node.node().status();
+    const raft::NodeStatus status = node.consensus().status();
     const std::optional<uint32_t> cluster = cluster_of(status);
-    if (cluster ? cluster != place.cluster : status.node_state == raft::NodeState::kNew) {
-      return {Code::kInvalid, place.text() +
+    if (cluster ? cluster != position.cluster : status.node_state == raft::NodeState::kNew) {
+      return {Code::kInvalid, position.text() +
                                   " is of another cluster than this node: cluster_id in dqlite_status " +
                                   (cluster ? "begins otherwise" : "is empty here")};
     }
-    if (cluster && status.applied_index >= place.index) return Status::ok();
-    if (call.is_given_up()) return interrupted();
+    if (cluster && status.applied_index >= position.index) return Status::ok();
+    if (call.is_cancelled()) return interrupted();
     if (Clock::now() >= deadline) {
-      return {Code::kTimeout, "this node has not got as far as " + place.text() +
+      return {Code::kTimeout, "this node has not got as far as " + position.text() +
                                   " in time: it has applied entry " + std::to_string(status.applied_index) +
-                                  " of " + std::to_string(place.index) +
+                                  " of " + std::to_string(position.index) +
                                   "; see state and warning in dqlite_status"};
     }
-    node.node().expect_entry(std::min(place.index, status.last_index + 1));
-    Status waited = node.node().wait_applied(std::max<uint64_t>(place.index, 1),
-                                             std::min(deadline, Clock::now() + kPlaceStep));
+    node.consensus().expect_entry(std::min(position.index, status.last_index + 1));
+    Status waited = node.consensus().wait_applied(std::max<uint64_t>(position.index, 1),
+                                                  std::min(deadline, Clock::now() + kWaitStep));
     if (!waited && waited.code() != Code::kTimeout) return waited;
   }
 }
 
-Result<SqlRows> applied_place(RunningNode& node, const CommandCall&) {
-  const raft::NodeStatus status = node.node().status();
+Result<SqlRows> applied_position(RunningNode& node, const CommandCall&) {
+  const raft::NodeStatus status = node.consensus().status();
   if (is_spare(status)) {
     return Status(
         Code::kRefused,
         "a spare gets no data, and so has no position: ask the leader, with dqlite_query(NULL, 'SELECT dqlite_position()')");
   }
   const std::optional<uint32_t> cluster = cluster_of(status);
-  return cluster ? one_value(LogPlace{*cluster, status.applied_index}.text()) : SqlRows{};
+  return cluster ? one_value(LogPosition{*cluster, status.applied_index}.text()) : SqlRows{};
 }
 
-Result<SqlRows> wait_for_place(RunningNode& node, const CommandCall& call) {
-  const std::optional<LogPlace> place = LogPlace::parse(text_at(call.arguments, 0));
-  if (!place || place->name != 0)
+Result<SqlRows> wait_until_applied(RunningNode& node, const CommandCall& call) {
+  const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
+  if (!position || position->name != 0)
     return Status(Code::kInvalid, "dqlite_wait takes a text that dqlite_position() has returned, or NULL");
-  if (Status reached = reach(node, *place, call, call.deadline()); !reached) return reached;
+  if (Status reached = reach(node, *position, call, call.deadline()); !reached) return reached;
   return one_value(int64_t{1});
 }
 
 Result<SqlRows> tell_outcome(RunningNode& node, const CommandCall& call) {
-  const std::optional<LogPlace> place = LogPlace::parse(text_at(call.arguments, 0));
-  if (!place || place->name == 0)
+  const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
+  if (!position || position->name == 0)
     return Status(Code::kInvalid, "dqlite_outcome takes a text that dqlite_transaction() has returned");
   const Deadline deadline = call.deadline();
-  Status status = reach(node, *place, call, deadline);
+  Status status = reach(node, *position, call, deadline);
   if (status) {
     const Result<bool> is_committed =
-        OutcomeSearch(node, place->transaction(), call.is_given_up, deadline).decide();
+        OutcomeSearch(node, position->transaction(), call.is_cancelled, deadline).decide();
     if (is_committed) return one_value(*is_committed ? "committed" : "not committed");
     status = is_committed.status();
   }
-  if (call.is_given_up()) return interrupted();
+  if (call.is_cancelled()) return interrupted();
   if (status.code() == Code::kInvalid || failure_class(status.code()) == FailureClass::kFatal) return status;
   return SqlRows{SqlRow{"unknown", "the outcome is unknown: " + status.message()}};
 }
 
 }  // namespace
 
-std::string LogPlace::text() const {
+std::string LogPosition::text() const {
   std::array<char, 48> out{};
   if (name == 0) {
     std::snprintf(out.data(), out.size(), "p-%08" PRIx32 "-%" PRIx64, cluster, index);
@@ -95,21 +95,21 @@ std::string LogPlace::text() const {
   return out.data();
 }
 
-std::optional<LogPlace> LogPlace::parse(const std::string& text) {
+std::optional<LogPosition> LogPosition::parse(const std::string& text) {
   std::array<uint64_t, 3> numbers{};
   size_t dash = 0;
   for (uint64_t& number : numbers) {
     dash = text.find('-', dash);
     if (dash != std::string::npos) number = std::strtoull(text.c_str() + ++dash, nullptr, 16);
   }
-  const LogPlace place{static_cast<uint32_t>(numbers[0]), numbers[1], numbers[2]};
+  const LogPosition position{static_cast<uint32_t>(numbers[0]), numbers[1], numbers[2]};
   const bool is_possible =
-      place.name == 0 || (place.name == vfs::Outcomes::name_of(place.name) && place.index != 0);
-  return is_possible && place.text() == text ? std::optional(place) : std::nullopt;
+      position.name == 0 || (position.name == vfs::Outcomes::name_of(position.name) && position.index != 0);
+  return is_possible && position.text() == text ? std::optional(position) : std::nullopt;
 }
 
-const AdminCommand kPlaceCommand = {"place", applied_place};
-const AdminCommand kWaitCommand = {"dqlite_wait", wait_for_place};
+const AdminCommand kPositionCommand = {"place", applied_position};
+const AdminCommand kWaitCommand = {"dqlite_wait", wait_until_applied};
 const AdminCommand kOutcomeCommand = {"dqlite_outcome", tell_outcome};
 
 }  // namespace dqlite::extension

@@ -17,19 +17,19 @@
 namespace dqlite::extension {
 
 // A position, or the name of a transaction.
-struct LogPlace {
+struct LogPosition {
   uint32_t cluster = 0;
   uint64_t index = 0;
   uint64_t name = 0;  // 0: it is a position
 
   [[nodiscard]] std::string text() const;
   // Accepts only what `text` returns.
-  static std::optional<LogPlace> parse(const std::string& text);
+  static std::optional<LogPosition> parse(const std::string& text);
   [[nodiscard]] vfs::TransactionName transaction() const { return {name, index}; }
 };
 
 // Returns the position of all that the node has applied; no row if it belongs to no cluster.
-extern const AdminCommand kPlaceCommand;
+extern const AdminCommand kPositionCommand;
 // Takes a position.
 extern const AdminCommand kWaitCommand;
 // Takes a name. The row has the answer and, with 'unknown', the reason.

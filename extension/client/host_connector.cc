@@ -29,7 +29,7 @@ using Addresses = std::vector<sockaddr_storage>;
 constexpr milliseconds kHeadStart{250};  // how long each address is tried alone (RFC 8305, section 5)
 
 // The result of a name lookup. It runs on a thread of its own, since a lookup that hangs cannot be cancelled.
-struct LookUp {
+struct Lookup {
   std::mutex mutex;
   std::condition_variable changed;
   std::optional<Result<Addresses>> found;
@@ -37,13 +37,13 @@ struct LookUp {
 
 Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point deadline, const Pause& pause) {
   if (sockaddr_storage numeric; raft::net::numeric_socket_address(host, numeric)) return Addresses{numeric};
-  const auto look = std::make_shared<LookUp>();
+  const auto lookup = std::make_shared<Lookup>();
   try {
-    base::start_thread("dqlite-resolve", [look, host] {
+    base::start_thread("dqlite-resolve", [lookup, host] {
       Result<Addresses> found = raft::net::resolve_blocking(host);
-      std::lock_guard lock(look->mutex);
-      look->found = std::move(found);
-      look->changed.notify_all();
+      std::lock_guard lock(lookup->mutex);
+      lookup->found = std::move(found);
+      lookup->changed.notify_all();
     }).detach();
   } catch (const std::system_error&) {
     return raft::net::resolve_blocking(host);  // no thread can be started
@@ -51,10 +51,10 @@ Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point dead
   while (true) {
     const Clock::time_point now = Clock::now();
     {
-      std::unique_lock lock(look->mutex);
-      look->changed.wait_until(lock, std::min(deadline, now + kPauseInterval),
-                               [&] { return look->found.has_value(); });
-      if (look->found) return std::move(*look->found);
+      std::unique_lock lock(lookup->mutex);
+      lookup->changed.wait_until(lock, std::min(deadline, now + kPauseInterval),
+                                 [&] { return lookup->found.has_value(); });
+      if (lookup->found) return std::move(*lookup->found);
     }
     if (now >= deadline)
       return Status(Code::kTimeout, "the host name '" + host.host + "' was not resolved in time");

@@ -19,15 +19,15 @@ constexpr size_t kAnswerPart = 1 << 20;
 }  // namespace
 
 Result<RemoteNode> RemoteNode::connect(const std::string& address, const raft::tls::Security& security,
-                                       Clock::duration patience, Pause pause) {
-  Result<OpenedSocket> socket = connect_securely(address, security, Clock::now() + patience, pause);
+                                       Clock::duration timeout, Pause pause) {
+  Result<OpenedSocket> socket = connect_securely(address, security, Clock::now() + timeout, pause);
   if (!socket) return socket.status();
-  return over(std::move(*socket), address, patience, std::move(pause));
+  return over(std::move(*socket), address, timeout, std::move(pause));
 }
 
-Result<RemoteNode> RemoteNode::over(OpenedSocket socket, const std::string& name, Clock::duration patience,
+Result<RemoteNode> RemoteNode::over(OpenedSocket socket, const std::string& name, Clock::duration timeout,
                                     Pause pause) {
-  RemoteNode node(std::move(socket), name, patience, std::move(pause));
+  RemoteNode node(std::move(socket), name, timeout, std::move(pause));
   Bytes protocol;
   codec::Writer(protocol).u64(codec::kClientProtocol);
   if (Status sent = node.send(protocol); !sent) return sent;
@@ -39,7 +39,7 @@ RemoteNode::RemoteNode(RemoteNode&& other) noexcept
       stream_(std::move(other.stream_)),
       process_(other.process_),
       name_(std::move(other.name_)),
-      patience_(other.patience_),
+      timeout_(other.timeout_),
       pause_(std::move(other.pause_)) {}
 
 // A child that was forked meanwhile also has the socket, so closing it would not end the connection.
@@ -50,7 +50,7 @@ RemoteNode::~RemoteNode() {
 }
 
 Status RemoteNode::wait_for(short events) {
-  return wait_with_pauses(descriptor_, events, name_, Clock::now() + patience_, pause_);
+  return wait_with_pauses(descriptor_, events, name_, Clock::now() + timeout_, pause_);
 }
 
 // A node that refuses this side's key has taken nothing. If this side withdraws its trust, it may have.

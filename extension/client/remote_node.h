@@ -16,18 +16,18 @@ namespace dqlite::extension {
 
 class RemoteNode {
  public:
-  // `patience` limits the connection attempt, over all addresses of the host, and then each wait for further
+  // `timeout` limits the connection attempt, over all addresses of the host, and then each wait for further
   // bytes. A whole answer has no time limit, since the node may work on it for long.
   static Result<RemoteNode> connect(const std::string& address, const raft::tls::Security& security,
-                                    Clock::duration patience, Pause pause = {});
+                                    Clock::duration timeout, Pause pause = {});
   // Takes ownership of a socket that is connected already.
-  static Result<RemoteNode> over(OpenedSocket socket, const std::string& name, Clock::duration patience,
+  static Result<RemoteNode> over(OpenedSocket socket, const std::string& name, Clock::duration timeout,
                                  Pause pause = {});
   RemoteNode(RemoteNode&& other) noexcept;
   RemoteNode& operator=(RemoteNode&&) = delete;
   ~RemoteNode();
 
-  void set_patience(Clock::duration patience) { patience_ = patience; }
+  void set_timeout(Clock::duration timeout) { timeout_ = timeout; }
   [[nodiscard]] const std::string& name() const { return name_; }
 
   // Sends a request and returns the body of the answer, which is valid until the next call. A FAILURE message
@@ -43,11 +43,11 @@ class RemoteNode {
   [[nodiscard]] uint64_t failure_code() const { return failure_code_; }
 
  private:
-  RemoteNode(OpenedSocket socket, std::string name, Clock::duration patience, Pause pause)
+  RemoteNode(OpenedSocket socket, std::string name, Clock::duration timeout, Pause pause)
       : descriptor_(socket.descriptor),
         stream_(std::move(socket.stream)),
         name_(std::move(name)),
-        patience_(patience),
+        timeout_(timeout),
         pause_(std::move(pause)) {}
 
   Status send(ByteView bytes);
@@ -62,7 +62,7 @@ class RemoteNode {
   base::SocketStream stream_;
   pid_t process_ = ::getpid();
   std::string name_;
-  Clock::duration patience_;
+  Clock::duration timeout_;
   Pause pause_;
   Bytes body_;
   uint64_t failure_code_ = 0;

@@ -19,9 +19,9 @@ using codec::RequestType;
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
-constexpr int kStepsBetweenLooks = 5000;  // instructions of SQLite's virtual machine: about 0.1 ms
+constexpr int kProgressSteps = 5000;  // instructions of SQLite's virtual machine: about 0.1 ms
 constexpr milliseconds kUntilKnown{1};
-constexpr milliseconds kTurnSlice{100};  // how long a client that has gone may stay in line
+constexpr milliseconds kBusySlice{100};  // how long a client that has gone may stay in line
 
 // Returns the URI with which an application would open the database.
 std::string uri_of(const std::string& directory, std::string_view name) {
@@ -47,7 +47,7 @@ std::string uri_of(const std::string& directory, std::string_view name) {
 }  // namespace
 
 ClientDatabase::~ClientDatabase() {
-  if (service_.phase() == Service::Phase::kProcessEnds) pause_for_good();
+  if (service_.phase() == Service::Phase::kProcessExits) pause_for_good();
   for (const auto& [id, statement] : statements_) sqlite3_finalize(statement);
   sqlite3_close_v2(handle_);
 }
@@ -86,15 +86,17 @@ Failure ClientDatabase::set_up() {
   sqlite3_db_config(handle_, SQLITE_DBCONFIG_DEFENSIVE, 1, nullptr);
   rights_ = {socket_.rights(), timeout_ms_};
   if (limit_rights(handle_, rights_) != SQLITE_OK) return failure_of(handle_);
-  const auto look = [](void* self) -> int { return static_cast<ClientDatabase*>(self)->may_go_on() ? 0 : 1; };
-  sqlite3_progress_handler(handle_, kStepsBetweenLooks, look, this);
+  const auto progress = [](void* self) -> int {
+    return static_cast<ClientDatabase*>(self)->may_continue() ? 0 : 1;
+  };
+  sqlite3_progress_handler(handle_, kProgressSteps, progress, this);
   const auto committing = [](void* self) -> int {
     static_cast<ClientDatabase*>(self)->is_committing_ = true;
     return 0;
   };
   sqlite3_commit_hook(handle_, committing, this);
   const auto busy = [](void* self, int attempt) -> int {
-    return static_cast<ClientDatabase*>(self)->wait_for_turn(attempt);
+    return static_cast<ClientDatabase*>(self)->wait_for_write_lock(attempt);
   };
   sqlite3_busy_handler(handle_, busy, this);
   return {};
@@ -102,11 +104,11 @@ Failure ClientDatabase::set_up() {
 
 // The busy handler. Like SQLite's own it sleeps in the VFS, which waits for the write turn there. But a
 // client that has gone leaves the line.
-int ClientDatabase::wait_for_turn(int attempt) {
+int ClientDatabase::wait_for_write_lock(int attempt) {
   const steady_clock::time_point now = steady_clock::now();
-  if (attempt == 0) turn_deadline_ = now + milliseconds(rights_.turn_patience_ms);
-  if (!is_wanted() || now >= turn_deadline_) return 0;
-  const auto slice = std::min<steady_clock::duration>(kTurnSlice, turn_deadline_ - now);
+  if (attempt == 0) busy_deadline_ = now + milliseconds(rights_.busy_timeout_ms);
+  if (!is_wanted() || now >= busy_deadline_) return 0;
+  const auto slice = std::min<steady_clock::duration>(kBusySlice, busy_deadline_ - now);
   vfs_->xSleep(vfs_, static_cast<int>(std::chrono::duration_cast<std::chrono::microseconds>(slice).count()));
   return 1;
 }
@@ -114,16 +116,16 @@ int ClientDatabase::wait_for_turn(int attempt) {
 // The progress handler. SQLite also calls it after the commit of a statement, and would report an
 // interrupt in place of the outcome (vdbe.c, vdbe_return). A client that has seen a row of INSERT ... RETURNING
 // takes the INSERT for done, so that must go on, too.
-bool ClientDatabase::may_go_on() {
+bool ClientDatabase::may_continue() {
   return is_committing_ || returns_rows_ || is_wanted();
 }
 
 // Called while a statement runs or waits. It is ended if this returns false.
 bool ClientDatabase::is_wanted() {
-  const ClientSocket::Wish wish = socket_.look();
-  if (wish == ClientSocket::Wish::kNodeEnds && service_.phase() == Service::Phase::kProcessEnds)
+  const ClientSocket::Interest interest = socket_.poll_interest();
+  if (interest == ClientSocket::Interest::kNodeStops && service_.phase() == Service::Phase::kProcessExits)
     stop_for_good();
-  return wish == ClientSocket::Wish::kAnswer;
+  return interest == ClientSocket::Interest::kAnswer;
 }
 
 // Called when the process ends: this thread stays where it is, inside SQLite, and what it has begun
@@ -192,12 +194,12 @@ Failure ClientDatabase::check_leader() {
   if (service_.is_over()) return not_leader();
   // The databases learn of a lost leadership after the node, which may have confirmed its transfer to a
   // client already.
-  if (node_->node().node_state() == raft::NodeState::kFollower) return not_leader();
+  if (node_->consensus().node_state() == raft::NodeState::kFollower) return not_leader();
   if (node_->databases().write_term() != 0) return {};
   const Deadline deadline = Clock::now() + milliseconds(timeout_ms_);
-  while (!service_.is_over() && node_->node().node_state() == raft::NodeState::kLeader &&
+  while (!service_.is_over() && node_->consensus().node_state() == raft::NodeState::kLeader &&
          Clock::now() < deadline) {
-    if (!node_->node().read_barrier(deadline)) break;
+    if (!node_->consensus().read_barrier(deadline)) break;
     if (node_->databases().write_term() != 0) return {};
     std::this_thread::sleep_for(kUntilKnown);
   }

@@ -75,8 +75,8 @@ class ClientDatabase {
   // Returns why the newest call of SQLite failed.
   [[nodiscard]] codec::ClientFailure reason() const;
   [[nodiscard]] codec::ClientFailure for_client(const codec::ClientFailure& failure) const;
-  int wait_for_turn(int attempt);
-  bool may_go_on();
+  int wait_for_write_lock(int attempt);
+  bool may_continue();
   bool is_wanted();
   [[noreturn]] void stop_for_good();
 
@@ -89,7 +89,7 @@ class ClientDatabase {
   sqlite3* handle_ = nullptr;
   sqlite3_vfs* vfs_ = nullptr;
   ClientRights rights_;
-  std::chrono::steady_clock::time_point turn_deadline_;
+  std::chrono::steady_clock::time_point busy_deadline_;
   std::map<uint32_t, sqlite3_stmt*> statements_;
   uint32_t next_statement_ = 0;
   ClientTransaction transaction_;

@@ -26,26 +26,26 @@ struct Finalizer {
 };
 using OwnStatement = std::unique_ptr<sqlite3_stmt, Finalizer>;
 
-int bind_value(sqlite3_stmt* statement, int place, const Value& value) {
+int bind_value(sqlite3_stmt* statement, int index, const Value& value) {
   const char* text = value.text().data();
   switch (value.type) {
     case ValueType::kInteger:
     case ValueType::kUnixTime:
     case ValueType::kBoolean:
-      return sqlite3_bind_int64(statement, place, value.integer);
+      return sqlite3_bind_int64(statement, index, value.integer);
     case ValueType::kFloat:
-      return sqlite3_bind_double(statement, place, value.real);
+      return sqlite3_bind_double(statement, index, value.real);
     case ValueType::kText:
     case ValueType::kIso8601:
-      return sqlite3_bind_text64(statement, place, text, value.bytes.size(), SQLITE_STATIC, SQLITE_UTF8);
+      return sqlite3_bind_text64(statement, index, text, value.bytes.size(), SQLITE_STATIC, SQLITE_UTF8);
     case ValueType::kBlob:
       // A null pointer would make it NULL instead of an empty blob.
-      return sqlite3_bind_blob64(statement, place, text == nullptr ? "" : text, value.bytes.size(),
+      return sqlite3_bind_blob64(statement, index, text == nullptr ? "" : text, value.bytes.size(),
                                  SQLITE_STATIC);
     case ValueType::kNull:
       break;
   }
-  return sqlite3_bind_null(statement, place);
+  return sqlite3_bind_null(statement, index);
 }
 
 // One run of a statement. Parameters point into the request, so they are cleared at the end of the run.

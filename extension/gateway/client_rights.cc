@@ -54,7 +54,7 @@ int judge_function(const char* name, Rights rights) {
 
 int judge_pragma(ClientRights& client, const char* name, const char* value) {
   if (is_named(name, "busy_timeout") && value != nullptr) {
-    client.turn_patience_ms = std::atoi(value);  // as SQLite, which also sets it while it compiles
+    client.busy_timeout_ms = std::atoi(value);  // as SQLite, which also sets it while it compiles
     return SQLITE_IGNORE;
   }
   // SQLite allows this one on a read-only connection.
@@ -85,7 +85,7 @@ void refuse_call(sqlite3_context* context, int, sqlite3_value**) {
   sqlite3_result_error_code(context, SQLITE_AUTH);
 }
 
-int withdraw_function(sqlite3* handle, const char* name) {
+int disable_function(sqlite3* handle, const char* name) {
   int rc = SQLITE_OK;
   for (int count = -1; count <= kMostLimitedArguments && rc == SQLITE_OK; count++) {
     rc = sqlite3_create_function_v2(handle, name, count, SQLITE_UTF8, nullptr, refuse_call, nullptr, nullptr,
@@ -102,9 +102,9 @@ int limit_rights(sqlite3* handle, ClientRights& client) {
   sqlite3_set_authorizer(handle, judge_action, &client);
   for (const LimitedFunction& function : kLimitedFunctions) {
     if (may_call(function, client.rights)) continue;
-    if (int rc = withdraw_function(handle, function.name); rc != SQLITE_OK) return rc;
+    if (int rc = disable_function(handle, function.name); rc != SQLITE_OK) return rc;
   }
-  return withdraw_query_table(handle);
+  return disable_query_table(handle);
 }
 
 }  // namespace dqlite::extension

@@ -6,7 +6,7 @@
 // reading nothing at all.
 //
 // Many applications begin with PRAGMA busy_timeout. It would replace the busy handler, which also notices
-// that a client has gone, so here it sets `turn_patience_ms` instead.
+// that a client has gone, so here it sets `busy_timeout_ms` instead.
 #pragma once
 
 #include "raft/tls/rights.h"
@@ -16,7 +16,7 @@ namespace dqlite::extension {
 
 struct ClientRights {
   raft::tls::Rights rights = raft::tls::Rights::kReader;
-  int turn_patience_ms = 0;  // how long the client waits for the write turn
+  int busy_timeout_ms = 0;  // how long the client waits for the write turn
 };
 
 // `client` must live as long as the handle. Returns an SQLite result code.

@@ -16,7 +16,7 @@ using codec::RequestType;
 // Clients expect this value, but never send the heartbeats that it is for.
 constexpr uint64_t kHeartbeatMs = 15000;
 constexpr std::chrono::milliseconds kLongestElection{2000};
-constexpr std::chrono::milliseconds kBetweenLooks{5};
+constexpr std::chrono::milliseconds kLeaderPollInterval{5};
 
 bool changes_members(RequestType type) {
   return type == RequestType::kAdd || type == RequestType::kAssign || type == RequestType::kRemove ||
@@ -64,7 +64,7 @@ void ClientSession::answer() {
   if (failure->code == kNotLeaderFailure) wait_for_next_leader();
   // A client that interrupts a request gets one answer for both.
   const bool was_interrupted =
-      failure->code == SQLITE_INTERRUPT && socket_.look() == ClientSocket::Wish::kInterrupt;
+      failure->code == SQLITE_INTERRUPT && socket_.poll_interest() == ClientSocket::Interest::kInterrupt;
   if (!was_interrupted) socket_.send(codec::encode_failure(*failure));
 }
 
@@ -74,13 +74,13 @@ void ClientSession::answer() {
 void ClientSession::wait_for_next_leader() {
   const auto deadline = std::chrono::steady_clock::now() + kLongestElection;
   const auto is_open = [this] {
-    const raft::NodeState node_state = node_.node().node_state();
+    const raft::NodeState node_state = node_.consensus().node_state();
     return node_state == raft::NodeState::kLeader || node_state == raft::NodeState::kLeaderless;
   };
   while (is_open() && std::chrono::steady_clock::now() < deadline) {
-    const ClientSocket::Wish wish = socket_.look();
-    if (wish == ClientSocket::Wish::kGone || wish == ClientSocket::Wish::kInterrupt) return;
-    std::this_thread::sleep_for(kBetweenLooks);
+    const ClientSocket::Interest interest = socket_.poll_interest();
+    if (interest == ClientSocket::Interest::kGone || interest == ClientSocket::Interest::kInterrupt) return;
+    std::this_thread::sleep_for(kLeaderPollInterval);
   }
 }
 

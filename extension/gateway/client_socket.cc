@@ -18,20 +18,20 @@ constexpr size_t kKeptBody = 1 << 20;
 constexpr int kProtocolMs = 10000;  // how long the client's first word may take
 
 // A negative patience has no end.
-Deadline end_of_patience(int patience_ms) {
-  return patience_ms < 0 ? Deadline::max() : Clock::now() + std::chrono::milliseconds(patience_ms);
+Deadline deadline_after(int timeout_ms) {
+  return timeout_ms < 0 ? Deadline::max() : Clock::now() + std::chrono::milliseconds(timeout_ms);
 }
 
 }  // namespace
 
 ClientSocket::ClientSocket(raft::net::ClientArrival arrival, base::Descriptors& descriptors,
-                           const Service& service, int patience_ms)
+                           const Service& service, int timeout_ms)
     : descriptor_(arrival.descriptor),
       stream_(std::move(arrival.stream)),
       rights_(arrival.rights),
       descriptors_(descriptors),
       service_(service),
-      patience_ms_(patience_ms),
+      timeout_ms_(timeout_ms),
       buffer_(std::move(arrival.first_bytes)),
       end_(buffer_.size()) {
   try {
@@ -50,9 +50,9 @@ ClientSocket::~ClientSocket() {
 }
 
 // An encrypted socket never blocks in the read, so that it notices when the client's key is withdrawn.
-ClientSocket::Arrival ClientSocket::fill(int patience_ms) {
-  const bool blocks = patience_ms < 0 && !stream_.is_encrypted();
-  const Deadline deadline = end_of_patience(patience_ms);
+ClientSocket::Arrival ClientSocket::fill(int timeout_ms) {
+  const bool blocks = timeout_ms < 0 && !stream_.is_encrypted();
+  const Deadline deadline = deadline_after(timeout_ms);
   ssize_t size = 0;
   do {
     if (!blocks && !stream_.wait_for_input(descriptor_, deadline)) return Arrival::kIdle;
@@ -64,17 +64,17 @@ ClientSocket::Arrival ClientSocket::fill(int patience_ms) {
   return Arrival::kWhole;
 }
 
-ClientSocket::Arrival ClientSocket::read(Bytes& out, uint64_t size, int first_patience_ms) {
-  int patience_ms = first_patience_ms;
+ClientSocket::Arrival ClientSocket::read(Bytes& out, uint64_t size, int first_timeout_ms) {
+  int timeout_ms = first_timeout_ms;
   while (out.size() < size) {
     if (buffered() == 0) {
-      if (const Arrival arrival = fill(patience_ms); arrival != Arrival::kWhole) return arrival;
+      if (const Arrival arrival = fill(timeout_ms); arrival != Arrival::kWhole) return arrival;
     }
     const size_t part = std::min<size_t>(size - out.size(), buffered());
     const auto begin = buffer_.begin() + static_cast<ptrdiff_t>(begin_);
     out.insert(out.end(), begin, begin + static_cast<ptrdiff_t>(part));
     begin_ += part;
-    patience_ms = patience_ms_;
+    timeout_ms = timeout_ms_;
   }
   return Arrival::kWhole;
 }
@@ -97,13 +97,13 @@ ClientSocket::Arrival ClientSocket::receive(int idle_ms) {
   header_ = codec::read_message_header(body_);
   if (header_.body_size > kLongestRequest) return Arrival::kTooLong;
   body_.clear();
-  arrival = read(body_, header_.body_size, patience_ms_);
+  arrival = read(body_, header_.body_size, timeout_ms_);
   return arrival == Arrival::kWhole ? arrival : Arrival::kClosed;
 }
 
 bool ClientSocket::skip_body() {
   for (uint64_t left = header_.body_size; left > 0;) {
-    if (buffered() == 0 && fill(patience_ms_) != Arrival::kWhole) return false;
+    if (buffered() == 0 && fill(timeout_ms_) != Arrival::kWhole) return false;
     const size_t part = std::min<uint64_t>(left, buffered());
     begin_ += part;
     left -= part;
@@ -113,18 +113,18 @@ bool ClientSocket::skip_body() {
 
 bool ClientSocket::send(ByteView bytes) {
   const auto wait = [this] {
-    return base::wait_for_socket(descriptor_, POLLOUT, end_of_patience(patience_ms_));
+    return base::wait_for_socket(descriptor_, POLLOUT, deadline_after(timeout_ms_));
   };
   is_stuck_ = is_stuck_ || stream_.send(descriptor_, bytes, wait) != 0;
   return !is_stuck_;
 }
 
 // A client that waits sends nothing but INTERRUPT. Anything else that has arrived is the next request.
-ClientSocket::Wish ClientSocket::look() {
-  if (is_stuck_) return Wish::kGone;
+ClientSocket::Interest ClientSocket::poll_interest() {
+  if (is_stuck_) return Interest::kGone;
   pollfd polled{descriptor_, POLLIN | POLLRDHUP, 0};
   if (stream_.has_input() || ::poll(&polled, 1, 0) > 0) {
-    if ((polled.revents & ~POLLIN) != 0 || !stream_.failure()) return Wish::kGone;
+    if ((polled.revents & ~POLLIN) != 0 || !stream_.failure()) return Interest::kGone;
     if (buffered() < codec::kMessageHeaderSize) {
       std::copy(buffer_.begin() + static_cast<ptrdiff_t>(begin_),
                 buffer_.begin() + static_cast<ptrdiff_t>(end_), buffer_.begin());
@@ -134,12 +134,12 @@ ClientSocket::Wish ClientSocket::look() {
       if (size > 0) end_ += static_cast<size_t>(size);
     }
   }
-  const Wish otherwise = service_.is_over() ? Wish::kNodeEnds : Wish::kAnswer;
+  const Interest otherwise = service_.is_over() ? Interest::kNodeStops : Interest::kAnswer;
   if (buffered() < codec::kMessageHeaderSize) return otherwise;
   const codec::MessageHeader next =
       codec::read_message_header(ByteView(buffer_).subspan(begin_, codec::kMessageHeaderSize));
   const bool interrupts = next.type == static_cast<uint8_t>(codec::RequestType::kInterrupt);
-  return interrupts ? Wish::kInterrupt : otherwise;
+  return interrupts ? Interest::kInterrupt : otherwise;
 }
 
 // Later requests are refused, so a reset may cut their answers off.

@@ -19,10 +19,10 @@ constexpr uint64_t kLongestRequest = 64 << 20;
 
 class ClientSocket {
  public:
-  // Takes ownership of the descriptor, and lists it in `descriptors`. `patience_ms` is how long the next byte of
+  // Takes ownership of the descriptor, and lists it in `descriptors`. `timeout_ms` is how long the next byte of
   // a request or answer may take.
   ClientSocket(raft::net::ClientArrival arrival, base::Descriptors& descriptors, const Service& service,
-               int patience_ms);
+               int timeout_ms);
   ~ClientSocket();
   ClientSocket(const ClientSocket&) = delete;
   ClientSocket& operator=(const ClientSocket&) = delete;
@@ -48,8 +48,8 @@ class ClientSocket {
 
   // What is to become of the request that is being worked on: the client still wants the answer, it
   // interrupts, it is gone, or the node ends. Never blocks.
-  enum class Wish : uint8_t { kAnswer, kInterrupt, kGone, kNodeEnds };
-  Wish look();
+  enum class Interest : uint8_t { kAnswer, kInterrupt, kGone, kNodeStops };
+  Interest poll_interest();
 
   // Says that all requests are answered, for a thread that never comes back to `receive`.
   void note_idle() { is_idle_ = true; }
@@ -61,8 +61,8 @@ class ClientSocket {
   void hang_up() const;
 
  private:
-  Arrival read(Bytes& out, uint64_t size, int first_patience_ms);
-  Arrival fill(int patience_ms);
+  Arrival read(Bytes& out, uint64_t size, int first_timeout_ms);
+  Arrival fill(int timeout_ms);
   [[nodiscard]] size_t buffered() const { return end_ - begin_; }
 
   const int descriptor_;
@@ -70,7 +70,7 @@ class ClientSocket {
   const raft::tls::Rights rights_;
   base::Descriptors& descriptors_;
   const Service& service_;
-  const int patience_ms_;
+  const int timeout_ms_;
   // Bytes that have arrived and are not taken yet, from begin_ to end_.
   Bytes buffer_;
   size_t begin_ = 0;

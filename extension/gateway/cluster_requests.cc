@@ -44,7 +44,7 @@ Deadline ClusterRequests::deadline() const {
 }
 
 Failure ClusterRequests::leader(bool is_legacy, bool is_ending) {
-  const raft::NodeStatus status = node_.node().status();
+  const raft::NodeStatus status = node_.consensus().status();
   const bool is_this = status.leader == status.identity.node_id;
   const bool is_known = status.leader != 0 && !status.leader_address.empty() && !(is_this && is_ending);
   has_named_this_node_ = is_known && is_this;
@@ -56,7 +56,7 @@ Failure ClusterRequests::leader(bool is_legacy, bool is_ending) {
 Failure ClusterRequests::members(const ClientRequest& request) {
   if (request.number > 1) return unknown_format(request.number);
   std::vector<codec::ClientMember> members;
-  for (const raft::MemberStatus& each : node_.node().status().members) {
+  for (const raft::MemberStatus& each : node_.consensus().status().members) {
     if (!each.is_removed) {
       members.push_back({each.member.id, each.member.address, role_for_clients(each.member.role)});
     }
@@ -69,7 +69,7 @@ Failure ClusterRequests::describe(const ClientRequest& request) {
   if (request.number != 0) return unknown_format(request.number);
   uint64_t domain = 0;
   uint64_t weight = 0;
-  for (const raft::MemberStatus& each : node_.node().status().members) {
+  for (const raft::MemberStatus& each : node_.consensus().status().members) {
     if (!each.is_self) continue;
     domain = number_of_domain(each.failure_domain.value_or(""));
     weight = each.weight;
@@ -79,14 +79,14 @@ Failure ClusterRequests::describe(const ClientRequest& request) {
 }
 
 Failure ClusterRequests::set_weight(const ClientRequest& request) {
-  node_.node().set_weight(request.number);
+  node_.consensus().set_weight(request.number);
   socket_.send(codec::encode_empty());
   return {};
 }
 
 Failure ClusterRequests::add(const ClientRequest& request) {
   const std::string address(request.text);
-  const raft::NodeStatus status = node_.node().status();
+  const raft::NodeStatus status = node_.consensus().status();
   if (status.node_state == raft::NodeState::kNew || status.node_state == raft::NodeState::kJoining) {
     if (Status joined = node_.cluster_bootstrap().join(address, deadline()); !joined)
       return failure_of(joined);
@@ -111,7 +111,7 @@ Failure ClusterRequests::add(const ClientRequest& request) {
 
 std::string ClusterRequests::address_of(uint64_t number) {
   if (const auto added = added_.find(number); added != added_.end()) return added->second;
-  const std::vector<raft::MemberStatus> members = node_.node().status().members;
+  const std::vector<raft::MemberStatus> members = node_.consensus().status().members;
   const auto has_it = [number](const raft::MemberStatus& each) { return each.member.id == number; };
   if (std::any_of(members.begin(), members.end(), has_it)) return "";
   return node_.gateway().member_numbers().address_of(number);
@@ -127,7 +127,7 @@ Failure ClusterRequests::change_members(raft::MemberAction action, uint64_t id, 
   const Result<raft::MemberAnswer> answer =
       action == raft::MemberAction::kTransfer
           ? transfer_between_transactions(node_, change, node_.timeout_ms(), end)
-          : node_.node().change_members(change, end);
+          : node_.consensus().change_members(change, end);
   if (!answer) return failure_of(answer.status());
   socket_.send(codec::encode_empty());
   return {};

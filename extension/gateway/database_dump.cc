@@ -76,7 +76,7 @@ Failure send_dump(RunningNode& node, ClientSocket& socket, std::string_view name
       node.databases().paths().node_directory + "/" + kDumpPrefix + std::to_string(count.fetch_add(1));
   const Result<uint64_t> written =
       vfs::write_backup(node.databases().files(), *database, path, [&]() -> Status {
-        if (socket.look() == ClientSocket::Wish::kAnswer) return Status::ok();
+        if (socket.poll_interest() == ClientSocket::Interest::kAnswer) return Status::ok();
         return {Code::kBusy, "interrupted"};
       });
   if (!written) return failure_of(written.status());

@@ -14,21 +14,21 @@ constexpr uint64_t kOldOutcomeUnknown = SQLITE_IOERR_CORRUPTFS;
 
 }  // namespace
 
-bool is_run_again(uint64_t code) {
+bool is_retried(uint64_t code) {
   constexpr uint64_t kCodes[] = {SQLITE_OK,        kNotLeaderFailure, kOutcomeUnknown,
                                  kNotFoundFailure, kOldNotLeader,     kOldOutcomeUnknown};
   return std::find(std::begin(kCodes), std::end(kCodes), code) != std::end(kCodes);
 }
 
 codec::ClientFailure after_effect(const codec::ClientFailure& failure) {
-  if (!is_run_again(failure.code)) return failure;
+  if (!is_retried(failure.code)) return failure;
   return {kOutcomeUnknown,
           "an earlier statement of the same request has taken effect, and then: " + failure.message};
 }
 
 codec::ClientFailure for_driver(codec::ClientFailure failure) {
   const bool is_certain = failure.code == kNotLeaderFailure || failure.code == kNotFoundFailure;
-  if (is_run_again(failure.code) && !is_certain) failure.code = SQLITE_IOERR;
+  if (is_retried(failure.code) && !is_certain) failure.code = SQLITE_IOERR;
   return failure;
 }
 

@@ -15,7 +15,7 @@ constexpr uint64_t kOutcomeUnknown = SQLITE_IOERR | (41 << 8);  // drivers get S
 constexpr uint64_t kNotFoundFailure = SQLITE_NOTFOUND;
 
 // Returns true if database/sql runs a request again that failed with this code.
-bool is_run_again(uint64_t code);
+bool is_retried(uint64_t code);
 // Returns the failure of a request of which one statement has taken effect before another one failed.
 codec::ClientFailure after_effect(const codec::ClientFailure& failure);
 // Replaces a code with which the driver would repeat the request, unless the request certainly had no effect.

@@ -148,7 +148,7 @@ void Gateway::end_service(Deadline deadline) {
     std::lock_guard lock(mutex_);
     node_ = nullptr;
   }
-  service_.end(Service::Phase::kNodeEnds);
+  service_.end(Service::Phase::kNodeStops);
   (void)service_.wait_empty(deadline);
 }
 
@@ -162,12 +162,12 @@ bool Gateway::end_by_reset() {
 
 void Gateway::stop(Deadline deadline) {
   end_service(deadline);
-  if (service_.phase() == Service::Phase::kProcessEnds) (void)service_.wait_answered(deadline);
+  if (service_.phase() == Service::Phase::kProcessExits) (void)service_.wait_answered(deadline);
   const Deadline acknowledged_by = std::min(deadline, Clock::now() + kLongestAcknowledgement);
   for (Backoff backoff; !end_by_reset() && backoff.pause(acknowledged_by);) {
   }
   // When the process ends, requests are answered to the last; its end closes the sockets.
-  if (service_.phase() == Service::Phase::kProcessEnds) return;
+  if (service_.phase() == Service::Phase::kProcessExits) return;
   std::unique_lock lock(mutex_);
   for (ClientSocket* socket : sockets_) socket->hang_up();
   const auto ended = [this] { return threads_ == 0; };

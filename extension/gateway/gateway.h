@@ -48,7 +48,7 @@ class Gateway {
   Result<int> connect_own(RunningNode& node);
   // Called when the process ends: no request begins any more, and running ones stop where they are
   // (service.h). Never blocks.
-  void freeze() { service_.end(Service::Phase::kProcessEnds); }
+  void freeze() { service_.end(Service::Phase::kProcessExits); }
   // Called when the node ends: takes no new clients, interrupts running requests, and waits until they have
   // ended or the deadline has passed. The connected clients are told to use another member once there is a
   // new leader. Not for a client's own thread.

@@ -47,7 +47,7 @@ GuestSession::~GuestSession() {
 }
 
 void GuestSession::freeze_all() {
-  own_service.get().end(Service::Phase::kProcessEnds);
+  own_service.get().end(Service::Phase::kProcessExits);
 }
 
 Result<int> GuestSession::start(const std::string& directory, int timeout_ms) {

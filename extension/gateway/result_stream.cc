@@ -57,7 +57,7 @@ int ResultStream::run(int first_step) {
     total_bytes += message.size();
     if (writes && !is_last && total_bytes < kMostHeldBack) continue;
     if (!flush()) return SQLITE_INTERRUPT;
-    if (!is_last && socket_.look() != ClientSocket::Wish::kAnswer) return SQLITE_INTERRUPT;
+    if (!is_last && socket_.poll_interest() != ClientSocket::Interest::kAnswer) return SQLITE_INTERRUPT;
   }
   return SQLITE_DONE;
 }

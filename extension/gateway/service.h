@@ -1,9 +1,9 @@
 // Whether a node serves its clients, and how many of their requests are being worked on. All threads of a
 // gateway share one object. Any thread.
 //
-// kNodeEnds: requests that run are ended and answered, and later ones are refused, so that clients send them
+// kNodeStops: requests that run are ended and answered, and later ones are refused, so that clients send them
 // to another member.
-// kProcessEnds: a statement that runs must not even fail. SQLite would report the error to the host's log
+// kProcessExits: a statement that runs must not even fail. SQLite would report the error to the host's log
 // function, and what that uses may be gone, since the host's main function has returned.
 #pragma once
 
@@ -17,7 +17,7 @@ namespace dqlite::extension {
 
 class Service {
  public:
-  enum class Phase : uint8_t { kServing, kNodeEnds, kProcessEnds };
+  enum class Phase : uint8_t { kServing, kNodeStops, kProcessExits };
 
   [[nodiscard]] Phase phase() const { return phase_.load(); }
   [[nodiscard]] bool is_over() const { return phase() != Phase::kServing; }

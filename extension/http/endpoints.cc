@@ -37,10 +37,10 @@ Response Endpoints::answer(const Request& request) {
 // A leader that is cut off goes on believing that it leads, for an election time-out. So it asks the others.
 Response Endpoints::leader() {
   const raft::Term term = node_.databases().write_term();
-  if (!health_.is_ready || term == 0 || node_.node().node_state() != raft::NodeState::kLeader)
+  if (!health_.is_ready || term == 0 || node_.consensus().node_state() != raft::NodeState::kLeader)
     return unavailable(health_.summary);
   if (term != confirmed_term_ || Clock::now() >= confirmed_until_) {
-    is_confirmed_ = node_.node().confirm_leadership(term, Clock::now() + kConfirmationTime).is_ok();
+    is_confirmed_ = node_.consensus().confirm_leadership(term, Clock::now() + kConfirmationTime).is_ok();
     confirmed_term_ = term;
     confirmed_until_ = Clock::now() + kRecent;
   }
@@ -48,7 +48,7 @@ Response Endpoints::leader() {
 }
 
 void Endpoints::refresh() {
-  if (Clock::now() < status_until_ && status_.node_state == node_.node().node_state()) return;
+  if (Clock::now() < status_until_ && status_.node_state == node_.consensus().node_state()) return;
   HealthFacts facts = health_facts(node_);
   health_ = assess_health(facts);
   status_ = std::move(facts.status);

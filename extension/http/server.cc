@@ -26,7 +26,7 @@ using std::chrono::milliseconds;
 constexpr int kSocketFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
 constexpr milliseconds kLongestWait{1000};  // the program may close the bell [G43]
 constexpr milliseconds kShortagePause{50};
-constexpr milliseconds kPortPatience{300};  // the node's previous process may be ending
+constexpr milliseconds kHttpPortTimeout{300};  // the node's previous process may be ending
 constexpr int kAcceptsAtOnce = 16;
 
 // Returns the value of errno.
@@ -49,7 +49,7 @@ Status Server::listen(const std::string& address) {
   const Result<std::vector<sockaddr_storage>> found =
       parsed ? raft::net::resolve_blocking(*parsed) : parsed.status();
   if (!found) return found.status().in("http=" + address);
-  const Deadline deadline = Clock::now() + kPortPatience;
+  const Deadline deadline = Clock::now() + kHttpPortTimeout;
   int error = 0;
   for (const sockaddr_storage& each : *found) {
     for (Backoff backoff;
@@ -100,8 +100,8 @@ void Server::stop() {
   arrivals_.clear();
   exchanges_.clear();
   listener_.reset();
-  bell_.reset();
-  ear_.reset();
+  wake_sender_.reset();
+  wake_receiver_.reset();
 }
 
 // Needs the mutex. Throws if the system refuses something.
@@ -109,21 +109,21 @@ void Server::start_thread() {
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | kSocketFlags, 0, ends) != 0)
     throw std::system_error(errno, std::generic_category());
-  bell_.emplace(ends[0]);
-  ear_.emplace(ends[1]);
+  wake_sender_.emplace(ends[0]);
+  wake_receiver_.emplace(ends[1]);
   thread_ = base::start_thread("dqlite-http", [this] { run(); });
 }
 
 void Server::wake() {
-  if (bell_->is_ours()) (void)!::send(bell_->number(), "", 1, MSG_NOSIGNAL);
+  if (wake_sender_->is_ours()) (void)!::send(wake_sender_->number(), "", 1, MSG_NOSIGNAL);
 }
 
 void Server::run() {
   base::have_thread_data();
-  for (bool goes_on = true; goes_on;) {
+  for (bool continues = true; continues;) {
     try {
-      goes_on = take_arrivals();
-      if (goes_on) serve_ready();
+      continues = take_arrivals();
+      if (continues) serve_ready();
     } catch (const std::exception&) {
       exchanges_.clear();
       std::this_thread::sleep_for(kShortagePause);
@@ -149,7 +149,7 @@ bool Server::take_arrivals() {
 void Server::serve_ready() {
   const bool has_port = listener_ && listener_->is_ours();
   const bool accepts = has_port && Clock::now() >= accepts_from_;
-  std::vector<pollfd> watched = {{ear_->is_ours() ? ear_->number() : -1, POLLIN, 0},
+  std::vector<pollfd> watched = {{wake_receiver_->is_ours() ? wake_receiver_->number() : -1, POLLIN, 0},
                                  {accepts ? listener_->number() : -1, POLLIN, 0}};
   Deadline until = has_port && !accepts ? accepts_from_ : Clock::now() + kLongestWait;
   for (const Exchange& exchange : exchanges_) {
@@ -159,15 +159,16 @@ void Server::serve_ready() {
   const int64_t wait_ms = std::max<int64_t>(std::chrono::ceil<milliseconds>(until - Clock::now()).count(), 0);
   ::poll(watched.data(), watched.size(), static_cast<int>(wait_ms));
 
-  char rings[256];
+  char wakeups[256];
   // Without its bell the thread looks for arrivals after each wait.
-  if (watched[0].revents != 0 && ear_->is_ours() && ::recv(ear_->number(), rings, sizeof(rings), 0) == 0)
+  if (watched[0].revents != 0 && wake_receiver_->is_ours() &&
+      ::recv(wake_receiver_->number(), wakeups, sizeof(wakeups), 0) == 0)
     std::this_thread::sleep_for(kShortagePause);
   auto event = watched.begin() + 2;
   for (auto exchange = exchanges_.begin(); exchange != exchanges_.end(); ++event) {
-    const bool goes_on =
+    const bool continues =
         (event->revents == 0 || exchange->advance(handler_)) && Clock::now() < exchange->deadline();
-    exchange = goes_on ? std::next(exchange) : exchanges_.erase(exchange);
+    exchange = continues ? std::next(exchange) : exchanges_.erase(exchange);
   }
   if (watched[1].revents != 0) accept_some();
 }

@@ -49,8 +49,8 @@ class Server {
   const Handler handler_;
   std::optional<vfs::HeldDescriptor> listener_;
   // The two ends of a socket pair, which wakes the thread.
-  std::optional<vfs::HeldDescriptor> bell_;
-  std::optional<vfs::HeldDescriptor> ear_;
+  std::optional<vfs::HeldDescriptor> wake_sender_;
+  std::optional<vfs::HeldDescriptor> wake_receiver_;
 
   // The thread's own.
   std::list<Exchange> exchanges_;  // the oldest comes first

@@ -102,9 +102,9 @@ void open_database(void* library, const std::string& database, bool founds, int 
 
 // Ends this process when `program` has ended. Without pidfd_open(), before Linux 5.3, it looks from time to time.
 void end_with(pid_t program) {
-  constexpr int kLookMs = 200;
+  constexpr int kPollMs = 200;
   pollfd end{static_cast<int>(::syscall(SYS_pidfd_open, program, 0)), POLLIN, 0};
-  while (::poll(&end, 1, kLookMs) <= 0 && (::kill(program, 0) == 0 || errno == EPERM)) {
+  while (::poll(&end, 1, kPollMs) <= 0 && (::kill(program, 0) == 0 || errno == EPERM)) {
   }
   ::kill(::getpid(), SIGTERM);
 }

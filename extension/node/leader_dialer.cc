@@ -24,7 +24,7 @@ struct LeaseSocket {
 namespace {
 
 constexpr std::chrono::seconds kDialTime{10};
-constexpr std::chrono::milliseconds kLookForLeader{20};
+constexpr std::chrono::milliseconds kLeaderCheckInterval{20};
 
 Result<LeaseSocket> connect_for_leases(const std::string& address,
                                        const raft::tls::Security& security) noexcept {
@@ -98,7 +98,7 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
     attempts_->term = term;
     attempts_->result.reset();
   }
-  attempts_->ended.wait_until(lock, std::min(deadline, Clock::now() + kLookForLeader),
+  attempts_->ended.wait_until(lock, std::min(deadline, Clock::now() + kLeaderCheckInterval),
                               [&] { return attempts_->result || attempts_->term != term; });
   std::optional<Result<LeaseSocket>>& result = attempts_->result;
   if (!result || attempts_->term != term) return Status(Code::kTimeout, silence());

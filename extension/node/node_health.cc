@@ -12,8 +12,8 @@ namespace dqlite::extension {
 // A part of the node reports a condition with one line here: see HealthFacts for the lists.
 HealthFacts health_facts(RunningNode& node) {
   HealthFacts facts;
-  facts.status = node.node().status();
-  facts.is_caught_up = node.node().is_caught_up();
+  facts.status = node.consensus().status();
+  facts.is_caught_up = node.consensus().is_caught_up();
   facts.is_meant_to_join = node.is_meant_to_join();
   facts.missing_voters = node.cluster_bootstrap().gate().obstacle();
   facts.expired_certificate = node.security().expiry();

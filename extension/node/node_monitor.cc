@@ -32,13 +32,13 @@ std::string without_amounts(const std::string& message) {
 
 }  // namespace
 
-void NodeMonitor::look(RunningNode& node) {
+void NodeMonitor::check(RunningNode& node) {
   try {
     take_sample(node);
     node.databases().permissions().refresh();
     check_files(node);
     const Health health = assess_health(health_facts(node));
-    node.node().set_fitness(health.fitness);
+    node.consensus().set_fitness(health.fitness);
     if (base::is_logging()) report_troubles(node, health);
   } catch (const std::exception&) {
     // The next look makes up for it.
@@ -59,7 +59,7 @@ void NodeMonitor::check_files(RunningNode& node) {
   std::vector<std::string> faults;
   const Deadline deadline = Clock::now() + kRewriteTime;
   for (vfs::Database* database : node.databases().databases()) {
-    if (const Status placed = database->ensure_path(deadline); !placed) faults.push_back(placed.message());
+    if (const Status checked = database->ensure_path(deadline); !checked) faults.push_back(checked.message());
   }
   // Otherwise only the next write to the log would find that out.
   if (const std::string& directory = node.databases().paths().node_directory;
@@ -74,7 +74,7 @@ void NodeMonitor::take_sample(RunningNode& node) {
   if (counters_ && Clock::now() < counters_->at + kInterval) return;
   const vfs::CommitStatistics& statistics = node.access().statistics();
   const vfs::CommitStatistics::Buckets buckets = statistics.buckets();
-  const Counters now{Clock::now(), node.node().is_caught_up(), node.databases().applied_transactions(),
+  const Counters now{Clock::now(), node.consensus().is_caught_up(), node.databases().applied_transactions(),
                      std::accumulate(buckets.begin(), buckets.end(), uint64_t{0}), statistics.total_us()};
   const std::optional<Counters> before = std::exchange(counters_, now);
   if (!before) return;

@@ -2,7 +2,7 @@
 // fit to lead, keeps the figures of the last minutes for its page, and tells the operator's log of troubles that
 // last.
 //
-// One thread at a time calls `look`; any thread may call the other methods.
+// One thread at a time calls `check`; any thread may call the other methods.
 #pragma once
 
 #include <deque>
@@ -29,7 +29,7 @@ class NodeMonitor {
     std::optional<double> commit_ms{};  // the mean of the COMMITs through this node, if there were any
   };
 
-  void look(RunningNode& node);
+  void check(RunningNode& node);
   // The oldest comes first.
   [[nodiscard]] std::vector<Sample> history();
   // Returns what the last look found wrong with the node's files.

@@ -58,7 +58,7 @@ void ReplicatedDatabases::proposal_dropped(raft::ProposalId id, const Status& re
 
 void ReplicatedDatabases::poisoned(const Status& reason) {
   base::queue_log("the node of " + databases_.paths().directory + " stopped: " + reason.message(),
-                  expects_end_ ? base::Level::kInfo : base::Level::kError);
+                  expects_stop_ ? base::Level::kInfo : base::Level::kError);
   gate_.leadership_lost();
   databases_.failed(reason);
 }

@@ -20,7 +20,7 @@ class ReplicatedDatabases : public raft::StateMachine {
   ReplicatedDatabases(vfs::DatabaseSet& databases, FoundingGate& gate) : databases_(databases), gate_(gate) {}
 
   // Says that the node is being ended on purpose, so that the log does not call that an error.
-  void expect_end() { expects_end_ = true; }
+  void expect_stop() { expects_stop_ = true; }
 
   Status apply(const raft::Entry& entry, std::optional<raft::ProposalId> own) override;
   void leadership_gained(raft::Term term) override;
@@ -37,7 +37,7 @@ class ReplicatedDatabases : public raft::StateMachine {
  private:
   vfs::DatabaseSet& databases_;
   FoundingGate& gate_;
-  std::atomic<bool> expects_end_{false};
+  std::atomic<bool> expects_stop_{false};
 };
 
 }  // namespace dqlite::extension

@@ -31,7 +31,7 @@ constexpr std::chrono::seconds kLongestReplay{10};
 // A host that ends serves on for so long: its guests may be ending, too [G28].
 constexpr milliseconds kLinger{200};
 
-Status told_to_end() {
+Status told_to_stop() {
   return {Code::kUnknown, "the node was told to end, by dqlite_stop() or by the end of the process"};
 }
 
@@ -42,7 +42,7 @@ bool is_directory(const std::string& path) {
 
 // A misspelt `join=` would make the new node found a cluster of its own, and take writes that no other
 // node ever sees.
-Status refuse_doubtful(const vfs::OpenParameters& parameters) {
+Status refuse_parameter_error(const vfs::OpenParameters& parameters) {
   return {Code::kInvalid, "no new node is made with a mistake in its URI: " + parameters.parameter_error};
 }
 
@@ -109,7 +109,7 @@ Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& direct
                       "open it once for reading and writing");
   }
   if (parameters.is_parameter_error_severe && !is_directory(node->node_directory()))
-    return refuse_doubtful(parameters);
+    return refuse_parameter_error(parameters);
   if (Status status = node->security_.take_from_uri(parameters); !status) return status;
   Result<std::unique_ptr<raft::IdentityFile>> file =
       raft::IdentityFile::open(raft::posix_disk(), node->node_directory());
@@ -126,7 +126,7 @@ Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& direct
 
 RunningNode::~RunningNode() {
   http_.stop();
-  door_.reset();
+  guest_listener_.reset();
   if (gateway_) gateway_->stop(Deadline::max());
   if (node_) node_->stop(Clock::now() + kUndoTime);
   if (databases_) databases_->stop_reading();  // their threads use the node, to ask and answer members
@@ -138,7 +138,7 @@ std::string RunningNode::node_directory() const {
 }
 
 // False if the directory was removed: what has its name then is another node's [G33].
-bool RunningNode::is_in_place() const {
+bool RunningNode::has_original_directory() const {
   return base::inode_at(node_directory()) == inode_;
 }
 
@@ -148,8 +148,8 @@ Deadline RunningNode::deadline() const {
 
 Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters) {
   if (parameters.is_parameter_error_severe && file->identity().belongs_to_nothing())
-    return refuse_doubtful(parameters);
-  note_doubt(parameters);
+    return refuse_parameter_error(parameters);
+  note_parameter_error(parameters);
   inode_ = file->at_current_location().inode;
   bool is_copy = file->was_copied();
   if (is_copy && file->identity().belongs_to_nothing()) {
@@ -178,7 +178,7 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   if (Status status = remembered->save(); !status) return status;
   founding_gate_->begin(*node_);
   note_start();
-  start_lending(limits.idle_ms);
+  start_lease_server(limits.idle_ms);
   if (Status status = open_guest_listener(); !status) return status;
   grants_leases_ = true;
   // A join that the last host had begun goes on by itself.
@@ -189,7 +189,7 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   return Status::ok();
 }
 
-void RunningNode::start_lending(int idle_ms) {
+void RunningNode::start_lease_server(int idle_ms) {
   leader_dialer_ = std::make_unique<LeaderDialer>(*node_, security_.settings());
   access_ = std::make_unique<vfs::HostAccess>(*databases_);
   access_->lease_from(*leader_dialer_, milliseconds(idle_ms));
@@ -200,14 +200,14 @@ void RunningNode::start_lending(int idle_ms) {
 // Nothing may be committed through this process before guests can see that their memory is an old life's. A
 // node runs without a door, as on a file system without sockets, unless it has guests already.
 Status RunningNode::open_guest_listener() {
-  Status status = prepare_life(node_directory(), node_->status().identity.boot_counter);
-  Result<std::unique_ptr<GuestListener>> door = status ? GuestListener::open(node_directory()) : status;
-  if (door && inherits_guests_)
-    (*door)->enlarge_descriptor_table();  // their reads wait from the next line to our answer
-  status = door ? raise_life(node_directory()) : door.status();
+  Status status = prepare_generation(node_directory(), node_->status().identity.boot_counter);
+  Result<std::unique_ptr<GuestListener>> listener = status ? GuestListener::open(node_directory()) : status;
+  if (listener && inherits_guests_)
+    (*listener)->enlarge_descriptor_table();  // their reads wait from the next line to our answer
+  status = listener ? raise_generation(node_directory()) : listener.status();
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now());
-  if (status) status = (*door)->serve(*lease_server_);
-  if (status) door_ = std::move(*door);
+  if (status) status = (*listener)->serve(*lease_server_);
+  if (status) guest_listener_ = std::move(*listener);
   status = status.in("other processes cannot use this node");
   if (status || inherits_guests_) return status;
   base::queue_log(status.message());
@@ -276,15 +276,15 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
   inherits_guests_ = how_ == Start::kTakeOver || has_guests(node_directory());
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
   founding_gate_ = std::make_unique<FoundingGate>(*databases_, remembered, file->identity().voters, join);
-  machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
+  state_machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
   raft::NodeOptions options;
   options.directory = node_directory();
   options.listen = listen_;
   options.advertise = addresses_.advertise;
   options.url = addresses_.url;
   options.each_second = [this] {
-    if (grants_leases_ && !is_stopped()) review_.look(*this);
-    if (grants_leases_ && !is_stopped()) monitor_.look(*this);
+    if (grants_leases_ && !is_stopped()) review_.check(*this);
+    if (grants_leases_ && !is_stopped()) monitor_.check(*this);
   };
   const raft::Identity& identity = file->identity();
   options.roles.voters = identity.voters;
@@ -301,7 +301,7 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
   options.log_leaves_free = [databases = databases_.get()] { return databases->checkpoint_space(); };
   const bool is_new = file->identity().node_id == 0 && file->identity().join_target.empty();
   const raft::ClusterId cluster = file->identity().cluster_id;
-  Result<std::unique_ptr<raft::Node>> node = raft::Node::open(options, std::move(file), *machine_);
+  Result<std::unique_ptr<raft::Node>> node = raft::Node::open(options, std::move(file), *state_machine_);
   if (!node) return node.status();
   node_ = std::move(*node);
   if (const raft::ClusterId now = node_->status().identity.cluster_id; now != cluster) {
@@ -321,7 +321,7 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
 
 Status RunningNode::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
   if (Status status = check_addresses(parameters); !status) return status;
-  note_doubt(parameters);
+  note_parameter_error(parameters);
   const std::string listen = listen_address(parameters, listen_);
   if (listen == listen_ && security_.fits(parameters)) return Status::ok();
   const bool is_guest = origin == vfs::Origin::kGuest;
@@ -339,17 +339,17 @@ Status RunningNode::check_parameters(const vfs::OpenParameters& parameters, vfs:
                               (key.empty() ? " without a key" : " with " + key) + end + " to change it"};
 }
 
-void RunningNode::note_doubt(const vfs::OpenParameters& parameters) {
+void RunningNode::note_parameter_error(const vfs::OpenParameters& parameters) {
   if (parameters.parameter_error.empty()) return;
   std::string doubt = "a URI has a mistake: " + parameters.parameter_error;
   base::queue_log(doubt);
   std::lock_guard lock(mutex_);
-  doubt_ = std::move(doubt);
+  parameter_error_ = std::move(doubt);
 }
 
 std::string RunningNode::doubt() {
   std::lock_guard lock(mutex_);
-  return doubt_;
+  return parameter_error_;
 }
 
 Result<vfs::OpenedNode> RunningNode::open_database(const vfs::OpenRequest& request, bool create) {
@@ -402,14 +402,14 @@ Result<std::string> RunningNode::recover(bool force, Deadline deadline) {
 
 void RunningNode::stop(Deadline deadline) {
   if (stopped_.exchange(true)) return;
-  machine_->expect_end();
-  end_sharing(deadline);
+  state_machine_->expect_stop();
+  stop_sharing(deadline);
   // The list is read after the door is closed: see HostWatcher::is_left_to_this_process.
-  if (is_in_place() && has_guests(node_directory(), Rank::kUnable)) {
+  if (has_original_directory() && has_guests(node_directory(), Rank::kUnable)) {
     node_->leave(deadline);
-    databases_->failed(told_to_end());
+    databases_->failed(told_to_stop());
   } else {
-    end_as_last(deadline);
+    stop_as_last(deadline);
   }
   databases_->checkpointer().end();
   http_.stop();  // its port is free before the directory is
@@ -419,25 +419,25 @@ void RunningNode::stop(Deadline deadline) {
 }
 
 // The links end before the consensus does, so that nobody takes its end for the answer to a request.
-void RunningNode::end_sharing(Deadline deadline) {
+void RunningNode::stop_sharing(Deadline deadline) {
   const Deadline linger = std::min(Clock::now() + kLinger, part_of_time(deadline, 1, 4));
   for (Backoff backoff; has_guests(node_directory()) && backoff.pause(linger);) {
   }
   gateway_->end_service(part_of_time(deadline, 1, 8));
   lease_server_->leave(part_of_time(deadline, 1, 2));
-  door_.reset();
+  guest_listener_.reset();
   lease_server_->close(Clock::now());
 }
 
-void RunningNode::end_as_last(Deadline deadline) {
-  if (is_in_place()) GuestListener::remove(node_directory());
+void RunningNode::stop_as_last(Deadline deadline) {
+  if (has_original_directory()) GuestListener::remove(node_directory());
   const Deadline applied = part_of_time(deadline, 1, inherits_guests_ ? 2 : 4);
   const Deadline stopped = part_of_time(deadline, 5, 8);
   // Entries that are not applied in time are in the log.
   if (inherits_guests_) (void)node_->wait_caught_up(applied);
   (void)node_->wait_applied(node_->status().commit_index, applied);
   node_->stop(stopped);
-  databases_->failed(told_to_end());
+  databases_->failed(told_to_stop());
   Status checkpointed = databases_->checkpoint_locally(deadline);
   if (!checkpointed) base::queue_log(checkpointed.message());
 }

@@ -50,7 +50,7 @@ class RunningNode {
   [[nodiscard]] vfs::DatabaseSet& databases() { return *databases_; }
   [[nodiscard]] vfs::HostAccess& access() { return *access_; }
   [[nodiscard]] vfs::LeaseServer& lease_server() { return *lease_server_; }
-  [[nodiscard]] raft::Node& node() { return *node_; }
+  [[nodiscard]] raft::Node& consensus() { return *node_; }
   [[nodiscard]] const std::string& listen() const { return listen_; }
   [[nodiscard]] const NodeSecurity& security() const { return security_; }
   [[nodiscard]] const NodeAddresses& addresses() const { return addresses_; }
@@ -97,18 +97,18 @@ class RunningNode {
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file, RememberedParameters& remembered,
                          const std::optional<std::string>& join);
-  void start_lending(int idle_ms);
+  void start_lease_server(int idle_ms);
   Status open_guest_listener();
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
-  void end_sharing(Deadline deadline);
-  void end_as_last(Deadline deadline);
+  void stop_sharing(Deadline deadline);
+  void stop_as_last(Deadline deadline);
   void release_locks(Deadline deadline);
   void connection_arrived(raft::net::ClientArrival arrival);
   void note_start();
   // Joins the cluster of `join`, or tells a member where to look for the others.
   Status find_cluster(const vfs::OpenParameters& parameters);
-  void note_doubt(const vfs::OpenParameters& parameters);
-  [[nodiscard]] bool is_in_place() const;
+  void note_parameter_error(const vfs::OpenParameters& parameters);
+  [[nodiscard]] bool has_original_directory() const;
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] std::string node_directory() const;
 
@@ -122,8 +122,8 @@ class RunningNode {
   NodeSecurity security_;
   int timeout_ms_ = 0;
   std::string notice_;
-  std::mutex mutex_;  // guards doubt_
-  std::string doubt_;
+  std::mutex mutex_;  // guards parameter_error_
+  std::string parameter_error_;
   std::optional<raft::Identity> before_;  // the identity whose parameters this open has changed, if any
 
   // Members in the order in which they are created; each uses those above it.
@@ -134,7 +134,7 @@ class RunningNode {
   NodeReplicator replicator_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingGate> founding_gate_;
-  std::unique_ptr<ReplicatedDatabases> machine_;
+  std::unique_ptr<ReplicatedDatabases> state_machine_;
   std::unique_ptr<Gateway> gateway_;  // node_ hands clients over; served once the objects below exist
   std::unique_ptr<raft::Node> node_;
   std::unique_ptr<ClusterBootstrap> cluster_bootstrap_;
@@ -142,8 +142,8 @@ class RunningNode {
   std::unique_ptr<vfs::HostAccess> access_;
   NodeLeaseService lease_service_{*this};
   std::unique_ptr<vfs::LeaseServer> lease_server_;
-  std::unique_ptr<GuestListener> door_;     // null: guests cannot come in
-  std::atomic<bool> grants_leases_{false};  // lease_server_ is there, for the loop thread
+  std::unique_ptr<GuestListener> guest_listener_;  // null: guests cannot come in
+  std::atomic<bool> grants_leases_{false};         // lease_server_ is there, for the loop thread
   std::atomic<bool> stopped_{false};
 };
 

@@ -40,11 +40,11 @@ Status may_not_host(const std::string& directory) {
                            "that parameter"};
 }
 
-HostWatcher::HostWatcher(const std::string& directory, std::optional<vfs::HeldDescriptor> door,
+HostWatcher::HostWatcher(const std::string& directory, std::optional<vfs::HeldDescriptor> socket,
                          int timeout_ms, StartNode start_node)
     : paths_{directory, directory + "/dqlite-node"},
       start_node_(std::move(start_node)),
-      dialer_(paths_, std::move(door)),
+      dialer_(paths_, std::move(socket)),
       guest_(vfs::posix_files(), paths_, dialer_),
       timeout_ms_(timeout_ms),
       volunteer_presence_(paths_.node_directory),
@@ -61,7 +61,7 @@ Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
     return has_host;
   });
   if (!opened) return has_host ? opened : Status(Code::kUnknown, opened.message());
-  first_life_ = dialer_.peer();
+  first_generation_ = dialer_.peer();
   announce();
   base::start_thread("dqlite-watch", [this] { run(); }).detach();
   return Status::ok();
@@ -69,13 +69,13 @@ Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
 
 void HostWatcher::attach_former_host(RunningNode& node, HostWatcher* earlier) {
   take_settings(settings_of(node), {});
-  first_life_ = dialer_.peer();
+  first_generation_ = dialer_.peer();
   guest_.inherit_names(node.access());
   if (earlier != nullptr) {
     const std::lock_guard lock(earlier->mutex_);
     own_parameters_.join = earlier->own_parameters_.join;
     backoff_ = earlier->backoff_;
-    first_life_ = earlier->first_life_;
+    first_generation_ = earlier->first_generation_;
     serving_ = earlier->serving_.load();
   }
   for (const vfs::Database* database : node.databases().databases())
@@ -101,8 +101,8 @@ Deadline HostWatcher::open_deadline(const vfs::OpenParameters& parameters) const
 }
 
 Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
-                             const std::function<bool()>& goes_on) {
-  const Result<HostSettings> host = open_at_host(guest_, request, create, deadline, goes_on);
+                             const std::function<bool()>& continues) {
+  const Result<HostSettings> host = open_at_host(guest_, request, create, deadline, continues);
   if (!host) return host.status();
   const vfs::OpenParameters& parameters = request.parameters;
   std::lock_guard lock(mutex_);
@@ -140,7 +140,7 @@ bool HostWatcher::was_accepted(const vfs::OpenRequest& request) {
 // --- taking over ---
 
 uint64_t HostWatcher::host_changes() {
-  return std::max(dialer_.peer(), first_life_) - first_life_;
+  return std::max(dialer_.peer(), first_generation_) - first_generation_;
 }
 
 void HostWatcher::set_serving(bool is_serving) {
@@ -156,7 +156,7 @@ Rank HostWatcher::announce() {
   if (backoff_.is_pausing(Clock::now())) rank = Rank::kNice;
   if (is_volunteer_) rank = Rank::kServing;
   if (!may_host_ || !fault().empty()) rank = Rank::kUnable;
-  if (is_leaving_ || host_access_ != nullptr) rank = Rank::kAbsent;
+  if (is_leaving_ || own_node_ != nullptr) rank = Rank::kAbsent;
   presence_.announce(rank);
   return rank;
 }
@@ -166,11 +166,11 @@ void HostWatcher::run() {
   while (!is_stopped_) {
     try {
       if (guest_.successor() == nullptr) {
-        RunningNode* node = host_access_;
+        RunningNode* node = own_node_;
         node == nullptr ? watch() : move_in(*node);
         continue;
       }
-      if (host_access_.load()->is_stopped() || guest_.free_old_generations()) return;
+      if (own_node_.load()->is_stopped() || guest_.free_old_generations()) return;
       std::this_thread::sleep_for(kOpenReadStep);
     } catch (const std::exception&) {
       // Memory has run out, and may be there again later.
@@ -193,7 +193,7 @@ void HostWatcher::watch() {
     }
     consider_volunteering();
     if (is_next(announce())) take_over();
-    if (host_access_ != nullptr) return;
+    if (own_node_ != nullptr) return;
     if (!guest_.watch_host(Clock::now() + kWatchStep)) backoff.pause(Deadline::max());
   }
 }
@@ -228,8 +228,8 @@ bool HostWatcher::is_next(Rank rank) {
 void HostWatcher::take_over() {
   is_starting_ = true;
   const Result<RunningNode*> node = is_stopped_ ? nullptr : try_start();
-  if (node) host_access_ = *node;
-  if (host_access_ != nullptr) {
+  if (node) own_node_ = *node;
+  if (own_node_ != nullptr) {
     dialer_.set_fault("");
     base::queue_log("this process has taken over the node of " + directory(), base::Level::kInfo);
   } else if (!node) {
@@ -261,7 +261,7 @@ Result<RunningNode*> HostWatcher::try_start() {
 
 // One step on the way from the shared memory to the own node.
 void HostWatcher::move_in(RunningNode& node) {
-  if (!node.node().is_caught_up()) {
+  if (!node.consensus().is_caught_up()) {
     const Deadline step = Clock::now() + kCatchUpStep;
     if (!guest_.watch_host(step)) std::this_thread::sleep_until(step);
     return;
@@ -276,7 +276,7 @@ void HostWatcher::move_in(RunningNode& node) {
     (void)guest_.access(name, timeout_ms_);
   }
   lock.lock();
-  if (host_access_ == &node) guest_.supersede(node.access());
+  if (own_node_ == &node) guest_.supersede(node.access());
 }
 
 // --- resigning ---
@@ -284,7 +284,7 @@ void HostWatcher::move_in(RunningNode& node) {
 bool HostWatcher::cancel_take_over() {
   std::lock_guard lock(mutex_);
   if (guest_.successor() != nullptr) return false;
-  host_access_ = nullptr;
+  own_node_ = nullptr;
   return true;
 }
 
@@ -314,11 +314,11 @@ void HostWatcher::leave(Deadline deadline) {
   if (is_leaving_.exchange(true)) return;
   announce();
   Backoff backoff;
-  while (host_access_ == nullptr && fault().empty() && is_left_to_this_process() && backoff.pause(deadline)) {
+  while (own_node_ == nullptr && fault().empty() && is_left_to_this_process() && backoff.pause(deadline)) {
   }
   // A node without others catches up as fast as its disk allows. Only then has it all rows for the file.
-  if (RunningNode* node = host_access_; node != nullptr && node->node().status().members.size() == 1)
-    (void)node->node().wait_caught_up(deadline);
+  if (RunningNode* node = own_node_; node != nullptr && node->consensus().status().members.size() == 1)
+    (void)node->consensus().wait_caught_up(deadline);
   is_stopped_ = true;
   while (is_starting_ && backoff.pause(deadline)) {
   }

@@ -34,9 +34,9 @@ class HostWatcher {
   // Starts the node in this process. Null: another process has the lock.
   using StartNode = std::function<Result<RunningNode*>(const vfs::OpenParameters&)>;
 
-  // `directory`: a canonical path. `door`: from GuestListener::connect_to_host, if any. `timeout_ms`: the node's, as far as it is
+  // `directory`: a canonical path. `socket`: from GuestListener::connect_to_host, if any. `timeout_ms`: the node's, as far as it is
   // known.
-  HostWatcher(const std::string& directory, std::optional<vfs::HeldDescriptor> door, int timeout_ms,
+  HostWatcher(const std::string& directory, std::optional<vfs::HeldDescriptor> socket, int timeout_ms,
               StartNode start_node);
 
   // Makes the first open, and this process a guest. kUnknown: the host has ended meanwhile.
@@ -70,7 +70,7 @@ class HostWatcher {
  private:
   [[nodiscard]] Deadline open_deadline(const vfs::OpenParameters& parameters) const;
   Status ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
-                  const std::function<bool()>& goes_on);
+                  const std::function<bool()>& continues);
   bool was_accepted(const vfs::OpenRequest& request);
   void take_settings(const HostSettings& host, const vfs::OpenParameters& parameters);
   Rank announce();
@@ -90,9 +90,9 @@ class HostWatcher {
   const Deadline attached_at_ = Clock::now();
   HostDialer dialer_;
   vfs::GuestNode guest_;
-  uint64_t first_life_ = 0;
+  uint64_t first_generation_ = 0;
   std::atomic<int> timeout_ms_;
-  std::atomic<RunningNode*> host_access_{nullptr};
+  std::atomic<RunningNode*> own_node_{nullptr};
   std::atomic<int> serving_{0};
   std::atomic<bool> is_volunteer_{false};
   std::atomic<bool> may_host_{true};

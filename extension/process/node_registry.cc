@@ -44,12 +44,12 @@ Status too_few_descriptors() {
 }
 
 // How long the kernel may take to close the port of a killed host after it has freed its lock [G31].
-constexpr std::chrono::seconds kPortPatience{1};
+constexpr std::chrono::seconds kPortTimeout{1};
 // How long the last guest of a node without a host may take to start it, before its time to end begins.
 constexpr std::chrono::seconds kLastTakeOver{5};
 constexpr std::chrono::seconds kResignationDrain{1};
 
-Status has_no_door(const std::string& node_directory, pid_t holder) {
+Status holder_does_not_listen(const std::string& node_directory, pid_t holder) {
   return {Code::kBusy,
           raft::DirectoryLock::held_by(node_directory, holder).message() +
               "; it does not answer here: it is still starting or ending, has an older version of "
@@ -85,7 +85,7 @@ Item* find_in(const std::atomic<Item*>& first, const std::string& canonical_dire
 // The statics that this initializes have locks, which a child must not inherit.
 void prepare_process() {
   const base::NoFork no_fork;
-  prepare_for_process_end();
+  install_exit_handler();
   if (Gateway::may_call_sqlite()) lock_sqlite_around_forks();
 }
 
@@ -96,7 +96,7 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
   if (!path) return path.status();
   const Result<bool> is_first = enter_once(*path, request, create);
   if (!is_first) return is_first.status();
-  HostWatcher* watcher = find_in(attachments_, *path);
+  HostWatcher* watcher = find_in(watchers_, *path);
   const bool is_guest = watcher != nullptr && watcher->guest().successor() == nullptr;
   RunningNode* node = find_in(first_, *path);
   if (is_guest ? watcher->is_stopped() : node->has_left()) {
@@ -122,15 +122,15 @@ Result<bool> NodeRegistry::enter_once(const std::string& directory, const vfs::O
     if (find_access(directory) != nullptr) return false;
     opening_.insert(directory);
   }
-  struct Turn {
-    ~Turn() {
+  struct Opening {
+    ~Opening() {
       std::lock_guard lock(registry.mutex_);
       registry.opening_.erase(directory);
       registry.opened_.notify_all();
     }
     NodeRegistry& registry;
     const std::string& directory;
-  } turn{*this, directory};
+  } opening{*this, directory};
 
   const vfs::NodePaths paths{directory, directory + "/dqlite-node"};
   if (Status permitted = await_permissions(paths, request.path.name); !permitted) return permitted;
@@ -157,14 +157,14 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
   const Deadline deadline =
       begin + std::chrono::milliseconds(request.parameters.timeout_ms.value_or(remembered_ms));
   const auto how = create ? RunningNode::Start::kCreate : RunningNode::Start::kExisting;
-  Status failure = has_no_door(node_directory, 0);
+  Status failure = holder_does_not_listen(node_directory, 0);
   Backoff backoff;
   do {
     if (const std::optional<pid_t> holder = raft::DirectoryLock::holder(node_directory)) {
-      failure = has_no_door(node_directory, *holder);
-      Result<vfs::HeldDescriptor> door = GuestListener::connect_to_host(node_directory);
-      if (!door) continue;
-      failure = attach(directory, std::move(*door), request, create);
+      failure = holder_does_not_listen(node_directory, *holder);
+      Result<vfs::HeldDescriptor> socket = GuestListener::connect_to_host(node_directory);
+      if (!socket) continue;
+      failure = attach(directory, std::move(*socket), request, create);
       if (failure.code() != Code::kUnknown) return failure;
     } else if (request.parameters.may_host == false) {
       failure = may_not_host(directory);
@@ -174,7 +174,7 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
       if (node && *node == nullptr) continue;
       failure = node.status();
       const bool may_pass = failure.code() == Code::kBusy && GuestListener::exists(node_directory);
-      if (!may_pass || Clock::now() >= begin + kPortPatience) return failure;
+      if (!may_pass || Clock::now() >= begin + kPortTimeout) return failure;
     }
   } while (backoff.pause(deadline));
   return failure;
@@ -193,24 +193,24 @@ Result<RunningNode*> NodeRegistry::start(const std::string& directory, const vfs
 }
 
 std::unique_ptr<HostWatcher> NodeRegistry::new_watcher(const std::string& directory,
-                                                       std::optional<vfs::HeldDescriptor> door) {
+                                                       std::optional<vfs::HeldDescriptor> socket) {
   const auto take_over = [this, directory](const vfs::OpenParameters& parameters) {
     return start(directory, parameters, RunningNode::Start::kTakeOver);
   };
   const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), directory + "/dqlite-node");
-  return std::make_unique<HostWatcher>(directory, std::move(door), timeout_ms, take_over);
+  return std::make_unique<HostWatcher>(directory, std::move(socket), timeout_ms, take_over);
 }
 
-Status NodeRegistry::attach(const std::string& directory, vfs::HeldDescriptor door,
+Status NodeRegistry::attach(const std::string& directory, vfs::HeldDescriptor socket,
                             const vfs::OpenRequest& request, bool create) {
-  std::unique_ptr<HostWatcher> watcher = new_watcher(directory, std::move(door));
+  std::unique_ptr<HostWatcher> watcher = new_watcher(directory, std::move(socket));
   Status attached = watcher->attach(request, create);
-  if (attached) push_front(attachments_, std::move(watcher));
+  if (attached) push_front(watchers_, std::move(watcher));
   return attached;
 }
 
 vfs::NodeAccess* NodeRegistry::find_access(const std::string& canonical_directory) {
-  HostWatcher* watcher = find_in(attachments_, canonical_directory);
+  HostWatcher* watcher = find_in(watchers_, canonical_directory);
   if (watcher != nullptr && watcher->guest().successor() == nullptr) return &watcher->guest();
   RunningNode* node = find_in(first_, canonical_directory);
   return node == nullptr ? nullptr : &node->access();
@@ -219,7 +219,7 @@ vfs::NodeAccess* NodeRegistry::find_access(const std::string& canonical_director
 // Called for every file that SQLite asks about through this VFS. Most paths are canonical already, and are
 // compared first without resolving them.
 vfs::NodeAccess* NodeRegistry::find(const std::string& directory) {
-  if (first() == nullptr && attachments_ == nullptr) return nullptr;
+  if (first() == nullptr && watchers_ == nullptr) return nullptr;
   if (vfs::NodeAccess* access = find_access(directory)) return access;
   const Result<std::string> path = canonical(directory);
   return path ? find_access(*path) : nullptr;
@@ -231,7 +231,7 @@ RunningNode* NodeRegistry::node_of(const vfs::NodeAccess& access) {
 }
 
 HostWatcher* NodeRegistry::watcher_of(const vfs::NodeAccess& access) {
-  return find_in(attachments_, access.directory());
+  return find_in(watchers_, access.directory());
 }
 
 void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
@@ -252,7 +252,7 @@ void NodeRegistry::resign(RunningNode& node, ResignationCause cause) {
   if (watcher == nullptr || !watcher->cancel_take_over()) {
     std::unique_ptr<HostWatcher> fresh = new_watcher(node.directory(), std::nullopt);
     fresh->attach_former_host(node, watcher);
-    watcher = push_front(attachments_, std::move(fresh));
+    watcher = push_front(watchers_, std::move(fresh));
   }
   watcher->note_resignation(cause);
   node.access().supersede(watcher->guest());
@@ -271,8 +271,7 @@ void NodeRegistry::stop_all(Deadline deadline) {
   std::unique_lock lock(stopping_, std::defer_lock);
   for (Backoff backoff; !lock.try_lock() && backoff.pause(deadline + kLastTakeOver);) {
   }
-  for (HostWatcher* each = attachments_; each != nullptr; each = each->next)
-    each->leave(begin + kLastTakeOver);
+  for (HostWatcher* each = watchers_; each != nullptr; each = each->next) each->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
   RunningNode* const newest = first();
   int left = 0;

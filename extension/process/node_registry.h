@@ -48,14 +48,14 @@ class NodeRegistry : public vfs::NodeProvider {
   Status enter(const std::string& directory, const vfs::OpenRequest& request, bool create);
   Result<RunningNode*> start(const std::string& directory, const vfs::OpenParameters& parameters,
                              RunningNode::Start how);
-  Status attach(const std::string& directory, vfs::HeldDescriptor door, const vfs::OpenRequest& request,
+  Status attach(const std::string& directory, vfs::HeldDescriptor socket, const vfs::OpenRequest& request,
                 bool create);
   std::unique_ptr<HostWatcher> new_watcher(const std::string& directory,
-                                           std::optional<vfs::HeldDescriptor> door);
+                                           std::optional<vfs::HeldDescriptor> socket);
   vfs::NodeAccess* find_access(const std::string& canonical_directory);
 
   std::atomic<RunningNode*> first_{nullptr};
-  std::atomic<HostWatcher*> attachments_{nullptr};
+  std::atomic<HostWatcher*> watchers_{nullptr};
   std::mutex stopping_;            // held over `stop`, so that the process does not exit within it
   std::mutex mutex_;               // guards opening_
   std::set<std::string> opening_;  // directories whose node is being started or attached to

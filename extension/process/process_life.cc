@@ -34,7 +34,7 @@ void at_exit() {
 
 }  // namespace
 
-void prepare_for_process_end() {
+void install_exit_handler() {
   // If this fails, exit() runs without the handler: like a kill, which loses nothing.
   if (owner.exchange(::getpid()) == 0) std::atexit(at_exit);
 }

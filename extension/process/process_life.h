@@ -23,6 +23,6 @@ inline Deadline part_of_time(Deadline end, int parts, int of) {
 }
 
 // Installs the handler, once. Called before this process starts a node or attaches to one.
-void prepare_for_process_end();
+void install_exit_handler();
 
 }  // namespace dqlite::extension

@@ -20,17 +20,17 @@
 namespace dqlite::extension {
 namespace {
 
-constexpr int kDoorFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
+constexpr int kGuestSocketFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
 // How often the thread looks whether the program has closed the socket [G43].
-constexpr int kDoorLookMs = 1000;
+constexpr int kSocketCheckMs = 1000;
 constexpr int kShortagePauseMs = 50;
 
-std::string door_path(const std::string& node_directory) {
+std::string socket_path(const std::string& node_directory) {
   return node_directory + "/door";
 }
 
-Status door_failure(const std::string& node_directory, int error) {
-  const std::string what = door_path(node_directory) + ": " + std::strerror(error);
+Status socket_failure(const std::string& node_directory, int error) {
+  const std::string what = socket_path(node_directory) + ": " + std::strerror(error);
   if (error != EMFILE && error != ENFILE) return {Code::kBusy, what};
   return {Code::kFull, what + ": close some, or raise the limit (ulimit -n)"};
 }
@@ -38,23 +38,23 @@ Status door_failure(const std::string& node_directory, int error) {
 // Returns a socket on which `call`, bind or connect, has succeeded. An address has 108 bytes, so a longer
 // path goes through a descriptor of the directory.
 template <typename Call>
-Result<vfs::HeldDescriptor> door_socket(const std::string& node_directory, Call call) {
+Result<vfs::HeldDescriptor> open_socket(const std::string& node_directory, Call call) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
-  std::string path = door_path(node_directory);
+  std::string path = socket_path(node_directory);
   std::shared_ptr<const base::OpenDirectory> directory;
   if (path.size() >= sizeof(address.sun_path)) {
     directory = base::open_directory(node_directory);
-    if (directory == nullptr) return door_failure(node_directory, errno);
-    path = door_path("/proc/self/fd/" + std::to_string(directory->descriptor()));
+    if (directory == nullptr) return socket_failure(node_directory, errno);
+    path = socket_path("/proc/self/fd/" + std::to_string(directory->descriptor()));
   }
   path.copy(address.sun_path, path.size());
   const base::NoFork no_fork;
-  const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | kDoorFlags, 0);
-  if (descriptor < 0) return door_failure(node_directory, errno);
+  const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | kGuestSocketFlags, 0);
+  if (descriptor < 0) return socket_failure(node_directory, errno);
   vfs::HeldDescriptor socket(descriptor);
   if (call(descriptor, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0)
-    return door_failure(node_directory, errno);
+    return socket_failure(node_directory, errno);
   return socket;
 }
 
@@ -66,9 +66,9 @@ int above_select(int descriptor) {
   return high;
 }
 
-bool accept_guest(int door, vfs::LeaseServer& lease_server) {
+bool accept_guest(int listener, vfs::LeaseServer& lease_server) {
   const base::NoFork no_fork;  // a child with this socket would hide the end of the host from the guest
-  const int guest = ::accept4(door, nullptr, nullptr, kDoorFlags);
+  const int guest = ::accept4(listener, nullptr, nullptr, kGuestSocketFlags);
   if (guest < 0) return false;
   const bool is_own = GuestListener::process_of(guest) == ::getpid();
   lease_server.admit(above_select(guest), {}, is_own ? vfs::Origin::kOwnProcess : vfs::Origin::kGuest);
@@ -79,22 +79,22 @@ bool accept_guest(int door, vfs::LeaseServer& lease_server) {
 
 Result<std::unique_ptr<GuestListener>> GuestListener::open(const std::string& node_directory) {
   remove(node_directory);
-  Result<vfs::HeldDescriptor> socket = door_socket(node_directory, ::bind);
+  Result<vfs::HeldDescriptor> socket = open_socket(node_directory, ::bind);
   if (!socket) return socket.status();
-  base::settle_socket(door_path(node_directory));
+  base::settle_socket(socket_path(node_directory));
   return std::make_unique<GuestListener>(std::move(*socket));
 }
 
 bool GuestListener::exists(const std::string& node_directory) {
-  return base::inode_at(door_path(node_directory)) != 0;
+  return base::inode_at(socket_path(node_directory)) != 0;
 }
 
 void GuestListener::remove(const std::string& node_directory) {
-  ::unlink(door_path(node_directory).c_str());
+  ::unlink(socket_path(node_directory).c_str());
 }
 
 Result<vfs::HeldDescriptor> GuestListener::connect_to_host(const std::string& node_directory) {
-  return door_socket(node_directory, ::connect);
+  return open_socket(node_directory, ::connect);
 }
 
 pid_t GuestListener::process_of(int socket) {
@@ -132,19 +132,19 @@ Status GuestListener::serve(vfs::LeaseServer& lease_server) {
 void GuestListener::accept_all(vfs::LeaseServer& lease_server) {
   for (;;) {
     pollfd watched{socket_.number(), POLLIN, 0};
-    const int ready = ::poll(&watched, 1, kDoorLookMs);
+    const int ready = ::poll(&watched, 1, kSocketCheckMs);
     if (is_closing_ || !socket_.is_ours()) return;
     if (ready == 0) continue;
     base::have_thread_data();
-    if (!accept_guest(socket_.number(), lease_server) && !turn_away(lease_server))
+    if (!accept_guest(socket_.number(), lease_server) && !refuse_guest(lease_server))
       ::poll(nullptr, 0, kShortagePauseMs);
   }
 }
 
 // Tells one guest that there is no descriptor for it, by one of the reserve [G44]. False: that failed, too.
-bool GuestListener::turn_away(vfs::LeaseServer& lease_server) noexcept {
+bool GuestListener::refuse_guest(vfs::LeaseServer& lease_server) noexcept {
   if (!base::give_from_reserve()) return false;
-  const int guest = ::accept4(socket_.number(), nullptr, nullptr, kDoorFlags);
+  const int guest = ::accept4(socket_.number(), nullptr, nullptr, kGuestSocketFlags);
   if (guest < 0) return false;
   try {
     const std::string reason = "process " + std::to_string(::getpid()) +

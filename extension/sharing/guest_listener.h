@@ -43,7 +43,7 @@ class GuestListener {
 
  private:
   void accept_all(vfs::LeaseServer& lease_server);
-  bool turn_away(vfs::LeaseServer& lease_server) noexcept;
+  bool refuse_guest(vfs::LeaseServer& lease_server) noexcept;
 
   const vfs::HeldDescriptor socket_;
   std::atomic<bool> is_closing_{false};

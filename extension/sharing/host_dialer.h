@@ -37,7 +37,7 @@ class HostDialer final : public vfs::Dialer {
 
   const vfs::NodePaths paths_;
   const uint64_t directory_inode_;
-  LifeView generation_;
+  GenerationView generation_;
   std::atomic<pid_t> listener_{0};  // GuestListener::process_of at the last attempt; -1: nobody listened
   std::mutex mutex_;                // guards what follows
   std::optional<vfs::HeldDescriptor> first_;

@@ -9,16 +9,16 @@
 
 namespace dqlite::extension {
 
-void HostReview::look(RunningNode& node) noexcept {
+void HostReview::check(RunningNode& node) noexcept {
   if (is_resigning_) return;
   try {
     const Deadline now = Clock::now();
     const bool refuses_guests = node.lease_server().refusals().are_lasting(now);
-    const raft::NodeState node_state = node.node().node_state();
+    const raft::NodeState node_state = node.consensus().node_state();
     const bool has_leader =
         node_state == raft::NodeState::kLeader || node_state == raft::NodeState::kFollower;
     ResignationCause cause = ResignationCause::kNone;
-    if (refuses_guests || !has_leader) cause = resignation_cause(node.node().status(), refuses_guests);
+    if (refuses_guests || !has_leader) cause = resignation_cause(node.consensus().status(), refuses_guests);
     HostWatcher* watcher = node_registry().watcher_of(node.access());
     if (watcher != nullptr && !watcher->backoff().allows(cause, now)) cause = ResignationCause::kNone;
     if (cause == ResignationCause::kNone) return announcement_.reset();

@@ -1,7 +1,7 @@
 // The host's side of extension/sharing/resignation.h: announces why it should not run the node, and resigns
 // when a guest has volunteered.
 //
-// The node's reader thread calls `look` about once a second.
+// The node's reader thread calls `check` about once a second.
 #pragma once
 
 #include <atomic>
@@ -15,7 +15,7 @@ class RunningNode;
 
 class HostReview {
  public:
-  void look(RunningNode& node) noexcept;
+  void check(RunningNode& node) noexcept;
   // Withdraws the announcement. Called when the node's threads have ended.
   void end() { announcement_.reset(); }
 

@@ -10,21 +10,22 @@
 namespace dqlite::extension {
 
 Status NodeLeaseService::admit_member(const codec::sharing::Hello& hello) {
-  const raft::NodeStatus status = node_.node().status();
+  const raft::NodeStatus status = node_.consensus().status();
   const auto is_it = [&](const raft::MemberStatus& member) { return member.member.id == hello.member; };
   const bool is_member = hello.cluster == status.identity.cluster_id.text() &&
                          std::any_of(status.members.begin(), status.members.end(), is_it);
   if (is_member) return Status::ok();
-  return {Code::kBusy, node_.node().status().address + " does not know this node as a member of its cluster"};
+  return {Code::kBusy,
+          node_.consensus().status().address + " does not know this node as a member of its cluster"};
 }
 
 void NodeLeaseService::hand_over(uint64_t member, Deadline deadline) {
-  const raft::NodeStatus status = node_.node().status();
+  const raft::NodeStatus status = node_.consensus().status();
   if (status.node_state != raft::NodeState::kLeader) return;
   for (const raft::MemberStatus& each : status.members) {
     if (each.member.id != member || each.is_self || each.member.role != raft::MemberRole::kVoter) continue;
     const Status moved =
-        node_.node().change_members({raft::MemberAction::kTransfer, member, ""}, deadline).status();
+        node_.consensus().change_members({raft::MemberAction::kTransfer, member, ""}, deadline).status();
     const std::string what = "leadership goes to " + each.member.address + ", which does most of the writing";
     base::queue_log(moved ? what : what + "; that has failed: " + moved.message(), base::Level::kInfo);
   }

@@ -16,24 +16,24 @@
 namespace dqlite::extension {
 namespace {
 
-constexpr ssize_t kLifeBytes = sizeof(uint64_t);
+constexpr ssize_t kGenerationBytes = sizeof(uint64_t);
 // Bytes that are locked after those of the ranks. Other versions read these numbers.
 constexpr off_t kVolunteerByte = 16;
 constexpr off_t kResignationBytes = 32;  // plus the cause
 
-std::string life_path(const std::string& node_directory) {
+std::string generation_path(const std::string& node_directory) {
   return node_directory + "/life";
 }
 
 // Closes the file after the last call on it, whose errno counts unless `is_done`.
-Status close_life(int descriptor, bool is_done, const std::string& path) {
+Status close_generation_file(int descriptor, bool is_done, const std::string& path) {
   const int error = errno;
   if (descriptor >= 0) base::close_file(descriptor);
   if (is_done) return Status::ok();
   return {base::code_of(error), path + " cannot be used: " + std::strerror(error)};
 }
 
-struct flock life_range(short type, off_t first, off_t count) {
+struct flock lock_range(short type, off_t first, off_t count) {
   struct flock range {};
   range.l_type = type;
   range.l_whence = SEEK_SET;
@@ -43,15 +43,15 @@ struct flock life_range(short type, off_t first, off_t count) {
 }
 
 void lock_byte(int descriptor, std::optional<off_t> byte, short type) {
-  struct flock range = life_range(type, byte.value_or(0), 1);
+  struct flock range = lock_range(type, byte.value_or(0), 1);
   if (byte) ::fcntl(descriptor, F_OFD_SETLK, &range);
 }
 
 // Returns one byte of the range that is locked.
 std::optional<off_t> locked_byte(const std::string& node_directory, off_t first, off_t count) {
-  const int descriptor = base::open_file(life_path(node_directory), O_RDWR | O_NOFOLLOW);
+  const int descriptor = base::open_file(generation_path(node_directory), O_RDWR | O_NOFOLLOW);
   if (descriptor < 0) return std::nullopt;
-  struct flock range = life_range(F_WRLCK, first, count);
+  struct flock range = lock_range(F_WRLCK, first, count);
   const bool is_locked = ::fcntl(descriptor, F_OFD_GETLK, &range) == 0 && range.l_type != F_UNLCK;
   base::close_file(descriptor);
   return is_locked ? std::optional(std::max(range.l_start, first)) : std::nullopt;
@@ -73,50 +73,52 @@ bool has_volunteer(const std::string& node_directory) {
 }
 
 // Each life takes a boot. So twice the counter leaves a gap, which tells guests that they may have missed one.
-Status prepare_life(const std::string& node_directory, uint64_t boot_counter) {
-  const std::string path = life_path(node_directory);
+Status prepare_generation(const std::string& node_directory, uint64_t boot_counter) {
+  const std::string path = generation_path(node_directory);
   int descriptor = base::open_file(path, O_RDWR | O_NOFOLLOW);
   if (descriptor < 0 && errno == ENOENT) descriptor = base::create_node_file(path, O_RDWR);
   const uint64_t first = 2 * boot_counter;
-  const bool is_whole = descriptor >= 0 && (::lseek(descriptor, 0, SEEK_END) >= kLifeBytes ||
-                                            ::pwrite(descriptor, &first, kLifeBytes, 0) == kLifeBytes);
-  return close_life(descriptor, is_whole, path);
+  const bool is_whole =
+      descriptor >= 0 && (::lseek(descriptor, 0, SEEK_END) >= kGenerationBytes ||
+                          ::pwrite(descriptor, &first, kGenerationBytes, 0) == kGenerationBytes);
+  return close_generation_file(descriptor, is_whole, path);
 }
 
 // A store through a mapping would be SIGBUS on a full disk that copies on write.
-Status raise_life(const std::string& node_directory) {
-  const std::string path = life_path(node_directory);
+Status raise_generation(const std::string& node_directory) {
+  const std::string path = generation_path(node_directory);
   const int descriptor = base::open_file(path, O_RDWR | O_NOFOLLOW);
   uint64_t generation = 0;
-  const bool is_read = descriptor >= 0 && ::pread(descriptor, &generation, kLifeBytes, 0) >= 0;
+  const bool is_read = descriptor >= 0 && ::pread(descriptor, &generation, kGenerationBytes, 0) >= 0;
   generation++;
-  return close_life(descriptor, is_read && ::pwrite(descriptor, &generation, kLifeBytes, 0) == kLifeBytes,
-                    path);
+  return close_generation_file(
+      descriptor, is_read && ::pwrite(descriptor, &generation, kGenerationBytes, 0) == kGenerationBytes,
+      path);
 }
 
-LifeView::LifeView(const std::string& node_directory) : path_(life_path(node_directory)) {}
+GenerationView::GenerationView(const std::string& node_directory) : path_(generation_path(node_directory)) {}
 
-LifeView::~LifeView() {
-  for (void* address : mapped_) ::munmap(address, kLifeBytes);
+GenerationView::~GenerationView() {
+  for (void* address : mapped_) ::munmap(address, kGenerationBytes);
 }
 
-Status LifeView::refresh() {
+Status GenerationView::refresh() {
   std::lock_guard lock(mutex_);
   struct stat file {};
-  if (::stat(path_.c_str(), &file) != 0 || file.st_ino == inode_ || file.st_size < kLifeBytes)
+  if (::stat(path_.c_str(), &file) != 0 || file.st_ino == inode_ || file.st_size < kGenerationBytes)
     return Status::ok();
   mapped_.reserve(mapped_.size() + 1);
   const int descriptor = base::open_file(path_, O_RDONLY | O_NOFOLLOW);
   void* address =
-      descriptor < 0 ? MAP_FAILED : ::mmap(nullptr, kLifeBytes, PROT_READ, MAP_SHARED, descriptor, 0);
-  if (Status status = close_life(descriptor, address != MAP_FAILED, path_); !status) return status;
+      descriptor < 0 ? MAP_FAILED : ::mmap(nullptr, kGenerationBytes, PROT_READ, MAP_SHARED, descriptor, 0);
+  if (Status status = close_generation_file(descriptor, address != MAP_FAILED, path_); !status) return status;
   mapped_.push_back(address);
   inode_ = file.st_ino;
   number_ = static_cast<const std::atomic<uint64_t>*>(address);
   return Status::ok();
 }
 
-Presence::Presence(const std::string& node_directory) : path_(life_path(node_directory)) {}
+Presence::Presence(const std::string& node_directory) : path_(generation_path(node_directory)) {}
 
 void Presence::announce(Rank rank) {
   hold(rank == Rank::kAbsent ? std::nullopt : std::optional(static_cast<off_t>(rank)));

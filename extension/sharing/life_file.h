@@ -42,18 +42,18 @@ ResignationCause announced_resignation(const std::string& node_directory);
 // True if a guest offers to take the node from that host.
 bool has_volunteer(const std::string& node_directory);
 
-// These two are for the holder of the directory's lock. `prepare_life` writes a file that is missing or short,
+// These two are for the holder of the directory's lock. `prepare_generation` writes a file that is missing or short,
 // with a number above all earlier ones.
-Status prepare_life(const std::string& node_directory, uint64_t boot_counter);
-Status raise_life(const std::string& node_directory);
+Status prepare_generation(const std::string& node_directory, uint64_t boot_counter);
+Status raise_generation(const std::string& node_directory);
 
 // The number, as a guest sees it. Any thread.
-class LifeView {
+class GenerationView {
  public:
-  explicit LifeView(const std::string& node_directory);
-  ~LifeView();
-  LifeView(const LifeView&) = delete;
-  LifeView& operator=(const LifeView&) = delete;
+  explicit GenerationView(const std::string& node_directory);
+  ~GenerationView();
+  GenerationView(const GenerationView&) = delete;
+  GenerationView& operator=(const GenerationView&) = delete;
 
   // 0 until a file is mapped.
   [[nodiscard]] uint64_t number() const { return number_.load(std::memory_order_acquire)->load(); }

@@ -26,12 +26,12 @@ constexpr AdminCommand kPingCommand = {"ping",
                                        [](RunningNode&, const CommandCall&) { return Result(SqlRows{}); }};
 
 const AdminCommand* find_command(const std::string& name) {
-  for (const AdminCommand* routine :
+  for (const AdminCommand* command :
        {&kPingCommand, &kJoinCommand, &kFoundCommand, &kLeaderCommand, &kCheckpointCommand, &kRecoverCommand,
         &kTransferCommand, &kRemoveCommand, &kRoleCommand, &kClusterCommand, &kStatusCommand, &kVerifyCommand,
-        &kRouteCommand, &kFirstWriteCommand, &kCatchUpCommand, &kSecurityCommand, &kPlaceCommand,
+        &kRouteCommand, &kFirstWriteCommand, &kCatchUpCommand, &kSecurityCommand, &kPositionCommand,
         &kWaitCommand, &kOutcomeCommand}) {
-    if (name == routine->name) return routine;
+    if (name == command->name) return command;
   }
   return nullptr;
 }
@@ -84,9 +84,9 @@ SqlRow from_sent(const SentRow& sent) {
   return row;
 }
 
-Bytes request_for(const AdminCommand& routine, const CommandCall& call) {
+Bytes request_for(const AdminCommand& command, const CommandCall& call) {
   return codec::sharing::encode_fields(
-      CommandRequest{routine.name, static_cast<uint32_t>(call.timeout_ms), to_sent(call.arguments)},
+      CommandRequest{command.name, static_cast<uint32_t>(call.timeout_ms), to_sent(call.arguments)},
       {kCommandRequest});
 }
 
@@ -97,12 +97,12 @@ class HostWait {
   HostWait(vfs::GuestNode& guest, const CommandCall& call)
       : guest_(guest),
         call_(call),
-        has_patience_(static_cast<bool>(call.patience)),
+        calls_busy_handler_(static_cast<bool>(call.busy_handler)),
         ping_at_(call.deadline()) {}
 
-  bool goes_on() {
+  bool continues() {
     if (!is_wanted()) return false;
-    has_patience_ = has_patience_ && call_.patience();
+    calls_busy_handler_ = calls_busy_handler_ && call_.busy_handler();
     if (Clock::now() < ping_at_) return true;
     const Result<Bytes> answer =
         guest_.call(request_for(kPingCommand, {}), Clock::now() + kPingTime, [this] { return is_wanted(); });
@@ -111,34 +111,34 @@ class HostWait {
     return !is_silent_;
   }
   bool is_wanted() {
-    was_given_up_ = was_given_up_ || call_.is_given_up();
-    return !was_given_up_;
+    was_cancelled_ = was_cancelled_ || call_.is_cancelled();
+    return !was_cancelled_;
   }
   [[nodiscard]] bool is_silent() const { return is_silent_; }
 
  private:
   vfs::GuestNode& guest_;
   const CommandCall& call_;
-  bool has_patience_;
+  bool calls_busy_handler_;
   Deadline ping_at_;
-  bool was_given_up_ = false;
+  bool was_cancelled_ = false;
   bool is_silent_ = false;
 };
 
-Result<CommandAnswer> ask_one_host(vfs::GuestNode& guest, const AdminCommand& routine,
+Result<CommandAnswer> ask_one_host(vfs::GuestNode& guest, const AdminCommand& command,
                                    const CommandCall& call) {
-  const Bytes request = request_for(routine, call);
+  const Bytes request = request_for(command, call);
   if (request.size() > kMaxCommandRequest) {
-    return Status(Code::kInvalid, std::string("the arguments of ") + routine.name + " may have " +
+    return Status(Code::kInvalid, std::string("the arguments of ") + command.name + " may have " +
                                       std::to_string(kMaxCommandRequest >> 10) + " KB");
   }
   HostWait wait(guest, call);
-  const Result<Bytes> answer = guest.call(request, Deadline::max(), [&] { return wait.goes_on(); });
+  const Result<Bytes> answer = guest.call(request, Deadline::max(), [&] { return wait.continues(); });
   if (answer) return codec::sharing::decode_fields<CommandAnswer>(*answer);
   if (!wait.is_wanted()) return interrupted();
   const bool has_ended = answer.status().code() == Code::kUnknown;
-  if (routine.effect == AdminCommand::Effect::kOnce && (has_ended || wait.is_silent())) {
-    return Status(Code::kUnknown, answer.status().message() + ". " + routine.name +
+  if (command.effect == AdminCommand::Effect::kOnce && (has_ended || wait.is_silent())) {
+    return Status(Code::kUnknown, answer.status().message() + ". " + command.name +
                                       "() may or may not have taken effect: look at dqlite_cluster");
   }
   if (has_ended) return CommandAnswer{.is_leaving = 1};
@@ -147,17 +147,17 @@ Result<CommandAnswer> ask_one_host(vfs::GuestNode& guest, const AdminCommand& ro
 
 }  // namespace
 
-Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& routine, const CommandCall& call) {
-  Result<CommandAnswer> answer = ask_one_host(guest, routine, call);
+Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, const CommandCall& call) {
+  Result<CommandAnswer> answer = ask_one_host(guest, command, call);
   const Deadline end = call.deadline() + kPingTime;
   while (answer && answer->is_leaving != 0) {
-    if (call.is_given_up()) return interrupted();
+    if (call.is_cancelled()) return interrupted();
     if (Clock::now() >= end) {
       return Status(Code::kTimeout, "the process that ran the node of " + guest.directory() +
                                         " is ending, and no other has answered in its place: try again");
     }
     vfs::LinkPool::pause(end);
-    answer = ask_one_host(guest, routine, call);
+    answer = ask_one_host(guest, command, call);
   }
   if (!answer) return answer.status();
   if (answer->code != 0) return codec::sharing::status_of(answer->code, answer->message);
@@ -170,8 +170,8 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& routine, co
 Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<bool()>& is_gone) {
   const Result<CommandRequest> request = codec::sharing::decode_fields<CommandRequest>(rest);
   if (!request) return request.status();
-  const AdminCommand* routine = find_command(request->name);
-  if (routine == nullptr) {
+  const AdminCommand* command = find_command(request->name);
+  if (command == nullptr) {
     return Status(Code::kRefused, "process " + std::to_string(::getpid()) + " runs the node with dqlite " +
                                       DQLITE_VERSION + ", which lacks " + request->name +
                                       ": end the programs with the older version first");
@@ -179,9 +179,9 @@ Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<
   // A host that was stopped finds requests that their senders have given up long ago.
   const auto is_over = [&] { return node.lease_server().is_leaving() || is_gone(); };
   if (is_over()) return codec::sharing::encode_fields(CommandAnswer{.is_leaving = 1});
-  const Result<SqlRows> rows = run_here(
-      *routine, node, {from_sent(request->arguments), static_cast<int>(request->timeout_ms), is_over});
-  if (routine->effect == AdminCommand::Effect::kRepeatable && is_over())
+  const Result<SqlRows> rows = run_locally(
+      *command, node, {from_sent(request->arguments), static_cast<int>(request->timeout_ms), is_over});
+  if (command->effect == AdminCommand::Effect::kIdempotent && is_over())
     return codec::sharing::encode_fields(CommandAnswer{.is_leaving = 1});
   CommandAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),
                        .message = rows.status().message()};

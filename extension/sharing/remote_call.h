@@ -17,10 +17,10 @@ namespace dqlite::extension {
 
 constexpr uint8_t kCommandRequest = 2;
 
-// Has the host run `routine`, however long that takes, provided that the host answers at all. Called on
+// Has the host run `command`, however long that takes, provided that the host answers at all. Called on
 // application threads. kTimeout: there is no host, or it is stopped. kUnknown: the routine may have had its
 // effect.
-Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& routine, const CommandCall& call);
+Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, const CommandCall& call);
 
 // Answers a request, of which `rest` lacks the first byte. Called on the thread of a stand-in.
 Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<bool()>& is_gone);

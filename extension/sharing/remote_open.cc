@@ -25,7 +25,7 @@ struct OpenCall {
 // Fails if the open would call SQLite on this thread, and must not [G37].
 Status check_settled(RunningNode& node, const std::string& name) {
   if (Gateway::may_call_sqlite() || node.databases().knows(name) ||
-      node.node().node_state() != raft::NodeState::kNew)
+      node.consensus().node_state() != raft::NodeState::kNew)
     return Status::ok();
   const std::string path = node.directory() + "/" + name;
   const Result<bool> is_needed = vfs::needs_settlement(path);
@@ -38,7 +38,7 @@ Status check_settled(RunningNode& node, const std::string& name) {
 }  // namespace
 
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
-                                  Deadline deadline, const std::function<bool()>& goes_on) {
+                                  Deadline deadline, const std::function<bool()>& continues) {
   const vfs::OpenParameters& parameters = request.parameters;
   OpenCall call{request.path.name, create ? 1U : 0U, parameters.parameter_error};
   if (parameters.listen) call.listen.push_back(*parameters.listen);
@@ -46,7 +46,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
   if (parameters.tls) call.tls.push_back(*parameters.tls);
   const Bytes bytes = codec::sharing::encode_fields(call, {kOpenCall});
-  const Result<Bytes> answer = guest.call(bytes, deadline, goes_on);
+  const Result<Bytes> answer = guest.call(bytes, deadline, continues);
   if (!answer) return answer.status();
   return codec::sharing::decode_fields<HostSettings>(*answer);
 }

@@ -28,7 +28,7 @@ HostSettings settings_of(RunningNode& node);
 
 // Called in the guest; may be repeated. Waits and fails as vfs::GuestNode::call does.
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
-                                  Deadline deadline, const std::function<bool()>& goes_on);
+                                  Deadline deadline, const std::function<bool()>& continues);
 // Called on a stand-in's thread with what follows the first byte.
 Result<Bytes> answer_open(RunningNode& node, ByteView rest);
 

@@ -72,14 +72,14 @@ Result<BackupOutcome> run(sqlite3* handle,
 
 }  // namespace
 
-Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, std::string place) {
+Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, std::string location) {
   const Result<std::string> target = check_target(path);
   if (!target) return target.status();
-  const Result<raft::tls::Security> security = take_security(handle, place);
+  const Result<raft::tls::Security> security = take_security(handle, location);
   if (!security) return security.status();
-  if (!is_remote_database(place))
+  if (!is_remote_database(location))
     return Status(Code::kInvalid, "name the database behind the address, as in 'db1.example:9001/app.db'");
-  return run(handle, [&](const auto& pause) { return fetch_backup(place, *security, *target, pause); });
+  return run(handle, [&](const auto& pause) { return fetch_backup(location, *security, *target, pause); });
 }
 
 Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const std::string& schema) {

@@ -15,9 +15,9 @@ struct BackupOutcome {
   bool was_interrupted = false;  // sqlite3_interrupt() ended the backup; no file is left
 };
 
-// `place` names a database as 'host:port/name', which `?tls=` may follow. Its node may run in any process and
+// `location` names a database as 'host:port/name', which `?tls=` may follow. Its node may run in any process and
 // belong to any cluster.
-Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, std::string place);
+Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, std::string location);
 Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const std::string& schema);
 
 }  // namespace dqlite::extension

@@ -8,7 +8,8 @@ namespace {
 
 Result<SqlRows> list_members(RunningNode& node, const CommandCall&) {
   SqlRows all;
-  for (const raft::MemberStatus& member : node.node().status().members) all.push_back(cluster_row(member));
+  for (const raft::MemberStatus& member : node.consensus().status().members)
+    all.push_back(cluster_row(member));
   return all;
 }
 

@@ -34,10 +34,10 @@ bool ConnectionNode::is_stopped() const {
   return node != nullptr ? node->has_left() : watcher()->is_stopped();
 }
 
-Result<SqlRows> ConnectionNode::run(const AdminCommand& routine, CommandCall call) const {
+Result<SqlRows> ConnectionNode::run(const AdminCommand& command, CommandCall call) const {
   call.timeout_ms = connection->options().timeout_ms;
   RunningNode* node = running();
-  return node != nullptr ? run_here(routine, *node, call) : call_host(watcher()->guest(), routine, call);
+  return node != nullptr ? run_locally(command, *node, call) : call_host(watcher()->guest(), command, call);
 }
 
 int result_code(const Status& status) {

@@ -23,8 +23,8 @@ struct ConnectionNode {
   [[nodiscard]] HostWatcher* watcher() const;
   // True if this process has left the node, as by dqlite_stop().
   [[nodiscard]] bool is_stopped() const;
-  // Runs `routine` in whichever process has the node, with the connection's time-out.
-  Result<SqlRows> run(const AdminCommand& routine, CommandCall call = {}) const;
+  // Runs `command` in whichever process has the node, with the connection's time-out.
+  Result<SqlRows> run(const AdminCommand& command, CommandCall call = {}) const;
 
   // The cluster must answer by then: the connection's time-out, counted from this call.
   [[nodiscard]] Deadline deadline() const {

@@ -87,17 +87,17 @@ Result<Security> security_of(const ConnectionNode& node) {
   return read_security(text_at(rows->front(), 0), allows_plaintext != nullptr && *allows_plaintext != 0);
 }
 
-Result<Security> take_security(sqlite3* handle, std::string& place) {
+Result<Security> take_security(sqlite3* handle, std::string& location) {
   constexpr std::string_view kParameter = "?tls=";
-  const size_t at = place.find(kParameter);
+  const size_t at = location.find(kParameter);
   if (at == std::string::npos) {
-    if (place.find('=', place.find('?')) != std::string::npos)
-      return Status(Code::kInvalid, place + ": the only parameter behind an address is ?tls=");
+    if (location.find('=', location.find('?')) != std::string::npos)
+      return Status(Code::kInvalid, location + ": the only parameter behind an address is ?tls=");
     const Result<ConnectionNode> node = node_of_connection(handle);
     return node && (node->running() != nullptr || !node->is_stopped()) ? security_of(*node) : Security{};
   }
-  const Result<std::string> path = vfs::key_path_of(place.substr(at + kParameter.size()));
-  place.erase(at);
+  const Result<std::string> path = vfs::key_path_of(location.substr(at + kParameter.size()));
+  location.erase(at);
   return path ? read_security(*path, false) : path.status().in("?tls= behind the address");
 }
 

@@ -41,27 +41,27 @@ Status LeaderDatabase::pause() {
   return was_interrupted_ ? interrupted() : Status::ok();
 }
 
-Result<SqlRows> LeaderDatabase::run_on_node(const AdminCommand& routine, SqlRow arguments) {
-  return own_->run(routine, {.arguments = std::move(arguments), .is_given_up = [this] { return !pause(); }});
+Result<SqlRows> LeaderDatabase::run_on_node(const AdminCommand& command, SqlRow arguments) {
+  return own_->run(command, {.arguments = std::move(arguments), .is_cancelled = [this] { return !pause(); }});
 }
 
 // --- finding the leader ---
 
-Result<LeaderDatabase::Target> LeaderDatabase::find(std::optional<std::string> place) {
+Result<LeaderDatabase::Target> LeaderDatabase::find(std::optional<std::string> location) {
   Target target;
   const Result<ConnectionNode> own = node_of_connection(handle_);
   if (own) {
     own_ = *own;
     target.database = own->connection->name();
-    target.patience = milliseconds(own->connection->options().timeout_ms);
+    target.timeout = milliseconds(own->connection->options().timeout_ms);
   }
-  if (!place) return own ? Result<Target>(target) : own.status();
-  const Result<raft::tls::Security> security = take_security(handle_, *place);
+  if (!location) return own ? Result<Target>(target) : own.status();
+  const Result<raft::tls::Security> security = take_security(handle_, *location);
   if (!security) return security.status();
   target.security = *security;
-  const size_t slash = place->find('/');
-  target.address = place->substr(0, slash);
-  if (slash != std::string::npos) target.database = place->substr(slash + 1);
+  const size_t slash = location->find('/');
+  target.address = location->substr(0, slash);
+  if (slash != std::string::npos) target.database = location->substr(slash + 1);
   if (!target.database.empty()) return target;
   return Status(Code::kInvalid,
                 "this connection has no replicated database whose name could be meant: name it behind "
@@ -104,7 +104,7 @@ Result<SqlRows> LeaderDatabase::find_route() {
 }
 
 Status LeaderDatabase::connect(Clock::time_point deadline) {
-  const Pause look = [this] { return pause(); };
+  const Pause on_pause = [this] { return pause(); };
   node_.reset();
   session_.reset();
   const Result<SqlRows> route = target_.address.empty() ? find_route() : SqlRows{};
@@ -112,9 +112,9 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   // A leader that hangs may use half of the time; the next one gets the rest.
   const Clock::time_point now = Clock::now();
   const Clock::time_point half = now + (deadline - now) / 2;
-  Result<LeaderConnection> leader = route->empty()
-                                        ? connect_to_leader_of(target_.address, target_.security, half, look)
-                                        : connect_to_leader_of(*own_, route->front(), half, look);
+  Result<LeaderConnection> leader =
+      route->empty() ? connect_to_leader_of(target_.address, target_.security, half, on_pause)
+                     : connect_to_leader_of(*own_, route->front(), half, on_pause);
   if (!leader) return leader.status();
   is_here_ = leader->is_here;
   node_ = std::make_unique<RemoteNode>(std::move(leader->node));
@@ -122,7 +122,7 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   Status opened =
       node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
   // A statement there may wait for the write turn, and then for a majority.
-  node_->set_patience(target_.patience * 3);
+  node_->set_timeout(target_.timeout * 3);
   return opened;
 }
 
@@ -138,20 +138,20 @@ Status LeaderDatabase::ask(const ClientRequest& request, ResponseType expected, 
   return got.status();
 }
 
-std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string>& place,
+std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string>& location,
                                                  const ClientRequest& request, ResponseType expected,
                                                  ByteView& answer) {
-  const Result<Target> target = find(place);
+  const Result<Target> target = find(location);
   if (!target) return RemoteFailure{result_code(target.status()), target.status().message()};
   target_ = *target;
   sql_ = request.text;
   may_write_ = may_write(sql_);
   if (std::optional<RemoteFailure> found = obstacle(request)) return found;
-  const Clock::time_point deadline = Clock::now() + target_.patience;
+  const Clock::time_point deadline = Clock::now() + target_.timeout;
   while (true) {
     const Status status = ask(request, expected, answer, deadline);
     if (status) return std::nullopt;
-    if (!may_be_repeated(status) || !pause() || Clock::now() >= deadline) return failure_of(status);
+    if (!may_be_retried(status) || !pause() || Clock::now() >= deadline) return failure_of(status);
     std::this_thread::sleep_for(kBetweenAttempts);
   }
 }
@@ -166,7 +166,7 @@ std::optional<RemoteFailure> LeaderDatabase::next(ResponseType expected, ByteVie
 // Returns true only if the request certainly had no effect. The first of several statements may have
 // had theirs, unless the sentence is exactly that of a node that does not lead: it says so before
 // any of them runs.
-bool LeaderDatabase::may_be_repeated(const Status& status) const {
+bool LeaderDatabase::may_be_retried(const Status& status) const {
   const uint64_t code = node_ ? node_->failure_code() : 0;
   if (code == kNotLeaderFailure) {
     return !was_asked_ || !has_several_statements(sql_) || status.message() == not_leader().message;
@@ -179,7 +179,7 @@ RemoteFailure LeaderDatabase::failure_of(const Status& status) {
   if (was_interrupted_) return {SQLITE_INTERRUPT, "interrupted"};
   const uint64_t code = node_ ? node_->failure_code() : 0;
   const bool is_lost = code == 0 ? is_temporary(status) : code == kNotLeaderFailure;
-  if (is_lost && was_asked_ && may_write_ && !may_be_repeated(status)) {
+  if (is_lost && was_asked_ && may_write_ && !may_be_retried(status)) {
     return {vfs::kLeadershipLost,
             status.message() + ". It may or may not have taken effect: look before it is repeated"};
   }

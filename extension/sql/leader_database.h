@@ -25,10 +25,10 @@ class LeaderDatabase {
   // Runs `request` on the leader, and on the next leader if that one does not lead any more. `answer` is the
   // body of the first message.
   //
-  // `place` is 'host:port/name', with the address of any member; without '/name' the database has the name of
+  // `location` is 'host:port/name', with the address of any member; without '/name' the database has the name of
   // this connection's, and `?tls=` may follow (extension/sql/key_functions.h). Unset, it means the database of this
   // connection in its own cluster, which a new node founds for the first statement that writes.
-  std::optional<RemoteFailure> run(const std::optional<std::string>& place,
+  std::optional<RemoteFailure> run(const std::optional<std::string>& location,
                                    const codec::ClientRequest& request, codec::ResponseType expected,
                                    ByteView& answer);
   // Receives the next message of the same answer.
@@ -46,18 +46,18 @@ class LeaderDatabase {
     std::string address;  // empty: the leader of this connection's own cluster
     std::string database;
     raft::tls::Security security;  // for `address`
-    std::chrono::milliseconds patience{5000};
+    std::chrono::milliseconds timeout{5000};
   };
 
-  Result<Target> find(std::optional<std::string> place);
+  Result<Target> find(std::optional<std::string> location);
   [[nodiscard]] std::optional<RemoteFailure> obstacle(const codec::ClientRequest& request) const;
-  Result<SqlRows> run_on_node(const AdminCommand& routine, SqlRow arguments = {});
+  Result<SqlRows> run_on_node(const AdminCommand& command, SqlRow arguments = {});
   Result<SqlRows> find_route();
   Status connect(Clock::time_point deadline);
   Status ask(const codec::ClientRequest& request, codec::ResponseType expected, ByteView& answer,
              Clock::time_point deadline);
   Status pause();
-  [[nodiscard]] bool may_be_repeated(const Status& status) const;
+  [[nodiscard]] bool may_be_retried(const Status& status) const;
   RemoteFailure failure_of(const Status& status);
   // Rolls back on the leader. Returns whether a transaction was open there; unset if nobody knows.
   std::optional<bool> roll_back();

@@ -30,12 +30,13 @@ vfs::Connection* writing_connection(const ConnectionNode& node) {
 }
 
 // kNotFound: the node belongs to no cluster.
-Result<LogPlace> place_of_node(const ConnectionNode& node, const CommandCall& call) {
-  const Result<SqlRows> rows = node.run(kPlaceCommand, call);
+Result<LogPosition> position_of_node(const ConnectionNode& node, const CommandCall& call) {
+  const Result<SqlRows> rows = node.run(kPositionCommand, call);
   if (!rows) return rows.status();
-  const std::optional<LogPlace> place = LogPlace::parse(rows->empty() ? "" : text_at(rows->front(), 0));
-  if (!place) return Status(Code::kNotFound, "this node belongs to no cluster yet");
-  return *place;
+  const std::optional<LogPosition> position =
+      LogPosition::parse(rows->empty() ? "" : text_at(rows->front(), 0));
+  if (!position) return Status(Code::kNotFound, "this node belongs to no cluster yet");
+  return *position;
 }
 
 }  // namespace
@@ -52,12 +53,13 @@ Result<SqlRows> position_of_connection(const ConnectionNode& node, const Command
     if (!seen) return seen.status().in("this node lacks what the connection has written on the leader");
     node.connection->set_lacks_own_write(false);
   }
-  Result<LogPlace> place = place_of_node(node, call);
-  if (place.status().code() == Code::kNotFound) return SqlRows{};
-  if (!place) return place.status();
-  place->index = 0;
-  for (vfs::Connection* each : connections_to(node)) place->index = std::max(place->index, each->position());
-  return one_value(place->text());
+  Result<LogPosition> position = position_of_node(node, call);
+  if (position.status().code() == Code::kNotFound) return SqlRows{};
+  if (!position) return position.status();
+  position->index = 0;
+  for (vfs::Connection* each : connections_to(node))
+    position->index = std::max(position->index, each->position());
+  return one_value(position->text());
 }
 
 Result<SqlRows> wait_for_position(const ConnectionNode& node, const CommandCall& call) {
@@ -81,23 +83,23 @@ Result<SqlRows> name_of_transaction(const ConnectionNode& node, const CommandCal
                   "no write transaction is open: call dqlite_transaction() after BEGIN IMMEDIATE, or after "
                   "the first write");
   }
-  const Result<LogPlace> place = place_of_node(node, call);
-  if (!place) return place.status();
+  const Result<LogPosition> position = position_of_node(node, call);
+  if (!position) return position.status();
   vfs::TransactionName named = writing->transaction_name();
   if (named.name == 0) {
     const Result<uint64_t> random = base::random_number();
     if (!random) return random.status();
-    named = {vfs::Outcomes::name_of(*random), std::max<uint64_t>(place->index, 1)};
+    named = {vfs::Outcomes::name_of(*random), std::max<uint64_t>(position->index, 1)};
     writing->name_transaction(named);
   }
-  return one_value(LogPlace{place->cluster, named.after, named.name}.text());
+  return one_value(LogPosition{position->cluster, named.after, named.name}.text());
 }
 
 Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const CommandCall& call) {
   // The question would end the asker's own transaction.
-  const std::optional<LogPlace> place = LogPlace::parse(text_at(call.arguments, 0));
+  const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
   const bool is_own =
-      place && place->name != 0 && place->transaction() == node.connection->transaction_name();
+      position && position->name != 0 && position->transaction() == node.connection->transaction_name();
   Result<SqlRows> rows =
       is_own
           ? SqlRows{SqlRow{"unknown", "the outcome is unknown: the transaction is open on this connection"}}

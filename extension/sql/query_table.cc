@@ -136,9 +136,9 @@ int QueryCursor::take_rows(const std::optional<RemoteFailure>& failure, ByteView
 }
 
 int QueryCursor::filter(int count, sqlite3_value** values) {
-  std::optional<std::string> place;
+  std::optional<std::string> location;
   if (sqlite3_value_type(values[0]) != SQLITE_NULL) {
-    place = reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
+    location = reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
   }
   auto& table = *static_cast<QueryTable*>(pVtab);
   const unsigned char* sql = sqlite3_value_text(values[1]);
@@ -151,7 +151,7 @@ int QueryCursor::filter(int count, sqlite3_value** values) {
   leader = std::make_unique<LeaderDatabase>(table.handle);
   passed = 0;
   ByteView answer;
-  const auto failure = leader->run(place, request, codec::ResponseType::kRows, answer);
+  const auto failure = leader->run(location, request, codec::ResponseType::kRows, answer);
   const int rc = take_rows(failure, answer);
   if (rc == SQLITE_OK && !rows.is_last) leader->wait_until_seen();  // LIMIT may end the reading early
   return rc;
@@ -184,7 +184,7 @@ struct RefusingCursor : QueryCursor {
 
 }  // namespace
 
-int withdraw_query_table(sqlite3* handle) {
+int disable_query_table(sqlite3* handle) {
   static const sqlite3_module module = ReadOnlyModule<QueryTable, RefusingCursor>::make();
   return sqlite3_create_module_v2(handle, "dqlite_query", &module, nullptr, nullptr);
 }

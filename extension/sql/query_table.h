@@ -11,6 +11,6 @@ namespace dqlite::extension {
 
 int register_query_table(sqlite3* handle);
 // Makes every use of the table fail with SQLITE_AUTH.
-int withdraw_query_table(sqlite3* handle);
+int disable_query_table(sqlite3* handle);
 
 }  // namespace dqlite::extension

@@ -10,7 +10,7 @@ namespace dqlite::extension {
 namespace {
 
 // Time limit for the first byte, before which the node writes the whole copy.
-constexpr std::chrono::minutes kPatience{30};
+constexpr std::chrono::minutes kFirstByteTimeout{30};
 constexpr size_t kWord = 8;
 constexpr uint64_t kBytesAtOnce = 256 << 10;
 constexpr size_t kLongestName = 4096;
@@ -58,28 +58,30 @@ bool is_remote_database(const std::string& text) {
   return slash != std::string::npos && slash > 0 && slash + 1 < text.size();
 }
 
-Result<uint64_t> fetch_backup(const std::string& place, const raft::tls::Security& security,
+Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Security& security,
                               const std::string& path, const std::function<Status()>& pause) {
   vfs::BackupFile file(vfs::posix_files(), path);
   if (Status status = file.begin(); !status) return status;
-  const size_t slash = place.find('/');
-  const std::string name = place.substr(slash + 1);
-  Result<RemoteNode> node = RemoteNode::connect(place.substr(0, slash), security, kPatience, pause);
+  const size_t slash = location.find('/');
+  const std::string name = location.substr(slash + 1);
+  Result<RemoteNode> node =
+      RemoteNode::connect(location.substr(0, slash), security, kFirstByteTimeout, pause);
   if (!node) return node.status();
   const Result<uint64_t> body =
       node->ask_for_parts({.type = codec::RequestType::kDump, .text = name}, codec::ResponseType::kFiles);
-  if (!body) return body.status().in(place);
+  if (!body) return body.status().in(location);
   FilesAnswer answer(*node, *body);
   // Only the first file counts. Others may follow, such as an empty WAL.
   if (const Result<uint64_t> count = answer.number(); !count || *count == 0) {
-    return count ? Status(Code::kNotFound, place + " sent no file") : count.status();
+    return count ? Status(Code::kNotFound, location + " sent no file") : count.status();
   }
   if (Status status = answer.skip_name(); !status) return status;
   const Result<uint64_t> size = answer.number();
   if (!size) return size.status();
   // A node of an older version sends such a database.
   if (*size == 0)
-    return Status(Code::kNotFound, place + ": that node has no database of this name that was ever written");
+    return Status(Code::kNotFound,
+                  location + ": that node has no database of this name that was ever written");
   for (uint64_t offset = 0; offset < *size;) {
     const Result<ByteView> part = answer.content(*size - offset);
     if (!part) return part.status();

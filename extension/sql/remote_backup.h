@@ -16,9 +16,9 @@ namespace dqlite::extension {
 // Returns true for 'host:port/name' and 'host/name'.
 bool is_remote_database(const std::string& text);
 
-// Writes the database `place` to the new file `path`, and returns its size in bytes. `pause` is called now
+// Writes the database `location` to the new file `path`, and returns its size in bytes. `pause` is called now
 // and then, and its failure ends the backup. After any failure no file is left.
-Result<uint64_t> fetch_backup(const std::string& place, const raft::tls::Security& security,
+Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Security& security,
                               const std::string& path, const std::function<Status()>& pause);
 
 }  // namespace dqlite::extension

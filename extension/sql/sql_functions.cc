@@ -80,9 +80,9 @@ Status return_first_value(sqlite3_context* context, const Result<SqlRows>& rows)
   return rows.status();
 }
 
-template <const AdminCommand& routine>
+template <const AdminCommand& command>
 Status run_command(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
-  return return_first_value(context, node.run(routine, {row_of_arguments(arguments)}));
+  return return_first_value(context, node.run(command, {row_of_arguments(arguments)}));
 }
 
 Status leader(sqlite3_context* context, ConnectionNode& node, Arguments) {
@@ -91,8 +91,8 @@ Status leader(sqlite3_context* context, ConnectionNode& node, Arguments) {
 
 // The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.
 Status checkpoint(sqlite3_context* context, ConnectionNode& node, Arguments) {
-  const auto patience = [&node] { return node.connection->ask_busy_handler(); };
-  return return_first_value(context, node.run(kCheckpointCommand, {.patience = patience}));
+  const auto busy_handler = [&node] { return node.connection->ask_busy_handler(); };
+  return return_first_value(context, node.run(kCheckpointCommand, {.busy_handler = busy_handler}));
 }
 
 Status return_interrupt(sqlite3_context* context) {
@@ -108,7 +108,7 @@ Status interruptible(sqlite3_context* context, ConnectionNode& node, Arguments a
   const bool is_blob = arguments.count != 0 && arguments.type(0) == SQLITE_BLOB;
   const Result<SqlRows> rows =
       function(node, {.arguments = is_blob ? SqlRow{int64_t{0}} : row_of_arguments(arguments),
-                      .is_given_up = [&probe] { return probe.is_interrupted(); }});
+                      .is_cancelled = [&probe] { return probe.is_interrupted(); }});
   return !rows && probe.is_interrupted() ? return_interrupt(context) : return_first_value(context, rows);
 }
 

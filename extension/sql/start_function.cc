@@ -25,7 +25,7 @@ Status start_node(const SqlRow& arguments) {
   if (HostWatcher* watcher = node_registry().watcher_of(*opened->node)) watcher->set_serving(true);
   RunningNode* node = node_registry().node_of(*opened->node);
   if (!founds || node == nullptr || node->is_meant_to_join() ||
-      node->node().node_state() != raft::NodeState::kNew)
+      node->consensus().node_state() != raft::NodeState::kNew)
     return Status::ok();
   return node->cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened->timeout_ms));
 }

@@ -124,7 +124,7 @@ void add_log(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
     rows.number("snapshot_received", status.snapshot_received);
   }
   rows.number_or_null("snapshot_size", status.snapshot_size);
-  rows.number("is_caught_up", node.node().is_caught_up() ? 1 : 0);
+  rows.number("is_caught_up", node.consensus().is_caught_up() ? 1 : 0);
   rows.text("fault", status.fault);
 }
 
@@ -206,7 +206,7 @@ Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
   std::string fault;
   const auto has_fault = [&] { return !(fault = watcher->fault()).empty(); };
   Result<SqlRows> rows =
-      watcher == nullptr ? node.run(kStatusCommand) : node.run(kStatusCommand, {.is_given_up = has_fault});
+      watcher == nullptr ? node.run(kStatusCommand) : node.run(kStatusCommand, {.is_cancelled = has_fault});
   if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().message() : fault);
   SqlValue& process = status_value(*rows, "process");
   if (!node.is_stopped()) process = node.running() != nullptr ? "host" : "guest";

@@ -14,7 +14,7 @@ namespace dqlite::extension {
 namespace {
 
 // How soon an interrupt is noticed.
-constexpr std::chrono::milliseconds kLook{50};
+constexpr std::chrono::milliseconds kInterruptCheckInterval{50};
 
 struct Asked {
   raft::Member member;
@@ -45,8 +45,8 @@ void take_answer(Asked& asked, const Result<Bytes>& answer) {
 Status wait_for_answers(const CommandCall& call, std::vector<Asked>& all) {
   for (Asked& asked : all) {
     std::optional<Result<Bytes>> answer;
-    while (!(answer = asked.pending->wait(Clock::now() + kLook))) {
-      if (call.is_given_up()) return interrupted();
+    while (!(answer = asked.pending->wait(Clock::now() + kInterruptCheckInterval))) {
+      if (call.is_cancelled()) return interrupted();
     }
     take_answer(asked, *answer);
   }
@@ -76,7 +76,7 @@ SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& findin
 }
 
 Result<SqlRows> verify_copies(RunningNode& node, const CommandCall& call) {
-  std::vector<Asked> all = ask_all(node.node(), call.timeout_ms);
+  std::vector<Asked> all = ask_all(node.consensus(), call.timeout_ms);
   if (Status status = wait_for_answers(call, all); !status) return status;
   std::vector<vfs::CopyFinding*> found;
   for (Asked& asked : all) {
@@ -96,7 +96,7 @@ Result<SqlRows> verify_copies(RunningNode& node, const CommandCall& call) {
 
 Result<SqlRows> verified_rows(sqlite3* handle, const ConnectionNode& node) {
   InterruptProbe probe(handle);
-  return node.run(kVerifyCommand, {.is_given_up = [&probe] { return probe.is_interrupted(); }});
+  return node.run(kVerifyCommand, {.is_cancelled = [&probe] { return probe.is_interrupted(); }});
 }
 
 }  // namespace

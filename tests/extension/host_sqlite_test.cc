@@ -11,8 +11,8 @@ namespace {
 int version = 0;
 const char* option = nullptr;  // compile-time option with which this SQLite was built
 
-// Returns a table of routines as a host passes it, with those that the test needs.
-sqlite3_api_routines host() {
+// Returns a table of routines as an application passes it, with those that the test needs.
+sqlite3_api_routines application() {
   version = 3040001;
   option = nullptr;
   sqlite3_api_routines api{};
@@ -26,25 +26,25 @@ sqlite3_api_routines host() {
 
 }  // namespace
 
-TEST_GROUP(HostSqlite){};
+TEST_GROUP(ApplicationSqlite){};
 
-TEST(HostSqlite, AnOrdinaryOneWillDo) {
-  STRCMP_EQUAL("", obstacle_in(host()).c_str());
-  sqlite3_api_routines api = host();
+TEST(ApplicationSqlite, an_ordinary_sqlite_is_accepted) {
+  STRCMP_EQUAL("", obstacle_in(application()).c_str());
+  sqlite3_api_routines api = application();
   option = "DEFAULT_LOCKING_MODE=0";
   api.compileoption_used = nullptr;
   STRCMP_EQUAL("", obstacle_in(api).c_str());
 }
 
-TEST(HostSqlite, AnOldOneIsNamed) {
-  const sqlite3_api_routines api = host();
+TEST(ApplicationSqlite, an_old_version_is_named) {
+  const sqlite3_api_routines api = application();
   version = 3034001;
   STRCMP_CONTAINS("needs SQLite 3.35 or later, and this program has 3.x", obstacle_in(api).c_str());
 }
 
-TEST(HostSqlite, EachOptionThatIsInTheWayIsNamed) {
+TEST(ApplicationSqlite, each_unusable_build_option_is_named) {
   for (const char* name : {"OMIT_WAL", "DEFAULT_LOCKING_MODE=1"}) {
-    const sqlite3_api_routines api = host();
+    const sqlite3_api_routines api = application();
     option = name;
     STRCMP_CONTAINS(name, obstacle_in(api).c_str());
   }

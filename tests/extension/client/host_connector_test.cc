@@ -81,17 +81,17 @@ TEST_GROUP(HostConnector) {
   }
 };
 
-TEST(HostConnector, an_address_that_refuses_is_passed_over) {
+TEST(HostConnector, an_address_that_refuses_is_skipped) {
   const Port port = listening();
   reaches(port, {refusing(), refusing(), port.address});
 }
 
-TEST(HostConnector, an_address_that_is_silent_is_passed_over) {
+TEST(HostConnector, an_address_that_is_silent_is_skipped) {
   const Port port = listening();
   reaches(port, {silent(), port.address});
 }
 
-TEST(HostConnector, a_family_that_the_machine_may_lack_is_passed_over) {
+TEST(HostConnector, a_family_that_the_machine_may_lack_is_skipped) {
   const Port port = listening();
   sockaddr_storage nowhere{};
   nowhere.ss_family = AF_INET6;  // [::]:0
@@ -105,7 +105,7 @@ TEST(HostConnector, says_why_when_all_refuse_or_are_silent) {
         connect_to_any("db1:9001", {refusing(), silent()}, Clock::now() + kShort, {}));
 }
 
-TEST(HostConnector, ends_when_who_waits_wants_no_more) {
+TEST(HostConnector, stops_when_the_caller_cancels) {
   const Pause interrupted = [] { return Status(Code::kBusy, "interrupted"); };
   fails(Code::kBusy, "interrupted",
         connect_to_any("db1:9001", {silent()}, Clock::now() + kLong, interrupted));

@@ -13,11 +13,11 @@
 using namespace dqlite;
 using namespace dqlite::extension;
 using Arrival = ClientSocket::Arrival;
-using Wish = ClientSocket::Wish;
+using Interest = ClientSocket::Interest;
 
 namespace {
 
-constexpr int kPatienceMs = 50;
+constexpr int kTimeoutMs = 50;
 
 Bytes request(codec::RequestType type, uint64_t number) {
   return codec::encode({.type = type, .number = number});
@@ -44,7 +44,7 @@ TEST_GROUP(ClientSocket) {
     CHECK(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) == 0);
     client = ends[0];
     socket = std::make_unique<ClientSocket>(raft::net::ClientArrival{ends[1], std::move(first_bytes)},
-                                            descriptors, service, kPatienceMs);
+                                            descriptors, service, kTimeoutMs);
   }
   void hang_up() {
     if (client >= 0) close(client);
@@ -91,33 +91,33 @@ TEST(ClientSocket, a_request_that_claims_too_much_is_refused_by_its_header) {
 TEST(ClientSocket, an_interrupt_is_seen_while_a_request_is_worked_on_and_is_received_next) {
   send(request(codec::RequestType::kQuerySql, 0));
   CHECK(socket->receive(-1) == Arrival::kWhole);
-  CHECK(socket->look() == Wish::kAnswer);
+  CHECK(socket->poll_interest() == Interest::kAnswer);
   const Bytes interrupt = request(codec::RequestType::kInterrupt, 0);
   send(Bytes(interrupt.begin(), interrupt.begin() + 5));
-  CHECK(socket->look() == Wish::kAnswer);
+  CHECK(socket->poll_interest() == Interest::kAnswer);
   send(Bytes(interrupt.begin() + 5, interrupt.end()));
-  CHECK(socket->look() == Wish::kInterrupt);
-  CHECK(socket->look() == Wish::kInterrupt);
+  CHECK(socket->poll_interest() == Interest::kInterrupt);
+  CHECK(socket->poll_interest() == Interest::kInterrupt);
   CHECK(socket->receive(-1) == Arrival::kWhole);
   LONGS_EQUAL(static_cast<int>(codec::RequestType::kInterrupt), socket->header().type);
 }
 
 TEST(ClientSocket, the_next_request_is_no_interrupt) {
   send(request(codec::RequestType::kLeader, 0));
-  CHECK(socket->look() == Wish::kAnswer);
+  CHECK(socket->poll_interest() == Interest::kAnswer);
   CHECK(socket->receive(-1) == Arrival::kWhole);
 }
 
 TEST(ClientSocket, a_client_that_hangs_up_is_gone) {
   hang_up();
-  CHECK(socket->look() == Wish::kGone);
+  CHECK(socket->poll_interest() == Interest::kGone);
   CHECK(socket->receive(-1) == Arrival::kClosed);
   CHECK_FALSE(socket->send(Bytes(100)));
 }
 
-TEST(ClientSocket, a_client_that_does_not_take_its_answer_is_given_up) {
+TEST(ClientSocket, a_client_that_does_not_take_its_answer_is_disconnected) {
   CHECK_FALSE(socket->send(Bytes(16 << 20)));
-  CHECK(socket->look() == Wish::kGone);
+  CHECK(socket->poll_interest() == Interest::kGone);
   CHECK(socket->receive(-1) == Arrival::kClosed);
 }
 

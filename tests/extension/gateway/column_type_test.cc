@@ -6,7 +6,7 @@ using namespace dqlite::extension;
 
 TEST_GROUP(ColumnType){};
 
-TEST(ColumnType, times_and_truths_are_known_by_their_declaration_in_any_case) {
+TEST(ColumnType, times_and_booleans_are_known_by_their_declaration_in_any_case) {
   for (const char* time : {"DATETIME", "datetime", "Date", "TIMESTAMP"}) {
     CHECK(kind_of_declaration(time) == ColumnKind::kTime);
   }

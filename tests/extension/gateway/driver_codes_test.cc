@@ -19,7 +19,7 @@ TEST(DriverCodes, each_code_before_and_after_an_effect) {
   struct Row {
     uint64_t code;
     uint64_t without_effect;
-    bool is_run_again;
+    bool is_retried;
     uint64_t after_effect;
   };
   constexpr Row kRows[] = {
@@ -38,11 +38,11 @@ TEST(DriverCodes, each_code_before_and_after_an_effect) {
   };
   for (const Row& row : kRows) {
     CHECK_EQUAL(row.without_effect, told(row.code, false));
-    CHECK_EQUAL(row.is_run_again, is_run_again(told(row.code, false)));
+    CHECK_EQUAL(row.is_retried, is_retried(told(row.code, false)));
     CHECK_EQUAL(row.after_effect, told(row.code, true));
   }
 }
 
-TEST(DriverCodes, nothing_is_run_again_after_an_effect) {
-  for (uint64_t code = 0; code <= UINT16_MAX; code++) CHECK_FALSE(is_run_again(told(code, true)));
+TEST(DriverCodes, nothing_is_retried_after_an_effect) {
+  for (uint64_t code = 0; code <= UINT16_MAX; code++) CHECK_FALSE(is_retried(told(code, true)));
 }

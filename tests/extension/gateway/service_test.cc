@@ -14,17 +14,17 @@ TEST_GROUP(Service) {
   Service service;
 };
 
-TEST(Service, nobody_enters_when_it_is_over) {
+TEST(Service, no_request_begins_after_the_service_has_ended) {
   CHECK_TRUE(service.enter());
-  service.end(Phase::kNodeEnds);
+  service.end(Phase::kNodeStops);
   CHECK_FALSE(service.enter());
   CHECK_TRUE(service.is_over());
 }
 
-TEST(Service, its_end_waits_for_the_last_one_inside) {
+TEST(Service, stopping_waits_for_the_last_running_request) {
   CHECK_TRUE(service.enter());
   CHECK_TRUE(service.enter());
-  service.end(Phase::kNodeEnds);
+  service.end(Phase::kNodeStops);
   service.leave();
   CHECK_FALSE(service.wait_empty(Clock::now()));
   std::thread last([this] { service.leave(); });
@@ -32,8 +32,8 @@ TEST(Service, its_end_waits_for_the_last_one_inside) {
   last.join();
 }
 
-TEST(Service, a_process_that_ends_does_not_come_back) {
-  service.end(Phase::kProcessEnds);
-  service.end(Phase::kNodeEnds);
-  CHECK(service.phase() == Phase::kProcessEnds);
+TEST(Service, the_exit_phase_is_final) {
+  service.end(Phase::kProcessExits);
+  service.end(Phase::kNodeStops);
+  CHECK(service.phase() == Phase::kProcessExits);
 }
