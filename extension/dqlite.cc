@@ -8,7 +8,7 @@
 #include <new>
 #include <string>
 
-#include "extension/host_sqlite.h"
+#include "extension/application_sqlite.h"
 #include "extension/process/fork_handlers.h"
 #include "extension/process/node_registry.h"
 #include "extension/sql/cluster_table.h"

@@ -49,7 +49,7 @@ dqlite_tests(vfs vfs PkgConfig::SQLITE)
 set_tests_properties(raft vfs PROPERTIES COST 2)  # the longest ones begin first
 # The extension is tested as a whole in real processes (tests/process). These parts of it can be tested alone.
 dqlite_tests(extension vfs raft)
-foreach(part node/health node/node_condition http/checks host_sqlite gateway/client_socket gateway/column_type gateway/driver_codes client/host_connector
+foreach(part node/health node/node_condition http/checks application_sqlite gateway/client_socket gateway/column_type gateway/driver_codes client/host_connector
     gateway/service gateway/sql_text sharing/resignation)
   target_sources(test_extension PRIVATE ${CMAKE_SOURCE_DIR}/extension/${part}.cc)
 endforeach()

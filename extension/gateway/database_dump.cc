@@ -8,7 +8,7 @@
 #include <chrono>
 #include <filesystem>
 
-#include "extension/sql/unwritten_database.h"
+#include "extension/node/unwritten_database.h"
 #include "vfs/database/backup.h"
 
 namespace dqlite::extension {

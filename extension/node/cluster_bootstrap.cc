@@ -4,7 +4,7 @@
 
 #include "codec/base/clock.h"
 #include "extension/node/node_condition.h"
-#include "extension/process/process_life.h"
+#include "extension/process/exit_handler.h"
 #include "raft/net/address_list.h"
 #include "raft/net/route.h"
 

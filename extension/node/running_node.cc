@@ -16,8 +16,8 @@
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
-#include "extension/process/process_life.h"
-#include "extension/sharing/life_file.h"
+#include "extension/process/exit_handler.h"
+#include "extension/sharing/generation_file.h"
 
 namespace dqlite::extension {
 namespace {

@@ -12,7 +12,7 @@
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
 #include "extension/node/running_node.h"
-#include "extension/process/process_life.h"
+#include "extension/process/exit_handler.h"
 #include "extension/sharing/guest_listener.h"
 #include "raft/log/directory_lock.h"
 

@@ -16,8 +16,8 @@
 #include <optional>
 #include <string>
 
+#include "extension/sharing/generation_file.h"
 #include "extension/sharing/host_dialer.h"
-#include "extension/sharing/life_file.h"
 #include "extension/sharing/remote_open.h"
 #include "vfs/sharing/guest_node.h"
 #include "vfs/sqlite/sqlite_vfs.h"

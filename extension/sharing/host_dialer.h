@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-#include "extension/sharing/life_file.h"
+#include "extension/sharing/generation_file.h"
 #include "vfs/link/link_pool.h"
 #include "vfs/replica/database_set.h"
 

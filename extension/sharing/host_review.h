@@ -7,7 +7,7 @@
 #include <atomic>
 #include <optional>
 
-#include "extension/sharing/life_file.h"
+#include "extension/sharing/generation_file.h"
 
 namespace dqlite::extension {
 

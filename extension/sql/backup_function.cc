@@ -4,11 +4,11 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "extension/node/unwritten_database.h"
 #include "extension/sharing/guest_backup.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/remote_backup.h"
-#include "extension/sql/unwritten_database.h"
 #include "vfs/database/backup.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 

@@ -7,9 +7,9 @@
 
 #include "codec/base/clock.h"
 #include "extension/admin/node_commands.h"
+#include "extension/process/exit_handler.h"
 #include "extension/process/host_watcher.h"
 #include "extension/process/node_registry.h"
-#include "extension/process/process_life.h"
 #include "extension/sql/backup_function.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/ending_signals.h"

@@ -1,4 +1,4 @@
-#include "extension/process/process_life.h"
+#include "extension/process/exit_handler.h"
 
 #include <unistd.h>
 

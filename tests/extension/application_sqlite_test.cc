@@ -1,4 +1,4 @@
-#include "extension/host_sqlite.h"
+#include "extension/application_sqlite.h"
 
 #include <CppUTest/TestHarness.h>
 

@@ -1,4 +1,4 @@
-#include "extension/sharing/life_file.h"
+#include "extension/sharing/generation_file.h"
 
 #include <fcntl.h>
 #include <sys/mman.h>

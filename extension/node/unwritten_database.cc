@@ -1,4 +1,4 @@
-#include "extension/sql/unwritten_database.h"
+#include "extension/node/unwritten_database.h"
 
 #include <set>
 #include <vector>
