@@ -3,15 +3,14 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <condition_variable>
 #include <exception>
 #include <map>
-#include <mutex>
 #include <utility>
 #include <vector>
 
 #include "codec/base/event_output.h"
 #include "codec/base/fork.h"
+#include "codec/base/mutex.h"
 #include "codec/base/thread.h"
 #include "codec/base/utf8.h"
 
@@ -50,22 +49,22 @@ class EventQueue {
     uint64_t count = 0;
   };
 
-  void push(Level level, std::string text);
-  void end_windows(Deadline now);
+  void push(Level level, std::string text) DQLITE_REQUIRES(mutex_);
+  void end_windows(Deadline now) DQLITE_REQUIRES(mutex_);
   void run();
 
-  std::mutex mutex_;  // guards everything
-  std::condition_variable changed_;
-  std::vector<EventLine> lines_;
-  std::map<std::string, Repeats> repeats_;
-  uint64_t dropped_ = 0;
-  bool has_thread_ = false;
-  bool is_writing_ = false;
-  std::string trouble_;
+  Mutex mutex_;
+  Condition changed_;
+  std::vector<EventLine> lines_ DQLITE_GUARDED_BY(mutex_);
+  std::map<std::string, Repeats> repeats_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t dropped_ DQLITE_GUARDED_BY(mutex_) = 0;
+  bool has_thread_ DQLITE_GUARDED_BY(mutex_) = false;
+  bool is_writing_ DQLITE_GUARDED_BY(mutex_) = false;
+  std::string trouble_ DQLITE_GUARDED_BY(mutex_);
 };
 
 void EventQueue::add(Level level, const std::string& text) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (const auto known = repeats_.find(text); known != repeats_.end()) {
     known->second.count++;
   } else {
@@ -88,7 +87,7 @@ void EventQueue::push(Level level, std::string text) {
 }
 
 void EventQueue::end_windows(Deadline now) {
-  std::erase_if(repeats_, [&](const auto& entry) {
+  std::erase_if(repeats_, [&](const auto& entry) DQLITE_REQUIRES(mutex_) {
     const auto& [text, repeats] = entry;
     if (repeats.ends > now) return false;
     if (repeats.count != 0) push(repeats.level, text + " repeated=" + std::to_string(repeats.count));
@@ -97,10 +96,10 @@ void EventQueue::end_windows(Deadline now) {
 }
 
 void EventQueue::run() {
-  std::unique_lock lock(mutex_);
+  const MutexLock lock(mutex_);
   try {
     while (!lines_.empty() || !repeats_.empty()) {
-      changed_.wait_for(lock, std::chrono::seconds(1), [this] { return !lines_.empty(); });
+      if (lines_.empty()) changed_.wait_until(mutex_, Clock::now() + std::chrono::seconds(1));
       end_windows(Clock::now());
       const std::vector<EventLine> lines = std::exchange(lines_, {});
       if (const uint64_t count = std::exchange(dropped_, 0); count != 0)
@@ -108,28 +107,31 @@ void EventQueue::run() {
       const std::string* destination = event_destination.load();
       if (lines.empty() || destination == nullptr) continue;
       is_writing_ = true;
-      lock.unlock();
-      const Status written = write_events(*destination, lines);
-      lock.lock();
+      const Status written = [&] {
+        const MutexUnlock unlock(mutex_);
+        return write_events(*destination, lines);
+      }();
       is_writing_ = false;
       trouble_ = written.message();
       changed_.notify_all();
     }
   } catch (const std::exception&) {
-    if (!lock.owns_lock()) lock.lock();  // memory has run out: the next event starts another thread
+    // Memory has run out. The next event starts another thread.
   }
   has_thread_ = is_writing_ = false;
   changed_.notify_all();
 }
 
 void EventQueue::flush(Deadline deadline, bool with_counts) {
-  std::unique_lock lock(mutex_);
+  const MutexLock lock(mutex_);
   if (with_counts) end_windows(Deadline::max());
-  changed_.wait_until(lock, deadline, [this] { return !has_thread_ || (lines_.empty() && !is_writing_); });
+  while (has_thread_ && (is_writing_ || !lines_.empty())) {
+    if (!changed_.wait_until(mutex_, deadline)) return;
+  }
 }
 
 std::string EventQueue::trouble() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return trouble_;
 }
 

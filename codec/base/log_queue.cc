@@ -3,10 +3,10 @@
 #include <atomic>
 #include <deque>
 #include <iterator>
-#include <mutex>
 #include <utility>
 
 #include "codec/base/fork.h"
+#include "codec/base/mutex.h"
 
 namespace dqlite::base {
 namespace {
@@ -14,31 +14,29 @@ namespace {
 constexpr size_t kLogLimit = 256;
 
 struct LogQueue {
-  std::mutex mutex;
-  std::deque<std::string> lines;
+  Mutex mutex;
+  std::deque<std::string> lines DQLITE_GUARDED_BY(mutex);
 };
 
 std::atomic<bool> lines_wait{false};
-
-LogQueue& log_queue() {
-  static constinit ProcessLocal<LogQueue> instance;
-  return instance.get();
-}
+constinit ProcessLocal<LogQueue> log_queue;
 
 }  // namespace
 
 void queue_log(std::string line, Level level) {
   log_event(level, line);
-  std::lock_guard lock(log_queue().mutex);
-  if (log_queue().lines.size() == kLogLimit) log_queue().lines.pop_front();
-  log_queue().lines.push_back(std::move(line));
+  LogQueue& queue = log_queue.get();
+  const MutexLock lock(queue.mutex);
+  if (queue.lines.size() == kLogLimit) queue.lines.pop_front();
+  queue.lines.push_back(std::move(line));
   lines_wait.store(true, std::memory_order_release);
 }
 
 std::vector<std::string> take_log() {
   if (!lines_wait.load(std::memory_order_acquire)) return {};
-  std::lock_guard lock(log_queue().mutex);
-  std::deque<std::string> lines = std::exchange(log_queue().lines, {});
+  LogQueue& queue = log_queue.get();
+  const MutexLock lock(queue.mutex);
+  std::deque<std::string> lines = std::exchange(queue.lines, {});
   lines_wait.store(false, std::memory_order_release);
   return {std::move_iterator(lines.begin()), std::move_iterator(lines.end())};
 }

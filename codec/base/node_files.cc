@@ -8,10 +8,10 @@
 #include <algorithm>
 #include <cerrno>
 #include <list>
-#include <mutex>
 #include <optional>
 #include <string_view>
 
+#include "codec/base/mutex.h"
 #include "codec/base/posix_io.h"
 #include "codec/base/reserved_descriptors.h"
 
@@ -30,8 +30,8 @@ struct KeptDirectory {
 };
 
 struct KeptDirectories {
-  std::mutex mutex;  // never held over a disk call
-  std::list<KeptDirectory> newest_last;
+  Mutex mutex;  // never held over a disk call
+  std::list<KeptDirectory> newest_last DQLITE_GUARDED_BY(mutex);
 };
 
 // The list is leaked on purpose: the log is written until the process is gone.
@@ -250,7 +250,7 @@ std::shared_ptr<const OpenDirectory> open_directory(const std::string& path) {
     return each.path == path && each.device == there.st_dev && each.inode == there.st_ino;
   };
   {
-    std::lock_guard lock(kept.mutex);
+    const MutexLock lock(kept.mutex);
     const auto found = std::find_if(kept.newest_last.begin(), kept.newest_last.end(), is_it);
     if (found != kept.newest_last.end()) return found->open;
   }
@@ -259,7 +259,7 @@ std::shared_ptr<const OpenDirectory> open_directory(const std::string& path) {
   auto opened =
       close_unless_owned(descriptor, [&] { return std::make_shared<const OpenDirectory>(descriptor); });
   KeptDirectory oldest;  // closed after the lock is released
-  std::lock_guard lock(kept.mutex);
+  const MutexLock lock(kept.mutex);
   if (kept.newest_last.size() >= kKeptDirectories) {
     oldest = std::move(kept.newest_last.front());
     kept.newest_last.pop_front();
