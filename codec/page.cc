@@ -4,6 +4,8 @@
 #include <bit>
 #include <iterator>
 
+#include "codec/big_endian.h"
+
 namespace dqlite::codec {
 
 namespace {
@@ -20,10 +22,6 @@ constexpr size_t kSchemaCookie = 40;
 constexpr size_t kVersionValidFor = 92;  // copy of the change counter
 constexpr uint8_t kRollbackJournal = 1;  // 2 would be WAL
 constexpr uint8_t kTableLeaf = 13;       // type of a b-tree page, section 1.6
-
-void put_big_endian(std::span<uint8_t> at, uint32_t value) {
-  for (size_t i = 0; i < 4; i++) at[i] = static_cast<uint8_t>(value >> (24 - 8 * i));
-}
 
 }  // namespace
 
@@ -44,7 +42,7 @@ void make_empty_page1(std::span<uint8_t> page, uint32_t schema_cookie) {
   page[kPageSize + 1] = static_cast<uint8_t>(page.size() >> 16);
   for (size_t i = 0; i < 3; i++)
     page[kPayloadFractions + i] = i == 0 ? 64 : 32;  // the same in every database
-  put_big_endian(page.subspan(kSchemaCookie, 4), schema_cookie);
+  put_big_endian(&page[kSchemaCookie], schema_cookie);
   page[kHeaderSize] = kTableLeaf;
   // The offset at which the cells begin, of which there are none; 65536 is written as 0.
   page[kHeaderSize + 5] = static_cast<uint8_t>(page.size() >> 8);
@@ -55,15 +53,8 @@ void stamp_page1(std::span<uint8_t> page, uint32_t stamp) {
   if (page.size() < kHeaderSize) return;
   // Both fields must agree, or SQLite distrusts the header's page count and takes the file's size instead
   // (lockBtree).
-  put_big_endian(page.subspan(kChangeCounter, 4), stamp);
-  put_big_endian(page.subspan(kVersionValidFor, 4), stamp);
-}
-
-uint32_t read_stamp(ByteView page) {
-  if (page.size() < kHeaderSize) return 0;
-  uint32_t stamp = 0;
-  for (uint8_t byte : page.subspan(kChangeCounter, 4)) stamp = stamp << 8 | byte;
-  return stamp;
+  put_big_endian(&page[kChangeCounter], stamp);
+  put_big_endian(&page[kVersionValidFor], stamp);
 }
 
 // The stamp is not the index itself: a stock writer adds 1 to the counter for each of its transactions, and a

@@ -30,7 +30,6 @@ void make_empty_page1(std::span<uint8_t> page, uint32_t schema_cookie);
 
 // Writes `stamp` (big-endian, as SQLite's counter) where a canonical page 1 has its zeros.
 void stamp_page1(std::span<uint8_t> page, uint32_t stamp);
-uint32_t read_stamp(ByteView page);
 
 // Returns the stamp of a checkpoint at the log index `index`. It depends on nothing else, so that files at
 // the same index are equal byte for byte, and it maps the low 32 bits one to one, so that two checkpoints

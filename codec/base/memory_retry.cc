@@ -5,20 +5,19 @@
 #include <new>
 #include <thread>
 
+#include "codec/base/clock.h"
 #include "codec/base/fork.h"
 
 namespace dqlite::base {
 
 namespace {
 
-using MemoryClock = std::chrono::steady_clock;
-
 constexpr std::chrono::seconds kMemoryTimeout{10};
 constexpr std::chrono::milliseconds kMemoryPause{10};
 
 thread_local bool retries_allocation = false;
-thread_local MemoryClock::time_point short_since;
-thread_local MemoryClock::time_point last_short;
+thread_local Clock::time_point short_since;
+thread_local Clock::time_point last_short;
 std::new_handler handler_before = nullptr;
 
 // Called by `new` after each failed attempt; when this returns, `new` tries again.
@@ -27,7 +26,7 @@ void find_memory() {
     if (handler_before == nullptr) throw std::bad_alloc();
     return handler_before();
   }
-  const MemoryClock::time_point now = MemoryClock::now();
+  const Clock::time_point now = Clock::now();
   if (now > last_short + 2 * kMemoryPause) short_since = now;  // some was found in between
   last_short = now;
   if (now > short_since + kMemoryTimeout) throw std::bad_alloc();

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "codec/big_endian.h"
 #include "codec/checksum.h"
 #include "tests/codec/random_bytes.h"
 
@@ -17,6 +18,11 @@ TEST_GROUP(Page) {
   // True for the bytes of page 1 that belong to the file and are not replicated.
   static bool is_of_the_file(size_t offset) {
     return offset == 18 || offset == 19 || (offset >= 24 && offset < 28) || (offset >= 92 && offset < 96);
+  }
+
+  // Returns the change counter, or 0 if `page` is shorter than a database header.
+  static uint32_t read_stamp(ByteView page) {
+    return page.size() < 100 ? 0 : get_big_endian(&page[24]);
   }
 };
 
