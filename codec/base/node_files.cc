@@ -13,7 +13,6 @@
 
 #include "codec/base/mutex.h"
 #include "codec/base/posix_io.h"
-#include "codec/base/reserved_descriptors.h"
 
 namespace dqlite::base {
 
@@ -35,7 +34,7 @@ struct KeptDirectories {
 };
 
 // The list is leaked on purpose: the log is written until the process is gone.
-KeptDirectories& kept_directories = *new KeptDirectories;
+KeptDirectories& directory_cache = *new KeptDirectories;
 
 int open_retrying(int directory, const char* path, int flags, mode_t mode) {
   return above_standard_streams(open_with_reserve([&] {
@@ -90,13 +89,13 @@ class Parent {
       : descriptor_(open_retrying(AT_FDCWD, parent_of(path, name_).c_str(), O_PATH | O_DIRECTORY, 0)) {
     if (descriptor_ < 0 || ::fstat(descriptor_, &status_) == 0) return;
     const int error = errno;
-    close_into_reserve(descriptor_);
+    close_file(descriptor_);
     descriptor_ = -1;
     errno = error;
   }
   ~Parent() {
     const int error = errno;
-    if (descriptor_ >= 0) close_into_reserve(descriptor_);
+    if (descriptor_ >= 0) close_file(descriptor_);
     errno = error;
   }
   Parent(const Parent&) = delete;
@@ -147,7 +146,7 @@ bool grant_entries(int directory, const std::string& path, const Writers& writer
           found.st_nlink == 1)
         grant(descriptor, writers);
     });
-    close_into_reserve(descriptor);
+    close_file(descriptor);
   }
   return is_complete;
 }
@@ -188,10 +187,6 @@ int create_copy(const std::string& path, int flags, const std::string& original)
   return create_in(parent, flags, S_IRUSR | S_IWUSR | readers);
 }
 
-void close_file(int descriptor) {
-  close_into_reserve(descriptor);
-}
-
 ino_t inode_at(const std::string& path) {
   struct stat found {};
   return ::stat(path.c_str(), &found) == 0 ? found.st_ino : 0;
@@ -205,7 +200,7 @@ int make_directory(const std::string& path, mode_t mode) {
   if (descriptor < 0) return 0;
   // The owner of the parent may have put another directory in its place, which must not be given away.
   if (is_empty_directory(descriptor)) settle(descriptor, parent.status(), mode);
-  close_into_reserve(descriptor);
+  close_file(descriptor);
   return 0;
 }
 
@@ -222,7 +217,7 @@ void grant_directory(const std::string& path, const Writers& writers) {
       if (grant_entries(directory, path, writers)) break;
     }
   });
-  close_into_reserve(directory);
+  close_file(directory);
 }
 
 void settle_socket(const std::string& path) {
@@ -235,48 +230,47 @@ void settle_socket(const std::string& path) {
     if (::fstat(descriptor, &found) == 0 && S_ISSOCK(found.st_mode) && found.st_nlink == 1)
       follow_directory(descriptor, parent);
   });
-  close_into_reserve(descriptor);
+  close_file(descriptor);
 }
 
 OpenDirectory::~OpenDirectory() {
-  close_into_reserve(descriptor_);
+  close_file(descriptor_);
 }
 
 std::shared_ptr<const OpenDirectory> open_directory(const std::string& path) {
   struct stat there {};
   if (::stat(path.c_str(), &there) != 0) return nullptr;
-  KeptDirectories& kept = kept_directories;
   const auto is_it = [&](const KeptDirectory& each) {
     return each.path == path && each.device == there.st_dev && each.inode == there.st_ino;
   };
   {
-    const MutexLock lock(kept.mutex);
-    const auto found = std::find_if(kept.newest_last.begin(), kept.newest_last.end(), is_it);
-    if (found != kept.newest_last.end()) return found->open;
+    const MutexLock lock(directory_cache.mutex);
+    const auto found =
+        std::find_if(directory_cache.newest_last.begin(), directory_cache.newest_last.end(), is_it);
+    if (found != directory_cache.newest_last.end()) return found->open;
   }
   const int descriptor = open_file(path, O_RDONLY | O_DIRECTORY);
   if (descriptor < 0) return nullptr;
   auto opened =
       close_unless_owned(descriptor, [&] { return std::make_shared<const OpenDirectory>(descriptor); });
   KeptDirectory oldest;  // closed after the lock is released
-  const MutexLock lock(kept.mutex);
-  if (kept.newest_last.size() >= kKeptDirectories) {
-    oldest = std::move(kept.newest_last.front());
-    kept.newest_last.pop_front();
+  const MutexLock lock(directory_cache.mutex);
+  if (directory_cache.newest_last.size() >= kKeptDirectories) {
+    oldest = std::move(directory_cache.newest_last.front());
+    directory_cache.newest_last.pop_front();
   }
-  kept.newest_last.push_back({path, there.st_dev, there.st_ino, opened});
+  directory_cache.newest_last.push_back({path, there.st_dev, there.st_ino, opened});
   return opened;
 }
 
 // Does not wait for the lock, which a thread that the child does not have may have held. The directories then
 // stay open, and do no harm.
 void close_node_files_after_fork() {
-  KeptDirectories& kept = kept_directories;
-  if (kept.mutex.try_lock()) {
-    kept.newest_last.clear();
-    kept.mutex.unlock();
+  if (directory_cache.mutex.try_lock()) {
+    directory_cache.newest_last.clear();
+    directory_cache.mutex.unlock();
   } else {
-    std::construct_at(&kept);
+    std::construct_at(&directory_cache);
   }
   close_reserve_after_fork();
 }

@@ -16,6 +16,7 @@
 #include <string>
 
 #include "codec/base/file_access.h"
+#include "codec/base/reserved_descriptors.h"
 
 namespace dqlite::base {
 
@@ -29,7 +30,6 @@ int create_node_file(const std::string& path, int flags);
 // Creates a file like `create_file`, which only its owner may write, and no more users may read than
 // `original`. If there is no file of that name, only the owner may read it.
 int create_copy(const std::string& path, int flags, const std::string& original);
-void close_file(int descriptor);
 // Returns the result of `make`, which must own the descriptor and close it some day. If `make` throws, the
 // descriptor is closed here.
 template <typename Make>

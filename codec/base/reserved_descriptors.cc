@@ -54,7 +54,7 @@ int above_standard_streams(int descriptor) {
   return high;
 }
 
-void close_into_reserve(int descriptor) {
+void close_file(int descriptor) {
   const int null = places[0].load() - 1;
   for (int i = 1; i <= kReserve && null >= 0; i++) {
     if (places[i].load() != 0) continue;

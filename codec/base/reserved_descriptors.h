@@ -28,7 +28,7 @@ int open_with_reserve(Open&& open) {
 int above_standard_streams(int descriptor);
 
 // Closes the file, and keeps its descriptor if the reserve has a gap.
-void close_into_reserve(int descriptor);
+void close_file(int descriptor);
 
 // Fills the reserve, unless the host has few descriptors left itself.
 void fill_reserve();

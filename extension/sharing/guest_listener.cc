@@ -159,7 +159,7 @@ bool GuestListener::refuse_guest(vfs::LeaseServer& lease_server) noexcept {
   } catch (const std::bad_alloc&) {
     // The guest tries again.
   }
-  base::close_into_reserve(guest);
+  base::close_file(guest);
   return true;
 }
 
