@@ -4,7 +4,7 @@
 
 #include "codec/checksum_avx2.h"
 
-// Header only: the library exports no symbol of xxHash that could clash with the host's.
+// Header only: the library exports no symbol of xxHash that could clash with the application's.
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 static_assert(XXH_VERSION_NUMBER >= 800, "before xxHash 0.8 XXH3 gave other values than those on disks");

@@ -1,8 +1,7 @@
 // The hash function of this project: XXH3 with 64 bits (Debian's libxxhash-dev, header only).
 //
-// `checksum` protects records, messages and files against torn and rotten bytes, not against an attacker. The
-// XOR of the `page_hash` of all pages is a database's rolling checksum. Pure functions; any thread may call
-// them.
+// `checksum` detects torn writes and corruption in records, messages and files. It does not stop an attacker.
+// The XOR of the `page_hash` of all pages is a database's rolling checksum. Pure functions; any thread.
 #pragma once
 
 #include <cstdint>

@@ -68,7 +68,7 @@ Bytes encode_statement(uint32_t id, uint64_t parameter_count, std::optional<uint
 Bytes encode_result(const ClientResult& result);
 Bytes encode_empty();
 Bytes encode_metadata(uint64_t failure_domain, uint64_t weight);
-// The answer to DUMP: a database and its WAL, which is empty, since clients look for both. The head is
+// The answer to DUMP: a database and its WAL, which is empty, because clients expect both files. The head is
 // followed by `size` bytes of the database (a multiple of eight below 32 GB), and these by the tail.
 Bytes encode_dump_head(std::string_view name, uint64_t size);
 Bytes encode_dump_tail(std::string_view name);

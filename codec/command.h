@@ -37,8 +37,8 @@ struct PageChange {
 struct DatabaseChange {
   DatabaseId database = 0;
   uint32_t page_count = 0;  // size of the database after it, in pages
-  // Rolling checksums of the whole database. The change stands on the state that has the first one: the state
-  // after the database's previous entry, which may have had no index yet when this one was made.
+  // Rolling checksums of the whole database. The change depends on the state with `checksum_before`. That is
+  // the state after the database's previous entry, which may have had no index yet when this change was made.
   uint64_t checksum_before = 0;
   uint64_t checksum_after = 0;
   std::vector<PageChange> pages;  // ascending by number, each number once, none above page_count

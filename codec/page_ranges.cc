@@ -7,7 +7,7 @@ namespace dqlite::codec {
 
 namespace {
 
-// The number of equal bytes that end a range. For fewer, it costs less to go on than to begin another range.
+// The number of equal bytes that end a range. For fewer, continuing the range costs less than a new one.
 constexpr size_t kMinGap = 3;
 
 bool equal_words(ByteView a, ByteView b, size_t at) {

@@ -1,4 +1,4 @@
-// The bytes of a page that differ from its previous version, with their places: for the small changes that
+// The bytes of a page that differ from its previous version, with their offsets. For the small changes that
 // most transactions make.
 //
 // LZ4 (codec/page_diff.h) needs more for these: a long match costs it a byte for each 255, and its tables

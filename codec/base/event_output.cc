@@ -53,7 +53,7 @@ int write_lines(int descriptor, std::span<const EventLine> lines) {
   return 0;
 }
 
-// Not by syslog(), whose name and facility are the host's.
+// Avoids syslog(), because the application owns its name and facility.
 int send_to_syslog(std::span<const EventLine> lines) {
   std::vector<std::string> messages;
   for (const EventLine& line : lines) {

@@ -1,4 +1,4 @@
-// What code needs to go on working in a forked child [B6, G17, G19].
+// What code needs to keep working in a forked child [B6, G17, G19].
 //
 // A child has one thread, and a copy of every mutex and container in whatever state another thread had it. So
 // it uses none of its parent's objects, and does not destroy them either. extension/process/fork_handlers.h calls the

@@ -17,10 +17,10 @@ using BlockWord = uintptr_t;
 
 constexpr uintptr_t kAddressUnit = 4096;
 
-// The blocks in use. Each is in one of a few places, which begin with the one that its address leads to.
-constexpr int kUsedPlacesBits = 10;
-constexpr size_t kFollowingPlaces = 16;
-std::array<std::atomic<BlockWord>, (size_t{1} << kUsedPlacesBits) + kFollowingPlaces> used_blocks;
+// The blocks in use. A hash table: each block is within kProbedSlots of the first slot for its address.
+constexpr int kUsedSlotsBits = 10;
+constexpr size_t kProbedSlots = 16;
+std::array<std::atomic<BlockWord>, (size_t{1} << kUsedSlotsBits) + kProbedSlots> used_blocks;
 
 std::array<std::atomic<BlockWord>, 64> kept_blocks;
 std::atomic<size_t> kept_bytes;
@@ -42,19 +42,19 @@ void unmap(BlockWord block) {
   munmap(pointer_to(block), size_of(block));
 }
 
-std::atomic<BlockWord>* first_place(uintptr_t address) {
+std::atomic<BlockWord>* first_slot(uintptr_t address) {
   // Multiplication by 2^64 over the golden ratio puts neighbours far apart.
   const uint64_t spread = address / kAddressUnit * 0x9E3779B97F4A7C15U;
-  return &used_blocks[spread >> (64 - kUsedPlacesBits)];
+  return &used_blocks[spread >> (64 - kUsedSlotsBits)];
 }
 
 // Returns 0 if no block of that size is kept.
 BlockWord take_kept(unsigned size_bits) {
   if (kept_bytes == 0) return 0;
-  for (std::atomic<BlockWord>& place : kept_blocks) {
-    BlockWord block = place;
+  for (std::atomic<BlockWord>& slot : kept_blocks) {
+    BlockWord block = slot;
     if (block == 0 || block % kAddressUnit != size_bits) continue;
-    if (!place.compare_exchange_strong(block, 0)) continue;
+    if (!slot.compare_exchange_strong(block, 0)) continue;
     kept_bytes -= size_of(block);
     return block;
   }
@@ -63,9 +63,9 @@ BlockWord take_kept(unsigned size_bits) {
 
 bool keep(BlockWord block) {
   if (kept_bytes.fetch_add(size_of(block)) + size_of(block) <= kMostKeptBytes) {
-    for (std::atomic<BlockWord>& place : kept_blocks) {
+    for (std::atomic<BlockWord>& slot : kept_blocks) {
       BlockWord none = 0;
-      if (place == 0 && place.compare_exchange_strong(none, block)) return true;
+      if (slot == 0 && slot.compare_exchange_strong(none, block)) return true;
     }
   }
   kept_bytes -= size_of(block);
@@ -87,10 +87,10 @@ void* allocate_large_block(size_t size) {
   BlockWord block = take_kept(size_bits);
   if (block == 0) block = map(size_bits);
   if (block == 0) return nullptr;
-  std::atomic<BlockWord>* place = first_place(address_of(block));
-  for (size_t i = 0; i < kFollowingPlaces; i++) {
+  std::atomic<BlockWord>* slot = first_slot(address_of(block));
+  for (size_t i = 0; i < kProbedSlots; i++) {
     BlockWord none = 0;
-    if (place[i].compare_exchange_strong(none, block)) return pointer_to(block);
+    if (slot[i].compare_exchange_strong(none, block)) return pointer_to(block);
   }
   unmap(block);
   return nullptr;
@@ -99,11 +99,11 @@ void* allocate_large_block(size_t size) {
 bool free_large_block(void* block) {
   const auto address = reinterpret_cast<uintptr_t>(block);
   if (address == 0 || address % kAddressUnit != 0) return false;
-  std::atomic<BlockWord>* place = first_place(address);
-  for (size_t i = 0; i < kFollowingPlaces; i++) {
-    const BlockWord found = place[i];
+  std::atomic<BlockWord>* slot = first_slot(address);
+  for (size_t i = 0; i < kProbedSlots; i++) {
+    const BlockWord found = slot[i];
     if (address_of(found) != address) continue;
-    place[i] = 0;
+    slot[i] = 0;
     if (!keep(found)) unmap(found);
     return true;
   }
@@ -116,8 +116,8 @@ size_t kept_block_bytes() {
 
 bool give_back_kept_blocks() {
   bool were_some = false;
-  for (std::atomic<BlockWord>& place : kept_blocks) {
-    const BlockWord block = place.exchange(0);
+  for (std::atomic<BlockWord>& slot : kept_blocks) {
+    const BlockWord block = slot.exchange(0);
     if (block == 0) continue;
     kept_bytes -= size_of(block);
     unmap(block);

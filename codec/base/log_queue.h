@@ -1,6 +1,5 @@
-// Lines for the host's log from threads that may not call SQLite [V-D12]. They wait here, in order, until an
-// application thread takes them and hands them to sqlite3_log (`vfs::pass_on_log_lines`). Any thread may call these
-// functions.
+// Lines for SQLite's error log from threads that may not call SQLite [V-D12]. They wait here, in order, until
+// an application thread passes them to sqlite3_log (`vfs::pass_on_log_lines`). Any thread.
 #pragma once
 
 #include <string>
@@ -10,7 +9,7 @@
 
 namespace dqlite::base {
 
-// Adds a line. If the queue is full, the oldest one is dropped. The operator's log gets it, too.
+// Adds a line. If the queue is full, the oldest one is dropped. The event log gets it, too.
 void queue_log(std::string line, Level level = Level::kWarning);
 // Removes and returns all lines. If there are none, that costs one atomic load and no allocation: each read
 // transaction asks.

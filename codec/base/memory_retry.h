@@ -1,10 +1,9 @@
-// Makes `new` wait on the threads of a node while the process has no memory left, instead of throwing at
-// once.
+// Makes `new` retry on a node's threads while the process is out of memory, instead of throwing at once.
 //
-// The work of such a thread cannot be abandoned in the middle. And a node that stopped because its host had
-// reached a memory limit for a moment would stay stopped until the next start; one that waits only looks slow
-// to the other members. All other threads, above all the host's, get std::bad_alloc as ever. The library has
-// a C++ runtime of its own, so nothing changes for the host.
+// The work of such a thread cannot be abandoned in the middle. A node that failed because the application had
+// briefly reached a memory limit would stay down until its next start, but a node that waits is only slow.
+// All other threads get std::bad_alloc as usual. The library has its own C++ runtime, so the application is
+// not affected.
 #pragma once
 
 namespace dqlite::base {

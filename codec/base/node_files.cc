@@ -119,7 +119,7 @@ int create_in(const Parent& parent, int flags, mode_t mode) {
   return descriptor;
 }
 
-// Repeats if `grant_directory` has changed the directory meanwhile, because that may have missed the file.
+// Retries if `grant_directory` has changed the directory meanwhile, because that may have missed the file.
 void follow_directory(int descriptor, const Parent& parent) {
   std::optional<Writers> granted;
   for (std::optional<Writers> writers; (writers = writers_of(parent.descriptor())) && writers != granted;) {
@@ -198,7 +198,7 @@ int make_directory(const std::string& path, mode_t mode) {
   const int descriptor =
       open_retrying(parent.descriptor(), parent.name(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW, 0);
   if (descriptor < 0) return 0;
-  // The owner of the parent may have put another directory in its place, which must not be given away.
+  // The owner of the parent may have replaced it with another directory, which must keep its owner.
   if (is_empty_directory(descriptor)) settle(descriptor, parent.status(), mode);
   close_file(descriptor);
   return 0;
@@ -224,7 +224,7 @@ void settle_socket(const std::string& path) {
   const Parent parent(path);
   const int descriptor = open_retrying(parent.descriptor(), parent.name(), O_PATH | O_NOFOLLOW, 0);
   if (descriptor < 0) return;
-  // bind() gives no descriptor of the name, and the directory's owner may have put a link in its place.
+  // bind() gives no descriptor of the name, and the directory's owner may have replaced it with a link.
   close_unless_owned(descriptor, [&] {
     struct stat found {};
     if (::fstat(descriptor, &found) == 0 && S_ISSOCK(found.st_mode) && found.st_nlink == 1)

@@ -1,6 +1,6 @@
 // Reads and writes of descriptors, and what their errors mean: one rule for the log and for the databases.
 //
-// Reads and writes continue after EINTR and after a partial transfer. A sync must not be repeated: the kernel
+// Reads and writes continue after EINTR and after a partial transfer. A sync must not be retried: the kernel
 // reports a failed write-back of pages once and marks them clean, and with EINTR it may have done so, too. A
 // second sync would then call bytes durable that are nowhere (Rebello et al., "Can Applications Recover from
 // fsync Failures?", 2020). Local file systems never return EINTR there.

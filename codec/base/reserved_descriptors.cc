@@ -15,9 +15,9 @@ namespace {
 // and a connection of another member one.
 constexpr int kReserve = 8;
 
-// Each place holds a descriptor + 1, or 0 for none. The first one is never given away, so that there is
+// Each slot holds a descriptor + 1, or 0 for none. The first one is never given away, so that there is
 // always something to fill a gap with.
-std::array<std::atomic<int>, kReserve + 1> places;
+std::array<std::atomic<int>, kReserve + 1> reserve_slots;
 
 // A chroot or a sandbox may have no /dev.
 int open_null() {
@@ -26,9 +26,9 @@ int open_null() {
 }
 
 // Returns false if another thread was faster; the caller still has the descriptor then.
-bool put(std::atomic<int>& place, int descriptor) {
+bool put(std::atomic<int>& slot, int descriptor) {
   int empty = 0;
-  return place.compare_exchange_strong(empty, descriptor + 1);
+  return slot.compare_exchange_strong(empty, descriptor + 1);
 }
 
 }  // namespace
@@ -37,7 +37,7 @@ bool give_from_reserve() {
   const int error = errno;
   if (error != EMFILE && error != ENFILE) return false;
   for (int i = 1; i <= kReserve; i++) {
-    const int kept = places[i].exchange(0);
+    const int kept = reserve_slots[i].exchange(0);
     if (kept == 0) continue;
     ::close(kept - 1);
     errno = error;
@@ -55,24 +55,24 @@ int above_standard_streams(int descriptor) {
 }
 
 void close_file(int descriptor) {
-  const int null = places[0].load() - 1;
+  const int null = reserve_slots[0].load() - 1;
   for (int i = 1; i <= kReserve && null >= 0; i++) {
-    if (places[i].load() != 0) continue;
+    if (reserve_slots[i].load() != 0) continue;
     // dup3 closes the old file and takes its number in one step.
     if (::dup3(null, descriptor, O_CLOEXEC) < 0) break;
-    if (put(places[i], descriptor)) return;
+    if (put(reserve_slots[i], descriptor)) return;
   }
   ::close(descriptor);
 }
 
 void fill_reserve() {
   const int error = errno;
-  const bool is_host_well_off = can_open(3 * kReserve);
-  for (std::atomic<int>& place : places) {
-    if (place.load() != 0 || !is_host_well_off) continue;
+  const bool has_spare_descriptors = can_open(3 * kReserve);
+  for (std::atomic<int>& slot : reserve_slots) {
+    if (slot.load() != 0 || !has_spare_descriptors) continue;
     const int descriptor = open_null();
     if (descriptor < 0) break;
-    if (!put(place, descriptor)) ::close(descriptor);
+    if (!put(slot, descriptor)) ::close(descriptor);
   }
   errno = error;
 }
@@ -87,8 +87,8 @@ bool can_open(int count) {
 }
 
 void close_reserve_after_fork() {
-  for (std::atomic<int>& place : places) {
-    const int kept = place.exchange(0);
+  for (std::atomic<int>& slot : reserve_slots) {
+    const int kept = slot.exchange(0);
     if (kept != 0) ::close(kept - 1);
   }
 }

@@ -2,7 +2,7 @@
 // (RLIMIT_NOFILE).
 //
 // One of them is closed to make room for the new file. The next file that a node closes refills the reserve,
-// in one step, so that no other thread of the host can take the descriptor in between. So a log segment, a
+// in one step, so that no other application thread can take the descriptor in between. So a log segment, a
 // checkpoint's journal or a record is not refused because many requests came at once. When the reserve is
 // used up, too, opening fails as ever, and the caller waits as it does for a full disk. Any thread may call
 // these functions; they take no lock.
@@ -30,7 +30,7 @@ int above_standard_streams(int descriptor);
 // Closes the file, and keeps its descriptor if the reserve has a gap.
 void close_file(int descriptor);
 
-// Fills the reserve, unless the host has few descriptors left itself.
+// Fills the reserve, unless the application has few descriptors left itself.
 void fill_reserve();
 
 // True if the process could open that many more files at this moment.

@@ -25,10 +25,10 @@ class Cipher {
   virtual Status decrypt(std::span<const uint8_t> wire, std::vector<uint8_t>& plain) = 0;
   // Appends what must go to the network: the cipher's own messages, and then `plain`.
   virtual Status encrypt(std::span<const uint8_t> plain, std::vector<uint8_t>& wire) = 0;
-  // Fails if the other side's key was withdrawn. The two calls above check this, too.
+  // Fails if the other side's key was revoked. The two calls above check this, too.
   virtual Status check_peer() = 0;
-  // True if the connection stands on a key that may be withdrawn soon, and a new one would not. Who can
-  // replace it between two requests should.
+  // True if the connection depends on a key that may be revoked soon, and a new connection would not.
+  // The caller should then reconnect between two requests.
   [[nodiscard]] virtual bool is_outdated() const = 0;
 };
 

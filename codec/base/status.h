@@ -1,6 +1,6 @@
-// The result of an operation that can fail: a code for the program, and a *sentence* for people.
+// The result of an operation that can fail: a code for the program, and a message for people.
 //
-// A sentence names the thing, what was expected, what was found and, for a caller's mistake, what to do.
+// A message names the thing, what was expected, what was found and, for a caller's mistake, what to do.
 // There are three classes of failure (see `failure_class`): the caller's mistake, a temporary state that a
 // retry may find gone, and a fault after which the node must stop acknowledging ("poisoned"). Plain data: any
 // thread may make, copy and move it.
@@ -18,13 +18,13 @@ enum class Code : uint8_t {
   kOk,
   // The caller's mistake: the same call fails again until something is changed.
   kInvalid,    // a malformed address, parameter, name or call
-  kRefused,    // well-formed, but not allowed in this state: the sentence says what to do instead
+  kRefused,    // well-formed, but not allowed in this state: the message says what to do instead
   kNotFound,   // no such file, member or database
   kNotLeader,  // only the leader can do this: ask `dqlite_leader()` and go there
   // Temporary: a later retry may succeed.
   kNoQuorum,      // no leader is known; nothing was started
   kBusy,          // another operation is under way
-  kTimeout,       // the given time is over; if the outcome is unknown, the sentence says so
+  kTimeout,       // timed out; if the outcome is unknown, the message says so
   kFull,          // no space, found before anything was promised
   kNotCommitted,  // certainly had no effect
   kUnknown,       // may or may not have taken effect
@@ -32,7 +32,7 @@ enum class Code : uint8_t {
   kCorrupt,      // bytes that must be right are not
   kIo,           // the operating system refused to read, write or sync
   kUnsupported,  // a format, entry or message of a version that this build does not know
-  kPoisoned,     // the node stopped acknowledging because of an earlier fault, named in the sentence
+  kPoisoned,     // the node stopped acknowledging because of an earlier fault, named in the message
 };
 
 enum class FailureClass : uint8_t { kNone, kCaller, kTemporary, kFatal };
@@ -56,7 +56,7 @@ class [[nodiscard]] Status {
   [[nodiscard]] Code code() const { return code_; }
   [[nodiscard]] const std::string& message() const { return message_; }
 
-  // Adds context in front of the sentence: "<context>: <sentence>".
+  // Adds context in front of the message: "<context>: <message>".
   [[nodiscard]] Status in(const std::string& context) const {
     return is_ok() ? *this : Status(code_, context + ": " + message_);
   }

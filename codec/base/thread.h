@@ -1,6 +1,6 @@
-// Starts threads of a node in the host's process.
+// Starts threads of a node in the application's process.
 //
-// They block every signal, so that no handler of the host runs on them, and SIGPIPE cannot kill the host. A
+// They block every signal, so that no application handler runs on them and SIGPIPE cannot kill the process. A
 // thread inherits the mask of the one that starts it: if it set the mask itself, a signal could slip in
 // before.
 #pragma once

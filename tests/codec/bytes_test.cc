@@ -47,7 +47,7 @@ TEST(Bytes, what_was_written_is_read_back) {
   CHECK_FALSE(reader.failed());
 }
 
-TEST(Bytes, every_bit_of_an_integer_has_its_own_place) {
+TEST(Bytes, every_bit_of_an_integer_has_its_own_position) {
   for (int bit = 0; bit < 64; bit++) {
     Bytes out;
     Writer(out).u64(uint64_t{1} << bit);

@@ -98,7 +98,7 @@ TEST(ClientRequest, a_body_may_be_longer_than_what_is_known_of_it) {
   CHECK(decoded(message)->text == "app.db");
 }
 
-TEST(ClientRequest, whatever_the_bytes_are_the_answer_is_a_request_or_a_sentence) {
+TEST(ClientRequest, any_bytes_decode_to_a_request_or_an_error) {
   test::Random random(2);
   for (const ClientRequest& request : requests()) {
     const Bytes message = encode(request);

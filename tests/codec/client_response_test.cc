@@ -82,7 +82,7 @@ TEST(ClientResponse, the_head_of_a_dump_counts_what_follows) {
   CHECK(header.body_size == head.size() - kMessageHeaderSize + (1ULL << 34) + tail_size);
 }
 
-TEST(ClientResponse, whatever_the_bytes_are_the_answer_is_rows_or_a_sentence) {
+TEST(ClientResponse, any_bytes_decode_to_rows_or_an_error) {
   test::Random random(3);
   const Bytes message = two_rows(true);
   const Bytes body(message.begin() + kMessageHeaderSize, message.end());

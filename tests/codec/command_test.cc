@@ -70,7 +70,7 @@ bool is_equal(ByteView a, ByteView b) {
   return Bytes(a.begin(), a.end()) == Bytes(b.begin(), b.end());
 }
 
-// True if a hostile payload was refused with a sentence, or decoded into a command that is encoded exactly
+// True if a hostile payload was refused with a message, or decoded into a command that is encoded exactly
 // so.
 bool is_survived(const Bytes& payload, const Result<Command>& result) {
   if (result) return encode(*result) == payload;

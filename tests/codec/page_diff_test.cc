@@ -32,7 +32,7 @@ Result<Bytes> decode_one(const Encoded& encoded, const Bytes& previous, size_t p
   return decode_page(encoded.form, encoded.bytes, previous, static_cast<uint32_t>(page_size));
 }
 
-// True if a hostile or damaged page was decoded to the right size, or refused with a sentence.
+// True if a hostile or damaged page was decoded to the right size, or refused with a message.
 bool is_survived(const Result<Bytes>& result, size_t page_size) {
   if (result) return result->size() == page_size;
   return result.status().code() == Code::kCorrupt && !result.status().message().empty();
@@ -205,7 +205,7 @@ TEST(PageDiff, the_example_of_the_format_is_read_as_written) {
   CHECK(*decoded == expected);
 }
 
-TEST(PageDiff, the_two_blocks_of_the_largest_page_stand_on_their_own_stretches) {
+TEST(PageDiff, each_block_of_the_largest_page_depends_only_on_its_own_stretch) {
   const Bytes before = random.bytes(65536);
   Bytes expected = before;
   // A match of 32763 bytes, 32768 bytes back (19 + 128 * 255 + 104), and then five literals.
@@ -265,7 +265,7 @@ TEST(PageDiff, A4_a_difference_without_a_previous_version_of_its_size_is_refused
   }
 }
 
-TEST(PageDiff, A6_a_rotten_previous_version_gives_a_page_with_another_hash) {
+TEST(PageDiff, A6_a_corrupt_previous_version_gives_a_page_with_another_hash) {
   test::LeafPage leaf = make_leaf(4096, 100, 80);
   const Bytes before = leaf.bytes();
   leaf.insert(3, 500, random.bytes(100));

@@ -52,7 +52,7 @@ TEST(Page, the_canonical_form_of_a_canonical_page_is_itself) {
   CHECK(again == page);
 }
 
-TEST(Page, A9_a_stamp_stands_big_endian_in_both_places_and_touches_nothing_else) {
+TEST(Page, A9_a_stamp_is_written_big_endian_at_both_offsets_and_changes_nothing_else) {
   const Bytes original = random.bytes(4096);
   Bytes page = original;
   stamp_page1(page, 0x01020304);

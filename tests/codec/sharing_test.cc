@@ -71,7 +71,7 @@ TEST(SharingCodec, the_bytes_of_version_1_are_written_and_read) {
   });
 }
 
-TEST(SharingCodec, fields_of_a_later_version_are_passed_over) {
+TEST(SharingCodec, fields_of_a_later_version_are_skipped) {
   each_sharing_message([]<typename Message>(const Message& message, const char* hex) {
     Bytes frame = framed(message);
     frame.insert(frame.end(), 5, 0xff);

@@ -22,7 +22,7 @@ TEST(Status, every_code_belongs_to_its_class) {
   }
 }
 
-TEST(Status, a_failure_seen_from_further_out_keeps_its_code_and_its_sentence) {
+TEST(Status, adding_context_keeps_the_code_and_the_message) {
   const Status outer = Status(Code::kIo, "read failed").in("app.db");
   CHECK(outer.code() == Code::kIo);
   STRCMP_EQUAL("app.db: read failed", outer.message().c_str());

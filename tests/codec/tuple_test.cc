@@ -92,7 +92,7 @@ TEST(Tuple, no_parameters_are_nothing_or_a_count_of_zero) {
   LONGS_EQUAL(0, read_parameters(counted, ParameterLayout::kWide)->size());
 }
 
-TEST(Tuple, every_type_comes_back_at_every_place) {
+TEST(Tuple, every_type_round_trips_in_every_column) {
   for (size_t count = 1; count <= 40; count++) {
     std::vector<Value> values;
     std::vector<std::string> contents;
@@ -156,7 +156,7 @@ TEST(Tuple, claims_beyond_the_bytes_are_refused_before_anything_is_allocated) {
   CHECK_FALSE(read_row(reader, 1).is_ok());
 }
 
-TEST(Tuple, whatever_the_bytes_are_the_answer_is_values_or_a_sentence) {
+TEST(Tuple, any_bytes_decode_to_values_or_an_error) {
   const Bytes blob{1, 2, 3};
   const std::vector<Value> values{integer_value(7), text_value("hello"), blob_value(blob), real_value(1)};
   Bytes whole;

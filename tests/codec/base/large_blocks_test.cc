@@ -92,7 +92,7 @@ TEST(LargeBlocks, what_is_freed_beyond_a_limit_goes_back_at_once) {
   CHECK_FALSE(is_mapped(blocks.back()));
 }
 
-TEST(LargeBlocks, more_than_there_are_places_for_are_left_to_the_c_library) {
+TEST(LargeBlocks, blocks_beyond_the_number_of_slots_are_left_to_the_c_library) {
   std::vector<void*> blocks;
   while (void* block = base::allocate_large_block(base::kSmallestLargeBlock)) {
     blocks.push_back(block);

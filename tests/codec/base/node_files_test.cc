@@ -60,7 +60,7 @@ TEST(NodeFiles, what_root_makes_belongs_to_the_owner_of_the_directory) {
   }
 }
 
-TEST(NodeFiles, a_link_in_the_place_of_a_new_file_leads_to_nothing_that_is_given_away) {
+TEST(NodeFiles, a_link_at_the_path_of_a_new_file_does_not_change_the_owner_of_its_target) {
   const TemporaryDirectory roots;
   const std::string secret = roots.path() + "/secret";
   base::close_file(base::create_file(secret, O_RDWR, 0600));
@@ -120,13 +120,13 @@ TEST(NodeFiles, a_few_descriptors_are_left_while_the_process_has_none) {
     ours.push_back(descriptor);
   }
   const int error = errno;
-  // A descriptor that the node closes goes back to the reserve, and not to the host.
+  // A descriptor that the node closes goes back to the reserve, and not to the application.
   base::close_file(ours.front());
-  const bool can_host_open = base::can_open(1);
+  const bool can_application_open = base::can_open(1);
   ours.front() = base::open_file("/dev/null", O_RDONLY);
   ::setrlimit(RLIMIT_NOFILE, &before);
   CHECK_FALSE(can_open);
-  CHECK_FALSE(can_host_open);
+  CHECK_FALSE(can_application_open);
   CHECK_TRUE(ours.front() >= 0);
   CHECK_EQUAL(8U, ours.size());
   CHECK_EQUAL(EMFILE, error);
