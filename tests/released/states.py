@@ -26,9 +26,9 @@ FACTS = ("node_id", "cluster_id", "listen", "role")
 
 def start(root, extension, scratch):
     """A cluster of shells that take their directories for those of the machine that wrote them."""
-    library = pathlib.Path(scratch) / "same_place.so"
+    library = pathlib.Path(scratch) / "same_identity.so"
     if not library.exists():
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, HERE / "same_place.c"], check=True)
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, HERE / "same_identity.c"], check=True)
     return Cluster(root, extension, environment={"LD_PRELOAD": str(library)})
 
 
