@@ -1,6 +1,6 @@
 <?php
 // A node of a cluster in PHP:  php -d sqlite3.extension_dir=$PWD/build notes.php dqlite.so URI [TEXT]
-// PDO takes URIs, and so do the frameworks that stand on it; the class SQLite3 does not, and only loads the extension here.
+// PDO takes URIs, and so do the frameworks built on it; the class SQLite3 does not, and only loads the extension here.
 
 [, $extension, $uri] = $argv;
 $text = $argv[3] ?? null;

@@ -1,4 +1,4 @@
-"""Answers 503 where a balancer may repeat the request: put `django_middleware.Balanced` first in MIDDLEWARE."""
+"""Answers 503 where a balancer may retry the request: put `django_middleware.Balanced` first in MIDDLEWARE."""
 
 from collections.abc import Callable
 

@@ -1,6 +1,6 @@
 # The libraries that are linked into the extension: targets `uv`, `lz4` and `openssl`.
 #
-# They are inside, with hidden symbols, so that the extension needs the C library alone and uses nothing that its host exports: a
+# They are inside, with hidden symbols, so that the extension needs the C library alone and uses nothing that the application exports: a
 # program may have a libuv and an OpenSSL of its own, and Node.js has.
 option(DQLITE_SHARED_LIBS "Link the system's shared libuv, lz4 and OpenSSL, for distributions" OFF)
 

@@ -83,7 +83,7 @@ struct search {
   uintptr_t address;
   struct dl_find_object* found;
 };
-static int look(struct dl_phdr_info* info, size_t size, void* data) {
+static int search_object(struct dl_phdr_info* info, size_t size, void* data) {
   struct search* search = data;
   const void* frame = NULL;
   uintptr_t begin = 0, end = 0;
@@ -106,7 +106,7 @@ static int look(struct dl_phdr_info* info, size_t size, void* data) {
 }
 HIDDEN int _dl_find_object(void* address, struct dl_find_object* found) {
   struct search search = {(uintptr_t)address, found};
-  return dl_iterate_phdr(look, &search) == 1 ? 0 : -1;
+  return dl_iterate_phdr(search_object, &search) == 1 ? 0 : -1;
 }
 
 /* 2.34: a program's start-up code no longer hands over the function that calls the constructors */

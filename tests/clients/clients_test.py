@@ -195,7 +195,7 @@ class LedgerTest(GoClient):
                 self.write_on()
         self.audit(disturb)
 
-    def test_leaders_that_end_in_order(self):
+    def test_leaders_that_shut_down_cleanly(self):
         def disturb():
             for _ in range(3):
                 name = self.leader()
@@ -204,7 +204,7 @@ class LedgerTest(GoClient):
                 self.write_on()
         self.audit(disturb)
 
-    def test_a_leader_whose_followers_stand_still(self):
+    def test_a_leader_whose_followers_are_paused(self):
         def disturb():
             leader = self.leader()
             followers = [shell for name, shell in self.cluster.shells.items() if name != leader]
@@ -214,7 +214,7 @@ class LedgerTest(GoClient):
             self.assertIn("error", self.cluster.run(leader, "CREATE TABLE refused(x);")[0])
             self.cluster.wait_answer(leader, "SELECT count(*) FROM dqlite_cluster WHERE is_leader;", ["0"])
             for follower in followers:
-                follower.go_on()
+                follower.resume()
         self.audit(disturb)
 
 

@@ -282,7 +282,7 @@ func transfers(db *sql.DB) error {
 }
 
 // failover writes while the leader is killed. The driver does not tell the outcome of the interrupted statement, so it
-// is repeated.
+// is retried.
 func failover(db *sql.DB) error {
 	return writeWhileAsked(db, "failover", func(err error) bool { return true })
 }

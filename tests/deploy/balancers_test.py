@@ -18,7 +18,7 @@ Request = collections.namedtuple("Request", "note begin end status")  # a GET ha
 
 
 class Clients:
-    """Three clients that post notes, each with another text, and one that reads. They repeat nothing."""
+    """Three clients that post notes, each with another text, and one that reads. They never retry."""
 
     def __init__(self, address):
         self.requests = []
@@ -49,7 +49,7 @@ class Clients:
             thread.join()
 
 
-class StandIn(http.server.BaseHTTPRequestHandler):
+class FakeApplication(http.server.BaseHTTPRequestHandler):
     """Answers for an application and its node. The first time that a note arrives anywhere, "refuse" gets 503, and "die"
     gets no answer."""
 
@@ -78,11 +78,11 @@ class StandIn(http.server.BaseHTTPRequestHandler):
 class Balanced:
     """The tests of both balancers. `start_balancer` returns the address."""
 
-    def start_stand_ins(self):
+    def start_fake_applications(self):
         self.arrivals = collections.defaultdict(list)  # by note: the machines that it has reached
         self.numbers = itertools.count()
         for machine, port in itertools.product(MACHINES, (WEB, STATUS)):
-            server = http.server.ThreadingHTTPServer(("127.0.0.1", self.ports[machine, port]), StandIn)
+            server = http.server.ThreadingHTTPServer(("127.0.0.1", self.ports[machine, port]), FakeApplication)
             server.machine, server.arrivals = machine, self.arrivals
             server.handle_error = lambda *_: None  # a health check ends with a reset
             threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
@@ -95,7 +95,7 @@ class Balanced:
         return post(balancer, note), self.arrivals[note]
 
     def test_a_refused_write_goes_to_another_machine_and_one_without_an_answer_does_not(self):
-        self.start_stand_ins()
+        self.start_fake_applications()
         balancer = self.start_balancer()
 
         def is_passed_on():
@@ -138,7 +138,7 @@ class HaproxyTest(Balanced, MachinesTest):
         return address
 
     def test_writes_go_to_the_leader(self):
-        self.start_stand_ins()
+        self.start_fake_applications()
         balancer = self.start_balancer()
         self.wait_for(lambda: all(self.send(balancer, "note") == (201, [2]) for _ in range(6)), "six writes in a row to reach the leader")
 

@@ -13,7 +13,7 @@ import subprocess
 from cluster import EXTENSION, REPOSITORY, free_port, wait_until
 from encrypted import new_key, put
 from processes import ScratchTest
-from web import PATIENCE_S, fetch
+from web import TIMEOUT_S, fetch
 
 EXAMPLES = REPOSITORY / "examples" / "deploy"
 APPLICATION = REPOSITORY / "examples" / "web"
@@ -24,7 +24,7 @@ WEB, STATUS = 8000, 8008  # the ports of the application and of the node's HTTP,
 
 def post(address, text):
     """Returns the status of the answer; 0 if there is none."""
-    with contextlib.closing(http.client.HTTPConnection(address, timeout=PATIENCE_S)) as connection:
+    with contextlib.closing(http.client.HTTPConnection(address, timeout=TIMEOUT_S)) as connection:
         try:
             connection.request("POST", "/", text)
             return connection.getresponse().status
@@ -67,7 +67,7 @@ class MachinesTest(ScratchTest):
 
     def wait_for(self, condition, what):
         try:
-            return wait_until(condition, what, PATIENCE_S)
+            return wait_until(condition, what, TIMEOUT_S)
         except TimeoutError as error:
             logs = (f"\n{log.name}:\n{log.read_text(errors='replace')[-2000:]}" for log in sorted(self.directory.glob("*.log")))
             raise TimeoutError(f"{error}{''.join(logs)}") from None

@@ -11,7 +11,7 @@ import unittest
 from cluster import REPOSITORY, wait_until
 from processes import IS_LONG
 from hostile import LONG_URL, SCRIPT, HostileTest
-from web import PATIENCE_S
+from web import TIMEOUT_S
 
 FACTS = """document.readyState == "complete" && document.querySelector("footer") && {
   text: document.body.innerText, width: document.documentElement.scrollWidth, bars: document.querySelectorAll("svg path[d^=M]").length,
@@ -19,7 +19,7 @@ FACTS = """document.readyState == "complete" && document.querySelector("footer")
 
 
 class Browser:
-    """One tab, driven by the DevTools protocol over the descriptors 3 and 4. The browser can look up no name."""
+    """One tab, driven by the DevTools protocol over the descriptors 3 and 4. The browser can visit up no name."""
 
     def __init__(self, directory):
         self._process = subprocess.Popen(
@@ -54,14 +54,14 @@ class Browser:
         message, _, self._unread = self._unread.partition(b"\0")
         return json.loads(message)
 
-    def look(self, address, width):
+    def visit(self, address, width):
         """Loads the page, and returns its FACTS."""
         self.call("Emulation.setDeviceMetricsOverride", width=width, height=1500, deviceScaleFactor=1, mobile=False)
         self.call("Page.navigate", url=f"http://{address}/")
-        return wait_until(lambda: self.call("Runtime.evaluate", expression=FACTS, returnByValue=True).get("result", {}).get("value"), "the page", PATIENCE_S)
+        return wait_until(lambda: self.call("Runtime.evaluate", expression=FACTS, returnByValue=True).get("result", {}).get("value"), "the page", TIMEOUT_S)
 
     def picture(self):
-        return base64.b64decode(wait_until(lambda: self.call("Page.captureScreenshot").get("data"), "a picture", PATIENCE_S))
+        return base64.b64decode(wait_until(lambda: self.call("Page.captureScreenshot").get("data"), "a picture", TIMEOUT_S))
 
     def end(self):
         os.killpg(self._process.pid, signal.SIGKILL)
@@ -75,15 +75,15 @@ class PageTest(HostileTest):
         self.wait_for(leader, "/metrics", 200, f'address="{self.addresses[lost]}",role="standby"')
         self.nodes[lost].kill()
         self.wait_for(leader, "/", 200, f"{self.addresses[lost]} does not answer")
-        wait_until(lambda: self.nodes[leader].insert(1) or self.get(leader, "/")[1].count('<path d="M') == 2, "bars in both plots", PATIENCE_S)
+        wait_until(lambda: self.nodes[leader].insert(1) or self.get(leader, "/")[1].count('<path d="M') == 2, "bars in both plots", TIMEOUT_S)
         browser = Browser(self.directory / "browser")
         self.addCleanup(browser.end)
         browser.open_tab()
         for width in (360, 1400):
-            page = browser.look(self.addresses[leader], width)
+            page = browser.visit(self.addresses[leader], width)
             (REPOSITORY / "build" / f"page-{width}.png").write_bytes(browser.picture())
             for words in ("This node leads.", f"{self.addresses[lost]} does not answer", "silent for", SCRIPT, "<img src=x", LONG_URL):
                 self.assertIn(words, page["text"])
             self.assertEqual((width, 2, 0), (page["width"], page["bars"], page["intruders"]))
         self.wait_for(follower, "/replica", 200)
-        wait_until(lambda: f"This node follows {self.addresses[leader]}." in browser.look(self.addresses[follower], 360)["text"], "its page", PATIENCE_S)
+        wait_until(lambda: f"This node follows {self.addresses[leader]}." in browser.visit(self.addresses[follower], 360)["text"], "its page", TIMEOUT_S)

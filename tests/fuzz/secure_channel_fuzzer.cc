@@ -1,5 +1,5 @@
 // A TLS connection at each of its steps. The first byte says which flight is changed, and how: the other bytes
-// take its place, or are laid over it. No plain text may come of them.
+// replace it, or are laid over it. No plain text may come of them.
 #include <unistd.h>
 
 #include <cstdlib>

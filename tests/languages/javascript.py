@@ -6,11 +6,11 @@ import shutil
 from cluster import EXTENSION, REPOSITORY
 from launching import LaunchingTest
 
-HOSTS = REPOSITORY / "build" / "javascript"  # filled by install_javascript
+RUNTIMES = REPOSITORY / "build" / "javascript"  # filled by install_javascript
 PLATFORM = "linux-arm64" if platform.machine() == "aarch64" else "linux-x64"
 
 
-class JavaScriptHosts(LaunchingTest):
+class JavaScriptRuntimes(LaunchingTest):
     def setUp(self):
         super().setUp()
         package = self.directory / "node_modules" / "sqlite-quorum"
@@ -21,9 +21,9 @@ class JavaScriptHosts(LaunchingTest):
         (built / "dqlite.so").symlink_to(EXTENSION)
 
     def installed(self, name):
-        if not (HOSTS / name / "complete").exists():
+        if not (RUNTIMES / name / "complete").exists():
             self.skipTest(f"install_javascript has not installed {name}")
-        return HOSTS / name
+        return RUNTIMES / name
 
     def node(self):
         return self.installed("node") / "bin" / "node", "--disable-warning=ExperimentalWarning"

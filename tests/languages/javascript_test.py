@@ -3,13 +3,13 @@
 import shutil
 
 from cluster import REPOSITORY, Cluster
-from javascript import JavaScriptHosts
+from javascript import JavaScriptRuntimes
 
 PROGRAMS = REPOSITORY / "examples" / "languages"
 
 
-class JavaScriptTest(JavaScriptHosts):
-    def check(self, host, program):
+class JavaScriptTest(JavaScriptRuntimes):
+    def check(self, runtime, program):
         """Runs the program twice. The second run has the addresses from what the node remembers."""
         cluster = Cluster(self.directory, timeout=100)
         self.addCleanup(cluster.end)
@@ -17,11 +17,11 @@ class JavaScriptTest(JavaScriptHosts):
         cluster.run("n1", "CREATE TABLE note(id INTEGER PRIMARY KEY, text); INSERT INTO note(text) VALUES('from the shell');")
         (self.directory / "n2").mkdir()
         shutil.copy(PROGRAMS / program, self.directory)
-        said = self.output(*host, program, "from outside", DQLITE_DATABASE="n2/app.db",
+        said = self.output(*runtime, program, "from outside", DQLITE_DATABASE="n2/app.db",
                            DQLITE_LISTEN=cluster.address("n2"), DQLITE_JOIN=cluster.address("n1"))
         self.assertIn("1: from the shell\n", said)
         self.assertEqual(["from the shell", "from outside"], cluster.run("n1", "SELECT text FROM note;"))
-        self.assertEqual("1: from the shell\n2: from outside\n", self.output(*host, program, DQLITE_DATABASE="n2/app.db"))
+        self.assertEqual("1: from the shell\n2: from outside\n", self.output(*runtime, program, DQLITE_DATABASE="n2/app.db"))
 
     def test_node_sqlite(self):
         self.check(self.node(), "notes_node.mjs")

@@ -60,7 +60,7 @@ class LanguagesTest(LaunchingTest):
         self.assertEqual(["ada", "ok"], self.stock("n2/app.db", "SELECT username FROM auth_user; PRAGMA integrity_check"))
 
     def test_django_answers_503_to_a_write_without_effect(self):
-        """A follower takes a write, and refuses one while another connection has the write turn."""
+        """A follower takes a write, and refuses one while another connection holds the write lock."""
         (self.directory / "n2").mkdir()
         environment = dict(os.environ, PYTHONPATH=f"{PROGRAMS}:{REPOSITORY / 'examples' / 'web'}", DJANGO_SETTINGS_MODULE="django_settings",
                            DQLITE_URI=f"file:{self.directory}/n2/app.db?vfs=dqlite&timeout=60s&listen={self.cluster.address('n2')}"

@@ -74,7 +74,7 @@ class OwnTlsTest(EncryptedTest):
         self.check(*self.node_js(), JAVASCRIPT + "const database = new DatabaseSync(process.argv[1], { timeout: 60000 });"
                    "console.log(Object.values(database.prepare(process.argv[2]).all()[0])[0])")
 
-    def test_k36_node_js_goes_on_and_ends_while_no_name_of_a_member_is_resolved(self):
+    def test_k36_node_js_keeps_running_and_exits_while_name_lookups_hang(self):
         subprocess.run(["cc", "-shared", "-fPIC", "-o", self.directory / "names.so", HERE / "names.c", "-ldl"], check=True)
         os.mkfifo(self.directory / "silent")  # as `hosts`, a lookup waits for a writer, and none comes
         (self.directory / "hosts").write_text("".join(f"db{number}.test 127.0.0.1\n" for number in range(5)))

@@ -6,7 +6,7 @@ import subprocess
 import textwrap
 
 from cluster import EXTENSION, REPOSITORY, Cluster, wait_until
-from javascript import JavaScriptHosts
+from javascript import JavaScriptRuntimes
 from processes import IS_LONG, PYTHON
 
 INSERT = "INSERT INTO note VALUES('from the recipe')"
@@ -19,7 +19,7 @@ def recipes(heading):
     return re.findall(r"^```\w+\n(.*?)^```", section, re.M | re.S)
 
 
-class RecipesTest(JavaScriptHosts):
+class RecipesTest(JavaScriptRuntimes):
     def check(self, name, text, *command):
         """Saves `text` as `name`, and runs it with `command`."""
         cluster = Cluster(self.directory, timeout=100)

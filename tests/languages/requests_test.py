@@ -31,7 +31,7 @@ class RequestsTest(LaunchingTest):
     def check(self, *program: str | pathlib.Path) -> None:
         """Compares with a plain file, which shows that the requests do conflict. The three loads mostly wait, so they run at once.
 
-        A thread that gets no processor loses its turn, and is refused. So a load with too many refusals is repeated, alone.
+        A thread that gets no processor loses its reservation, and is refused. So a load with too many refusals is retried, alone.
         """
         with ThreadPoolExecutor() as pool:
             own, same, plain = pool.map(lambda load: self.serve(program, *load), [("own", REPLICATED), ("same", REPLICATED), ("same", PLAIN)])

@@ -22,18 +22,18 @@ REPORTS = [
 
 
 def unittest_report(lines):
-    """Returns the heading of a failure in Python, the last place in its traceback, and the beginning of its message."""
+    """Returns the heading of a failure in Python, the last frame in its traceback, and the beginning of its message."""
     heading, _, *rest = lines
     end = next((at for at, line in enumerate(rest) if re.fullmatch(r"[=-]{70}", line)), len(rest))
-    places = [at for at, line in enumerate(rest[:end]) if line.startswith("  File ")]
-    own = [at for at in places if "_test.py" in rest[at]] or places
+    frames = [at for at, line in enumerate(rest[:end]) if line.startswith("  File ")]
+    own = [at for at in frames if "_test.py" in rest[at]] or frames
     if not own:
         return [heading, *rest[:end][:4]]
     # The first traceback is the test's; its message may quote that of a program.
-    message = next((at for at in range(places[0], end) if not rest[at].startswith(" ")), end)
-    place = max((at for at in own if at < message), default=places[0])
+    message = next((at for at in range(frames[0], end) if not rest[at].startswith(" ")), end)
+    frame = max((at for at in own if at < message), default=frames[0])
     text = [line for line in rest[message:end] if line.strip()]
-    return [heading, rest[place], *(text if len(text) <= 5 else text[:3] + text[-2:])]
+    return [heading, rest[frame], *(text if len(text) <= 5 else text[:3] + text[-2:])]
 
 
 def reports(lines):

@@ -132,35 +132,35 @@ class Client:
         return decode_rows(body)
 
 
-def _text_at(body, place):
-    end = body.index(b"\0", place)
-    return body[place:end].decode(), end + 1 + -(end + 1 - place) % 8
+def _text_at(body, offset):
+    end = body.index(b"\0", offset)
+    return body[offset:end].decode(), end + 1 + -(end + 1 - offset) % 8
 
 
 def decode_rows(body):
-    columns, place = struct.unpack("<Q", body[:8])[0], 8
+    columns, offset = struct.unpack("<Q", body[:8])[0], 8
     names, rows = [], []
     for _ in range(columns):
-        name, place = _text_at(body, place)
+        name, offset = _text_at(body, offset)
         names.append(name)
-    while body[place] not in (0xEE, 0xFF):
-        types = [body[place + i // 2] >> (i % 2 * 4) & 15 for i in range(columns)]
-        place += (columns + 15) // 16 * 8
+    while body[offset] not in (0xEE, 0xFF):
+        types = [body[offset + i // 2] >> (i % 2 * 4) & 15 for i in range(columns)]
+        offset += (columns + 15) // 16 * 8
         row = []
         for kind in types:
-            value, place = _value_at(body, place, kind)
+            value, offset = _value_at(body, offset, kind)
             row.append(value)
         rows.append(row)
-    assert place + 8 == len(body)
-    return names, rows, body[place] == 0xFF
+    assert offset + 8 == len(body)
+    return names, rows, body[offset] == 0xFF
 
 
-def _value_at(body, place, kind):
+def _value_at(body, offset, kind):
     if kind in (3, 10):
-        return _text_at(body, place)
-    word = body[place:place + 8]
+        return _text_at(body, offset)
+    word = body[offset:offset + 8]
     if kind == 4:
         size = struct.unpack("<Q", word)[0]
-        return body[place + 8:place + 8 + size], place + 8 + size + -size % 8
+        return body[offset + 8:offset + 8 + size], offset + 8 + size + -size % 8
     value = {1: "<q", 2: "<d", 5: None, 9: "<q", 11: "<Q"}[kind]
-    return (None if value is None else struct.unpack(value, word)[0]), place + 8
+    return (None if value is None else struct.unpack(value, word)[0]), offset + 8

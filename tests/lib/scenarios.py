@@ -23,7 +23,7 @@ def cpputest_names():
 
 
 def why_missing(reference, tests):
-    """Returns a sentence, or None if the reference exists."""
+    """Returns a message, or None if the reference exists."""
     if reference.endswith(".txt") and "/" not in reference:
         return None if (TESTS / "raft" / "transcripts" / reference).is_file() else "there is no such transcript"
     path, _, function = reference.partition("::")

@@ -113,12 +113,12 @@ class Shell:
         self._forget()
 
     def hold(self):
-        """Stops the shell, and returns when all its threads stand still. After the signal they run, and may commit,
+        """Stops the shell, and returns when all its threads are stopped. After the signal they run, and may commit,
         for some milliseconds."""
         self._process.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, self.pid, os.WSTOPPED)
 
-    def go_on(self):
+    def resume(self):
         self._process.send_signal(signal.SIGCONT)
 
     def _marker(self):

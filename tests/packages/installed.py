@@ -19,7 +19,7 @@ NODE = TOOLS / ".bin" / "node" if (TOOLS / "node").exists() else REPOSITORY / "b
 VERSION = re.search(r"project\(dqlite VERSION ([0-9.]+)", (REPOSITORY / "CMakeLists.txt").read_text())[1]
 WHEEL = PACKAGES / f"sqlite_quorum-{VERSION}-py3-none-manylinux_2_31_{platform.machine()}.whl"
 NPM_PACKAGE = PACKAGES / f"sqlite-quorum-{VERSION}.tgz"
-PATIENCE_S = 100
+TIMEOUT_S = 100
 
 long_run = unittest.skipUnless(os.environ.get("DQLITE_LONG") == "1", "belongs to tests/run.sh --long")
 
@@ -93,22 +93,22 @@ class InstalledTest(ScratchTest):
         return machines
 
     def check_main_job(self, command_of):
-        """A row that is written on one of three machines is read on the others, which go on when the writer is killed."""
+        """A row that is written on one of three machines is read on the others, which keep running when the writer is killed."""
         machines = self.start_machines(command_of)
 
         def write(sql):
             """Returns the machine that took it. Any may lead at any moment, so the statement must bear a repetition."""
-            return wait_until(lambda: next((machine for machine in machines if machine.run(sql) == []), None), sql, PATIENCE_S)
+            return wait_until(lambda: next((machine for machine in machines if machine.run(sql) == []), None), sql, TIMEOUT_S)
 
         def read_on_all(sql, rows):
-            wait_until(lambda: all(machine.run(sql) == rows for machine in machines), f"{rows} from {sql}", PATIENCE_S)
+            wait_until(lambda: all(machine.run(sql) == rows for machine in machines), f"{rows} from {sql}", TIMEOUT_S)
 
         def all_have_the_table():
             for machine in machines:
                 machine.run("CREATE TABLE t(x PRIMARY KEY)")
             return all(machine.run("SELECT x FROM t") == [] for machine in machines)
 
-        wait_until(all_have_the_table, "the table", PATIENCE_S)
+        wait_until(all_have_the_table, "the table", TIMEOUT_S)
         read_on_all("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'", [[3]])
         writer = write("REPLACE INTO t VALUES(1)")
         writer.kill()

@@ -75,7 +75,7 @@ class ReleaseTest(InstalledTest):
         self.check_main_job(with_module(*qemu, "arm64/usr/bin/python3", "node.py"))
 
     def test_glibc_2_31_of_arm64_loads_all_binaries(self):
-        """Debian 11's SQLite is too old for more: the sentence that says so comes from inside dqlite.so."""
+        """Debian 11's SQLite is too old for more: the message that says so comes from inside dqlite.so."""
         qemu = self.emulator("bullseye", "libsqlite3-0")
         self.output("dpkg-deb", "--extract", f"sqlite-quorum_{VERSION}_arm64.deb", "arm64")
         said = self.output(*qemu, "-E", "LD_PRELOAD=dqlite-preload.so", "arm64/usr/bin/dqlite-run", "--database", "app.db", code=1)

@@ -28,7 +28,7 @@ class ModuleTest(InstalledTest):
         return self.output(PYTHON, "-c", "import os, sqlite3, sys, sqlite_quorum\n" + text, *arguments)
 
     def test_a_python_that_cannot_load_extensions(self):
-        """A stand-in for Pythons as pyenv builds them: their connections lack the two methods."""
+        """Imitates Pythons as pyenv builds them: their connections lack the two methods."""
         self.python("""
 import functools
 class Plain(sqlite3.Connection):

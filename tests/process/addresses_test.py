@@ -4,7 +4,7 @@ import subprocess
 
 from launching import RUN
 from processes import PYTHON, free_port, wait_until
-from web import PATIENCE_S, WebTest
+from web import TIMEOUT_S, WebTest
 
 # Runs the commands and opens the URIs among its arguments. Prints the address of each node, or why it was refused.
 ADDRESSES = """
@@ -52,7 +52,7 @@ class AdvertiseTest(WebTest):
         parameters.write_bytes(before)  # it is saved after the identity
         self.assertEqual(moved, self.enter("file:n1/app.db?vfs=dqlite").status("advertise"))
 
-    def test_a_wrong_address_gets_a_sentence(self):
+    def test_an_invalid_address_gets_an_error_message(self):
         for parameters, words in (("advertise=db1", "advertise= needs listen="), ("listen=:9001&advertise=0.0.0.0", "no address that other nodes"),
                                   ("listen=:9001&advertise=a:b", "advertise= in the URI")):
             self.assertIn(words, self.refusal(f"file:n1/app.db?vfs=dqlite&{parameters}"))
@@ -85,14 +85,14 @@ class ServeTest(WebTest):
         self.addCleanup(lambda: program.stderr.closed or (program.kill(), program.communicate()))
         return program
 
-    def test_three_programs_that_restart_together_serve_the_first_write_and_their_nodes_end_with_them(self):
+    def test_three_programs_that_restart_together_serve_the_first_write_and_their_nodes_stop_with_them(self):
         for node in self.form():
             node.kill()
         first, second, third = map(self.launch, self.nodes)
         for name in self.nodes:
             self.wait_for(name, "/ready", 200)
-        _, said = first.communicate("write\n", PATIENCE_S)
+        _, said = first.communicate("write\n", TIMEOUT_S)
         self.assertEqual(0, first.returncode, said)
         self.assertEqual([1], self.enter("file:n2/app.db?vfs=dqlite&timeout=60s&read=linearizable").rows())
         third.kill()
-        wait_until(lambda: [self.get(name, "/health")[0] for name in self.nodes] == [0, 200, 0], "the end of two nodes", PATIENCE_S)
+        wait_until(lambda: [self.get(name, "/health")[0] for name in self.nodes] == [0, 200, 0], "the end of two nodes", TIMEOUT_S)

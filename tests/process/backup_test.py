@@ -64,7 +64,7 @@ class BackupTest(ScratchTest):
         # Two backups may have the same state: the commit that the loop waits for reaches the file later than a backup.
         self.assertEqual(sorted(indexes), indexes)
         self.assertLess(indexes[0], indexes[-1])
-        self.assertIsNone(writer.poll(), "the writer goes on")
+        self.assertIsNone(writer.poll(), "the writer is still running")
 
     def test_an_address_needs_no_port_and_a_schema_may_look_like_one(self):
         (self.directory / "n1").mkdir()
@@ -90,11 +90,11 @@ for name in ("app.db", "schema"):
         writer.stdin.flush()
         said = self.program("""
 shell = connect(":memory:")
-def back_up(name, place):
-    try: return shell.execute("SELECT dqlite_backup(?, ?)", (name, place)).fetchone()[0]
+def back_up(name, target):
+    try: return shell.execute("SELECT dqlite_backup(?, ?)", (name, target)).fetchone()[0]
     except sqlite3.Error as error: return error
-for name, place in (("app.db", "/app.db"), ("app.db", "/app.db"), ("none.db", "/none.db")):
-    print(back_up("backup/" + name, sys.argv[1] + place))
+for name, target in (("app.db", "/app.db"), ("app.db", "/app.db"), ("none.db", "/none.db")):
+    print(back_up("backup/" + name, sys.argv[1] + target))
 print(back_up("backup/other.db", "127.0.0.1:1/app.db"))
 print(back_up("backup/other.db", "nonsense"))
 """, address).splitlines()
@@ -163,26 +163,26 @@ def filled(page_size, rows):
     memory.executemany("INSERT INTO t VALUES(?)", ((i,) for i in range(rows)))
     memory.commit()
     return memory
-def look(connection):
+def describe(connection):
     return [row[0] for row in (connection.execute(sql).fetchone() for sql in
             ("PRAGMA integrity_check", "PRAGMA page_size", "SELECT count(*) FROM t"))]
 node = connect("file:n1/app.db?vfs=dqlite")
 filled(1024, 3000).backup(node)  # nothing is there yet: it takes over the page size
-print(*look(node))
+print(*describe(node))
 filled(1024, 5000).backup(node, pages=3)
-print(*look(node), *look(connect("file:n1/app.db?vfs=dqlite")))
+print(*describe(node), *describe(connect("file:n1/app.db?vfs=dqlite")))
 try: filled(4096, 10).backup(node)
 except sqlite3.OperationalError as error: print(error.sqlite_errorname)
-print(*look(node))
+print(*describe(node))
 other = connect("file:n1/app.db?vfs=dqlite")
 other.execute("BEGIN IMMEDIATE")
 other.execute("INSERT INTO t VALUES('wins')")
 threading.Timer(0.3, other.execute, ("COMMIT",)).start()
-filled(1024, 7000).backup(node)  # waits for its turn
-print(*look(node))
+filled(1024, 7000).backup(node)  # waits for the write lock
+print(*describe(node))
 copy = sqlite3.connect("copy.db")
 node.backup(copy, pages=5)
-print(*look(copy))
+print(*describe(copy))
 """)
         self.assertEqual(["ok 1024 3000", "ok 1024 5000 ok 1024 5000", "SQLITE_READONLY", "ok 1024 5000", "ok 1024 7000",
                           "ok 1024 7000"], said.splitlines())

@@ -28,7 +28,7 @@ class ChangedMemberTest(ScratchTest):
         self.cluster.wait_answer(name, "SELECT count(*) FROM t;", [str(rows)])
         self.cluster.wait_answer(name, "SELECT DISTINCT result FROM dqlite_verify;", ["ok"])
 
-    def test_the_file_is_kept_and_the_clusters_copy_takes_its_place(self):
+    def test_the_file_is_moved_aside_and_replaced_by_the_clusters_copy(self):
         self.begin(NAMES)
         cluster, file = self.cluster, self.directory / "n3" / "app.db"
         self.stock("other.db", "PRAGMA page_size = 512; CREATE TABLE t(id, x); INSERT INTO t VALUES(-1, 'foreign')")

@@ -50,12 +50,12 @@ class ConfinedTest(SharingTest, DiskTest):
         """Three encrypted nodes and a guest write, the guest takes over, and the leader is killed."""
         make_key(self.directory / "key")
         addresses = [f"localhost:{free_port()}" for _ in range(3)]
-        places = [self.directory / f"n{i}" for i in (1, 2, 3)]
-        for place in places:
-            place.mkdir(exist_ok=True)
-        for path in [self.directory / "key", *places] if owner else []:
+        folders = [self.directory / f"n{i}" for i in (1, 2, 3)]
+        for folder in folders:
+            folder.mkdir(exist_ok=True)
+        for path in [self.directory / "key", *folders] if owner else []:
             os.chown(path, owner, owner)
-        uris = [f"file:{place}/app.db?vfs=dqlite&timeout=60000&tls={self.directory}/key&listen={address}" for place, address in zip(places, addresses)]
+        uris = [f"file:{folder}/app.db?vfs=dqlite&timeout=60000&tls={self.directory}/key&listen={address}" for folder, address in zip(folders, addresses)]
         first = self.found(uris[0], prefix=prefix)
         second, third = (self.enter(f"{uri}&join={addresses[0]}", prefix=prefix) for uri in uris[1:])
         guest = self.enter(uris[1], prefix=prefix)

@@ -27,7 +27,7 @@ class CrashTest(WritersTest):
             for name in victims:
                 self.workers[name].kill()
             if len(victims) == 1 and dice.random() < 0.5:
-                self.wait_for_progress()  # the two others must go on without it
+                self.wait_for_progress()  # the two others must continue without it
             for name in victims:
                 self.begin(name)
             self.wait_for_progress()

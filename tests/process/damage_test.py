@@ -13,7 +13,7 @@ class DamageTest(ScratchTest):
         self.cluster = Cluster(self.directory)
         self.addCleanup(self.cluster.end)
 
-    def rot(self, name):
+    def corrupt(self, name):
         """Changes one byte in the middle of the written part of the node's newest log segment."""
         segment = sorted((self.directory / name / "dqlite-node").glob("log-*"))[-1]
         content = bytearray(segment.read_bytes())
@@ -36,7 +36,7 @@ class DamageTest(ScratchTest):
         cluster.wait_answer("n3", "SELECT count(*) FROM t;", [str(ROWS)])
         # The node is killed, so that its file has less than its log.
         cluster.kill("n3")
-        segment = self.rot("n3")
+        segment = self.corrupt("n3")
         self.assertEqual([], cluster.reopen("n3"))
         cluster.wait_answer("n3", "SELECT count(*) FROM dqlite_status WHERE name IN ('warning', 'fault') "
                             "AND value IS NOT NULL;", ["0"])
@@ -56,7 +56,7 @@ class DamageTest(ScratchTest):
         for row in range(ROWS):
             cluster.run("n1", f"INSERT INTO t VALUES({row}, 'word {row}');")
         cluster.kill("n1")
-        segment = self.rot("n1")
+        segment = self.corrupt("n1")
         cluster.reopen("n1")
         self.assertEqual(["failed"], cluster.run("n1", "SELECT value FROM dqlite_status WHERE name = 'state';"))
         fault = cluster.run("n1", "SELECT value FROM dqlite_status WHERE name = 'fault';")[0]
@@ -66,6 +66,6 @@ class DamageTest(ScratchTest):
         self.assertTrue(0 < left < ROWS, left)
         self.assertIn("disk I/O error", "\n".join(cluster.run("n1", "INSERT INTO t VALUES(1000, 'never');")))
         self.assertIn("the log is damaged", "\n".join(cluster.run("n1", "SELECT dqlite_last_error();")))
-        # This is what the sentence tells the operator to do.
+        # This is what the message tells the operator to do.
         cluster.run("n1", "VACUUM INTO 'saved.db';")
         self.assertEqual([str(left)], self.stock("saved.db", "SELECT count(*) FROM t;"))

@@ -102,11 +102,11 @@ class EncryptedTest(SharingTest):
         return self.start(program, *arguments, prefix=OWN_NETWORK).stdout.read()
 
     def refusal(self, uri):
-        """Returns the sentence with which the open is refused."""
+        """Returns the message with which the open is refused."""
         program = self.idle()
-        _, sentence = program.fails(f"enter({uri!r})")
+        _, message = program.fails(f"enter({uri!r})")
         program.end()
-        return sentence.removeprefix("unable to open database file: ")
+        return message.removeprefix("unable to open database file: ")
 
     def form(self, parameters=None, voters=3):
         """Starts three nodes with the table t. {} in `parameters` is the name of the node."""

@@ -106,12 +106,12 @@ except sqlite3.Error as error: print(error)
         self.assertIn("at an earlier load", said)
 
     def test_a_load_is_refused_where_the_database_would_stay_plain(self):
-        for opened, named, sentence in (("n1/app.db", "n1/app.db", "was opened before dqlite was loaded"),
-                                        (":memory:", "file:n1/app.db?vfs=dqlite", "is no plain path"),
-                                        ("app.db?vfs=dqlite", "", "was taken for the name of a plain file")):
+        for opened, named, message in (("n1/app.db", "n1/app.db", "was opened before dqlite was loaded"),
+                                       (":memory:", "file:n1/app.db?vfs=dqlite", "is no plain path"),
+                                       ("app.db?vfs=dqlite", "", "was taken for the name of a plain file")):
             done = self.execute("sqlite3", opened, LOAD, DQLITE_DATABASE=named)
             self.assertEqual(1, done.returncode, opened)
-            self.assertIn(sentence, done.stderr)
+            self.assertIn(message, done.stderr)
         self.assertEqual(["n1"], os.listdir(self.directory))
 
     def test_variables_work_as_env_files_leave_them(self):

@@ -33,7 +33,7 @@ sys.stdin.readline()
 node.execute("PRAGMA busy_timeout = 100")
 print(*refusal(node, "INSERT INTO t VALUES('unknown')"), flush=True)
 while node.execute("SELECT count(*) FROM dqlite_cluster WHERE is_leader").fetchone()[0]: time.sleep(0.01)
-# A write that comes before the node has withdrawn everything is taken, and not committed.
+# A write that comes before the node has discarded all proposals is accepted, and not committed.
 while (refused := refusal(node, "INSERT INTO t VALUES('refused')"))[0] == 10 | 42 << 8: pass
 print(*refused, flush=True)
 print(node.execute("SELECT dqlite_last_error()").fetchone()[0], flush=True)

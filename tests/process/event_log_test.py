@@ -6,7 +6,7 @@ import socket
 import subprocess
 
 from processes import wait_until
-from web import PATIENCE_S, WebTest
+from web import TIMEOUT_S, WebTest
 
 LINE = re.compile(r'\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z (info|warning|error) "([^"\\]|\\.)*"( \w+=("([^"\\]|\\.)*"|[^ "]+))*')
 REFUSED = """
@@ -24,7 +24,7 @@ class EventLogTest(WebTest):
         return lines
 
     def wait_for_line(self, name, pattern):
-        wait_until(lambda: any(re.search(pattern, line) for line in self.lines(name)), f"{pattern} in {name}", PATIENCE_S)
+        wait_until(lambda: any(re.search(pattern, line) for line in self.lines(name)), f"{pattern} in {name}", TIMEOUT_S)
 
     def test_without_a_log_nothing_is_written_and_no_thread_runs(self):
         node = self.open("n1")
@@ -70,7 +70,7 @@ class EventLogTest(WebTest):
     def test_a_log_that_cannot_be_written_is_a_warning_and_no_failure(self):
         node = self.open("n1", "log=missing/a.log")
         node.sql("CREATE TABLE t(x)")
-        wait_until(lambda: "the log cannot be written to" in (node.status("warning") or ""), "the warning", PATIENCE_S)
+        wait_until(lambda: "the log cannot be written to" in (node.status("warning") or ""), "the warning", TIMEOUT_S)
 
     def test_nothing_that_is_printed_reaches_a_file_of_a_daemons_node(self):
         self.program("""
@@ -90,7 +90,7 @@ os._exit(0)
         os.mkfifo(self.directory / "pipe")
         for log, words in (("plain.db", "holds data"), ("n1/dqlite-node/lock", "holds data"), ("pipe", "cannot be written")):
             node = self.open("n1", f"log={log}")
-            wait_until(lambda: words in (node.status("warning") or ""), "the warning", PATIENCE_S)
+            wait_until(lambda: words in (node.status("warning") or ""), "the warning", TIMEOUT_S)
             node.end()
         self.assertEqual(8192, (self.directory / "plain.db").stat().st_size)
 
@@ -113,7 +113,7 @@ system.bind("/dev/log")
         self.nodes[old].kill()
         self.wait_for_line(f"{others[0]}.log", r'"a leader was elected" .*why=".*(not heard|lost its majority)')
         wait_until(lambda: any(f'"a member does not answer" member={self.addresses[old]}' in line for name in others
-                               for line in self.lines(f"{name}.log")), "the loss", PATIENCE_S)
+                               for line in self.lines(f"{name}.log")), "the loss", TIMEOUT_S)
 
     def test_who_keeps_writers_and_checkpoints_waiting_is_named(self):
         host = self.open("n1", "log=n1.log")

@@ -5,7 +5,7 @@ import signal
 
 from processes import ScratchTest, free_port
 
-PATIENCE = 20  # seconds; the promise is 2, but a loaded machine may need more
+TIMEOUT_S = 20  # seconds; the promise is 2, but a loaded machine may need more
 
 
 class ExitTest(ScratchTest):
@@ -31,7 +31,7 @@ for line in sys.stdin:
         self.assertEqual("voter\n", process.stdout.readline())
         return process
 
-    def test_an_orderly_exit_leaves_every_row_in_the_file(self):
+    def test_a_clean_exit_leaves_every_row_in_the_file(self):
         self.program("""
 node = connect("file:n1/app.db?vfs=dqlite")
 node.execute("CREATE TABLE t(x)")
@@ -54,14 +54,14 @@ print(*kept() or ["ended"])
 assert node.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
 """))
 
-    def test_exit_from_inside_a_statement_ends_at_once(self):
+    def test_exit_from_inside_a_statement_does_not_block(self):
         self.program("""
 node = connect("file:n1/app.db?vfs=dqlite")
 node.execute("CREATE TABLE t(x)")
 node.execute("INSERT INTO t VALUES(1)")
 node.create_function("leave", 0, lambda: ctypes.CDLL(None).exit(3))
 node.execute("INSERT INTO t SELECT leave() FROM t")
-""", code=3, timeout=PATIENCE)
+""", code=3, timeout=TIMEOUT_S)
         self.assertEqual(["1", "ok"], self.stock("n1/app.db", "SELECT count(*) FROM t; PRAGMA integrity_check"))
 
     def test_exit_in_one_thread_while_others_write_loses_no_acknowledged_row(self):
@@ -76,12 +76,12 @@ def write(number):
 for number in range(4): threading.Thread(target=write, args=(number,), daemon=True).start()
 time.sleep(0.5)
 ctypes.CDLL(None).exit(0)
-""", timeout=PATIENCE)
+""", timeout=TIMEOUT_S)
         rows = set(self.stock("n1/app.db", "SELECT x FROM t"))
         self.assertGreater(len(rows), 0)
         self.assertEqual(set(), set(said.split()) - rows)
 
-    def test_exit_while_a_commit_waits_for_a_majority_ends(self):
+    def test_exit_does_not_hang_while_a_commit_waits_for_a_majority(self):
         ports = [free_port() for _ in range(2)]
         first = self.start("""
 uri = sys.argv[1]
@@ -105,9 +105,9 @@ ctypes.CDLL(None).exit(0)
         self.assertEqual("writing\n", first.stdout.readline())
         first.stdin.write("leave\n")
         first.stdin.flush()
-        self.assertEqual(0, first.wait(PATIENCE))
+        self.assertEqual(0, first.wait(TIMEOUT_S))
 
-    def test_a_leader_that_ends_in_order_hands_over_to_a_node_that_can_write(self):
+    def test_a_leader_that_exits_cleanly_hands_over_to_a_node_that_can_write(self):
         ports = [free_port() for _ in range(3)]
         first = self.start("""
 node = connect(sys.argv[1])
@@ -120,14 +120,14 @@ sys.stdin.readline()
         third = self.member("n3", ports[2], ports[0])
         first.stdin.write("leave\n")
         first.stdin.flush()
-        self.assertEqual(0, first.wait(PATIENCE))
+        self.assertEqual(0, first.wait(TIMEOUT_S))
         # One of the two leads and says so, and can write.
         with selectors.DefaultSelector() as selector:
             for process in (second, third):
                 process.stdin.write("leader\n")
                 process.stdin.flush()
                 selector.register(process.stdout, selectors.EVENT_READ)
-            ready = selector.select(PATIENCE)
+            ready = selector.select(TIMEOUT_S)
             self.assertTrue(ready, "nobody leads after the leader ended in order")
             self.assertEqual("leader\n", ready[0][0].fileobj.readline())
 
@@ -148,10 +148,10 @@ except KeyboardInterrupt:
         self.assertEqual("up\n", process.stdout.readline())
         process.send_signal(signal.SIGINT)
         self.assertEqual("interrupted\n", process.stdout.readline())
-        self.assertEqual(0, process.wait(PATIENCE))
+        self.assertEqual(0, process.wait(TIMEOUT_S))
         self.assertEqual(["after the signal"], self.stock("n1/app.db", "SELECT * FROM t"))
 
-    def test_the_next_process_waits_for_the_end_of_the_one_before(self):
+    def test_the_next_process_waits_for_its_predecessor_to_exit(self):
         uri = f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{free_port()}&timeout=60000"
         old = self.start("""
 node = connect(sys.argv[1])
@@ -169,4 +169,4 @@ print(node.execute("SELECT count(*) FROM t").fetchall(), flush=True)
         old.stdin.write("\n")
         old.stdin.flush()
         self.assertEqual("[(0,)]\n", new.stdout.readline())
-        self.assertEqual(0, old.wait(PATIENCE))
+        self.assertEqual(0, old.wait(TIMEOUT_S))

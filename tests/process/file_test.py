@@ -71,7 +71,7 @@ except sqlite3.Error:
         self.kill(node)
         self.assertEqual(str(count), self.ask(self.node(), "SELECT count(*) FROM t"))
 
-    def test_a_file_that_is_deleted_before_the_end_is_there_after_it(self):
+    def test_a_file_that_is_deleted_before_shutdown_is_restored_by_it(self):
         # The checkpoint at the node's end has work only in the first case.
         for sql in ("SELECT count(*) FROM t", "SELECT dqlite_checkpoint()"):
             node = self.filled()
@@ -82,7 +82,7 @@ except sqlite3.Error:
             shutil.rmtree(self.directory / "n1")
             (self.directory / "n1").mkdir()
 
-    def test_another_file_in_its_place_is_left_alone_and_commits_are_refused_until_it_is_moved_away(self):
+    def test_a_foreign_file_at_its_path_is_left_alone_and_commits_fail_until_it_is_moved_away(self):
         node = self.filled()
         self.stock("other.db", "CREATE TABLE precious(x)")
         other = (self.directory / "other.db").read_bytes()

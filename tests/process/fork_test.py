@@ -1,4 +1,4 @@
-"""fork(): the parent goes on, and the child neither ends its node nor holds its locks [B6]."""
+"""fork(): the parent keeps running, and the child neither stops its node nor holds its locks [B6]."""
 
 import os
 import signal
@@ -7,7 +7,7 @@ from processes import ScratchTest
 
 
 class ForkTest(ScratchTest):
-    def test_a_child_that_ends_in_order_leaves_the_parents_node_alone(self):
+    def test_a_child_that_exits_cleanly_leaves_the_parents_node_alone(self):
         (self.directory / "n1").mkdir()
         said = self.program("""
 node = connect("file:n1/app.db?vfs=dqlite")
@@ -101,7 +101,7 @@ print(os.waitpid(child, 0)[1])
         self.assertEqual("unable to open database file\n0\n", said)
         self.assertEqual(["before", "t"], self.stock("n1/app.db", "SELECT name FROM sqlite_schema"))
 
-    def test_a_child_that_forks_in_turn_does_not_hang(self):
+    def test_a_child_that_forks_again_does_not_hang(self):
         (self.directory / "n1").mkdir()
         said = self.program("""
 node = connect("file:n1/app.db?vfs=dqlite")

@@ -79,7 +79,7 @@ print(rows())
 """))
         self.assertFalse((self.directory / "dqlite-node").exists())
 
-    def test_an_open_transaction_stays_the_parents_and_the_child_goes_on_after_rollback(self):
+    def test_an_open_transaction_stays_the_parents_and_the_child_continues_after_rollback(self):
         for begin, refused in (("BEGIN; SELECT * FROM t", "INSERT INTO t VALUES(0)"),
                                ("BEGIN IMMEDIATE", "COMMIT"),
                                ("BEGIN; INSERT INTO u VALUES(1)", "COMMIT"),
@@ -117,7 +117,7 @@ print(len(cursor.fetchall()), rows())
         self.assertIn("close its cursor", said[0])
         self.assertEqual(["3 0,1,2,3"], said[1:])
 
-    def test_a_daemon_goes_on_with_the_connection_of_its_parent(self):
+    def test_a_daemon_keeps_using_the_connection_of_its_parent(self):
         for leave in ("sys.exit(0)", "os._exit(0)"):
             with self.subTest(leave):
                 self.assertEqual(["1,2,3"], self.parent(f"""

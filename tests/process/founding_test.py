@@ -87,7 +87,7 @@ class FoundingTest(DiskTest):
                                for machine in machines), "all vote", 60)
 
     def write(self, machines, sql):
-        """Runs `sql` on whichever machine leads. It is repeated after an unknown outcome, too."""
+        """Runs `sql` on whichever machine leads. It is retried after an unknown outcome, too."""
         def written():
             return any("rows" in machine.ask(sql) for machine in machines)
         wait_until(written, sql, 60)
@@ -143,7 +143,7 @@ class FoundingTest(DiskTest):
         self.start_all([third])
         self.write([first], "INSERT INTO t VALUES('in time')")
         self.assertEqual(3, first.value(VOTERS))
-        # With fewer members later it goes on, also after a restart with the list.
+        # With fewer members later it keeps running, also after a restart with the list.
         wait_until(lambda: first.value(f"SELECT dqlite_remove('{third.address}')") == 2, "the removal")
         first.parameters = second.parameters
         for machine in (guest, *machines):
@@ -243,7 +243,7 @@ class FoundingTest(DiskTest):
         refused = first.ask("CREATE TABLE t(x)")
         self.assertEqual(NOT_LEADER, refused["code"])
         self.assertIn(f"has a member at {first.address}", refused["why"])
-        # The sentence says how to bring the machine back.
+        # The message says how to bring the machine back.
         addresses = re.search(r"open it with join=(\S+):", refused["why"])[1]
         self.assertLessEqual(set(addresses.split(",")), {machine.address for machine in machines})
         first.kill()

@@ -62,7 +62,7 @@ class FullDiskTest(DiskTest):
                 wait_until(lambda: self.free("n1") > MB, "space that the log gives back")
         self.assertEqual("200 ok", node.ask("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t"))
 
-    def test_a_node_on_a_full_disk_refuses_and_reads_and_goes_on(self):
+    def test_a_node_on_a_full_disk_refuses_writes_serves_reads_and_recovers(self):
         self.make_disks(n1=64)
         node = self.node("n1")
         node.ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
@@ -74,7 +74,7 @@ class FullDiskTest(DiskTest):
         wait_until(lambda: "no space is left" in node.ask("SELECT value FROM dqlite_status WHERE name = 'warning'"),
                    "a warning")
         self.empty("n1")
-        wait_until(lambda: node.ask("rows 201 201") == "done", "the node to go on")
+        wait_until(lambda: node.ask("rows 201 201") == "done", "the node to recover")
         self.assertEqual("201 ok", node.ask("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t"))
 
     def test_a_node_that_is_killed_on_a_full_disk_starts_again(self):
@@ -87,7 +87,7 @@ class FullDiskTest(DiskTest):
         node = self.node("n1")
         self.assertEqual("200", node.ask("SELECT count(*) FROM t"))
         self.empty("n1")
-        wait_until(lambda: node.ask("rows 201 201") == "done", "the node to go on")
+        wait_until(lambda: node.ask("rows 201 201") == "done", "the node to recover")
         self.assertEqual("201 ok", node.ask("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t"))
 
     def test_a_leader_with_a_full_disk_leaves_it_to_others(self):

@@ -44,7 +44,7 @@ class OneNode(ScratchTest):
 
 
 class GatewayTest(OneNode):
-    def test_clients_and_the_host_have_the_same_database(self):
+    def test_clients_and_the_application_have_the_same_database(self):
         client = self.client()
         self.assertEqual((1, 1), client.execute("INSERT INTO t(x) VALUES(?)", "from outside"))
         self.assertEqual(["1|from outside"], self.run_sql("SELECT * FROM t;"))
@@ -170,7 +170,7 @@ class GatewayTest(OneNode):
         self.assert_fails(1, client.query, "SELECT 1; SELECT 2")
         self.assertEqual([[3]], client.query("SELECT count(*) FROM t"))
 
-    def test_a_pragma_takes_effect_in_its_turn(self):
+    def test_a_pragma_takes_effect_in_statement_order(self):
         client = self.client()
         self.assert_fails(1, client.query, "SELECT 1; PRAGMA query_only = 1")
         client.execute("INSERT INTO t(x) VALUES(1); PRAGMA query_only = 1")
@@ -199,7 +199,7 @@ class GatewayTest(OneNode):
         self.assertTrue((self.directory / "n1" / "a name & more?.db").exists())
         self.assert_fails(12, self.client(None).execute, "SELECT 1")
 
-    def test_the_rest_of_the_host_is_out_of_reach(self):
+    def test_the_rest_of_the_machine_is_out_of_reach(self):
         client = self.client()
         for sql in ("ATTACH '/tmp/x.db' AS x", "VACUUM INTO '/tmp/x.db'", "PRAGMA hard_heap_limit=1",
                     "SELECT * FROM dqlite_query(NULL, 'SELECT 1')"):
@@ -209,7 +209,7 @@ class GatewayTest(OneNode):
         client.execute("VACUUM")
         self.assertEqual([["ok"]], client.query("PRAGMA integrity_check"))
 
-    def test_what_is_no_request_is_named_and_the_connection_goes_on(self):
+    def test_an_invalid_request_gets_an_error_and_the_connection_stays_usable(self):
         client = self.client()
         self.assertEqual("unrecognized request type 99", self.assert_fails(1005, client.ask, 99))
         self.assert_fails(1005, client.ask, EXEC_SQL, number(0) + b"no end: " * 3)
@@ -279,7 +279,7 @@ class EndingTest(OneNode):
         self.cluster.wait_answer("n1", "SELECT value FROM dqlite_status WHERE name = 'clients';", [str(count)])
 
     def wait_idle(self):
-        """Waits until the write turn is free: the transaction of the client that had it was rolled back."""
+        """Waits until the write lock is free, which means that its holder's transaction was rolled back."""
         self.client().execute("CREATE TABLE IF NOT EXISTS waited(x); INSERT INTO waited VALUES(1)")
 
     def test_an_interrupt_ends_a_statement_and_is_answered_once(self):
@@ -332,7 +332,7 @@ class EndingTest(OneNode):
         client.close()
         self.wait_clients(0)
 
-    def test_a_client_in_line_to_write_leaves_it_when_it_is_gone(self):
+    def test_a_client_that_disconnects_leaves_the_write_queue(self):
         self.run_sql("BEGIN IMMEDIATE;")
         client = self.client()
         client.request(EXEC_SQL, number(0) + text("INSERT INTO t(x) VALUES('gone')"))
@@ -361,7 +361,7 @@ class EndingTest(OneNode):
             client.execute("INSERT INTO t(x) VALUES(?)", end)
         self.assertEqual([["next"], ["ROLLBACK"], ["BEGIN; ROLLBACK"]], other.query("SELECT x FROM t"))
 
-    def test_a_client_may_choose_how_long_it_waits_in_line(self):
+    def test_a_client_may_choose_how_long_it_waits_for_the_write_lock(self):
         self.run_sql("BEGIN IMMEDIATE;")
         client = self.client()
         client.execute("PRAGMA busy_timeout = 0")
@@ -371,7 +371,7 @@ class EndingTest(OneNode):
         client.close()
         self.wait_clients(0)
 
-    def test_a_writer_that_does_not_read_what_it_returns_loses_its_turn(self):
+    def test_a_writer_that_does_not_read_its_returned_rows_loses_the_write_lock(self):
         client = self.client()
         client.request(QUERY_SQL, number(0) + text("INSERT INTO t(x) WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL "
                                                    "SELECT x+1 FROM c LIMIT 2000) SELECT x FROM c "
@@ -379,7 +379,7 @@ class EndingTest(OneNode):
         client.receive_rows()
         self.assertEqual(RESULT, self.client().ask(EXEC_SQL, number(0) + text("INSERT INTO t(x) VALUES('next')"))[0])
 
-    def test_who_has_the_turn_goes_on_while_many_are_in_line(self):
+    def test_the_holder_of_the_write_lock_makes_progress_while_many_are_queued(self):
         holder = self.client()
         others = [self.client() for _ in range(60)]  # first, or the holder would be idle meanwhile
         holder.execute("BEGIN IMMEDIATE")
@@ -404,7 +404,7 @@ class EndingTest(OneNode):
             client.execute("INSERT INTO t(x) VALUES(?)", x)
         self.assertLess(resident_kb() - before, 100_000)
 
-    def test_dqlite_stop_ends_all_clients(self):
+    def test_dqlite_stop_disconnects_all_clients(self):
         client, busy = self.client(), self.client()
         busy.request(QUERY_SQL, number(0) + text(ENDLESS + "max(x) FROM c"))
         self.run_sql("SELECT dqlite_stop();")
@@ -413,7 +413,7 @@ class EndingTest(OneNode):
                 while True:
                     each.query("SELECT 1")
 
-    def test_the_process_ends_in_order_with_clients_at_work(self):
+    def test_the_process_exits_cleanly_with_active_clients(self):
         for _ in range(5):
             self.client().request(QUERY_SQL, number(0) + text(ENDLESS + "max(x) FROM c"))
         self.client().execute("INSERT INTO t(x) VALUES('kept')")
@@ -429,7 +429,7 @@ class LimitsTest(OneNode):
         self.client()
         self.assertIn("clients=", self.assert_fails(5, self.client))
         first.close()
-        wait_until(self.can_connect, "a free place")
+        wait_until(self.can_connect, "a free offset")
 
     def can_connect(self):
         try:
@@ -438,8 +438,8 @@ class LimitsTest(OneNode):
             return False
 
 
-class HostTest(ScratchTest):
-    def test_a_host_whose_sqlite_has_one_thread_serves_nobody_and_says_so(self):
+class ApplicationTest(ScratchTest):
+    def test_an_application_with_single_threaded_sqlite_serves_no_clients_and_says_so(self):
         (self.directory / "n1").mkdir()
         said = self.program('''
 ctypes.CDLL("libsqlite3.so.0").sqlite3_shutdown()
@@ -469,7 +469,7 @@ loader.enable_load_extension(True)
 def load(): loader.load_extension(sys.argv[1])
 """ + text, library, EXTENSION, *arguments)
 
-    def test_a_host_whose_sqlite_omits_much_has_a_node_without_clients(self):
+    def test_an_application_whose_sqlite_omits_features_has_a_node_without_clients(self):
         address = f"127.0.0.1:{free_port()}"
         said = self.omitting("""
 load()
@@ -497,7 +497,7 @@ print(answer[16:].rstrip(b"\\0").decode())
         self.assertEqual(["(1000,)", "(1,)", "clients are not served: the SQLite of this process was built with "
                           "SQLITE_OMIT_AUTHORIZATION SQLITE_OMIT_PROGRESS_CALLBACK SQLITE_OMIT_DECLTYPE"], said.splitlines())
 
-    def test_a_host_whose_sqlite_omits_virtual_tables_is_told_so_at_the_load(self):
+    def test_loading_reports_that_the_applications_sqlite_omits_virtual_tables(self):
         said = self.omitting("""
 os.environ["DQLITE_OMITTING_TABLES"] = "1"
 try: load()
@@ -565,13 +565,13 @@ class ThreeNodesTest(ThreeNodes):
         """Returns {address: (id, role)}."""
         with Client(address) as client:
             _, body = client.ask(CLUSTER, number(1))
-        members, place = {}, 8
+        members, offset = {}, 8
         for _ in range(struct.unpack("<Q", body[:8])[0]):
-            end = body.index(b"\0", place + 8)
-            place, begin = place + 8 + (end - place - 8) // 8 * 8 + 8, place
-            identifier, role = struct.unpack("<Q", body[begin:begin + 8])[0], struct.unpack("<Q", body[place:place + 8])[0]
+            end = body.index(b"\0", offset + 8)
+            offset, begin = offset + 8 + (end - offset - 8) // 8 * 8 + 8, offset
+            identifier, role = struct.unpack("<Q", body[begin:begin + 8])[0], struct.unpack("<Q", body[offset:offset + 8])[0]
             members[body[begin + 8:end].decode()] = (identifier, role)
-            place += 8
+            offset += 8
         return members
 
     def test_a_follower_names_the_leader_and_takes_no_sql(self):
@@ -591,7 +591,7 @@ class ThreeNodesTest(ThreeNodes):
                     client.execute(sql)
                 self.assertEqual(10250, caught.exception.code)
 
-    def test_a_process_ends_in_order_while_a_client_waits_for_a_majority(self):
+    def test_a_process_exits_cleanly_while_a_client_waits_for_a_majority(self):
         with Client(self.addresses[0]) as client:
             client.open("app.db")
             for name in ("n2", "n3"):
@@ -600,7 +600,7 @@ class ThreeNodesTest(ThreeNodes):
             self.cluster.run("n1", "SELECT 1;")
             self.assertEqual([], self.cluster.quit("n1"))
 
-    def test_the_clients_of_a_leader_that_ends_go_elsewhere(self):
+    def test_the_clients_of_a_leader_that_exits_go_elsewhere(self):
         """Go's driver takes a reset connection for "nothing was done", but reports one that was
         closed to the program."""
         with Client(self.addresses[0]) as idle, Client(self.addresses[0]) as busy:
@@ -638,8 +638,8 @@ class ThreeNodesTest(ThreeNodes):
             wait_until(lambda: client.ask(LEADER, number(0))[1][8:] == text(self.addresses[2]), "the new leader")
 
 
-class Repeated(ThreeNodes):
-    """Go's driver and database/sql repeat a request that fails with 10250 or 10506, among others. They begin with a
+class Retried(ThreeNodes):
+    """Go's driver and database/sql retry a request that fails with 10250 or 10506, among others. They begin with a
     CLIENT request, which dqlite_exec() does not send."""
 
     def clients(self):
@@ -656,8 +656,8 @@ class Repeated(ThreeNodes):
                                  ["1"])
 
 
-class RepeatedInPartTest(Repeated):
-    PARAMETERS = "&timeout=60000"  # the clients stay in line until the test has arranged them
+class RetriedInPartTest(Retried):
+    PARAMETERS = "&timeout=60000"  # the clients stay queued until the test has arranged them
 
     def test_a_request_that_took_effect_in_part(self):
         # This takes longer than a waiter may be overtaken.
@@ -685,7 +685,7 @@ class RepeatedInPartTest(Repeated):
         self.assertEqual(["10", "10506"], self.cluster.run("n1", "SELECT x FROM t;"))
 
 
-class RepeatedTest(Repeated):
+class RetriedTest(Retried):
     PARAMETERS = "&timeout=1000"
 
     def stop_followers(self):
@@ -705,7 +705,7 @@ class RepeatedTest(Repeated):
             self.assertEqual(code, caught.exception.code, caught.exception.text)
             self.assertIn("it may still be committed", caught.exception.text)
 
-    def test_a_node_that_ends_during_a_commit_does_not_deny_it(self):
+    def test_a_node_that_stops_during_a_commit_does_not_deny_it(self):
         """SQLite calls the progress handler at jumps, and at the end of a statement. This one is long and has no jump."""
         def last_index():
             return self.cluster.run("n1", "SELECT value FROM dqlite_status WHERE name = 'last_index';")
@@ -720,9 +720,9 @@ class RepeatedTest(Repeated):
             driver.receive()
         if getattr(caught.exception, "code", None) == 10:
             return
-        # Any other end makes a driver repeat the statement, which is right only if it came too late to run.
+        # Any other result makes a driver retry the statement, which is right only if it came too late to run.
         for name in ("n2", "n3"):
-            self.cluster.shells[name].go_on()
+            self.cluster.shells[name].resume()
         self.cluster.wait_answer("n2", "SELECT c1 FROM dqlite_query(NULL, 'SELECT count(*) FROM t');", ["0"])
 
     def test_dqlite_exec_without_a_majority(self):
@@ -739,5 +739,5 @@ print(*refusal(node, "SELECT dqlite_exec('INSERT INTO t VALUES(1)')"), flush=Tru
         self.stop_followers()
         node.stdin.write("now\n")
         node.stdin.flush()
-        code, _, sentence = node.stdout.readline().partition(" ")
-        self.assertEqual(10506, int(code), sentence)
+        code, _, message = node.stdout.readline().partition(" ")
+        self.assertEqual(10506, int(code), message)

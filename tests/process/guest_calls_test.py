@@ -73,7 +73,7 @@ class GuestCallsTest(Guests):
         self.assertEqual(["guest", str(self.host.pid), ""], [status[name] for name in ("process", "host_process", "state")])
         self.assertRegex(status["fault"], f"^process {self.host.pid}, .* is stopped")
         self.assertRegex(guest.run(f"SELECT dqlite_remove('{self.cluster.address('n2')}');")[0], "is stopped.* may or may not")
-        self.host.go_on()
+        self.host.resume()
         wait_until(lambda: self.status(guest, "fault", "state") == ["", "leader"], "the host to answer")
         self.assertEqual(["2"], self.host.run("INSERT INTO t VALUES(1); SELECT count(*) FROM dqlite_cluster;"))
 
@@ -88,7 +88,7 @@ class GuestCallsTest(Guests):
     def test_a_long_argument_is_refused(self):
         self.assertIn("may have 64 KB", self.enter("guest").run("SELECT dqlite_join(hex(zeroblob(1000000)));")[0])
 
-    def test_a_guest_that_has_left_says_so_and_the_node_goes_on(self):
+    def test_a_guest_that_has_left_says_so_and_the_node_keeps_running(self):
         guest = self.enter("guest")
         self.assertEqual(["|"], guest.run("SELECT dqlite_stop(), dqlite_leader();"))
         self.assertEqual(["stopped", "", ""], self.status(guest, "state", "process", "fault"))
@@ -110,7 +110,7 @@ print(node.execute("INSERT INTO t VALUES(1) RETURNING rowid").fetchall())
 """)
         self.assertEqual("9 interrupted\n" * 4 + "[(1,)]\n", said)
 
-    def test_sql_on_a_leading_node_goes_on_when_its_host_is_killed(self):
+    def test_sql_on_a_leading_node_continues_when_its_host_is_killed(self):
         self.host.run(ROWS)
         said = self.program("""
 node = connect("file:n1/app.db?vfs=dqlite")
@@ -135,9 +135,9 @@ print(1 + sum(1 for _ in rows), *node.execute("SELECT dqlite_exec('DELETE FROM t
         self.host.run(ROWS * 5 + "CREATE TABLE total AS SELECT sum(length(x)) AS n FROM t;")
         writer = self.start("""
 node = connect("file:n1/app.db?vfs=dqlite")
-for turn in range(10 ** 9):
+for iteration in range(10 ** 9):
     node.executescript("BEGIN IMMEDIATE; UPDATE t SET x = randomblob(abs(random() % 9000)) WHERE random() % 20 = 0;"
-                       "UPDATE total SET n = (SELECT sum(length(x)) FROM t); COMMIT;" + "SELECT dqlite_checkpoint();" * (turn % 2))
+                       "UPDATE total SET n = (SELECT sum(length(x)) FROM t); COMMIT;" + "SELECT dqlite_checkpoint();" * (iteration % 2))
     print(flush=True)
 """)
         guest = self.enter("guest")
@@ -153,7 +153,7 @@ def catches_sigterm(pid):
 
 
 class ServeTest(Guests):
-    def test_a_serving_shell_takes_over_and_ends_in_order_at_sigterm(self):
+    def test_a_serving_shell_takes_over_and_exits_cleanly_at_sigterm(self):
         server = subprocess.Popen(["sqlite3", ":memory:", f".load '{self.extension}'", ".open file:n1/app.db?vfs=dqlite",
                                    "SELECT dqlite_serve()"], cwd=self.directory, stdout=subprocess.DEVNULL)
         self.addCleanup(server.wait)

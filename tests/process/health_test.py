@@ -1,4 +1,4 @@
-"""A node that cannot serve says so wherever it is asked, a leader hands over, and the others go on writing."""
+"""A node that cannot serve says so wherever it is asked, a leader hands over, and the others keep writing."""
 
 import html
 import json
@@ -10,7 +10,7 @@ import unittest
 
 from encrypted import NAMES, make_folder, make_key, put
 from processes import HERE, IS_LONG, free_port, wait_until
-from web import PATIENCE_S, WebTest, fetch, samples
+from web import TIMEOUT_S, WebTest, fetch, samples
 
 LEADER, FOLLOWER = "leader", "follower"
 NOT_LEADER = 8 | 40 << 8
@@ -110,7 +110,7 @@ class HealthTest(WebTest):
         return self.nodes[name].outcome()[0] == 0
 
     def view(self, name, cause):
-        """Returns what each place says about the node. A text is given as whether it names the cause."""
+        """Returns what each interface says about the node. A text is given as whether it names the cause."""
         metrics = samples(self.get(name, "/metrics")[1])
         banners = re.findall(r'<p class="(good|bad)">(.*)</p>', html.unescape(self.get(name, "/")[1]))
         return {"/ready": self.get(name, "/ready")[0],
@@ -123,14 +123,14 @@ class HealthTest(WebTest):
     def wait_for_view(self, name, cause, expected):
         seen = {}
         try:
-            wait_until(lambda: seen.update(self.view(name, cause)) or seen == expected, f"the health of {name}", PATIENCE_S)
+            wait_until(lambda: seen.update(self.view(name, cause)) or seen == expected, f"the health of {name}", TIMEOUT_S)
         finally:
             self.assertEqual(expected, seen, self.nodes[name].status("warning"))
 
     def wait_until_healthy(self, name, cause):
         self.wait_for_view(name, cause, {"/ready": 200, "/leader or /replica": 200, "page": ["good", False], "metrics": (1, False),
                                          "warning": False, "/status": False})
-        wait_until(lambda: self.writes(name), f"a write on {name}", PATIENCE_S)
+        wait_until(lambda: self.writes(name), f"a write on {name}", TIMEOUT_S)
 
     def check_condition(self, name, role):
         condition = CONDITIONS[name]
@@ -141,7 +141,7 @@ class HealthTest(WebTest):
         others = [each for each in NAMES if each != victim]
         self.wait_until_healthy(victim, condition.cause)
         condition.begin(self, victim)
-        wait_until(lambda: (self.writes(others[0], condition.row), self.get(victim, "/ready")[0])[1] == 503, "503 from /ready", PATIENCE_S)
+        wait_until(lambda: (self.writes(others[0], condition.row), self.get(victim, "/ready")[0])[1] == 503, "503 from /ready", TIMEOUT_S)
         # Its reads are current while its connections last.
         replica = 200 if name == "certificate_expires" else 503
         self.wait_for_view(victim, condition.cause, {"/ready": 503, "/leader or /replica": replica, "page": ["bad", True], "metrics": (0, True),
@@ -149,9 +149,9 @@ class HealthTest(WebTest):
         self.assertEqual(503, self.get(victim, "/leader")[0])
         if name == "disk_fails":
             self.assertRegex(self.wait_for(victim, "/health", 503), condition.cause)
-        wait_until(lambda: any(self.get(each, "/leader")[0] == 200 for each in others), "another leader", PATIENCE_S)
+        wait_until(lambda: any(self.get(each, "/leader")[0] == 200 for each in others), "another leader", TIMEOUT_S)
         for each in others:
-            wait_until(lambda: self.writes(each), f"a write on {each}", PATIENCE_S)
+            wait_until(lambda: self.writes(each), f"a write on {each}", TIMEOUT_S)
             self.wait_for(each, "/ready", 200)
         if condition.end:
             condition.end(self, victim)
@@ -163,9 +163,9 @@ class HealthTest(WebTest):
         replace_file(self, follower)
         self.wait_for(follower, "/ready", 503, "another file lies at")
         for program in (self.nodes[follower], guest):
-            code, sentence = program.fails("sql('INSERT INTO t VALUES(1)')")
+            code, message = program.fails("sql('INSERT INTO t VALUES(1)')")
             self.assertEqual(NOT_LEADER, code)
-            for text in (sentence, program.status("warning")):
+            for text in (message, program.status("warning")):
                 self.assertIn("another file lies at", text)
         self.assertIn("another file lies at", self.refusal(self.uri(follower)))
         self.assertEqual([], self.nodes[leader].rows())
@@ -192,17 +192,17 @@ class HealthTest(WebTest):
         self.wait_until_healthy("n2", "cannot commit")
 
     @unittest.skipUnless(IS_LONG, "only in the long run")
-    def test_a_node_that_has_no_memory_for_long_fails_and_its_program_goes_on(self):
+    def test_a_node_that_has_no_memory_for_long_fails_and_its_program_keeps_running(self):
         self.form_with_faults("", has_http_port=True)
         self.set_fault("n3", "skips_pauses", 1)
         self.set_fault("n3", "memory_is_full", 1)
         # The thread gives up after a thousand attempts, and then finds no memory for its report either.
-        wait_until(lambda: self.nodes["n3"].do("ctypes.c_int.in_dll(faults, 'refused_allocations').value") > 10000, "many attempts", PATIENCE_S)
+        wait_until(lambda: self.nodes["n3"].do("ctypes.c_int.in_dll(faults, 'refused_allocations').value") > 10000, "many attempts", TIMEOUT_S)
         self.set_fault("n3", "memory_is_full", 0)
         self.wait_for("n3", "/health", 503, "bad_alloc")
         self.assertEqual([], self.nodes["n3"].rows())
 
-    def test_a_node_alone_whose_file_is_overwritten_lives_and_serves_nothing(self):
+    def test_a_single_node_whose_file_is_overwritten_stays_up_and_serves_nothing(self):
         self.open("n1").sql("CREATE TABLE t(x)")
         self.nodes["n1"].sql("SELECT dqlite_checkpoint()")
         self.stock("other.db", "CREATE TABLE other(x)")

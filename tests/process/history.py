@@ -1,16 +1,16 @@
 """Checks the histories that the threads of pipeline_node wrote (pipeline/history.h) against the rows that are
 there in the end.
 
-Every transaction has a row in `journal`, and the row's position is its place in the order of all transactions. So
+Every transaction has a row in `journal`, and the row's position is its rank in the order of all transactions. So
 the whole run can be replayed. A transaction that was reported as committed must be there, and one that was reported
-as not committed must not. What each transaction and each reader saw must be the state at its place.
+as not committed must not. What each transaction and each reader saw must be the state at its position.
 """
 
 import collections
 import math
 
-INSERT, TRANSFER, BOTH, ROWS, COUNT, UNDONE, REFUSED, LOOK = range(8)
-WITHOUT_ROW = (UNDONE, REFUSED, LOOK)
+INSERT, TRANSFER, BOTH, ROWS, COUNT, UNDONE, REFUSED, READ_ONLY = range(8)
+WITHOUT_ROW = (UNDONE, REFUSED, READ_ONLY)
 
 BUSY, BUSY_SNAPSHOT, CONSTRAINT = 5, 5 | 2 << 8, 19
 NOT_LEADER, NO_QUORUM = 8 | 40 << 8, 5 | 40 << 8
@@ -57,7 +57,7 @@ class Histories:
 
 
 class Judge:
-    """Finds violations. `problems` has a sentence for each."""
+    """Finds violations. `problems` has a message for each."""
 
     def __init__(self, histories, database, balances, timeouts=None):
         """`database` is an sqlite3 connection to the final state, with `second` attached. `balances` are
@@ -90,7 +90,7 @@ class Judge:
                 self._check(fitting or end.code in REFUSALS, "an end that does not fit", end)
                 self._check(end.id not in ids, "without effect, and there:", end)
             elif end.code == 0:
-                self._check(ids.get(end.id) == end.position, "committed, and not there at its place:", end)
+                self._check(ids.get(end.id) == end.position, "committed, and not there at its position:", end)
             elif end.code & 0xff == CONSTRAINT:
                 # The conflicting row may be one of a transaction that was lost: such an answer is final only with a
                 # COMMIT.
@@ -105,17 +105,17 @@ class Judge:
             self._check(False, "a reader was refused in", process, numbers)
 
     def _replay(self):
-        """Checks that every committed transaction has read the state just before its place."""
+        """Checks that every committed transaction has read the state just before its position."""
         newest_in_second = 0
-        for place, (position, name, kind, a, b, amount) in enumerate(self.journal, 1):
+        for expected, (position, name, kind, a, b, amount) in enumerate(self.journal, 1):
             intent = self.histories.intents.get(name)
-            self._check(position == place, "a gap before position", position)
+            self._check(position == expected, "a gap before position", position)
             if intent is None:
                 self._check(False, "nobody committed what is at", position, name)
                 self._counters.append(self._counters[-1])
                 continue
             self._check((kind, a, b, amount) == (intent.kind, intent.a, intent.b, intent.amount), "changed:", intent)
-            self._check(kind == INSERT or intent.before == position - 1, "stood on another state than that before",
+            self._check(kind == INSERT or intent.before == position - 1, "depended on another state than that before",
                         position, intent)
             counter = self._counters[-1]
             if kind in (BOTH, ROWS):
@@ -162,7 +162,7 @@ class Judge:
         """Returns true for a COMMIT that may have returned before its node showed it. A follower's does so after
         `timeout`, and says so in the log [G47]."""
         overdue = end.begin + self._timeouts.get(process, math.inf)
-        return end.kind != LOOK and overdue <= end.end and overdue <= self.histories.warned_at.get(process, 0)
+        return end.kind != READ_ONLY and overdue <= end.end and overdue <= self.histories.warned_at.get(process, 0)
 
     def _check_order(self):
         """Checks that whatever began after a transaction had ended, on any node, comes after it in the order. This
@@ -171,10 +171,10 @@ class Judge:
         known = [(end.end, end.position) for end in ends]
         known += [(read.end, read.position) for reads in self.histories.reads_of.values() for read in reads]
         # A writer's own position is new, while a transaction that only reads may see the newest one.
-        begun = [(end.begin, end.position - (end.kind != LOOK)) for end in ends]
+        begun = [(end.begin, end.position - (end.kind != READ_ONLY)) for end in ends]
         begun += [(read.begin, read.position) for read in self.histories.linearizable]
         for began, position, newest in in_time(known, begun):
-            self._check(position >= newest, "began at", began, "after", newest, "was known, and stood on", position)
+            self._check(position >= newest, "began at", began, "after", newest, "was known, and depended on", position)
 
 
 def witnesses(end):
@@ -185,9 +185,9 @@ def witnesses(end):
 def in_time(known, begun):
     """Yields each (time, position) of `begun` with the newest position that was known before that time."""
     known = sorted(known)
-    place = newest = 0
+    index = newest = 0
     for time, position in sorted(begun):
-        while place < len(known) and known[place][0] < time:
-            newest = max(newest, known[place][1])
-            place += 1
+        while index < len(known) and known[index][0] < time:
+            newest = max(newest, known[index][1])
+            index += 1
         yield time, position, newest

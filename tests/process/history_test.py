@@ -7,7 +7,7 @@ import unittest
 
 from history import Histories, Judge
 
-# The kinds are 0 INSERT, 1 TRANSFER, 2 BOTH, 3 ROWS, 4 COUNT and 7 LOOK. pipeline/history.h has the formats.
+# The kinds are 0 INSERT, 1 TRANSFER, 2 BOTH, 3 ROWS, 4 COUNT and 7 READ_ONLY. pipeline/history.h has the formats.
 WRITER = """\
 commit 1 0 10 0 0 0 0 0 0
 end 1 0 10 20 0 1
@@ -66,7 +66,7 @@ class HistoryTest(unittest.TestCase):
         self.assertIn("went back", self.problems(reader=stale, timeout=10, warnings="unshown 39"))
 
     def test_each_change_of_what_is_there_is_noticed(self):
-        for change, sentence in (
+        for change, message in (
                 ("DELETE FROM journal WHERE id = 1", "committed, and not there"),
                 ("UPDATE journal SET id = 1 WHERE id = 5", "there twice"),
                 ("INSERT INTO journal VALUES(6, 6, 0, 0, 0, 0)", "refused, and there"),
@@ -77,24 +77,24 @@ class HistoryTest(unittest.TestCase):
                 ("DELETE FROM part WHERE part = 2", "parts differ"),
                 ("DELETE FROM second.journal", "one of its two databases")):
             with self.subTest(change):
-                self.assertIn(sentence, self.problems(change))
+                self.assertIn(message, self.problems(change))
 
     def test_each_word_that_does_not_fit_is_noticed(self):
-        for before, after, sentence in (
-                ("2 1 30 1 0 1 5 100 100", "2 1 30 0 0 1 5 100 100", "stood on another state"),
+        for before, after, message in (
+                ("2 1 30 1 0 1 5 100 100", "2 1 30 0 0 1 5 100 100", "depended on another state"),
                 ("2 1 30 1 0 1 5 100 100", "2 1 30 1 0 1 5 100 99", "balances were"),
                 ("5 4 90 4 0 0 0 0 0", "5 4 90 4 0 0 0 1 0", "the counter was"),
                 ("4 3 70 3 0 0 0 3 0", "4 3 70 3 0 0 0 0 0", "the other database was"),
                 ("end 6 0 100 110 10762 0", "end 6 0 100 110 11 0", "unknown last word"),
-                ("end 7 7 120 130 0 5", "end 7 7 120 130 0 3", "was known, and stood on")):
+                ("end 7 7 120 130 0 5", "end 7 7 120 130 0 3", "was known, and depended on")):
             with self.subTest(after):
-                self.assertIn(sentence, self.problems(writer=(before, after)))
-        for before, after, sentence in (
+                self.assertIn(message, self.problems(writer=(before, after)))
+        for before, after, message in (
                 ("read 21 22 1 1 0 200", "read 21 22 1 1 0 199", "never committed"),
                 ("read 131 132 5 5 1 200", "read 131 132 6 6 1 200", "never committed"),
                 ("read 131 132 5 5 1 200", "read 131 132 4 4 0 200", "went back"),
                 ("read 21 22 1 1 0 200", "unread 21 22 10", "was refused")):
             with self.subTest(after):
-                self.assertIn(sentence, self.problems(reader=(before, after)))
+                self.assertIn(message, self.problems(reader=(before, after)))
         self.assertEqual("", self.problems(linearizable="read 85 86 4 4 0 200\nunread 87 88 11530\n"))
-        self.assertIn("was known, and stood on", self.problems(linearizable="read 85 86 3 3 0 200\n"))
+        self.assertIn("was known, and depended on", self.problems(linearizable="read 85 86 3 3 0 200\n"))

@@ -9,7 +9,7 @@ import time
 
 from encrypted import NAMES
 from processes import HERE, IS_LONG, free_port, wait_until
-from web import PATIENCE_S, WebTest, fetch, samples
+from web import TIMEOUT_S, WebTest, fetch, samples
 
 HOSTILE = '<script>alert("a\\b")</script>'
 
@@ -27,11 +27,11 @@ class ChecksTest(WebTest):
         self.assertEqual(0, self.get("n1", "/health")[0])
         self.assertNotIn("dqlite-http\n", node.do("[open(f'/proc/self/task/{task}/comm').read() for task in os.listdir('/proc/self/task')]"))
 
-    def test_a_node_that_waits_for_others_lives_and_is_not_ready(self):
+    def test_a_node_that_waits_for_others_is_live_and_not_ready(self):
         uri = self.uri("n1", "join=" + ",".join(self.addresses.values())).replace("timeout=60s", "timeout=100ms")
         self.idle().tell(f"enter({uri!r})")
         # Asked without a pause, since the moment between listening and joining is short.
-        deadline, text = time.monotonic() + PATIENCE_S, ""
+        deadline, text = time.monotonic() + TIMEOUT_S, ""
         while f"{self.addresses['n2']} (connection refused)" not in text:
             status, text = self.get("n1", "/ready")
             self.assertTrue(status != 200 and time.monotonic() < deadline, text)
@@ -40,14 +40,14 @@ class ChecksTest(WebTest):
     def test_the_answers_follow_the_leader_and_its_majority(self):
         self.form()
         wait_until(lambda: sorted((self.get(name, "/leader")[0], self.get(name, "/replica")[0]) for name in NAMES)
-                   == [(200, 503), (503, 200), (503, 200)], "one leader and two replicas", PATIENCE_S)
+                   == [(200, 503), (503, 200), (503, 200)], "one leader and two replicas", TIMEOUT_S)
         old, second, third = self.roles()
         self.nodes[old].kill()
         leader = self.roles()[0]
         self.nodes[third if leader == second else second].stop()
         self.wait_for(leader, "/leader", 503)
         self.wait_for(leader, "/ready", 503, "no leader is known")
-        wait_until(lambda: f"{self.addresses[old]} does not answer" in (self.nodes[leader].status("warning") or ""), "the warning", PATIENCE_S)
+        wait_until(lambda: f"{self.addresses[old]} does not answer" in (self.nodes[leader].status("warning") or ""), "the warning", TIMEOUT_S)
         page = self.get(leader, "/")[1]
         self.assertRegex(page, f"<tr><td>{self.addresses[old]}<.*silent for")
         self.assertRegex(page, f"<tr><td>{self.addresses[leader]}<.*<td>runs")
@@ -60,8 +60,8 @@ class ChecksTest(WebTest):
         self.nodes[follower].stop()
         self.nodes[leader].insert("randomblob(2000000)")
         lag = re.compile(rf'dqlite_member_lag_bytes.*"{self.addresses[follower]}"}} [2-9]\d{{6}}\n')
-        wait_until(lambda: lag.search(self.get(leader, "/metrics")[1]), "the lag in the leader's metrics", PATIENCE_S)
-        self.nodes[follower].go_on()
+        wait_until(lambda: lag.search(self.get(leader, "/metrics")[1]), "the lag in the leader's metrics", TIMEOUT_S)
+        self.nodes[follower].resume()
         self.wait_for(follower, "/replica?lag=10MB", 200)
         self.wait_for(follower, "/replica?lag=1kB", 200)
         self.wait_for(follower, "/ready?lag=1kB", 200)
@@ -72,7 +72,7 @@ class ChecksTest(WebTest):
         self.nodes["n1"].sql(f"SELECT dqlite_role('{self.addresses[spare]}', 'spare')")
         for path in ("/ready", "/replica"):
             self.wait_for(spare, path, 503)
-        wait_until(lambda: self.nodes[spare].status("role") == "spare", "the role", PATIENCE_S)
+        wait_until(lambda: self.nodes[spare].status("role") == "spare", "the role", TIMEOUT_S)
         self.assertIn("a spare gets no data", self.nodes[spare].fails("sql('SELECT dqlite_position()')")[1])
         # After a restart it knows no leader, which is no reason for an alarm.
         self.nodes[spare].end()
@@ -80,7 +80,7 @@ class ChecksTest(WebTest):
         metrics = samples(self.get(spare, "/metrics")[1])
         self.assertEqual(['dqlite_state{state="spare"}'], [name for name in metrics if name.startswith("dqlite_state") and metrics[name]])
         self.assertEqual(0, metrics["dqlite_warnings"])
-        wait_until(lambda: 'class="bad"' not in self.wait_for(spare, "/", 200), "a page without troubles", PATIENCE_S)
+        wait_until(lambda: 'class="bad"' not in self.wait_for(spare, "/", 200), "a page without troubles", TIMEOUT_S)
 
 
 class ReportsTest(WebTest):
@@ -152,7 +152,7 @@ class ReportsTest(WebTest):
         self.assertIn(self.addresses[lost], page)
         page = self.wait_for(follower, "/", 200, f"{self.addresses[lost]} does not answer")
         self.assertIn(f"This node follows {self.addresses[leader]}.", page)
-        wait_until(lambda: self.nodes[leader].insert(1) or self.get(leader, "/")[1].count('<path d="M') == 2, "bars in both plots", PATIENCE_S)
+        wait_until(lambda: self.nodes[leader].insert(1) or self.get(leader, "/")[1].count('<path d="M') == 2, "bars in both plots", TIMEOUT_S)
 
 
 class PortsTest(WebTest):
@@ -178,11 +178,11 @@ class PortsTest(WebTest):
         node = self.enter(f"file:n1/app.db?vfs=dqlite&http={own}")
         self.assertEqual(200, fetch(own, "/")[0])
         node.do("os.fork() or (open('forked', 'w'), time.sleep(5), os._exit(0))")
-        wait_until((self.directory / "forked").exists, "the child", PATIENCE_S)
+        wait_until((self.directory / "forked").exists, "the child", TIMEOUT_S)
         node.kill()
         self.enter(f"file:n1/app.db?vfs=dqlite&http={own}")
 
-    def test_a_wrong_address_gets_a_sentence_and_is_not_remembered(self):
+    def test_an_invalid_address_gets_an_error_message_and_is_not_remembered(self):
         with socket.create_server(("127.0.0.1", 0)) as taken:
             for value, words in ((f"127.0.0.1:{taken.getsockname()[1]}", "Address already in use: give another address, or http=off"),
                                  ("localhost", "an address with a port"), ("http://a:1", "an address with a port"), ("", "is empty")):
@@ -200,7 +200,7 @@ class PortsTest(WebTest):
 class RequestsTest(WebTest):
     def connect(self, address):
         host, port = address.split(":")
-        connection = socket.create_connection((host, int(port)), PATIENCE_S)
+        connection = socket.create_connection((host, int(port)), TIMEOUT_S)
         self.addCleanup(connection.close)
         return connection
 
@@ -241,8 +241,8 @@ class RequestsTest(WebTest):
                 if number % 200 == 0:
                     follower.insert(number)
                     self.assertLessEqual(descriptors(), before + most + 20)
-            wait_until(lambda: fetch(address, "/health")[0] == 200, "an answer amid the flood", PATIENCE_S)
-            wait_until(lambda: descriptors() < before + 20, "the end of idle connections", PATIENCE_S)
+            wait_until(lambda: fetch(address, "/health")[0] == 200, "an answer amid the flood", TIMEOUT_S)
+            wait_until(lambda: descriptors() < before + 20, "the end of idle connections", TIMEOUT_S)
             for connection in flood:
                 connection.close()
         self.assertEqual((term, 21), (leader.status("term"), len(leader.rows())))

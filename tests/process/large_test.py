@@ -42,7 +42,7 @@ class LargeTest(ScratchTest):
         return leader, (follower, other)
 
     def settled_sums(self, names):
-        """Returns SUMS when the fate of every transaction is known: a leader may write only then."""
+        """Returns SUMS when the outcome of every transaction is known, because a leader may write only then."""
         sums, = self.cluster.run(self.cluster.write(names, "PRAGMA user_version = 1;"), SUMS)
         self.assertIn(sums, ("1|3", "41|40000003"))  # the last entry may have been on its way
         return sums

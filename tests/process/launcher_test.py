@@ -13,23 +13,23 @@ PRINT_STATE = f'import sqlite3; print(*sqlite3.connect("n1/app.db").execute("{ST
 
 
 class CommandLineTest(LaunchingTest):
-    def test_wrong_arguments_get_a_sentence(self):
+    def test_wrong_arguments_get_an_error_message(self):
         (self.directory / "file").touch()
-        for words, sentence in (("", "say which database is replicated"),
-                                ("true --database x", "before the program"),
-                                ("--databse x", "there is no option --databse; there are --database, --serve, --listen"),
-                                ("-d x", "there is no option -d"),
-                                ("--database", "--database needs a value behind it"),
-                                ("--database x --listen -- true", "--listen needs a value behind it"),
-                                ("--database x --database y true", "--database is given twice, as 'x' and as 'y'"),
-                                ("--database file:x?vfs=dqlite true", "is no plain path"),
-                                ("--database :memory: true", "is no plain path"),
-                                ("--database missing/app.db", "missing does not exist: make it first (mkdir -p"),
-                                ("--database missing/ true", "missing does not exist"),
-                                ("--database file/app.db true", "file cannot be used: it is a file")):
+        for words, message in (("", "say which database is replicated"),
+                               ("true --database x", "before the program"),
+                               ("--databse x", "there is no option --databse; there are --database, --serve, --listen"),
+                               ("-d x", "there is no option -d"),
+                               ("--database", "--database needs a value behind it"),
+                               ("--database x --listen -- true", "--listen needs a value behind it"),
+                               ("--database x --database y true", "--database is given twice, as 'x' and as 'y'"),
+                               ("--database file:x?vfs=dqlite true", "is no plain path"),
+                               ("--database :memory: true", "is no plain path"),
+                               ("--database missing/app.db", "missing does not exist: make it first (mkdir -p"),
+                               ("--database missing/ true", "missing does not exist"),
+                               ("--database file/app.db true", "file cannot be used: it is a file")):
             done = self.execute(RUN, *words.split())
             self.assertEqual(2, done.returncode, words)
-            self.assertIn(sentence, done.stderr)
+            self.assertIn(message, done.stderr)
 
     def test_the_exit_status_is_that_of_the_program(self):
         os.mkfifo(self.directory / "pipe")
@@ -126,7 +126,7 @@ class ProgramsTest(LaunchingTest):
         self.assertEqual((0, ["new", "new", "unix"]), (done.returncode, sorted(done.stdout.split())))
         self.assertRegex(done.stderr, r"\Adqlite-run: .*two copies of SQLite.*\n\Z")
 
-    def test_a_static_sqlite_is_pointed_out_in_one_sentence(self):
+    def test_a_static_sqlite_is_pointed_out_in_one_message(self):
         program = self.compile("program", *STATIC_SQLITE)
         for database in ("n1/app.db", "n1/"):
             for parent in ([], ["env"]):
@@ -174,13 +174,13 @@ class NodeAloneTest(LaunchingTest):
         return node
 
     def ask(self, address, sql):
-        """Repeats SQL as a client until it succeeds, and returns the output."""
+        """Retries SQL as a client until it succeeds, and returns the output."""
         def attempt():
             done = self.execute("sqlite3", ":memory:", f".load '{EXTENSION}'", f"SELECT * FROM dqlite_query('{address}/app.db', '{sql}')")
             return done.returncode == 0 and done
         return wait_until(attempt, sql, 100).stdout
 
-    def test_it_serves_clients_until_a_signal_ends_it(self):
+    def test_it_serves_clients_until_a_signal_stops_it(self):
         address = f"127.0.0.1:{free_port()}"
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             node = self.node("n1", "--listen", address)

@@ -42,7 +42,7 @@ class LibraryTest(ScratchTest):
         including = {path.relative_to(REPOSITORY) for path in sources if "#include <openssl/" in path.read_text()}
         self.assertEqual({("raft/tls", ".cc")}, {(str(path.parent), path.suffix) for path in including})
 
-    def test_it_takes_no_symbol_from_its_host(self):
+    def test_it_takes_no_symbol_from_the_application(self):
         """The exceptions are weak hooks of gcc, for profiling and transactional memory."""
         imports = output("nm", "-D", "--undefined-only", "--just-symbols", EXTENSION).split()
         self.assertEqual([], [name for name in imports if not re.search("@GLIBC_|^(__gmon_start__|_ITM_|_ZGTt)", name)])

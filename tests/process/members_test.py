@@ -118,7 +118,7 @@ while True:
 class RolesTest(Members):
     roles = "grace=1000"
 
-    def test_a_standby_takes_the_place_of_a_dead_voter_that_comes_back_as_a_standby(self):
+    def test_a_standby_replaces_a_dead_voter_that_comes_back_as_a_standby(self):
         for name in NAMES[:2]:
             self.begin(name)
         self.wait_voters(3)

@@ -1,4 +1,4 @@
-"""A SELECT that is still open while its own connection commits, where the write turn is borrowed. The `sqlite3` shell
+"""A SELECT that is still open while its own connection commits, where the write lock is leased. The `sqlite3` shell
 cannot keep one open."""
 
 from cluster import Cluster
@@ -16,7 +16,7 @@ print(*node.execute("SELECT count(*), min(seen), max(seen) FROM t JOIN copy USIN
 
 
 class OpenCursorTest(ScratchTest):
-    def test_G50_a_cursor_goes_on_beside_own_commits_on_a_follower_and_in_guests(self):
+    def test_G50_a_cursor_survives_its_connections_commits_on_a_follower_and_in_guests(self):
         cluster = Cluster(self.directory)
         self.addCleanup(cluster.end)
         cluster.open("n1", f"listen={cluster.address('n1')}&timeout=60s")

@@ -6,9 +6,9 @@ import socket
 import unittest
 
 from processes import free_port, wait_until
-from sharing import PATIENCE, URI, SharingTest
+from sharing import TIMEOUT_S, URI, SharingTest
 
-SERVER, DEPLOY, STRANGER, GROUP = 61001, 61002, 61003, 61000
+SERVER, DEPLOY, OTHER_USER, GROUP = 61001, 61002, 61003, 61000
 
 
 def mode_of(path):
@@ -56,7 +56,7 @@ class SharedByGroup(SharingTest):
             if error.strerror == "Operation not supported":
                 self.skipTest("the file system has no access control lists")
 
-    def check_taking_turns(self, first, **server):
+    def check_alternating_hosts(self, first, **server):
         """Each user is the host, a guest, and the one who recovers the other's files after a kill."""
         deploy = self.opened_by(first, umask=0o022)
         deploy.sql("CREATE TABLE t(x)")
@@ -73,29 +73,29 @@ class SharedByGroup(SharingTest):
         deploy.insert(3)
         deploy.end()
         self.assertEqual([1, 2, 3], self.opened_by(SERVER, **server).rows())
-        self.check_kept_out(STRANGER, is_member=False)
+        self.check_kept_out(OTHER_USER, is_member=False)
 
     def test_root_and_the_server(self):
         self.lay_out(0, 0o2775, 0o664)
-        self.check_taking_turns(0)
+        self.check_alternating_hosts(0)
         files = [self.node_directory / name for name in ("door", "life", "lock", "identity")]
         self.assertEqual({(0o660, GROUP)}, {(mode_of(path), path.stat().st_gid) for path in files})
 
     def test_a_new_database_follows_the_directory(self):
         self.lay_out(0, 0o2775, None)
-        self.check_taking_turns(DEPLOY)
+        self.check_alternating_hosts(DEPLOY)
 
     def test_a_directory_that_does_not_pass_its_group_on(self):
         self.require_access_control_lists()
         self.lay_out(DEPLOY, 0o775, 0o664)
-        self.check_taking_turns(DEPLOY)
-        outsider = self.idle(prefix=["setpriv", "--reuid", str(STRANGER), "--regid", str(DEPLOY), "--clear-groups"])
+        self.check_alternating_hosts(DEPLOY)
+        outsider = self.idle(prefix=["setpriv", "--reuid", str(OTHER_USER), "--regid", str(DEPLOY), "--clear-groups"])
         self.assertFalse(outsider.do("os.access('n1/dqlite-node', os.X_OK)"))
 
     def test_an_owner_who_is_not_in_the_group(self):
         self.require_access_control_lists()
         self.lay_out(SERVER, 0o2775, 0o660)
-        self.check_taking_turns(DEPLOY, is_member=False)
+        self.check_alternating_hosts(DEPLOY, is_member=False)
 
     def test_a_group_that_may_only_read_the_database_stays_out(self):
         self.lay_out(DEPLOY, 0o2775, 0o644)
@@ -121,14 +121,14 @@ class SharedByGroup(SharingTest):
         self.lay_out(0, 0o2775, 0o600)
         self.found()
         self.database.chmod(0o660)
-        wait_until(lambda: mode_of(self.node_directory) == 0o770, "the node to open", PATIENCE)
+        wait_until(lambda: mode_of(self.node_directory) == 0o770, "the node to open", TIMEOUT_S)
         self.opened_by(SERVER).insert(1)
         create(self.database, 0o600, DEPLOY)
-        wait_until(lambda: (mode_of(self.node_directory), self.node_directory.stat().st_uid) == (0o700, DEPLOY), "the node to close", PATIENCE)
+        wait_until(lambda: (mode_of(self.node_directory), self.node_directory.stat().st_uid) == (0o700, DEPLOY), "the node to close", TIMEOUT_S)
         self.check_kept_out(SERVER)
         self.assertEqual([1], self.opened_by(DEPLOY, is_member=False).rows())
 
-    def test_a_host_that_gives_up_root_goes_on(self):
+    def test_a_host_that_drops_root_keeps_running(self):
         self.lay_out(0, 0o2775, 0o664)
         host = self.found()
         host.do(f"os.setgroups([{GROUP}]), os.setgid({SERVER}), os.setuid({SERVER})")
@@ -162,14 +162,14 @@ class Copies(SharingTest):
 
     def member(self, name):
         (self.directory / name).mkdir(exist_ok=True)
-        place = f"listen={self.first}" if name == "n1" else f"listen=127.0.0.1:{free_port()}&join={self.first}"
-        return self.enter(f"{URI.replace('n1', name)}&{place}")
+        parameters = f"listen={self.first}" if name == "n1" else f"listen=127.0.0.1:{free_port()}&join={self.first}"
+        return self.enter(f"{URI.replace('n1', name)}&{parameters}")
 
     def modes(self, database, *members):
         """Returns the mode of each member's file, once all of them have the database."""
         for member in members:
             wait_until(lambda: member.sql(f"SELECT 1 FROM dqlite_status WHERE name = 'database' AND value LIKE '{database}:%' "
-                                          "AND value NOT LIKE '%checksum 0000000000000000%'"), "a copy", PATIENCE)
+                                          "AND value NOT LIKE '%checksum 0000000000000000%'"), "a copy", TIMEOUT_S)
         return [mode_of(path) for path in sorted(self.directory.glob(f"n?/{database}"))]
 
     def test_a_copy_is_as_open_as_the_original_on_the_leader_or_on_a_follower(self):
@@ -191,7 +191,7 @@ class Copies(SharingTest):
         follower.end()
         (self.directory / "n2" / "app.db").unlink()
         self.assertEqual([7], self.enter(URI.replace("n1", "n2")).sql("SELECT x FROM t"))
-        wait_until(lambda: self.stock("n2/app.db", "SELECT x FROM t") == ["7"], "the file to be repaired", PATIENCE)
+        wait_until(lambda: self.stock("n2/app.db", "SELECT x FROM t") == ["7"], "the file to be repaired", TIMEOUT_S)
         self.assertEqual(0o600, mode_of(self.directory / "n2" / "app.db"))
 
     def test_a_backup_is_no_more_open_than_its_database(self):

@@ -29,13 +29,13 @@ CREATE TABLE second.journal(position INTEGER PRIMARY KEY, id INTEGER);
 class Node:
     """A process of pipeline_node."""
 
-    def __init__(self, directory, name, life, parameters):
+    def __init__(self, directory, name, generation, parameters):
         (directory / name).mkdir(exist_ok=True)
         self.name = name
-        self._errors = open(directory / f"errors-{name}-{life}", "w+")
+        self._errors = open(directory / f"errors-{name}-{generation}", "w+")
         self._process = subprocess.Popen(
             [BUILD / "tests" / "pipeline_node", EXTENSION.with_suffix(""),
-             f"file:{directory}/{name}/app.db?vfs=dqlite&{parameters}", directory / "histories" / f"{name}-{life}", str(life)],
+             f"file:{directory}/{name}/app.db?vfs=dqlite&{parameters}", directory / "histories" / f"{name}-{generation}", str(generation)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors, text=True)
         self._answer("up")
 
@@ -82,18 +82,18 @@ class PipelineTest(ScratchTest):
         self.dice = random.Random(self.seed)
         (self.directory / "histories").mkdir()
         self.ports = {name: free_port() for name in NAMES}
-        self.lives = 0
+        self.generation = 0
         self.nodes = {}
         self.timeouts_ns = {}  # by process
         self.addCleanup(lambda: [node.end() for node in self.nodes.values() if node.is_alive()])
 
     def begin(self, name):
-        self.lives += 1
+        self.generation += 1
         join = "" if name == "n1" else f"&join=127.0.0.1:{self.ports['n1']}"
         # With a short time-out of COMMIT some outcomes remain unknown. n1 keeps a long one for the final questions.
-        timeout = 5000 if name == "n1" or self.lives <= len(NAMES) else self.dice.choice((300, 5000))
-        self.timeouts_ns[f"{name}-{self.lives}"] = timeout * 10**6
-        self.nodes[name] = Node(self.directory, name, self.lives,
+        timeout = 5000 if name == "n1" or self.generation <= len(NAMES) else self.dice.choice((300, 5000))
+        self.timeouts_ns[f"{name}-{self.generation}"] = timeout * 10**6
+        self.nodes[name] = Node(self.directory, name, self.generation,
                                 f"listen=127.0.0.1:{self.ports[name]}&timeout={timeout}{join}{self.parameters.format(name=name)}")
         return self.nodes[name]
 
@@ -163,7 +163,7 @@ class PipelineTest(ScratchTest):
             self.assertEqual(["ok", "ok"], self.nodes[name].ask("PRAGMA main.integrity_check; PRAGMA second.integrity_check"))
         self.leader()
         self.assertEqual(["ok|6"], self.nodes["n1"].ask("SELECT result, count(*) FROM dqlite_verify GROUP BY result"))
-        paths = [self.directory / f"{schema}-{self.lives}.db" for schema in ("main", "second")]
+        paths = [self.directory / f"{schema}-{self.generation}.db" for schema in ("main", "second")]
         for path in paths:
             index = self.nodes["n1"].ask(f"SELECT dqlite_backup('{path}', '{path.name.partition('-')[0]}')")
             self.assertTrue(index[0].isdigit(), index)
@@ -174,7 +174,7 @@ class PipelineTest(ScratchTest):
         self.assertEqual([], judge.problems[:10], f"{len(judge.problems)} problems in {self.directory}")
         return judge
 
-    def test_every_transaction_is_as_its_writer_was_told_whatever_befalls_the_leader(self):
+    def test_every_reported_outcome_is_true_whatever_happens_to_the_leader(self):
         self.campaign()
 
     def test_the_same_with_tls_while_the_keys_are_replaced(self):

@@ -6,7 +6,7 @@ import signal
 
 from processes import IS_LONG, free_port, wait_until
 from protocol_client import Client
-from sharing import LEADERSHIP_LOST, NOT_COMMITTED, PATIENCE, URI, SharingTest
+from sharing import LEADERSHIP_LOST, NOT_COMMITTED, TIMEOUT_S, URI, SharingTest
 from three_nodes import NODES, ThreeNodesTest
 
 INTERRUPT = 9
@@ -95,7 +95,7 @@ class PositionsOnOneNode(SharingTest):
         guest.sql("COMMIT")
         self.assertEqual(("committed", [name]), (outcome(guest, name), guest.rows()))
 
-    def test_a_large_transaction_is_named_and_barred_like_a_small_one(self):
+    def test_a_large_transaction_is_named_and_fenced_like_a_small_one(self):
         host, guest = self.found(), self.enter()
         for is_asked in (True, False):
             name = open_named(host)
@@ -146,13 +146,13 @@ class PositionsInACluster(ThreeNodesTest):
         def attempt():
             name = self.try_named(program)
             return name and self.attempt(program, end)[0] == 0 and name
-        return wait_until(attempt, end, PATIENCE)
+        return wait_until(attempt, end, TIMEOUT_S)
 
     def cut_off(self, leader, followers):
         """Lets a COMMIT of the leader run out of time. Returns its name and code; the followers are left stopped."""
         host = self.hosts[leader]
         host.do(f"enter({self.uri(leader, 300)!r})")
-        name = wait_until(lambda: self.try_named(host), "the write turn", PATIENCE)
+        name = wait_until(lambda: self.try_named(host), "the write lock", TIMEOUT_S)
         for each in followers:
             self.hosts[each].stop()
         code, _ = self.attempt(host, "COMMIT")
@@ -188,18 +188,18 @@ class PositionsInACluster(ThreeNodesTest):
         host.do(f"enter({self.uri(behind)!r})")
         host.tell(rows_at(position))
         for each in others:
-            each.go_on()
+            each.resume()
         self.assertIn(name, host.answer())
 
     def test_a_commit_that_was_cut_off_is_committed_when_a_follower_comes_back(self):
         def attempt():
             leader, followers = self.roles()
             name, code = self.cut_off(leader, followers)
-            self.hosts[followers[0]].go_on()
+            self.hosts[followers[0]].resume()
             outcome(self.hosts[followers[0]], name)
-            self.hosts[followers[1]].go_on()
+            self.hosts[followers[1]].resume()
             return (self.agreed_outcome(name), code) == ("committed", LEADERSHIP_LOST)
-        wait_until(attempt, "a COMMIT that is cut off and committed", PATIENCE)
+        wait_until(attempt, "a COMMIT that is cut off and committed", TIMEOUT_S)
 
     def test_a_commit_that_only_a_killed_leader_has_is_not_committed(self):
         def attempt():
@@ -212,16 +212,16 @@ class PositionsInACluster(ThreeNodesTest):
             self.begin(leader)
             self.assertEqual(before, self.agreed_outcome(name))
             return (before, code) == ("not committed", LEADERSHIP_LOST)
-        wait_until(attempt, "a COMMIT that is cut off and lost", PATIENCE)
+        wait_until(attempt, "a COMMIT that is cut off and lost", TIMEOUT_S)
 
-    def test_a_follower_does_not_repeat_a_commit_that_was_said_to_be_lost(self):
-        leader, (borrower, other) = self.roles()
-        name = open_named(self.hosts[borrower])
-        self.hosts[borrower].stop()
+    def test_a_follower_does_not_retry_a_commit_that_was_reported_as_not_committed(self):
+        leader, (writer, other) = self.roles()
+        name = open_named(self.hosts[writer])
+        self.hosts[writer].stop()
         self.assertEqual("not committed", outcome(self.hosts[other], name))
         self.hosts.pop(leader).kill()
-        self.hosts[borrower].go_on()
-        self.assertEqual(NOT_COMMITTED, self.attempt(self.hosts[borrower], "COMMIT")[0])
+        self.hosts[writer].resume()
+        self.assertEqual(NOT_COMMITTED, self.attempt(self.hosts[writer], "COMMIT")[0])
         self.assertEqual("not committed", self.agreed_outcome(name))
 
     def test_outcomes_are_found_in_the_log_after_a_checkpoint_and_a_restart_of_all(self):
@@ -241,7 +241,7 @@ class PositionsInACluster(ThreeNodesTest):
 
         def wait_for_names():
             before = len(dict(told()))
-            wait_until(lambda: len(dict(told())) >= before + 30, "more transactions", PATIENCE)
+            wait_until(lambda: len(dict(told())) >= before + 30, "more transactions", TIMEOUT_S)
 
         def end_all(programs):
             for each in programs:
@@ -249,11 +249,11 @@ class PositionsInACluster(ThreeNodesTest):
                 each.wait()
         (self.directory / "told").touch()
         stressing = {name: [self.start(STRESS, self.uri(name))] for name in NODES}
-        for turn in range(40 if IS_LONG else 4):
+        for iteration in range(40 if IS_LONG else 4):
             wait_for_names()
             leader, followers = self.roles()
-            name = leader if turn % 2 == 0 else random.choice(followers)
-            if turn % 4 < 2:  # the whole machine; else its guest takes over
+            name = leader if iteration % 2 == 0 else random.choice(followers)
+            if iteration % 4 < 2:  # the whole machine; else its guest takes over
                 end_all(stressing.pop(name))
             self.hosts[name].kill()
             self.begin(name)

@@ -37,7 +37,7 @@ node.execute("CREATE TABLE second.t(row TEXT)")
 class Worker:
     """A worker.py process and its output. `tried`, `acknowledged` and `refused` are sets of ids."""
 
-    _lives = itertools.count(1)  # process ids come again in a long test
+    _generations = itertools.count(1)  # process ids come again in a long test
 
     def __init__(self, directory, name, port, parameters="", extension=EXTENSION):
         (directory / name).mkdir(exist_ok=True)
@@ -46,7 +46,7 @@ class Worker:
         self.tried, self.acknowledged, self.refused = set(), set(), set()
         self._answers = queue.Queue()
         self._errors = tempfile.TemporaryFile()
-        self._process = subprocess.Popen([PYTHON, HERE / "worker.py", extension.with_suffix(""), uri, f"{name}-{next(self._lives)}"],
+        self._process = subprocess.Popen([PYTHON, HERE / "worker.py", extension.with_suffix(""), uri, f"{name}-{next(self._generations)}"],
                                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors, text=True)
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()

@@ -6,7 +6,7 @@ def connect(uri, **options):
     loader.close()
     return sqlite3.connect(uri, uri=True, isolation_level=None, check_same_thread=False, **options)
 def refusal(connection, sql):
-    """Returns the extended error code and the sentence with which `sql` is refused. Ends any transaction."""
+    """Returns the extended error code and the message with which `sql` is refused. Ends any transaction."""
     try:
         connection.execute(sql).fetchall()
     except sqlite3.Error as error:

@@ -1,4 +1,4 @@
-"""What is left of a cluster goes on alone if its operator says so, with every row that it has."""
+"""What is left of a cluster continues alone if its operator says so, with every row that it has."""
 
 import shutil
 
@@ -26,7 +26,7 @@ class RecoverTest(ScratchTest):
     def status(self, node, name):
         return self.cluster.run(node, f"SELECT value FROM dqlite_status WHERE name = '{name}';")
 
-    def test_the_survivor_of_three_goes_on_with_every_acknowledged_row(self):
+    def test_the_survivor_of_three_continues_with_every_acknowledged_row(self):
         cluster = self.cluster
         self.begin_three()
         for row in range(ROWS):
@@ -74,7 +74,7 @@ class RecoverTest(ScratchTest):
         self.assertEqual(identity, self.status("n3", "cluster_id"))
         self.assertEqual([], cluster.run("n3", "INSERT INTO t VALUES(2, 'two');"))
 
-    def test_a_damaged_node_that_is_alone_goes_on_in_front_of_the_damage(self):
+    def test_a_damaged_single_node_recovers_with_the_entries_before_the_damage(self):
         cluster = self.cluster
         cluster.open("n1", f"listen={cluster.address('n1')}")
         cluster.run("n1", "CREATE TABLE t(id INTEGER PRIMARY KEY, word TEXT);")

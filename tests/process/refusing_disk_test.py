@@ -52,19 +52,19 @@ class RefusingDiskTest(DiskTest):
     def test_without_permission_it_refuses_writes_until_there_is_some(self):
         self.as_nobody()
         node = self.begin()
-        places = [self.directory / "n1" / "dqlite-node", self.directory / "n1"]
-        for place in places:
-            place.chmod(0o500)
-        self.addCleanup(lambda: [place.chmod(0o700) for place in reversed(places)])
+        folders = [self.directory / "n1" / "dqlite-node", self.directory / "n1"]
+        for folder in folders:
+            folder.chmod(0o500)
+        self.addCleanup(lambda: [folder.chmod(0o700) for folder in reversed(folders)])
         # The COMMIT that meets the error may have been proposed already. Its outcome is open until there is permission
         # again.
         self.assertIn(self.until_refused(node), ("10506", "SQLITE_FULL"))
         self.check_whole(node)
         self.assertEqual("leader", node.ask("SELECT value FROM dqlite_status WHERE name = 'state'"))
         wait_until(lambda: "Permission denied" in node.ask("SELECT value FROM dqlite_status WHERE name = 'warning'"), "a warning")
-        for place in reversed(places):
-            place.chmod(0o700)
-        wait_until(lambda: node.ask("rows 301 301") == "done", "the node to go on")
+        for folder in reversed(folders):
+            folder.chmod(0o700)
+        wait_until(lambda: node.ask("rows 301 301") == "done", "the node to recover")
         wait_until(lambda: node.ask("SELECT dqlite_checkpoint() ->> 'index' > 0") == "1", "a checkpoint")
         self.check_whole(node)
 
@@ -161,7 +161,7 @@ class RefusingDiskTest(DiskTest):
         self.check_whole(node)
         self.assertEqual("leader", node.ask("SELECT value FROM dqlite_status WHERE name = 'state'"))
         filler.unlink()
-        wait_until(lambda: node.ask("rows 301 301") == "done", "the node to go on")
+        wait_until(lambda: node.ask("rows 301 301") == "done", "the node to recover")
         self.check_whole(node)
         node.kill()
 
@@ -176,6 +176,6 @@ class RefusingDiskTest(DiskTest):
         self.assertIn("Disk quota exceeded", node.ask("SELECT dqlite_last_error()"))
         self.check_whole(node)
         exceeded.unlink()
-        wait_until(lambda: node.ask("rows 301 301") == "done", "the node to go on")
+        wait_until(lambda: node.ask("rows 301 301") == "done", "the node to recover")
         wait_until(lambda: node.ask("SELECT dqlite_checkpoint() ->> 'index' > 0") == "1", "a checkpoint")
         self.check_whole(node)

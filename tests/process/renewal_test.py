@@ -24,7 +24,7 @@ class RenewalTest(ScratchTest):
             cluster.open(name, f"listen={cluster.address(name)}&join={cluster.address('n1')}")
         cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
 
-    def rot_under_a_change(self, name):
+    def corrupt_a_changed_page(self, name):
         cluster = self.cluster
         cluster.wait_answer(name, "SELECT count(*) FROM t;", [str(ROWS)])
         cluster.run(name, "SELECT dqlite_checkpoint();")
@@ -38,7 +38,7 @@ class RenewalTest(ScratchTest):
             cluster.run(cluster.write(["n1", "n2"], "UPDATE t SET x = randomblob(3000);"), "SELECT dqlite_checkpoint();")
             cluster.wait_answer("n2", "SELECT count(*) FROM dqlite_status WHERE name = 'wal_frames' AND value = 0;", ["1"])
         finally:
-            cluster.shells[name].go_on()
+            cluster.shells[name].resume()
 
     def check_equal(self, name):
         newest = self.cluster.run(self.cluster.wait_leader(self.cluster.shells), "SELECT sum(length(x)), max(hex(substr(x, 1, 8))) FROM t;")
@@ -50,7 +50,7 @@ class RenewalTest(ScratchTest):
         self.assertEqual(["ok|3"], self.cluster.run(name, "SELECT result, count(*) FROM dqlite_verify GROUP BY 1;"))
 
     def test_a_follower_gets_its_copy_anew_by_itself(self):
-        self.rot_under_a_change("n3")
+        self.corrupt_a_changed_page("n3")
         self.check_equal("n3")
         self.cluster.write(self.cluster.shells, "DELETE FROM t WHERE id % 2;")
         self.check_equal("n3")
@@ -85,7 +85,7 @@ class RenewalTest(ScratchTest):
             self.check_all(names, row)
         self.assertEqual(["precious"], self.stock("other.db", "SELECT x FROM other"))
 
-    @unittest.skipUnless(IS_LONG, "a hand-over that fails is repeated after half a minute")
+    @unittest.skipUnless(IS_LONG, "a hand-over that fails is retried after half a minute")
     def test_a_leader_whose_file_is_truncated_twice_hands_over_twice(self):
         cluster, names = self.cluster, ["n1", "n2", "n3"]
         for row in (ROWS + 1, ROWS + 2):

@@ -88,7 +88,7 @@ class ContainersTest(SharingTest):
 
 
 class ResignationTest(SharingTest):
-    def test_a_host_that_cannot_serve_guests_gives_the_node_up_and_goes_on_as_a_guest(self):
+    def test_a_host_that_cannot_serve_guests_gives_the_node_up_and_continues_as_a_guest(self):
         host = self.found()
         guest = self.enter()
         guest.insert(1)

@@ -1,6 +1,6 @@
 """All nodes are restored from backups of different moments, and started one after another in every order.
 
-Either the cluster goes on from the newest backup and says so, or the node that has it refuses the history of the
+Either the cluster continues from the newest backup and says so, or the node that has it refuses the history of the
 others and says what to do.
 """
 
@@ -14,7 +14,7 @@ from cluster import Cluster, wait_until
 OLDEST, MIDDLE, NEWEST = NAMES = ("n2", "n1", "n3")
 
 
-class SetBackTest(WritersTest):
+class RestoredNodesTest(WritersTest):
     def setUp(self):
         super().setUp()
         self.cluster = Cluster(self.directory)
@@ -40,7 +40,7 @@ class SetBackTest(WritersTest):
             worker.kill()
         return rows
 
-    def put_back(self, name):
+    def restore(self, name):
         """Restores a backup into the same directories, with the same inodes, as a disk snapshot does."""
         for path in (self.directory / name).rglob("*"):
             if not path.is_dir():
@@ -50,7 +50,7 @@ class SetBackTest(WritersTest):
     def open(self, name):
         return self.cluster.open(name, f"listen={self.address(name)}&timeout=500")
 
-    def patient_leader(self, names):
+    def leader_with_long_timeout(self, names):
         """Waits for a leader, and returns its name. Its shell gets a connection whose time-out suffices for a commit."""
         leader = self.cluster.wait_leader(names)
         self.assertEqual([], self.cluster.run(leader, f".open 'file:{leader}/app.db?vfs=dqlite&timeout=10s'"))
@@ -64,11 +64,11 @@ class SetBackTest(WritersTest):
         self.assertEqual([], self.open(first))
         self.assertIn("database is locked", run(first, "INSERT INTO t VALUES('too early', '');")[0])
         self.assertEqual([], self.open(second))
-        self.assertEqual([], run(self.patient_leader([first, second]), "INSERT INTO t VALUES('of two', '');"))
+        self.assertEqual([], run(self.leader_with_long_timeout([first, second]), "INSERT INTO t VALUES('of two', '');"))
         if self.open(last):
             return "\n".join(run(last, "SELECT dqlite_last_error();"))
         fault = "SELECT value FROM dqlite_status WHERE name = 'fault' AND value IS NOT NULL;"
-        # The newest learns from the others' greetings that theirs is another history.
+        # The newest learns from the others' hello messages that theirs is another history.
         return "\n".join(wait_until(lambda: run(last, fault), "its refusal") if last == NEWEST else run(last, fault))
 
     def warnings(self, names):
@@ -78,7 +78,7 @@ class SetBackTest(WritersTest):
     def check_same(self, names, rows):
         """Checks that these nodes have the same content, with `rows` rows from before."""
         cluster = self.cluster
-        leader = self.patient_leader(names)
+        leader = self.leader_with_long_timeout(names)
         self.assertEqual([], cluster.run(leader, "INSERT INTO t VALUES('in the end', '');"))
         for name in names:
             cluster.wait_answer(name, "SELECT count(*) FROM t WHERE row = 'in the end';", ["1"])
@@ -86,18 +86,18 @@ class SetBackTest(WritersTest):
         cluster.wait_answer(leader, checked, [f"{len(names)}|1|ok"])
         self.assertGreaterEqual(int(cluster.run(leader, "SELECT count(*) FROM t WHERE row LIKE 'n_-%';")[0]), rows)
 
-    def go_on_with_the_leaders(self, leaders):
-        """Follows the first advice of the refusal: goes on with the leader's history."""
+    def keep_the_leaders_history(self, leaders):
+        """Follows the first advice of the refusal, which is to keep the leader's history."""
         cluster = self.cluster
-        leader = self.patient_leader(leaders)
+        leader = self.leader_with_long_timeout(leaders)
         self.assertEqual(["2"], cluster.run(leader, f"SELECT dqlite_remove('{self.address(NEWEST)}');"))
         cluster.kill(NEWEST)
         shutil.rmtree(self.directory / NEWEST)
         cluster.open(NEWEST, f"listen={self.address(NEWEST)}&join={self.address(leader)}")
         self.check_same(NAMES, 0)
 
-    def go_on_with_the_newest(self):
-        """Follows the second advice of the refusal: goes on with the newest backup."""
+    def keep_the_newest_backup(self):
+        """Follows the second advice of the refusal, which is to keep the newest backup."""
         cluster = self.cluster
         cluster.end()
         self.open(NEWEST)
@@ -108,22 +108,22 @@ class SetBackTest(WritersTest):
         self.check_same(NAMES, self.held_rows)
 
     def check_refusal(self, order, refusal):
-        # The newest fails at the leader's first message, perhaps before it has greeted the other one.
+        # The newest fails at the leader's first message, perhaps before it has sent its hello to the other node.
         leader = self.cluster.wait_leader(order[:2])
         wait_until(lambda: "two histories" in self.warnings([leader]), "the leader's warning")
         for said in (refusal, self.warnings([leader])):
             self.assertIn("two histories", said)
             self.assertIn("dqlite_recover('force')", said)
         if order[0] == OLDEST:
-            self.go_on_with_the_leaders(order[:2])
+            self.keep_the_leaders_history(order[:2])
         else:
-            self.go_on_with_the_newest()
+            self.keep_the_newest_backup()
 
-    def test_nothing_is_lost_in_silence_in_any_order_of_start(self):
+    def test_no_start_order_loses_data_silently(self):
         for order in itertools.permutations(NAMES):
             with self.subTest(order=order):
                 for name in NAMES:
-                    self.put_back(name)
+                    self.restore(name)
                 refusal = self.start(order)
                 if order[-1] != NEWEST:
                     self.assertEqual("", refusal)

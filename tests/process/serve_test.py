@@ -25,7 +25,7 @@ class ServingTest(LaunchingTest):
         self.addCleanup(process.kill)
         return process
 
-    def test_the_node_has_shut_down_when_a_container_ends(self):
+    def test_the_node_has_shut_down_when_a_container_exits(self):
         if self.execute(*CONTAINER, "true").returncode != 0:
             self.skipTest("process namespaces are not available")
         for name, init in (("first", []), ("second", ["sh", "-c", '"$@"; exit', "sh"])):

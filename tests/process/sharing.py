@@ -8,9 +8,9 @@ from processes import ScratchTest, wait_until
 
 URI = "file:n1/app.db?vfs=dqlite&timeout=60000"
 LEADERSHIP_LOST, NOT_COMMITTED, SNAPSHOT_LOST = 10 | 41 << 8, 10 | 42 << 8, 10 | 44 << 8
-PATIENCE = 100
+TIMEOUT_S = 100
 
-# Evaluates each line of its input, and prints the value, or the code and the sentence of an error.
+# Evaluates each line of its input, and prints the value, or the code and the message of an error.
 EVALUATOR = """
 import resource
 node, acknowledged, errors, writes = None, [], [], True
@@ -72,7 +72,7 @@ class Program:
         return self.answer()
 
     def fails(self, expression):
-        """Returns the extended error code and the sentence."""
+        """Returns the extended error code and the message."""
         self.tell(expression)
         code, value = self.outcome()
         assert code != 0, f"{expression} gave {value}"
@@ -92,7 +92,7 @@ class Program:
 
     def end(self):
         self.process.stdin.close()
-        assert (self.process.stdout.read(), self.process.wait(PATIENCE)) == ("", 0)
+        assert (self.process.stdout.read(), self.process.wait(TIMEOUT_S)) == ("", 0)
 
     def kill(self):
         self.process.kill()
@@ -102,7 +102,7 @@ class Program:
         self.process.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, self.pid, os.WSTOPPED)
 
-    def go_on(self):
+    def resume(self):
         self.process.send_signal(signal.SIGCONT)
 
 

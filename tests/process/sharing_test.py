@@ -23,7 +23,7 @@ class ComingIn(SharingTest):
         self.assertEqual([[1] * 8] * 8, [each.rows() for each in programs])
         self.assertEqual(["guest"] * 7 + ["host"], sorted(each.status("process") for each in programs))
 
-    def test_G2_the_door_of_a_dead_host_is_replaced_and_goes_with_the_last_process(self):
+    def test_G2_the_guest_socket_of_a_dead_host_is_replaced_and_the_last_process_removes_it(self):
         self.found().kill()
         self.assertTrue((self.node_directory / "door").is_socket())
         host = self.enter()
@@ -42,7 +42,7 @@ class ComingIn(SharingTest):
         self.enter(uri).insert(1)
         self.assertEqual([1], host.rows())
 
-    def test_a_node_runs_without_a_door(self):
+    def test_a_node_runs_without_a_guest_socket(self):
         (self.node_directory / "door").mkdir(parents=True)
         host = self.found()
         self.assertIn("other processes cannot use this node", str(host.sql("SELECT value FROM dqlite_status")))
@@ -98,7 +98,7 @@ def use_up():
         self.enter().insert(1)
         self.assertEqual([1], host.rows())
 
-    def test_G55_another_address_is_refused_until_the_node_has_ended(self):
+    def test_G55_another_address_is_refused_until_the_node_has_stopped(self):
         host, other = self.found(), self.idle()
         opening = f"enter('{URI}&listen=127.0.0.1:{free_port()}')"
         self.assertIn(f"runs in process {host.pid} without network: end all programs that use it", other.fails(opening)[1])
@@ -113,7 +113,7 @@ def use_up():
             print(os.getpid(), file=lock, flush=True)
             self.assertRegex(self.idle().fails(f"enter({HASTY!r})")[1], f"in use by pid {os.getpid()}; .* needs a local file system")
 
-    def test_G33_the_host_of_a_removed_directory_leaves_the_door_of_the_next_node(self):
+    def test_G33_the_host_of_a_removed_directory_leaves_the_guest_socket_of_the_next_node(self):
         old = self.found()
         old.sql("SELECT dqlite_checkpoint()")
         shutil.move(self.directory / "n1", self.directory / "old")
@@ -134,23 +134,23 @@ class StoppedAndKilled(SharingTest):
         named = f"process {host.pid}, which runs the node of .*, is stopped"
         self.assertRegex(guest.fails("sql('INSERT INTO t VALUES(2)')")[1], named)
         self.assertRegex(self.idle().fails(f"enter({HASTY!r})")[1], named)
-        host.go_on()
+        host.resume()
         guest.do(f"enter({URI!r})")
         guest.insert(3)
         self.assertEqual([1, 3], host.rows())
 
-    def test_a_stopped_guest_loses_its_turn_and_is_told(self):
+    def test_a_stopped_guest_loses_its_lease_and_gets_an_error(self):
         host, guest = self.found(), self.enter()
         guest.sql("BEGIN")
         guest.insert(1)
         guest.stop()
         host.insert(2)
-        guest.go_on()
+        guest.resume()
         self.assertEqual(NOT_COMMITTED, guest.fails("sql('COMMIT')")[0])
         guest.insert(3)
         self.assertEqual([2, 3], host.rows())
 
-    def test_a_killed_guest_leaves_its_turn_and_nothing_else(self):
+    def test_a_killed_guest_releases_the_write_lock_and_commits_nothing(self):
         host, guest = self.found(), self.enter()
         guest.sql("BEGIN")
         guest.insert(1)

@@ -54,7 +54,7 @@ class ShortageTest(ScratchTest):
     def status(self, process, name):
         return self.sql(process, f"SELECT value FROM dqlite_status WHERE name = '{name}'")[0][0]
 
-    def test_a_node_goes_on_when_its_process_has_no_descriptor_left(self):
+    def test_a_node_keeps_running_when_its_process_has_no_descriptor_left(self):
         node = self.node("n1")
         self.open(node)
         self.assertEqual([], self.sql(node, "CREATE TABLE t(x)"))
@@ -64,7 +64,7 @@ class ShortageTest(ScratchTest):
         self.assertLessEqual({str(each) for each in said}, {"[]", "database or disk is full (13)"})
         self.assertEqual(said.count([]), self.sql(node, "SELECT count(*) FROM t")[0][0])
         self.run_in(node, "give_back()")
-        wait_until(lambda: self.sql(node, "INSERT INTO t VALUES('after')") == [], "the node to go on")
+        wait_until(lambda: self.sql(node, "INSERT INTO t VALUES('after')") == [], "the node to recover")
         self.assertEqual("leader", self.status(node, "state"))
 
     def test_a_listener_for_which_no_descriptor_is_left_does_not_hold_up_the_node(self):
@@ -155,8 +155,8 @@ resource.setrlimit(resource.RLIMIT_AS, (size + 100000, resource.RLIM_INFINITY))"
             self.open(node)
         self.assertEqual([], self.sql(first, "CREATE TABLE t(x)"))
         address = first.uri.partition("listen=")[2]
-        self.run_in(second, f"patient, node = node, connect({second.uri.replace('timeout=20000', 'timeout=2000')!r})")
+        self.run_in(second, f"original, node = node, connect({second.uri.replace('timeout=20000', 'timeout=2000')!r})")
         self.run_in(second, "limit = resource.getrlimit(resource.RLIMIT_NPROC); resource.setrlimit(resource.RLIMIT_NPROC, (1, limit[1]))")
         self.assertIn("(", self.sql(second, "SELECT dqlite_join('localhost:1')"))
-        self.run_in(second, "resource.setrlimit(resource.RLIMIT_NPROC, limit); node = patient")
+        self.run_in(second, "resource.setrlimit(resource.RLIMIT_NPROC, limit); node = original")
         self.assertEqual([[address]], self.sql(second, f"SELECT dqlite_join('{address}')"))

@@ -1,4 +1,4 @@
-"""The process that runs a node ends, and another one of the machine goes on with it."""
+"""The process that runs a node exits, and another process of the machine takes over."""
 
 import fcntl
 import os
@@ -9,7 +9,7 @@ import subprocess
 import time
 
 from processes import IS_LONG, free_port, wait_until
-from sharing import NOT_COMMITTED, PATIENCE, SNAPSHOT_LOST, URI, Program, SharingTest
+from sharing import NOT_COMMITTED, TIMEOUT_S, SNAPSHOT_LOST, URI, Program, SharingTest
 
 ROUNDS = 100 if IS_LONG else 5
 FILL = "WITH n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 200) INSERT INTO t SELECT printf('%.3000c', 'a') FROM n"
@@ -119,7 +119,7 @@ class TakingOver(SharingTest):
         for sql in ("INSERT INTO t VALUES(1)", "BEGIN EXCLUSIVE"):
             self.assertIn("database is locked", self.stock("n1/app.db", sql)[0])
         self.assertEqual(["0"], self.stock("n1/app.db", "SELECT count(*) FROM t"))
-        guest.go_on()
+        guest.resume()
         guest.insert(2)
         self.assertEqual([2], guest.rows())
 
@@ -150,7 +150,7 @@ class TakingOver(SharingTest):
         host.do(f"enter({URI!r})")
         self.assertEqual(([1, 2], "guest"), (host.rows(), host.status("process")))
 
-    def test_a_life_that_was_deleted_or_cut_short_is_written_anew(self):
+    def test_a_deleted_or_truncated_generation_file_is_rewritten(self):
         self.found().end()
         (self.node_directory / "life").write_bytes(b"x")
         host, guests = self.enter(), [self.enter(), self.enter()]
@@ -162,23 +162,23 @@ class TakingOver(SharingTest):
 
 
 class WhoIsNext(SharingTest):
-    """A guest holds back only for a time, so these tests look at the ranks, and not at who wins."""
+    """A guest holds back only for a time, so these tests check the ranks, and not who wins."""
 
     def has_rank(self, rank):
-        with open(self.node_directory / "life") as life:
-            found = fcntl.fcntl(life, fcntl.F_GETLK, FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, rank, 1, 0))
+        with open(self.node_directory / "life") as file:
+            found = fcntl.fcntl(file, fcntl.F_GETLK, FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, rank, 1, 0))
         return FLOCK.unpack(found)[0] != fcntl.F_UNLCK
 
-    def test_G36_a_nice_guest_stands_back_but_not_for_ever(self):
+    def test_G36_a_low_priority_guest_delays_its_takeover_but_not_for_ever(self):
         host, stopped, nice = self.found(), self.enter(), self.enter(prefix=["nice", "-n", "1"])
         wait_until(lambda: self.has_rank(NICE), "its rank")
         stopped.stop()
         host.kill()
         nice.insert(1)
-        stopped.go_on()
+        stopped.resume()
         self.assertEqual([1], stopped.rows())
 
-    def test_the_launcher_without_a_program_stands_first(self):
+    def test_the_launcher_without_a_program_ranks_first(self):
         host = self.found()
         with subprocess.Popen([self.extension.parent / "dqlite-run", "--database", "n1/app.db"], cwd=self.directory, stderr=subprocess.DEVNULL) as server:
             try:
@@ -188,7 +188,7 @@ class WhoIsNext(SharingTest):
                 self.enter().insert(1)
             finally:
                 server.terminate()
-            self.assertEqual(0, server.wait(PATIENCE))
+            self.assertEqual(0, server.wait(TIMEOUT_S))
 
 
 class Unable(SharingTest):
@@ -203,7 +203,7 @@ class Unable(SharingTest):
         guest.stop()
         host.kill()
         with socket.create_server(("127.0.0.1", port)):
-            guest.go_on()
+            guest.resume()
             self.wait_for_fault(guest, "address already in use")
             with open(self.node_directory / "lock", "a") as lock:
                 fcntl.lockf(lock, fcntl.LOCK_EX)  # the guest has given it back
@@ -216,7 +216,7 @@ class Unable(SharingTest):
         guest.stop()
         host.kill()
         shutil.rmtree(self.node_directory)
-        guest.go_on()
+        guest.resume()
         self.wait_for_fault(guest, "was removed or replaced")
         self.assertIn("was removed or replaced", guest.fails("sql('INSERT INTO t VALUES(1)')")[1])
         guest.end()
@@ -228,7 +228,7 @@ class Unable(SharingTest):
         host.kill()
         peers = self.node_directory / "peers"
         peers.write_bytes(b"another format")
-        guest.go_on()
+        guest.resume()
         self.wait_for_fault(guest, "peers")
         self.assertEqual(b"another format", peers.read_bytes())
         peers.unlink()
@@ -237,7 +237,7 @@ class Unable(SharingTest):
 
 
 class Ending(SharingTest):
-    def test_G28_all_end_at_once_and_leave_every_row_in_the_file(self):
+    def test_G28_all_exit_at_once_and_leave_every_row_in_the_file(self):
         programs = [self.found(), *(self.enter() for _ in range(4))]
         for each in programs:
             each.insert(1)
@@ -247,13 +247,13 @@ class Ending(SharingTest):
             each.end()
         self.assertEqual(["5"], self.stock("n1/app.db", "SELECT count(*) FROM t"))
 
-    def test_G28_the_last_guest_ends_the_node_that_its_host_has_left(self):
+    def test_G28_the_last_guest_shuts_down_the_node_that_its_host_has_left(self):
         host, guest = self.found(), self.enter()
         guest.insert(1)
         guest.stop()
         host.end()
         guest.process.stdin.close()
-        guest.go_on()
+        guest.resume()
         guest.end()
         self.assertEqual(["1"], self.stock("n1/app.db", "SELECT x FROM t"))
 

@@ -1,7 +1,7 @@
 """Helpers for tests with three nodes, whose processes evaluate what a test tells them."""
 
 from processes import free_port, wait_until
-from sharing import PATIENCE, SharingTest
+from sharing import TIMEOUT_S, SharingTest
 
 NODES = ("n1", "n2", "n3")
 
@@ -17,7 +17,7 @@ class ThreeNodesTest(SharingTest):
             (self.directory / name).mkdir(exist_ok=True)
         self.begin(*NODES)
         wait_until(lambda: all(host.sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == [3] for host in self.hosts.values()),
-                   "three voters", PATIENCE)
+                   "three voters", TIMEOUT_S)
         for host in self.hosts.values():
             self.insist(host, "CREATE TABLE IF NOT EXISTS t(x)")
 
@@ -36,15 +36,15 @@ class ThreeNodesTest(SharingTest):
         """Returns the name of the leader, and those of the others."""
         def leader():
             return next((name for name, host in self.hosts.items() if host.status("state") == "leader"), None)
-        name = wait_until(leader, "a leader", PATIENCE)
+        name = wait_until(leader, "a leader", TIMEOUT_S)
         return name, [other for other in NODES if other != name]
 
     @staticmethod
     def attempt(program, sql):
-        """Returns the error code, or 0, and the sentence or the values."""
+        """Returns the error code, or 0, and the message or the values."""
         program.tell(f"sql({sql!r})")
         return program.outcome()
 
     def insist(self, program, sql):
-        """Repeats a statement until it succeeds: a busy machine can cause an election at any time."""
-        wait_until(lambda: self.attempt(program, sql)[0] == 0, sql, PATIENCE)
+        """Retries a statement until it succeeds, because a busy machine can cause an election at any time."""
+        wait_until(lambda: self.attempt(program, sql)[0] == 0, sql, TIMEOUT_S)

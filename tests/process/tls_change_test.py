@@ -72,9 +72,9 @@ class ChangeTest(EncryptedTest):
         _, second, _ = self.form()
         path = self.directory / "n2.key"
         put(path, b"")
-        sentence = (f"what is now in {path} is not taken, and the old key goes on until the next start: {path} holds no Ed25519 key in PEM: "
-                    "make one with SELECT dqlite_key(path), or openssl genpkey -algorithm ed25519")
-        wait_until(lambda: sentence in (second.status("warning") or ""), "the warning")
+        message = (f"what is now in {path} is not taken, and the old key goes on until the next start: {path} holds no Ed25519 key in PEM: "
+                   "make one with SELECT dqlite_key(path), or openssl genpkey -algorithm ed25519")
+        wait_until(lambda: message in (second.status("warning") or ""), "the warning")
         second.insert(1)
         put(path, self.key)
         wait_until(lambda: second.status("warning") is None, "the warning to end")

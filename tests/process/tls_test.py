@@ -159,7 +159,7 @@ os._exit(0)
 """)
         self.assertEqual("dqlite: encryption is off: whoever reaches 192.0.2.1:9001 can join, read and write (tls= ends that)\n", said)
 
-    def test_k5_a_node_whose_certificate_has_ended_is_read_and_comes_back_with_a_new_one(self):
+    def test_k5_a_node_with_an_expired_certificate_serves_reads_and_rejoins_with_a_new_one(self):
         authority = self.directory / "ca"
         make_folder(authority)
         for name in self.addresses:
@@ -181,7 +181,7 @@ os._exit(0)
         if IS_LONG:
             self.assertLess(time.monotonic() - began, 3)
 
-    def test_guests_use_the_key_of_their_host_and_go_on_with_it(self):
+    def test_guests_use_the_key_of_their_host_and_keep_it_after_a_takeover(self):
         _, second, _ = self.form()
         guest = self.enter("file:n2/app.db?vfs=dqlite")
         guest.insert(1)
@@ -278,15 +278,15 @@ class ClientsTest(EncryptedTest):
         self.assertEqual(23, self.failure(reader.query, hidden)[0])
         self.assertEqual([[1]], reader.query("SELECT x FROM t"))
 
-    def test_arguments_in_the_wrong_place_make_no_key_and_no_database(self):
+    def test_misplaced_arguments_make_no_key_and_no_database(self):
         for sql, words in (("dqlite_client_key('a.pem', 'read')", "a name and"), ("dqlite_client_key('web1', '/tmp/a.pem')", "a name and"),
                            (f"* FROM dqlite_query('{self.address}/app.db?tsl=a.pem', 'SELECT 1')", "the only parameter behind an address")):
             self.assertIn(words, self.leader.fails(f"sql({'SELECT ' + sql!r})")[1])
 
-    def test_k29_a_clients_key_borrows_no_write_turn(self):
-        borrower = Client(self.address, int.from_bytes(b"dqshare\0", "little"), key=self.client_key("web1"))
-        self.addCleanup(borrower.close)
-        self.assertRaises((EOFError, ConnectionError), borrower.receive)
+    def test_k29_a_clients_key_cannot_acquire_a_lease(self):
+        lease_client = Client(self.address, int.from_bytes(b"dqshare\0", "little"), key=self.client_key("web1"))
+        self.addCleanup(lease_client.close)
+        self.assertRaises((EOFError, ConnectionError), lease_client.receive)
         tasks = self.leader.do("[open(f'/proc/self/task/{task}/comm').read() for task in os.listdir('/proc/self/task')]")
         self.assertNotIn("dqlite-standin\n", tasks)
 

@@ -1,4 +1,4 @@
-"""Strangers at the port of an encrypted leader. They come from another loopback address than the members."""
+"""Unauthenticated peers at the port of an encrypted leader. They come from another loopback address than the members."""
 
 import contextlib
 import os
@@ -10,7 +10,7 @@ from encrypted import EncryptedTest, make_folder
 from processes import IS_LONG, wait_until
 
 # Shows a wrong certificate as fast as it can, until its input ends or a minute is over. It does so at the lowest
-# priority, since a real stranger has processors of his own.
+# priority, because a real peer would run on another machine.
 WRONG_CERTIFICATES = """
 import select, socket, ssl
 os.nice(19)
@@ -29,7 +29,7 @@ while time.monotonic() < end and not select.select([sys.stdin], [], [], 0)[0]:
 TIMED_COMMITS = "[(began := time.perf_counter(), sql('INSERT INTO t VALUES(1)'), time.perf_counter() - began)[2] for _ in range({})]"
 
 
-class StrangersTest(EncryptedTest):
+class UnauthenticatedPeersTest(EncryptedTest):
     def setUp(self):
         super().setUp()
         # A busy machine causes elections, too. Only the long run has it to itself.
@@ -42,12 +42,12 @@ class StrangersTest(EncryptedTest):
     def p99(self):
         return statistics.quantiles(self.leader.do(TIMED_COMMITS.format(2000 if IS_LONG else 100)), n=100)[98]
 
-    def check(self, strangers):
-        """Compares COMMITs with and without strangers, in turns. A member connects meanwhile."""
+    def check(self, peers):
+        """Compares COMMITs with and without these peers, alternately. A member connects meanwhile."""
         term, ratios = self.leader.status("term"), []
         for _ in range(5 if IS_LONG else 1):
             alone = self.p99()
-            with strangers():
+            with peers():
                 ratios.append(self.p99() / alone)
                 self.nodes["n3"].kill()
                 self.open("n3").insert(2)

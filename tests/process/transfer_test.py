@@ -4,13 +4,13 @@ import re
 import select
 
 from processes import wait_until
-from sharing import NOT_COMMITTED, PATIENCE
+from sharing import NOT_COMMITTED, TIMEOUT_S
 from three_nodes import ThreeNodesTest
 
 
 class TransferTest(ThreeNodesTest):
     def transfer_beside_a_writer(self, asks_on_leader):
-        """True if the transfer has stood in line behind an open transaction of the leader, which was then committed."""
+        """True if the transfer was queued behind an open transaction of the leader, which was then committed."""
         def is_in_line():
             return re.search(r"\b[1-9]\d* writers waiting", writer.status("database"))
         leader, others = self.roles()
@@ -21,7 +21,7 @@ class TransferTest(ThreeNodesTest):
         term = writer.status("term")
         asker.tell("sql('SELECT dqlite_transfer()')")
         wait_until(lambda: is_in_line() or writer.status("term") != term or select.select([asker.process.stdout], [], [], 0)[0],
-                   "the transfer to wait or to happen", PATIENCE)
+                   "the transfer to wait or to happen", TIMEOUT_S)
         has_waited = is_in_line() and writer.status("term") == term
         code, _ = self.attempt(writer, "COMMIT")
         was_transferred = asker.outcome()[0] == 0
@@ -42,6 +42,6 @@ class TransferTest(ThreeNodesTest):
             self.attempt(host, "INSERT INTO t VALUES(1)")
             has_led = host.status("state") == "leader"
             was_transferred = self.attempt(host, "SELECT dqlite_transfer()")[0] == 0
-            code, sentence = self.attempt(host, "COMMIT")
-            return has_led and was_transferred and code == NOT_COMMITTED and "handed it over" in sentence
-        wait_until(attempt, "a transfer within a transaction", PATIENCE)
+            code, message = self.attempt(host, "COMMIT")
+            return has_led and was_transferred and code == NOT_COMMITTED and "handed it over" in message
+        wait_until(attempt, "a transfer within a transaction", TIMEOUT_S)

@@ -32,7 +32,7 @@ class UnusualFilesTest(ScratchTest):
         (self.directory / "plain.db").unlink()
         return content
 
-    def place(self, content, over_a_node):
+    def install(self, content, over_a_node):
         shutil.rmtree(self.directory / "n1", ignore_errors=True)
         (self.directory / "n1").mkdir()
         if over_a_node:
@@ -55,7 +55,7 @@ class UnusualFilesTest(ScratchTest):
         for what, content in files.items():
             for over_a_node in (False, True):
                 with self.subTest(what, over_a_node=over_a_node):
-                    self.place(content, over_a_node)
+                    self.install(content, over_a_node)
                     self.assertEqual(["300", "ok"], self.stock("n1/app.db", CHECK))
                     self.assertEqual("301 ok\n", self.program(WRITE))
                     self.assertEqual(["301", "ok"], self.stock("n1/app.db", CHECK))
@@ -65,6 +65,6 @@ class UnusualFilesTest(ScratchTest):
         for content in (plain[:-4096], plain[:-1], plain[:100]):
             for over_a_node, reason in ((False, "it is truncated"), (True, "another program changed")):
                 with self.subTest(size=len(content), over_a_node=over_a_node):
-                    self.place(content, over_a_node)
+                    self.install(content, over_a_node)
                     self.assertIn(reason, self.program(WRITE))
                     self.assertEqual(content, (self.directory / "n1" / "app.db").read_bytes())

@@ -31,7 +31,7 @@ node = connect(sys.argv[1])
 node.execute("SELECT dqlite_join(?)", (sys.argv[2],)).fetchall()
 """ + text, self.uris["n2"], self.uris["n1"].rpartition("=")[2], self.writer.pid, timeout=120)
 
-    def test_every_reading_while_a_member_writes_agrees_and_the_state_goes_on(self):
+    def test_every_verification_during_writes_agrees_and_the_state_advances(self):
         self.begin()
         self.writer.stdin.write("go\n")
         self.writer.stdin.flush()
@@ -44,7 +44,7 @@ for i in range(10):
 print(indexes == sorted(indexes), indexes[0] < indexes[-1])
 """)
         self.assertEqual("True True\n", said)
-        self.assertIsNone(self.writer.poll(), "the writer goes on")
+        self.assertIsNone(self.writer.poll(), "the writer is still running")
 
     def test_it_can_be_interrupted_while_a_member_is_silent(self):
         self.begin()

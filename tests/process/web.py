@@ -6,12 +6,12 @@ import json
 from encrypted import NAMES, EncryptedTest
 from processes import wait_until
 
-PATIENCE_S = 100
+TIMEOUT_S = 100
 
 
 def fetch(address, path, method="GET", **headers):
     """Returns the status, the text and the headers of an answer; the status is 0 if there is none."""
-    connection = http.client.HTTPConnection(address, timeout=PATIENCE_S)
+    connection = http.client.HTTPConnection(address, timeout=TIMEOUT_S)
     try:
         connection.request(method, path, headers=headers)
         answer = connection.getresponse()
@@ -44,12 +44,12 @@ class WebTest(EncryptedTest):
         def has_come():
             got, text = self.get(name, path)
             return got == status and words in text and text
-        return wait_until(has_come, f"{status} and '{words}' from {path} of {name}", PATIENCE_S)
+        return wait_until(has_come, f"{status} and '{words}' from {path} of {name}", TIMEOUT_S)
 
     def status(self, name):
         return json.loads(self.get(name, "/status")[1])
 
     def roles(self):
         """Returns the name of the leader, and those of the two others."""
-        leader = wait_until(lambda: [name for name in NAMES if self.get(name, "/leader")[0] == 200], "a leader", PATIENCE_S)[0]
+        leader = wait_until(lambda: [name for name in NAMES if self.get(name, "/leader")[0] == 200], "a leader", TIMEOUT_S)[0]
         return leader, *(name for name in NAMES if name != leader)

@@ -9,8 +9,8 @@ ids of their own. Each row is a transaction over two databases. The process prin
     ok ID     COMMIT returned without an error
     no ID     the transaction certainly had no effect; the id will be tried again
 
-If the outcome is unknown, the thread finds it out in the documented way before it goes on: it runs BEGIN
-IMMEDIATE, looks for the id, writes it if it is missing, and commits.
+If the outcome is unknown, the thread finds it out in the documented way before it continues: it runs BEGIN
+IMMEDIATE, checks for the id, writes it if it is missing, and commits.
 
 Commands on standard input: `report` stops the writers and answers `report JSON`, `go` lets them write again,
 `voters` answers `voters NUMBER`, and `quit` ends the process in an orderly way.

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The list of all that is public, in interface.txt: programs that use it go on working if no line of it goes or changes.
+"""The list of all that is public, in interface.txt: programs that use it keep working if no line of it goes or changes.
 
     interface.py          says which lines of the list are no longer true; exits 1 if there are any
     interface.py --add    adds what is new to the list

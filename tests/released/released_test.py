@@ -1,4 +1,4 @@
-"""What released commits stored opens with the present build: every row, every checksum, the same members; and it goes on."""
+"""What released commits stored opens with the present build: every row, every checksum, the same members; and it accepts writes."""
 
 import json
 import socket
@@ -10,14 +10,14 @@ from states import COUNT_ROWS, DATABASES, HERE, ROW, databases, facts, start, un
 
 
 class ReleasedTest(ScratchTest):
-    def take_turn(self):
+    def lock_out_other_runs(self):
         """The nodes have fixed addresses: one run of these tests at a time on a machine."""
-        turn = socket.socket()
-        self.addCleanup(turn.close)
+        lock = socket.socket()
+        self.addCleanup(lock.close)
 
         def is_free():
             try:
-                turn.bind(("127.19.0.1", 9001))
+                lock.bind(("127.19.0.1", 9001))
                 return True
             except OSError:
                 return False
@@ -42,9 +42,9 @@ class ReleasedTest(ScratchTest):
             self.assertEqual(expected["facts"][node], facts(cluster, node))
             cluster.wait_answer(node, "SELECT name, value FROM dqlite_status "
                                       "WHERE name IN ('fault', 'warning') AND value IS NOT NULL;", [])
-        self.check_it_goes_on(cluster, nodes, leader, rows + 1)
+        self.check_it_accepts_writes(cluster, nodes, leader, rows + 1)
 
-    def check_it_goes_on(self, cluster, nodes, leader, row):
+    def check_it_accepts_writes(self, cluster, nodes, leader, row):
         values = ROW.format(id=row)
         self.assertEqual([], cluster.run(leader, f"INSERT INTO t VALUES({values});"))
         for node in nodes:
@@ -58,7 +58,7 @@ class ReleasedTest(ScratchTest):
 def add_test(commit, name, expected):
     def test(self):
         if len(expected["addresses"]) > 1:
-            self.take_turn()
+            self.lock_out_other_runs()
         self.check_state(commit, name, expected)
     setattr(ReleasedTest, f"test_{commit}_{name}", test)
 

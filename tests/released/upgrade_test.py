@@ -81,7 +81,7 @@ class MixedTest(ScratchTest):
                    "the others miss it")
         self.assertIn("readonly", str(cluster.run("n1", "CREATE TABLE t(x);")))
 
-    def test_a_follower_writes_only_under_a_leader_that_lends_its_turn(self):
+    def test_a_follower_writes_only_under_a_leader_that_grants_leases(self):
         cluster, run = self.cluster, self.cluster.run
         self.open("n1", released(FIRST))
         run("n1", "CREATE TABLE t(x);")

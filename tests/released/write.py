@@ -207,7 +207,7 @@ def main():
                 pack(root, addresses, archive)
             described[name] = {"addresses": addresses, "rows": rows, **describe(archive, addresses, extension, scratch)}
             if len(rows) > 1:
-                del described[name]["checksums"]  # they depend on the row that is in doubt
+                del described[name]["checksums"]  # they depend on the row whose outcome is unknown
             print(f"{name}: {archive.stat().st_size} bytes", flush=True)
     (folder / "states.json").write_text(json.dumps(described, indent=1) + "\n")
 

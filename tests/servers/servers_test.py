@@ -15,10 +15,10 @@ from history import BUSY, BUSY_SNAPSHOT, LEADERSHIP_LOST, NO_QUORUM, NOT_COMMITT
 from processes import IS_LONG, PYTHON, ScratchTest
 from traffic import SCHEMA, UNUSED_TABLES, Traffic, send
 
-PATIENCE_S = 150
+TIMEOUT_S = 150
 LOAD_AFTER_FAULT_S = 0.6
 CALM_REQUESTS = 400  # before the first fault
-STALL_S = 1  # the shortest time for which a process must stand still to lose its write turn
+STALL_S = 1  # the shortest time for which a process must stall to lose its lease
 ELECTION_S = 0.5  # the shortest time after which another machine leads
 STOPS_S = (0.3, 1.0, 3.0) if IS_LONG else (0.8,)
 FAULTS = [("recycle", "leader"), ("kill", "worker"), ("kill", "host"), ("stop", "worker"), ("recycle", "host"),
@@ -45,7 +45,7 @@ def status_of(machine):
         has_host = answer.code == 0 and answer.values[2]
         return has_host and Status(machine, answer.pid, answer.values[1], int(answer.values[2]), *answer.values[3:])
     try:
-        return wait_until(attempt, f"the status of {machine.directory.name}", PATIENCE_S)
+        return wait_until(attempt, f"the status of {machine.directory.name}", TIMEOUT_S)
     except TimeoutError as error:
         raise AssertionError(f"{error}:\n{machine.log()[-3000:]}") from None
 
@@ -56,7 +56,7 @@ def is_explained(request, faults):
         return any(fault.machine == request.machine and fault.action != "stop" for fault in faults)
     if request.name == "deferred" and request.code in (BUSY, BUSY_SNAPSHOT):  # as on a plain file
         return True
-    # A transaction loses its turn if its process, or the one that runs its node, stands still or comes back too late.
+    # A transaction loses its lease if its process, or the host of its node, stalls or comes back too late.
     is_late = request.end - request.begin >= ELECTION_S and any(fault.action == "kill" for fault in faults)
     return request.code == NOT_COMMITTED and (is_late or any(fault.action == "stop" for fault in faults))
 
@@ -81,7 +81,7 @@ class ServersTest(ScratchTest):
             self.addCleanup(self.machines[-1].end)
         self.nginx = Nginx(self.directory, self.machines)
         self.addCleanup(self.nginx.end)
-        wait_until(lambda: all(status.voters == 3 for status in self.statuses()), "three voters", PATIENCE_S)
+        wait_until(lambda: all(status.voters == 3 for status in self.statuses()), "three voters", TIMEOUT_S)
         for machine in self.machines:
             machine.shell(SCHEMA)
 
@@ -95,7 +95,7 @@ class ServersTest(ScratchTest):
         def fits(status):
             return {"leader": status.state == "leader", "host": status.state == "follower",
                     "worker": status.worker != status.host, "master": True}[target]
-        status = random.choice(wait_until(lambda: list(filter(fits, self.statuses())), f"a {target}", PATIENCE_S))
+        status = random.choice(wait_until(lambda: list(filter(fits, self.statuses())), f"a {target}", TIMEOUT_S))
         return status.machine, {"worker": status.worker, "master": status.machine.master.pid}.get(target, status.host)
 
     def leadership(self):
@@ -105,7 +105,7 @@ class ServersTest(ScratchTest):
 
     def stay_calm(self, traffic, before):
         """Lets the load run without a fault. `before` is the leadership before it began."""
-        wait_until(lambda: len(traffic.requests) >= CALM_REQUESTS, "requests without a fault", PATIENCE_S)
+        wait_until(lambda: len(traffic.requests) >= CALM_REQUESTS, "requests without a fault", TIMEOUT_S)
         end = time.monotonic()
         is_led = sorted(state for state, _, _ in before) == ["follower", "follower", "leader"] and len({term for _, term, _ in before}) == 1
         return Calm(end, was_disturbed=not is_led or self.leadership() != before)
@@ -128,7 +128,7 @@ class ServersTest(ScratchTest):
             machine.signal(pid, signal.SIGKILL)
         since = time.monotonic() + LOAD_AFTER_FAULT_S
         wait_until(lambda: all(traffic.written[each.directory.name] > since for each in self.machines),
-                   f"a write on every machine after: {action} {target}", PATIENCE_S)
+                   f"a write on every machine after: {action} {target}", TIMEOUT_S)
         return Fault(action, target, machine.directory.name, begin, time.monotonic())
 
     def have_equal_copies(self):
@@ -140,7 +140,7 @@ class ServersTest(ScratchTest):
         return len(dumps) == 1
 
     def replay(self, traffic):
-        wait_until(self.have_equal_copies, "equal copies", PATIENCE_S)
+        wait_until(self.have_equal_copies, "equal copies", TIMEOUT_S)
         with contextlib.closing(sqlite3.connect(self.directory / "copy.db")) as database:
             self.assertEqual([("ok",)], database.execute("PRAGMA integrity_check").fetchall())
             database.executescript(UNUSED_TABLES)
@@ -157,7 +157,7 @@ class ServersTest(ScratchTest):
         print(f"\n  {len(requests)} requests, {len(faults)} faults, {'a' if calm.was_disturbed else 'no'} change of leader or host before them; "
               f"the slowest took {max(each.end - each.begin for each in requests):.1f} s")
         for (error, fault), failed in sorted(causes.items()):
-            print(f"  {len(failed):4} {error} ({fault}), as in {failed[0].name} {failed[0].sql[:6]}: {(failed[0].sentence or '')[:100]}")
+            print(f"  {len(failed):4} {error} ({fault}), as in {failed[0].name} {failed[0].sql[:6]}: {(failed[0].message or '')[:100]}")
         self.assertFalse(wrong[:10])
 
     def check(self, server):

@@ -25,7 +25,7 @@ CREATE TABLE IF NOT EXISTS counter AS SELECT 0 AS value;
 INSERT OR IGNORE INTO journal(position, id, kind) VALUES(1, 0, 0);
 COMMIT;
 """
-# The other tables at which the replay looks.
+# The other tables that the replay checks.
 UNUSED_TABLES = """
 ATTACH ':memory:' AS second;
 CREATE TABLE second.journal(position, id); CREATE TABLE second.account(key, balance); CREATE TABLE second.part(id, part);
@@ -43,7 +43,7 @@ class Request:
     pid: int = 0
     values: list | None = None
     sql: str = ""  # the statement that failed
-    sentence: str | None = None
+    message: str | None = None
 
 
 def send(port, name, number=0):
@@ -56,7 +56,7 @@ def send(port, name, number=0):
             body = response.read()
             answer = json.loads(body)
         except (OSError, ValueError, http.client.HTTPException):
-            answer = {"sentence": " ".join(body.decode().split())[:50]}
+            answer = {"message": " ".join(body.decode().split())[:50]}
     return Request(name, number, begin, time.monotonic(), machine, **answer)
 
 

@@ -126,7 +126,7 @@ if {$mode eq "dqlite"} {
       catch { dqlite_asks close }
     }
 
-    # What is committed gets into the file, for a script that looks at it.
+    # What is committed gets into the file, for a script that inspects it.
     proc checkpoint {name} {
       if {[node_of $name] ne "" && [file exists $name]} { ask $name {SELECT dqlite_checkpoint()} }
     }
@@ -279,7 +279,7 @@ if {$mode eq "dqlite"} {
       if {$connection ne "db"} { sqlite_plain $connection :memory: }
       catch {
         ::dqlite::load_functions $connection
-        $connection eval {SELECT dqlite_last_error() AS sentence} { set why $sentence }
+        $connection eval {SELECT dqlite_last_error() AS message} { set why $message }
       }
       if {$connection ne "db"} { $connection close }
       if {$why ne ""} { output2 "  dqlite_last_error(): $why" }

@@ -1,10 +1,10 @@
 // A process that is a node, with 32 threads that write and two that read, one of them linearizably.
 // pipeline_test.py starts three of them and disturbs them.
 //
-//   pipeline_node EXTENSION URI HISTORY LIFE
+//   pipeline_node EXTENSION URI HISTORY GENERATION
 //
 // EXTENSION is the library's path without .so, HISTORY a prefix for the names of the threads' histories, and
-// LIFE a number that no other process has.
+// GENERATION a number that no other process has.
 //
 // Commands arrive on standard input. The answer to each begins with the command's word: `go`, `rest`
 // (answered when no transaction is running), `ask SQL` (its text follows, with '\x1f' for each line end).
@@ -49,12 +49,13 @@ void start(Gate& gate, Work work) {
   }).detach();
 }
 
-void start_threads(const std::string& uri, const std::string& history, int64_t life, Gate& gate) {
+void start_threads(const std::string& uri, const std::string& history, int64_t generation, Gate& gate) {
   for (int i = 0; i < kWriters; i++) {
     const std::string path = history + "-w" + std::to_string(i);
-    const int64_t first_id = (life * kWriters + i) << 32;
-    start(gate,
-          [&gate, uri, path, first_id, life] { Writer(uri, path, first_id, life % 2 == 0).work(gate); });
+    const int64_t first_id = (generation * kWriters + i) << 32;
+    start(gate, [&gate, uri, path, first_id, generation] {
+      Writer(uri, path, first_id, generation % 2 == 0).work(gate);
+    });
   }
   start(gate, [&gate, uri, history] { read_on(uri, history + "-r", gate); });
   start(gate, [&gate, uri, history] { read_on(uri + "&read=linearizable", history + "-l", gate); });
@@ -64,7 +65,7 @@ void start_threads(const std::string& uri, const std::string& history, int64_t l
 
 int main(int argc, char** argv) {
   if (argc != 5) {
-    std::cerr << "usage: pipeline_node EXTENSION URI HISTORY LIFE" << std::endl;
+    std::cerr << "usage: pipeline_node EXTENSION URI HISTORY GENERATION" << std::endl;
     return 2;
   }
   // The history is never destroyed: threads may log while the process ends.

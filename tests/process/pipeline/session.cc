@@ -26,8 +26,8 @@ std::vector<int64_t> Session::run(const char* sql, std::initializer_list<int64_t
     const int code = sqlite3_prepare_v3(db_, sql, -1, SQLITE_PREPARE_PERSISTENT, &statement, nullptr);
     if (code != SQLITE_OK) throw Refused{code};
   }
-  int place = 0;
-  for (int64_t value : values) sqlite3_bind_int64(statement, ++place, value);
+  int parameter = 0;
+  for (int64_t value : values) sqlite3_bind_int64(statement, ++parameter, value);
   std::vector<int64_t> row;
   int code = SQLITE_ROW;
   while ((code = sqlite3_step(statement)) == SQLITE_ROW) {

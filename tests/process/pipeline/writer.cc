@@ -42,7 +42,7 @@ void Writer::work(Gate& gate) {
       code = refusal.code;
     }
     history_.add("end", {id_, static_cast<int64_t>(kind), begin_ns_, now_ns(), code,
-                         kind == Kind::kLook ? before_ : position_});
+                         kind == Kind::kReadOnly ? before_ : position_});
     if (session_.in_transaction()) session_.ask("ROLLBACK");
     if (code == kNotLeader || code == kNoQuorum) {
       std::this_thread::sleep_for(std::chrono::milliseconds(random(kLongestPauseMs)));
@@ -73,8 +73,8 @@ void Writer::attempt(Kind kind) {
       return undone();
     case Kind::kRefused:
       return refused();
-    case Kind::kLook:
-      return look();
+    case Kind::kReadOnly:
+      return read_only();
   }
 }
 
@@ -165,7 +165,7 @@ void Writer::refused() {
   session_.run("INSERT INTO part VALUES(?1, 1), (?1, 2), (?1, 1)", {id_});
 }
 
-void Writer::look() {
+void Writer::read_only() {
   session_.run("BEGIN IMMEDIATE");
   before_ = session_.run(kNewest)[0];
   session_.run("COMMIT");

@@ -1,6 +1,6 @@
 // The threads of the pipeline test that write: each runs transactions of all kinds, one after the other.
 // Every transaction adds a row to `journal` that says what it did. The row's position is the transaction's
-// place in the order of all, in which history.py replays them.
+// rank in the commit order, in which history.py replays them.
 #pragma once
 
 #include <cstdint>
@@ -18,11 +18,11 @@ enum class Kind : uint8_t {
   kInsert,    // one INSERT without BEGIN
   kTransfer,  // BEGIN IMMEDIATE; reads two accounts and moves an amount
   kBoth,      // writes to two databases
-  kRows,      // a statement of several rows fails in the middle, and the transaction goes on
+  kRows,      // a statement of several rows fails in the middle, and the transaction continues
   kCount,     // BEGIN; reads the counter, then increments it: a reader that becomes a writer
   kUndone,    // ends with ROLLBACK
   kRefused,   // one statement without BEGIN, which fails in the middle
-  kLook,      // BEGIN IMMEDIATE, but only reads
+  kReadOnly,  // BEGIN IMMEDIATE, but only reads
 };
 
 class Writer {
@@ -42,7 +42,7 @@ class Writer {
   void rows();
   void undone();
   void refused();
-  void look();
+  void read_only();
   void add_to_journal(Kind kind, int64_t a = 0, int64_t b = 0, int64_t amount = 0);
   void about_to_commit(Kind kind, int64_t a = 0, int64_t b = 0, int64_t amount = 0, int64_t read_a = 0,
                        int64_t read_b = 0);

@@ -11,10 +11,10 @@ function run (database, name, number) {
   const values = [Number(number)]
   for (const sql of statements[name]) {
     try {
-      values.push(...database.prepare(sql.replace(/\$(\d)/g, (_, place) => values[place])).all().flatMap(Object.values))
+      values.push(...database.prepare(sql.replace(/\$(\d)/g, (_, index) => values[index])).all().flatMap(Object.values))
     } catch (error) {
       if (database.isTransaction) database.exec('ROLLBACK')
-      return { code: error.errcode, sql, ...database.prepare('SELECT dqlite_last_error() AS sentence').get() }
+      return { code: error.errcode, sql, ...database.prepare('SELECT dqlite_last_error() AS message').get() }
     }
   }
   return { code: 0, values }

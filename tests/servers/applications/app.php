@@ -12,7 +12,7 @@ try {
     }
     $answer = ['code' => 0, 'values' => $values];
 } catch (PDOException $error) {
-    $sentence = ($database ?? new PDO('sqlite::memory:'))->query('SELECT dqlite_last_error()')->fetchColumn();
-    $answer = ['code' => $error->errorInfo[1], 'sql' => $sql, 'sentence' => $sentence];
+    $message = ($database ?? new PDO('sqlite::memory:'))->query('SELECT dqlite_last_error()')->fetchColumn();
+    $answer = ['code' => $error->errorInfo[1], 'sql' => $sql, 'message' => $message];
 }
 echo json_encode(['pid' => getmypid(), ...$answer]);

@@ -18,7 +18,7 @@ def run(name, number):
                 values += row
         except sqlite3.Error as error:
             database.rollback()
-            return {"code": error.sqlite_errorcode, "sql": sql, "sentence": database.execute("SELECT dqlite_last_error()").fetchone()[0]}
+            return {"code": error.sqlite_errorcode, "sql": sql, "message": database.execute("SELECT dqlite_last_error()").fetchone()[0]}
     return {"code": 0, "values": values}
 
 

@@ -18,7 +18,7 @@ def answer(database, name, number)
     values.concat(*database.execute(sql.gsub(/\$\d/) { |found| values[found[1].to_i] }))
   rescue SQLite3::Exception => e
     database.rollback if database.transaction_active?
-    return { code: e.code, sql: sql, sentence: database.get_first_value('SELECT dqlite_last_error()') }
+    return { code: e.code, sql: sql, message: database.get_first_value('SELECT dqlite_last_error()') }
   end
   { code: 0, values: values }
 end
