@@ -280,7 +280,7 @@ step sim     full  "whole nodes in virtual time, $sim_seeds seeds"              
 step tidy    full  "clang-tidy"                                                finish tidy-ahead
 step alone   long  "each source includes all that it needs"                    finish alone-ahead
 step together long "all sources of a part compile as one"                       check_together
-step fuzz    full  "what strangers can send, $fuzz_seconds s for each decoder"   tests/fuzz/run $fuzz_seconds
+step fuzz    full  "unauthenticated input, $fuzz_seconds s for each decoder"     tests/fuzz/run $fuzz_seconds
 step bare    long  "both commands on a machine with nothing"                    tests/lib/bare_machine.sh
 step mutation long "faults planted in Raft's sources are noticed by a test"    tests/mutation/run
 
