@@ -21,7 +21,7 @@ NOT_ON_A_FOLLOWER = {
 
 
 class GuestCluster(Cluster):
-    """Each node runs in a shell that the script does not see. That host ends with the script's shell, in the same way."""
+    """Each node runs in a shell that the script does not see. That host exits with the script's shell, in the same way."""
 
     def open(self, name: str, parameters: str = "") -> list[str]:
         (self.root / name).mkdir(exist_ok=True)

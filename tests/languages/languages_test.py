@@ -1,4 +1,4 @@
-"""One program in each language: a node that joins, reads, writes, and ends in an orderly way."""
+"""One program in each language: a node that joins, reads, writes, and exits cleanly."""
 
 import os
 import subprocess

@@ -4,7 +4,7 @@ Used by sql-tests, the tests of real processes and the example. Standard output 
 raw pseudo-terminal, so their lines arrive in the order in which they were written, each as soon as it is complete.
 
 After each input the shell prints a marker, and everything before the marker is the answer. Every wait has a
-deadline. A shell that ends, or is silent for too long, raises ShellError with its output so far. Only one thread at
+deadline. A shell that exits, or is silent for too long, raises ShellError with its output so far. Only one thread at
 a time may use a shell. `end_all` ends all shells; it also runs at exit.
 """
 
@@ -26,7 +26,7 @@ _living = set()
 
 
 class ShellError(Exception):
-    """A shell has ended, or did not answer in time."""
+    """A shell has exited, or did not answer in time."""
 
 
 class Shell:
@@ -81,7 +81,7 @@ class Shell:
                 raise ShellError(f"{self.name}: the shell ended without an answer ({self._ending()}); it said: {said}")
 
     def quit(self, timeout=10.0):
-        """Ends the shell in an orderly way, and returns the rest of its output. Raises ShellError if it does not end
+        """Makes the shell exit cleanly, and returns the rest of its output. Raises ShellError if it does not exit
         by itself in time.
 
         The exit code is 1 if the shell has ever refused an input.
@@ -125,7 +125,7 @@ class Shell:
         return f"--end-of-answer-{self._markers}--"
 
     def _read(self, seconds):
-        """Reads output of the shell. Returns False if there is none within `seconds`, or the shell has ended."""
+        """Reads output of the shell. Returns False if there is none within `seconds`, or the shell has exited."""
         ready, _, _ = select.select([self._output], [], [], max(0.0, seconds))
         if not ready:
             return False

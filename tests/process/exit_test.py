@@ -1,4 +1,4 @@
-"""How a process ends: in an orderly way, inside a statement, while COMMIT waits, and by a signal."""
+"""How a process exits: cleanly, inside a statement, while COMMIT waits, and by a signal."""
 
 import selectors
 import signal
@@ -128,7 +128,7 @@ sys.stdin.readline()
                 process.stdin.flush()
                 selector.register(process.stdout, selectors.EVENT_READ)
             ready = selector.select(TIMEOUT_S)
-            self.assertTrue(ready, "nobody leads after the leader ended in order")
+            self.assertTrue(ready, "nobody leads after the leader exited cleanly")
             self.assertEqual("leader\n", ready[0][0].fileobj.readline())
 
     def test_ctrl_c_reaches_the_program_and_not_the_node(self):

@@ -13,7 +13,7 @@ If the outcome is unknown, the thread finds it out in the documented way before 
 IMMEDIATE, checks for the id, writes it if it is missing, and commits.
 
 Commands on standard input: `report` stops the writers and answers `report JSON`, `go` lets them write again,
-`voters` answers `voters NUMBER`, and `quit` ends the process in an orderly way.
+`voters` answers `voters NUMBER`, and `quit` makes the process exit cleanly.
 """
 
 import hashlib

@@ -213,7 +213,7 @@ class MixedTest(ScratchTest):
 
 
 class UpgradeTest(WritersTest):
-    """Under load, as an operator does it: each node ends in order, and starts again with the other library."""
+    """Under load, as an operator does it: each node shuts down cleanly, and starts again with the other library."""
 
     def change_all(self, extension, parameters=None):
         """Returns the longest time for which nobody's COMMIT returned, in seconds."""

@@ -35,7 +35,7 @@ void note_unshown(void* history, int /*code*/, const char* line) {
   static_cast<History*>(history)->add("unshown", {now_ns()});
 }
 
-// Starts a thread. If it cannot open its connection, the process ends, and with it the test.
+// Starts a thread. If it cannot open its connection, the process exits, and with it the test.
 template <typename Work>
 void start(Gate& gate, Work work) {
   gate.enter();
@@ -68,10 +68,10 @@ int main(int argc, char** argv) {
     std::cerr << "usage: pipeline_node EXTENSION URI HISTORY GENERATION" << std::endl;
     return 2;
   }
-  // The history is never destroyed: threads may log while the process ends.
+  // The history is never destroyed: threads may log while the process exits.
   sqlite3_config(SQLITE_CONFIG_LOG, note_unshown, new History(std::string(argv[3]) + "-warnings"));
   dqlite::bench::load_extension(argv[1]);
-  Gate& gate = *new Gate;  // never destroyed: threads wait at it while the process ends
+  Gate& gate = *new Gate;  // never destroyed: threads wait at it while the process exits
   Session session(argv[2], true);
   std::cout << "up" << std::endl;
   bool started = false;
