@@ -67,7 +67,7 @@ for row in node.execute({sql!r}): print(*row)
         self.assertEqual(set(names("dqlite_status", "name")), set(self.lines("SELECT name FROM dqlite_status")))
 
     def test_the_uri_parameters_are_those_the_extension_asks_for(self):
-        asked = (REPOSITORY / "vfs" / "sqlite" / "open_request.cc").read_text()
+        asked = (REPOSITORY / "vfs/options/open_request.cc").read_text()
         self.assertEqual(parameters(), set(re.findall(r'"([a-z_]+)"', asked)) - {"local", "linearizable", "immutable", "nolock", "on", "off"})
         self.assertEqual(set(names("URI parameters", "parameter")), parameters())
 
