@@ -85,7 +85,7 @@ struct Acquire {
   std::string database{};
   uint32_t timeout_ms = 0;  // of the wait for a leader
   uint32_t is_again = 0;    // 1: for a finished transaction whose loan has ended
-  uint32_t is_early = 0;    // 1: sent behind a Commit, for a transaction that has not begun yet
+  uint32_t is_early = 0;    // set by older versions, and ignored
   static void fields(auto& m, auto& each) { each(m.database, m.timeout_ms, m.is_again, m.is_early); }
 };
 

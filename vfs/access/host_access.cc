@@ -59,7 +59,7 @@ Result<WriteGrant> HostWriter::borrow(Deadline deadline, int timeout_ms, Need ne
   };
   if (need != Need::kLock && !database_.wait_published(lacked_, deadline)) return behind();
   has_requested_ = true;
-  std::shared_ptr<Lease> lease = lease_client_->offer(*this, timeout_ms, need == Need::kEarly);
+  std::shared_ptr<Lease> lease = lease_client_->offer(*this, timeout_ms);
   const Result<sharing::Grant> granted = await_as_follower(*lease, deadline);
   if (!granted) return granted.status();
   const Deadline given_up =

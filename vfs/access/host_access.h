@@ -28,7 +28,6 @@ class HostWriter final : public WriteAccess {
   enum class Need : uint8_t {
     kLock,  // for a finished transaction, which reads nothing more: a follower need not catch up
     kLockAndTip,
-    kEarly,  // both, for a transaction that has not begun
   };
   Result<WriteGrant> ask(Deadline deadline, int timeout_ms, Need need);
   void claim(const WriteGrant& grant) override;

@@ -16,19 +16,10 @@ constexpr std::chrono::milliseconds kPlaceKept{500};
 
 }  // namespace
 
-void Lease::begin_early(std::unique_ptr<Link> link, Deadline wanted_until) {
-  std::lock_guard lock(mutex_);
-  link_ = std::move(link);
-  heard_at_ = beaten_at_ = used_at_ = Clock::now();
-  wanted_until_ = wanted_until;
-  is_early_ = true;
-}
-
 Result<sharing::Grant> Lease::await(Deadline deadline) {
   std::lock_guard lock(mutex_);
   Deadline now = Clock::now();
   if (asked_at() == Deadline::min()) asked_at_ = now;
-  is_early_ = false;
   deadline = std::max(deadline, asked_at() + kFirstAnswer);
   do {
     if (link_ != nullptr && (link_->is_broken() || !links_.is_current(*link_))) link_.reset();
@@ -111,13 +102,12 @@ void Lease::tend(Clock::duration idle) {
   if (!is_wanted && link_ != nullptr && grant_.lease == 0 && !receive_answer(now)) return give_back();
   const bool is_remote = link_ != nullptr && grant_.lease != 0;
   if (link_ != nullptr) beat(now);
-  const bool keeps_place = !is_early_ && now < used_at_ + kPlaceKept;
+  const bool keeps_place = now < used_at_ + kPlaceKept;
   if (is_remote ? !is_wanted || now - used_at_ >= idle : !is_wanted && !keeps_place) give_back();
 }
 
 void Lease::give_back() noexcept {
   asked_at_ = Deadline::min();
-  is_early_ = false;
   try {
     if (link_ != nullptr && grant_.lease != 0 && link_->send(sharing::Release{}, Clock::now()))
       links_.put_back(std::move(link_));

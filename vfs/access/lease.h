@@ -4,8 +4,6 @@
 // away from a borrower that is silent (vfs/sharing/link_handler.h). Nothing rests on these times but who waits: a
 // transaction whose loan has ended borrows again at COMMIT, and succeeds if nobody wrote in between.
 //
-// An early loan is asked for before its transaction begins (series.h), and is given back if none does.
-//
 // The thread that has the local write turn calls `await`; the LeaseClient's thread calls `tend`.
 #pragma once
 
@@ -28,8 +26,6 @@ class Lease {
   // How long a loan outlasts SQLite's WRITE lock at most. The confirmation of a COMMIT without changes, or the
   // end of the snapshot, follows at once; only a ROLLBACK beside a statement that reads on lets it run out.
   static constexpr std::chrono::milliseconds kAfterFinish{500};
-  // How long a turn that was asked for early is kept for a transaction that does not begin [G65].
-  static constexpr std::chrono::milliseconds kKeptEarly{5};
 
   // `local`: the turn whose holder will use the loan; null: it is claimed from the beginning.
   Lease(LinkPool& links, sharing::Acquire request, WriteLock* local)
@@ -41,15 +37,12 @@ class Lease {
   Lease(const Lease&) = delete;
   Lease& operator=(const Lease&) = delete;
 
-  // Makes this new loan an early one: its Acquire was sent on `link` behind a Commit, which is answered.
-  void begin_early(std::unique_ptr<Link> link, Deadline wanted_until);
   // Waits until the turn is lent, by whichever process lends it by then. kTimeout: not yet.
   Result<sharing::Grant> await(Deadline deadline);
   // What was lent, if the loan has not ended as far as is known here; else its `lease` is 0.
   [[nodiscard]] sharing::Grant grant();
-  [[nodiscard]] const sharing::Acquire& request() const { return request_; }
   // True if it is neither in line nor lent.
-  [[nodiscard]] bool is_idle() const { return asked_at() == Deadline::min() && !is_early_; }
+  [[nodiscard]] bool is_idle() const { return asked_at() == Deadline::min(); }
   [[nodiscard]] Deadline asked_at() const { return asked_at_; }
   [[nodiscard]] Deadline granted_at() const { return granted_at_; }
 
@@ -78,7 +71,6 @@ class Lease {
   const sharing::Acquire request_;
   std::atomic<WriteLock*> local_;
   std::atomic<bool> was_called_{false};
-  std::atomic<bool> is_early_{false};                // in line or lent, and not awaited yet
   std::atomic<Deadline> wanted_until_;               // even if nobody has the local turn
   std::atomic<Deadline> asked_at_{Deadline::min()};  // min: nobody waits for it
   std::atomic<Deadline> granted_at_{Deadline::min()};

@@ -36,12 +36,10 @@ std::shared_ptr<Lease> LeaseClient::offered(const WriteAccess& access) {
   return found == offers_.end() ? nullptr : found->lease;
 }
 
-std::shared_ptr<Lease> LeaseClient::offer(WriteAccess& access, int timeout_ms, bool is_early) {
+std::shared_ptr<Lease> LeaseClient::offer(WriteAccess& access, int timeout_ms) {
   std::lock_guard lock(mutex_);
   if (std::shared_ptr<Lease> lease = offered(access)) return lease;
-  sharing::Acquire request{.database = access.name(),
-                           .timeout_ms = static_cast<uint32_t>(timeout_ms),
-                           .is_early = is_early ? 1U : 0U};
+  sharing::Acquire request{.database = access.name(), .timeout_ms = static_cast<uint32_t>(timeout_ms)};
   offers_.push_back({&access, make_lease(std::move(request), &access.write_lock())});
   return offers_.back().lease;
 }
@@ -73,13 +71,9 @@ void LeaseClient::tend(const WriteAccess& access) {
 // Rests only after an interval without any loan, so that a steady writer need not wake it.
 void LeaseClient::run() {
   std::unique_lock lock(mutex_);
-  for (Deadline tended = Clock::now(); !is_ending_;) {
-    tends_at_ = tended + kTendInterval;
-    if (early_until_ > tended) tends_at_ = std::min(tends_at_, early_until_);
-    if (needed_.wait_until(lock, tends_at_) == std::cv_status::no_timeout) continue;
+  while (!needed_.wait_for(lock, kTendInterval, [this] { return is_ending_; })) {
     is_resting_ = leases_.empty();
     needed_.wait(lock, [this] { return is_ending_ || !is_resting_; });
-    tended = Clock::now();
     tend_all(lock);
   }
 }

@@ -15,7 +15,6 @@
 #include <vector>
 
 #include "vfs/access/lease.h"
-#include "vfs/access/series.h"
 #include "vfs/access/write_access.h"
 
 namespace dqlite::vfs {
@@ -31,9 +30,8 @@ class LeaseClient {
 
   [[nodiscard]] LinkPool& links() { return links_; }
 
-  // Returns the loan that the next writer of `access` will use, which may not be lent yet. `is_early`: see
-  // sharing::Acquire.
-  std::shared_ptr<Lease> offer(WriteAccess& access, int timeout_ms, bool is_early = false);
+  // Returns the loan that the next writer of `access` will use, which may not be lent yet.
+  std::shared_ptr<Lease> offer(WriteAccess& access, int timeout_ms);
   // Takes the loan out of the offers, for its transaction alone.
   void claim(const std::shared_ptr<Lease>& lease);
   // Ends the offer of `access`, if there is one.
@@ -62,8 +60,6 @@ class LeaseClient {
   Status lease_again(std::span<CommitPart> parts, int timeout_ms, Deadline deadline);
   Status attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadline& deadline);
   Status receive_outcome(std::unique_ptr<Link>& link, std::span<CommitPart> parts, Deadline deadline);
-  bool is_in_series(std::span<const CommitPart> parts, const sharing::Grant& granted);
-  void note_commit(const CommitPart& part, std::unique_ptr<Link> early) noexcept;
 
   LinkPool links_;
   const Clock::duration idle_;
@@ -72,9 +68,6 @@ class LeaseClient {
   std::vector<Offer> offers_;
   std::vector<std::weak_ptr<Lease>> leases_;
   uint64_t name_ = 0;  // the last one
-  Series series_;
-  Deadline early_until_;  // when the newest early loan runs out
-  Deadline tends_at_;
   bool is_resting_ = false;
   bool is_ending_ = false;
   std::thread thread_;

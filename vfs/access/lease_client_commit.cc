@@ -33,13 +33,6 @@ Status send_frames(Link& link, uint64_t lease, std::span<const PageImage> frames
   return Status::ok();
 }
 
-// Asks for the turn of the next transaction after `part`.
-sharing::Acquire next_take(const CommitPart& part, bool is_early) {
-  sharing::Acquire request = part.grant.lease->request();
-  request.is_early = is_early ? 1 : 0;
-  return request;
-}
-
 Status given_up(const CommitTerms& terms, const std::string& reason) {
   if (terms.sent_term == 0)
     return {Code::kNotCommitted, "nothing of the transaction was committed: " + reason};
@@ -135,7 +128,6 @@ Status LeaseClient::attempt(std::span<CommitPart> parts, CommitTerms& terms, Dea
     Status sent = send_frames(*link, request.parts[i].lease, parts[i].change.frames, left + kAnswerMargin);
     if (!sent) return terms.sent_term == 0 ? sent : Status(Code::kBusy, sent.message());
   }
-  const bool asks_early = bytes != 0 && is_in_series(parts, granted);
   if (!link->send(request, Clock::now() + left + kAnswerMargin)) return {Code::kBusy, ""};
   if (terms.sent_term == 0 && bytes > kPagesBytes) deadline = Clock::now() + left;
   const CommitTerms before = terms;
@@ -143,41 +135,11 @@ Status LeaseClient::attempt(std::span<CommitPart> parts, CommitTerms& terms, Dea
     if (terms.sent_term == 0) terms.sent_after = granted.applied;
     terms.sent_term = std::max(terms.sent_term, granted.term);
   }
-  // The Acquire is sent by itself: after a failure of `send`, only the last message is known not to have
-  // arrived.
-  if (asks_early) (void)link->send(next_take(parts.front(), true), Clock::now());
   Status status =
       receive_outcome(link, parts, deadline + kAnswerMargin + static_cast<int64_t>(bytes) * kTimePerByte);
   if (status.code() == Code::kBusy) terms = before;
-  if (link != nullptr && !asks_early) links_.put_back(std::move(link));
-  if (status) note_commit(parts.front(), std::move(link));
+  if (link != nullptr) links_.put_back(std::move(link));
   return status;
-}
-
-bool LeaseClient::is_in_series(std::span<const CommitPart> parts, const sharing::Grant& granted) {
-  const CommitPart& part = parts.front();
-  std::lock_guard lock(mutex_);
-  const Lease& lease = *part.grant.lease;
-  // A repeated COMMIT may have borrowed from this very node, which must not lend itself a turn ahead.
-  return series_.goes_on(part.access, lease.asked_at(), granted.newest) && parts.size() == 1 &&
-         lease.request().is_again == 0;
-}
-
-// `early`: the link on which the next turn was asked for, or null. If it is dropped, that request ends.
-void LeaseClient::note_commit(const CommitPart& part, std::unique_ptr<Link> early) noexcept {
-  std::lock_guard lock(mutex_);
-  const Deadline now = Clock::now();
-  series_.committed(part.after.index, now);
-  if (early == nullptr || offered(*part.access) != nullptr) return;
-  try {
-    // The loan sends its own request only if it loses this link, and for a transaction that has begun.
-    offers_.push_back({part.access, make_lease(next_take(part, false), &part.access->write_lock())});
-  } catch (const std::exception&) {
-    return;
-  }
-  early_until_ = now + Lease::kKeptEarly;
-  offers_.back().lease->begin_early(std::move(early), early_until_);
-  if (tends_at_ > early_until_) needed_.notify_all();
 }
 
 // `link` is null afterwards unless the answer has come.

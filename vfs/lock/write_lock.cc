@@ -186,24 +186,14 @@ void WriteLock::hold_on(Owner owner) {
   reserved_until_ = Time::max();
 }
 
-void WriteLock::stand_in(Owner owner, const std::string& who, bool is_early) {
+void WriteLock::stand_in(Owner owner, const std::string& who) {
   std::lock_guard lock(mutex_);
-  stand_ins_[owner] = {&who, is_early};
+  stand_ins_[owner] = &who;
 }
 
 bool WriteLock::has_remote_owners() {
   std::lock_guard lock(mutex_);
   return !stand_ins_.empty();
-}
-
-bool WriteLock::take_after_early_loan(Owner owner) {
-  std::unique_lock lock(mutex_);
-  const auto lent = stand_ins_.find(holder_);
-  if (lent == stand_ins_.end() || !lent->second.is_early ||
-      !await_locked(lock, owner, taken_at_ + kEarlyLoan))
-    return false;
-  lock.unlock();
-  return take(owner);
 }
 
 bool WriteLock::is_remote() {
@@ -222,8 +212,7 @@ std::string WriteLock::long_holder() {
   const auto seconds = std::chrono::floor<std::chrono::seconds>(steady_clock::now() - taken_at_).count();
   if (holder_ == nullptr || reserved_ || seconds == 0) return "";
   const auto lent = stand_ins_.find(holder_);
-  const std::string who =
-      lent != stand_ins_.end() ? *lent->second.who : "process " + std::to_string(::getpid());
+  const std::string who = lent != stand_ins_.end() ? *lent->second : "process " + std::to_string(::getpid());
   return who + ", for " + std::to_string(seconds) + " s";
 }
 

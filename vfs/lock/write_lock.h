@@ -43,9 +43,6 @@ class WriteLock {
   // How often a waiter looks whether the reservation of the one before it has expired.
   static constexpr std::chrono::milliseconds kWatch{25};
 
-  // How long a turn that was lent early is waited for without a busy handler, from when it was taken.
-  static constexpr std::chrono::milliseconds kEarlyLoan{50};
-
   // Tells another process that it has the turn, on the thread that passes it on: that saves a wake-up while
   // the turn lies idle. Must neither wait nor call the WriteLock.
   class Notice {
@@ -89,13 +86,8 @@ class WriteLock {
   void hold_on(Owner owner);
 
   // Notes that `owner` stands in for another process, until it calls `release`. `who` lives as long.
-  // `is_early`: that process has begun no transaction yet, and gives the turn back in a moment if it does
-  // not.
-  void stand_in(Owner owner, const std::string& who, bool is_early = false);
+  void stand_in(Owner owner, const std::string& who);
   [[nodiscard]] bool has_remote_owners();
-  // Waits with the ticket of `owner` for such an early turn to come back, and takes it. False at once if
-  // there is none.
-  bool take_after_early_loan(Owner owner);
   // True if such an owner has the turn: no thread of this process is needed to end its transaction.
   [[nodiscard]] bool is_remote();
   // True if somebody has the turn, or a reservation that has not expired.
@@ -131,10 +123,6 @@ class WriteLock {
 
     [[nodiscard]] bool waits() const { return signal != nullptr || notice != nullptr; }
   };
-  struct Lending {
-    const std::string* who = nullptr;
-    bool is_early = false;
-  };
   // Tells the next holder when it is destroyed, which may be after the mutex is released.
   struct Delivery {
     ~Delivery() {
@@ -162,7 +150,7 @@ class WriteLock {
   std::chrono::milliseconds upgrade_{0};  // length of a reservation before a snapshot
   Time taken_at_;
   std::list<Ticket> line_;
-  std::map<Owner, Lending> stand_ins_;
+  std::map<Owner, const std::string*> stand_ins_;
   uint64_t wake_ups_ = 0;  // counts calls of end_term
 };
 

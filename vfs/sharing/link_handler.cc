@@ -33,7 +33,7 @@ Deadline LinkHandler::silence_ends(Deadline begin) {
   return begin + std::chrono::milliseconds(LeaseServer::silence_ms.load());
 }
 
-// An early Acquire has arrived long before it is taken up, and its sender is silent until its COMMIT ends.
+// An older version may send Acquire right behind a Commit, and is silent until that COMMIT has ended.
 Deadline LinkHandler::silent_since() const {
   return std::max(link_.last_heard(), asked_at_);
 }

@@ -16,8 +16,7 @@ Status host_leaves() {
 }
 
 HostWriter::Need need_of(const sharing::Acquire& request) {
-  if (request.is_again != 0) return HostWriter::Need::kLock;
-  return request.is_early != 0 ? HostWriter::Need::kEarly : HostWriter::Need::kLockAndTip;
+  return request.is_again != 0 ? HostWriter::Need::kLock : HostWriter::Need::kLockAndTip;
 }
 
 // The answer to a Acquire, for whoever passes the turn on. The stand-in only watches the link meanwhile.
@@ -60,7 +59,7 @@ bool LinkHandler::serve(const sharing::Acquire& request) {
   std::unique_ptr<LeasedLock> lent =
       origin_ == Origin::kMember ? lease_server_.take_kept(member_, writer) : nullptr;
   if (lent == nullptr) lent = std::make_unique<LeasedLock>(lease_server_, writer, who_);
-  lent = wait_for_notice(std::move(lent), request.is_early != 0);
+  lent = wait_for_notice(std::move(lent));
   if (lent == nullptr) return true;
   const Status taken = wait_in_queue(*lent, request);
   if (!taken || lease_server_.is_leaving()) {
@@ -80,14 +79,14 @@ sharing::Grant LinkHandler::deposit(std::unique_ptr<LeasedLock> lent) {
 
 // The first step in line of a guest of the leader, whose answer is known beforehand. Returns `lent` unless
 // the guest has got the turn.
-std::unique_ptr<LeasedLock> LinkHandler::wait_for_notice(std::unique_ptr<LeasedLock> lent, bool is_early) {
+std::unique_ptr<LeasedLock> LinkHandler::wait_for_notice(std::unique_ptr<LeasedLock> lent) {
   lent->grant.term = databases_.write_term();
   if (origin_ == Origin::kMember || lent->grant.term == 0 || databases_.failover_grace().lasts() ||
       lease_server_.is_leaving() || databases_.committer().has_overdue(lent->writer.database()))
     return lent;
   WriteLock& write_lock = lent->writer.write_lock();
   const WriteLock::Owner owner = lent.get();
-  write_lock.stand_in(owner, lent->who, is_early);
+  write_lock.stand_in(owner, lent->who);
   if (write_lock.take(owner)) return lent;
   const auto notice = std::make_shared<GrantNotice>(lease_server_, link_, deposit(std::move(lent)));
   write_lock.await_by_notice(owner, notice);
@@ -102,7 +101,7 @@ Status LinkHandler::wait_in_queue(LeasedLock& lent, const sharing::Acquire& requ
   while (!lease_server_.is_leaving()) {
     if (Status writable = become_writable(lent, request); !writable) return writable;
     const Deadline step = Clock::now() + kStepInLine;
-    write_lock.stand_in(&lent, lent.who, request.is_early != 0);
+    write_lock.stand_in(&lent, lent.who);
     const bool has_lock = write_lock.take(&lent) || write_lock.await(&lent, step);
     Result<WriteGrant> grant =
         has_lock ? grant_for(lent, request, step) : Status(Code::kTimeout, lent.writer.why_busy());

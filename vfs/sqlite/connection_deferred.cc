@@ -59,8 +59,7 @@ int Connection::write_after_reading() {
   WriteLock& write_lock = writer_->write_lock();
   const steady_clock::duration think_time = steady_clock::now() - lock_.reads_since;
   lock_.writes_later = true;  // no prediction any more: it writes
-  const bool is_first_here =
-      write_lock.take(this) || write_lock.take_after_early_loan(this) || wait_for_lock();
+  const bool is_first_here = write_lock.take(this) || wait_for_lock();
   Result<WriteGrant> grant = is_first_here ? wait_for_grant(Deadline::max()) : Status(Code::kTimeout, "");
   lock_.writes_later = false;
   if (!grant && grant.status().code() != Code::kTimeout) return refuse_write(grant.status());

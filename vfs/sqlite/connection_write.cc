@@ -134,7 +134,7 @@ int Connection::acquire_write() {
   lock_.was_wanted = true;
   if (Status writable = become_writable(); !writable) return refuse_write(writable);
   if (transaction_is_open()) return write_after_reading();
-  const bool taken = write_lock.take(this, lock_.is_prompt) || write_lock.take_after_early_loan(this);
+  const bool taken = write_lock.take(this, lock_.is_prompt);
   Result<WriteGrant> grant = taken ? writer_->ask({}, options_.timeout_ms) : Status(Code::kTimeout, "");
   if (!grant && grant.status().code() != Code::kTimeout) return refuse_write(grant.status());
   // The cookie is 0 unless SQLite is shown a stand-in for the schema (connection_joining.cc).

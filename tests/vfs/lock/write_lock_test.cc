@@ -261,24 +261,3 @@ TEST(WriteLock, P5_a_reservation_that_is_renewed_lasts_its_whole_time_again) {
   CHECK_TRUE(renewed.take(owner(1)) || renewed.await(owner(1), renewed_at + std::chrono::minutes(1)));
   CHECK_TRUE(std::chrono::steady_clock::now() >= renewed_at + kUpgrade);
 }
-
-TEST(WriteLock, G65_a_turn_that_was_lent_early_is_waited_for_and_no_other_one) {
-  const std::string who = "a guest";
-  for (const bool is_early : {false, true}) {
-    // After a pause of the machine the loan may be too old to be waited for.
-    for (bool was_taken = false; !was_taken;) {
-      write_lock.stand_in(owner(0), who, is_early);
-      CHECK_TRUE(write_lock.take(owner(0)));
-      CHECK_FALSE(write_lock.take(owner(1)));
-      auto taken = std::async(std::launch::async, [&] { return write_lock.take_after_early_loan(owner(1)); });
-      while (write_lock.sleeping() == 0 && taken.wait_for(seconds(0)) != std::future_status::ready) {
-      }
-      write_lock.release(owner(0));
-      was_taken = taken.get();
-      write_lock.release(owner(1));
-      if (is_early) continue;
-      CHECK_FALSE(was_taken);
-      break;
-    }
-  }
-}

@@ -256,25 +256,9 @@ TEST(FollowerWrite, G65_the_loan_ends_with_the_commit) {
   LONGS_EQUAL(3, own.number(kCounter));
 }
 
-TEST(FollowerWrite, G65_a_series_asks_for_each_turn_with_the_commit_before_and_gives_the_last_one_back) {
-  Series::pause_ms = kLongMs;
-  Session sql(follower);
-  for (int i = 1; i < Series::kShortest; i++) sql.run(kRaise);
-  LONGS_EQUAL(Series::kShortest - 1, follower.route.count(Kind::kAcquire));
-  sql.run(kRaise);
-  eventually([&] { return follower.route.count(Kind::kGrant) == Series::kShortest + 1; });
-  own.run(kRaise);
-  const int asked = follower.route.count(Kind::kAcquire);
-  sql.run(kRaise);  // another process has written, which ends the series
-  eventually([&] { return !host.write_lock().is_in_use(); });
-  LONGS_EQUAL(asked + 1, follower.route.count(Kind::kAcquire));
-}
-
-TEST(FollowerWrite, G65_a_follower_that_is_elected_within_a_series_does_not_lend_itself_a_turn) {
-  Series::pause_ms = kLongMs;
+TEST(FollowerWrite, G65_a_follower_that_is_elected_within_a_transaction_releases_the_lock_at_commit) {
   FailoverGrace::length_ms = 0;
   Session sql(follower);
-  for (int i = 0; i < Series::kShortest; i++) sql.run(kRaise);
   sql.run("BEGIN; UPDATE counter SET v = 100");
   follower.lead();
   sql.run("COMMIT");
@@ -282,12 +266,11 @@ TEST(FollowerWrite, G65_a_follower_that_is_elected_within_a_series_does_not_lend
   sql.run(kRaise);
 }
 
-TEST(FollowerWrite, G65_series_of_all_processes_lose_no_transaction) {
-  Series::pause_ms = kLongMs;
+TEST(FollowerWrite, consecutive_writes_of_each_process_lose_no_transaction) {
   int expected = 1;
   for (Process* process : std::array<Process*, 4>{&follower, &guest, &far_guest, &follower}) {
     Session sql(*process);
-    for (int i = 0; i < 3 * Series::kShortest; i++, expected++) sql.run(kRaise);
+    for (int i = 0; i < 8; i++, expected++) sql.run(kRaise);
     LONGS_EQUAL(expected, sql.number(kCounter));
   }
 }

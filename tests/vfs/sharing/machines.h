@@ -94,10 +94,9 @@ class Cluster {
     const int usual;
   };
 
-  const std::array<Setting, 5> settings_ = {
+  const std::array<Setting, 4> settings_ = {
       Setting(LeaseServer::silence_ms, 10 * kLongMs), Setting(LeaseServer::comeback_ms, 0),
-      Setting(FailoverGrace::length_ms, 1), Setting(Series::pause_ms, 0),
-      Setting(GuestDatabase::host_commit_ms, 0)};
+      Setting(FailoverGrace::length_ms, 1), Setting(GuestDatabase::host_commit_ms, 0)};
   std::atomic<Machine*> leader_{nullptr};
   std::atomic<uint64_t> term_{0};
   std::mutex mutex_;  // guards what follows
