@@ -152,10 +152,6 @@ void Link::shut_down() {
   if (socket_.is_ours()) ::shutdown(socket_.number(), SHUT_RDWR);
 }
 
-void Link::wait_for_bytes(Deadline deadline) {
-  wait(POLLIN, deadline);
-}
-
 bool Link::wait_ended(Deadline deadline) {
   return wait(POLLRDHUP, deadline) || !socket_.is_ours();
 }

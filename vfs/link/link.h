@@ -48,8 +48,6 @@ class Link {
   // --- any thread ---
   // Ends the link for both sides, and wakes whoever waits on it.
   void shut_down();
-  // Waits until more bytes arrive, or the link ends.
-  void wait_for_bytes(Deadline deadline);
   // Waits until the link has ended. False: it has not by `deadline`.
   bool wait_ended(Deadline deadline);
 

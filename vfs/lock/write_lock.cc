@@ -35,15 +35,10 @@ void WriteLock::pass_on(Time now, Delivery& delivery) {
       continue;
     }
     holder_ = ticket.owner;
-    if (ticket.notice != nullptr) {
-      delivery.notice = std::move(ticket.notice);
-      taken_at_ = now;
-      return drop_ticket(holder_);
-    }
     reserved_ = true;
     reserved_until_ = now + reservations_.woken;
     if (ticket.woken_at == Time()) ticket.woken_at = now;
-    ticket.signal->wake(delivery.wakeup);
+    ticket.signal->wake(delivery);
     return;
   }
 }
@@ -147,15 +142,6 @@ bool WriteLock::await(Owner owner, Time deadline) {
   return await_locked(lock, owner, deadline);
 }
 
-void WriteLock::await_by_notice(Owner owner, std::shared_ptr<Notice> notice) {
-  Delivery after_unlock;
-  std::lock_guard lock(mutex_);
-  const auto ticket = find(owner);
-  if (ticket == line_.end()) return;
-  ticket->notice = std::move(notice);
-  if (holder_ == nullptr) pass_on(steady_clock::now(), after_unlock);
-}
-
 bool WriteLock::take_before_snapshot(Owner owner, Time deadline, std::chrono::milliseconds time_to_write) {
   std::unique_lock lock(mutex_);
   if (find(owner) == line_.end()) return holder_ == owner;
@@ -252,7 +238,6 @@ void WriteLock::end_term() {
   wake_ups_++;
   for (Ticket& ticket : line_) {
     if (ticket.signal != nullptr) ticket.signal->wake();
-    ticket.notice.reset();
   }
 }
 

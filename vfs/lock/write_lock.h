@@ -12,7 +12,7 @@
 // The owner of a ticket may not be waiting when its turn comes: its busy handler sleeps by itself, or its
 // statement gave up. It is passed over then, but keeps its place for `take_before_snapshot` [V-B4, B1].
 //
-// Owners are opaque keys. Any thread; nothing but a Notice is called with the mutex held.
+// Owners are opaque keys. Any thread.
 #pragma once
 
 #include <chrono>
@@ -43,14 +43,6 @@ class WriteLock {
   // How often a waiter looks whether the reservation of the one before it has expired.
   static constexpr std::chrono::milliseconds kWatch{25};
 
-  // Tells another process that it has the turn, on the thread that passes it on: that saves a wake-up while
-  // the turn lies idle. Must neither wait nor call the WriteLock.
-  class Notice {
-   public:
-    virtual ~Notice() = default;
-    virtual void give() noexcept = 0;
-  };
-
   WriteLock() = default;
   explicit WriteLock(const Reservations& reservations) : reservations_(reservations) {}
 
@@ -68,10 +60,6 @@ class WriteLock {
   // Waits with the ticket of `owner` until the turn is reserved for it. False at `deadline`, and the ticket
   // stays. Does not wait without a ticket.
   bool await(Owner owner, Time deadline);
-
-  // Lets the ticket of `owner` wait without a thread: when its turn comes, it is taken, and `notice` is given.
-  // Null ends that.
-  void await_by_notice(Owner owner, std::shared_ptr<Notice> notice);
 
   // Called for an owner that was passed over, before it looks at the database. Waits for the turn and
   // reserves it, for the time of an upgrade or for `time_to_write` if that is longer. False at `deadline`,
@@ -119,18 +107,10 @@ class WriteLock {
     bool skipped = false;            // the turn went by while its owner did not wait
     bool has_waited = false;
     Time woken_at{};  // when the turn was reserved for it first
-    std::shared_ptr<Notice> notice{};
 
-    [[nodiscard]] bool waits() const { return signal != nullptr || notice != nullptr; }
+    [[nodiscard]] bool waits() const { return signal != nullptr; }
   };
-  // Tells the next holder when it is destroyed, which may be after the mutex is released.
-  struct Delivery {
-    ~Delivery() {
-      if (notice != nullptr) notice->give();
-    }
-    base::Wakeup::Delivery wakeup;
-    std::shared_ptr<Notice> notice;
-  };
+  using Delivery = base::Wakeup::Delivery;
 
   std::list<Ticket>::iterator find(Owner owner);
   void drop_ticket(Owner owner);

@@ -56,7 +56,6 @@ class LinkHandler {
   bool serve(const sharing::Heartbeat& request);
   bool serve(const sharing::Release& request);
   sharing::Grant deposit(std::unique_ptr<LeasedLock> lent);
-  std::unique_ptr<LeasedLock> wait_for_notice(std::unique_ptr<LeasedLock> lent);
   Status wait_in_queue(LeasedLock& lent, const sharing::Acquire& request);
   Status become_writable(LeasedLock& lent, const sharing::Acquire& request);
   Result<WriteGrant> grant_for(LeasedLock& lent, const sharing::Acquire& request, Deadline deadline);

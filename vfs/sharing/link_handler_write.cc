@@ -1,6 +1,5 @@
 // How a stand-in gets the write turn for another process.
 #include <algorithm>
-#include <new>
 #include <utility>
 
 #include "vfs/sharing/link_handler.h"
@@ -19,36 +18,6 @@ HostWriter::Need need_of(const sharing::Acquire& request) {
   return request.is_again != 0 ? HostWriter::Need::kLock : HostWriter::Need::kLockAndTip;
 }
 
-// The answer to a Acquire, for whoever passes the turn on. The stand-in only watches the link meanwhile.
-class GrantNotice final : public WriteLock::Notice {
- public:
-  GrantNotice(const LeaseServer& lease_server, Link& link, const sharing::Grant& granted)
-      : lease_server_(lease_server), link_(&link), write_lock_(granted) {}
-
-  void give() noexcept override {
-    std::lock_guard lock(mutex_);
-    if (link_ == nullptr) return;
-    if (lease_server_.is_leaving()) link_->shut_down();  // the guest asks the next host
-    try {
-      (void)link_->send(write_lock_, Clock::now());  // the stand-in sees a failure as the end of the link
-    } catch (const std::bad_alloc&) {
-      link_->shut_down();
-    }
-    link_ = nullptr;
-  }
-  // False: it was given already.
-  bool cancel() {
-    std::lock_guard lock(mutex_);
-    return std::exchange(link_, nullptr) != nullptr;
-  }
-
- private:
-  const LeaseServer& lease_server_;
-  std::mutex mutex_;
-  Link* link_;
-  const sharing::Grant write_lock_;
-};
-
 }  // namespace
 
 bool LinkHandler::serve(const sharing::Acquire& request) {
@@ -59,8 +28,6 @@ bool LinkHandler::serve(const sharing::Acquire& request) {
   std::unique_ptr<LeasedLock> lent =
       origin_ == Origin::kMember ? lease_server_.take_kept(member_, writer) : nullptr;
   if (lent == nullptr) lent = std::make_unique<LeasedLock>(lease_server_, writer, who_);
-  lent = wait_for_notice(std::move(lent));
-  if (lent == nullptr) return true;
   const Status taken = wait_in_queue(*lent, request);
   if (!taken || lease_server_.is_leaving()) {
     lent.reset();
@@ -75,25 +42,6 @@ sharing::Grant LinkHandler::deposit(std::unique_ptr<LeasedLock> lent) {
   upstream_lease_ = lent->grant.lease;
   lease_ = lease_server_.deposit(std::move(lent));
   return {lease_, term, std::max(databases_.applied_point().index, newest), newest};
-}
-
-// The first step in line of a guest of the leader, whose answer is known beforehand. Returns `lent` unless
-// the guest has got the turn.
-std::unique_ptr<LeasedLock> LinkHandler::wait_for_notice(std::unique_ptr<LeasedLock> lent) {
-  lent->grant.term = databases_.write_term();
-  if (origin_ == Origin::kMember || lent->grant.term == 0 || databases_.failover_grace().lasts() ||
-      lease_server_.is_leaving() || databases_.committer().has_overdue(lent->writer.database()))
-    return lent;
-  WriteLock& write_lock = lent->writer.write_lock();
-  const WriteLock::Owner owner = lent.get();
-  write_lock.stand_in(owner, lent->who);
-  if (write_lock.take(owner)) return lent;
-  const auto notice = std::make_shared<GrantNotice>(lease_server_, link_, deposit(std::move(lent)));
-  write_lock.await_by_notice(owner, notice);
-  link_.wait_for_bytes(Clock::now() + kStepInLine);
-  if (!notice->cancel()) return nullptr;
-  write_lock.await_by_notice(owner, nullptr);
-  return lease_server_.take_out(std::exchange(lease_, 0));
 }
 
 Status LinkHandler::wait_in_queue(LeasedLock& lent, const sharing::Acquire& request) {
