@@ -156,7 +156,7 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, co
       return Status(Code::kTimeout, "the process that ran the node of " + guest.directory() +
                                         " is ending, and no other has answered in its place: try again");
     }
-    vfs::LinkPool::pause(end);
+    guest.lease_client().links().pause(end);
     answer = ask_one_host(guest, command, call);
   }
   if (!answer) return answer.status();

@@ -51,19 +51,23 @@ void raise_descriptor_limit() {
 
 }  // namespace
 
+std::shared_ptr<LockTimings> test_timings() {
+  auto timings = std::make_shared<LockTimings>();
+  timings->min_overdue = kTestTimeout;
+  return timings;
+}
+
 TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const TransactionLimits& limits,
-                   Files& files, uint64_t dropped)
-    : directory_(std::move(directory)) {
+                   Files& files, uint64_t dropped, std::shared_ptr<LockTimings> timings)
+    : directory_(std::move(directory)), timings_(std::move(timings)) {
   TestProvider::instance();
   std::string node_directory = directory_ + "/dqlite-node";
   std::filesystem::create_directories(node_directory);
-  Result<std::unique_ptr<DatabaseSet>> databases = DatabaseSet::open(files, {directory_, node_directory});
+  Result<std::unique_ptr<DatabaseSet>> databases =
+      DatabaseSet::open(files, {directory_, node_directory}, DatabaseSet::IfChanged::kRefuse, *timings_);
   if (!databases) FAIL(databases.status().message().c_str());
   databases_ = std::move(*databases);
   databases_->limits() = limits;
-  // Tests pause the cluster for any time, and go on writing. A test of overdue proposals sets its own limit.
-  if (limits.shortest_overdue == TransactionLimits().shortest_overdue)
-    databases_->limits().shortest_overdue = kTestTimeout;
   replicator_ = std::make_unique<FakeReplicator>(*databases_, std::move(log), dropped);
   databases_->checkpointer().set_quiet(kTestTimeout);
   databases_->begin_reading();

@@ -20,16 +20,21 @@ namespace dqlite::vfs::test {
 // The table that most tests use.
 inline constexpr const char* kSchema = "CREATE TABLE t(id INTEGER PRIMARY KEY, x)";
 
+// Returns timings with which no proposal is overdue, because tests pause the cluster for any time and write on.
+std::shared_ptr<LockTimings> test_timings();
+
 // One node: a directory, its databases, and a fake cluster.
 class TestNode {
  public:
   // `log` is applied before the node leads, as after a restart or on another member. `dropped`: see
   // FakeReplicator.
   explicit TestNode(std::string directory, std::vector<LogEntry> log = {},
-                    const TransactionLimits& limits = {}, Files& files = posix_files(), uint64_t dropped = 0);
+                    const TransactionLimits& limits = {}, Files& files = posix_files(), uint64_t dropped = 0,
+                    std::shared_ptr<LockTimings> timings = test_timings());
   ~TestNode();
 
   [[nodiscard]] DatabaseSet& databases() { return *databases_; }
+  [[nodiscard]] LockTimings& timings() { return *timings_; }
   [[nodiscard]] HostAccess& access() { return *access_; }
   [[nodiscard]] FakeReplicator& cluster() { return *replicator_; }
   [[nodiscard]] const std::string& directory() const { return directory_; }
@@ -39,6 +44,7 @@ class TestNode {
 
  private:
   std::string directory_;
+  std::shared_ptr<LockTimings> timings_;
   std::unique_ptr<DatabaseSet> databases_;
   std::unique_ptr<FakeReplicator> replicator_;
   std::unique_ptr<HostAccess> access_;

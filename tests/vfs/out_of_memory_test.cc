@@ -72,8 +72,7 @@ TEST(OutOfMemory, V_A5_a_transaction_that_spills_fails_whole_or_succeeds) {
 }
 
 TEST(OutOfMemory, P11_a_transaction_that_is_validated_at_commit_fails_whole_or_succeeds) {
-  const uint32_t short_think_time_us =
-      WritePredictor::short_think_time_us.exchange(0);  // it reads without the turn
+  node->timings().short_think_time = Clock::duration::zero();  // it reads without the turn
   Sql sql(*node);
   Sql other(*node);
   other.run("CREATE TABLE u(x); INSERT INTO u VALUES(0); CREATE TABLE log(x)");
@@ -94,7 +93,6 @@ TEST(OutOfMemory, P11_a_transaction_that_is_validated_at_commit_fails_whole_or_s
     CHECK_EQUAL(done, std::stoi(other.value("SELECT x FROM u")));
   }
   STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
-  WritePredictor::short_think_time_us = short_think_time_us;
 }
 
 TEST(OutOfMemory, a_commit_of_two_databases_fails_in_both_or_succeeds) {

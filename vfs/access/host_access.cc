@@ -9,13 +9,7 @@
 namespace dqlite::vfs {
 namespace {
 
-// How long a follower keeps the whole cluster waiting until it has the leader's tip [G58]. The time doubles
-// with each miss, or a follower with a slow disk could never write beside a busy leader.
-constexpr std::chrono::milliseconds kCatchUpTime{50};
 constexpr int kMostDoublings = 4;
-constexpr std::chrono::milliseconds kLookForElection{10};
-// No leader keeps a turn for a new host as long as this.
-constexpr std::chrono::seconds kGuestsReturn{2};
 
 Database& database_of(const CommitPart& part) {
   return static_cast<HostWriter*>(part.access)->database();
@@ -63,8 +57,8 @@ Result<WriteGrant> HostWriter::borrow(Deadline deadline, int timeout_ms, Need ne
   const Result<sharing::Grant> granted = await_as_follower(*lease, deadline);
   if (!granted) return granted.status();
   const Deadline given_up =
-      lease->granted_at() + kCatchUpTime * (1 << std::min<int>(misses_, kMostDoublings));
-  deadline = std::max(deadline, lease->asked_at() + Lease::kFirstAnswer);
+      lease->granted_at() + databases_.timings().catch_up * (1 << std::min<int>(misses_, kMostDoublings));
+  deadline = std::max(deadline, lease->asked_at() + databases_.timings().first_reply);
   if (need == Need::kLock || wait_applied(granted->newest, std::min(deadline, given_up))) {
     misses_ = 0;
     return WriteGrant{granted->term, std::move(lease)};
@@ -80,7 +74,8 @@ Result<WriteGrant> HostWriter::borrow(Deadline deadline, int timeout_ms, Need ne
 // Ends when this node is elected: the caller has the turn, which transactions with precedence need then.
 Result<sharing::Grant> HostWriter::await_as_follower(Lease& lease, Deadline deadline) {
   for (;;) {
-    Result<sharing::Grant> granted = lease.await(std::min(deadline, Clock::now() + kLookForElection));
+    Result<sharing::Grant> granted =
+        lease.await(std::min(deadline, Clock::now() + databases_.timings().leader_check));
     if (granted.status().code() != Code::kTimeout || Clock::now() >= deadline || databases_.write_term() != 0)
       return granted;
   }
@@ -106,7 +101,7 @@ void HostWriter::release(WriteLock::Owner owner) {
 }
 
 void HostAccess::lease_from(Dialer& leader, Clock::duration idle) {
-  lease_client_ = std::make_unique<LeaseClient>(leader, idle);
+  lease_client_ = std::make_unique<LeaseClient>(leader, timings(), idle);
 }
 
 HostWriter& HostAccess::writer(Database& database) {
@@ -126,7 +121,7 @@ FrameList HostAccess::frame_list() {
 }
 
 void HostAccess::expect_guests() {
-  expects_guests_until_ = Clock::now() + kGuestsReturn;
+  expects_guests_until_ = Clock::now() + timings().grace_for_guests;
 }
 
 bool HostAccess::can_write(bool may_lease) {
@@ -154,7 +149,7 @@ Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHan
   } else if (patience) {
     databases_.wait_for_leader(timeout, patience);
   }
-  while (!is_writable(may_lease) && can_write(may_lease)) LinkPool::pause(Deadline::max());
+  while (!is_writable(may_lease) && can_write(may_lease)) std::this_thread::sleep_for(timings().retry_pause);
   if (can_write(may_lease)) return Status::ok();
   Status refusal = refuse_write();
   // A leader may have appeared in between.

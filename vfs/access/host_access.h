@@ -73,6 +73,7 @@ class HostAccess final : public NodeAccess {
   [[nodiscard]] const std::string& directory() const override { return databases_.paths().directory; }
   bool knows(const std::string& name) override { return databases_.knows(name); }
   FrameList frame_list() override;
+  [[nodiscard]] const LockTimings& timings() const override { return databases_.timings(); }
   AppThreads& app_threads() override { return databases_.app_threads(); }
   NodeAccess* successor() override { return successor_; }
   bool is_retired() override { return is_released_ && successor_ != nullptr; }

@@ -4,40 +4,29 @@
 #include <new>
 
 namespace dqlite::vfs {
-namespace {
-
-// How often a waiting loan looks whether another process has taken the lender's place.
-constexpr std::chrono::milliseconds kLookForPeer{20};
-// A lender sends Waiting more often than this.
-constexpr std::chrono::milliseconds kLenderSilence{500};
-// How long a place in line is kept for a statement that does not come back, since its busy handler sleeps by
-// itself or has given up [G57].
-constexpr std::chrono::milliseconds kPlaceKept{500};
-
-}  // namespace
 
 Result<sharing::Grant> Lease::await(Deadline deadline) {
   std::lock_guard lock(mutex_);
   Deadline now = Clock::now();
   if (asked_at() == Deadline::min()) asked_at_ = now;
-  deadline = std::max(deadline, asked_at() + kFirstAnswer);
+  deadline = std::max(deadline, asked_at() + timings_.first_reply);
   do {
     if (link_ != nullptr && (link_->is_broken() || !links_.is_current(*link_))) link_.reset();
     Status status = link_ == nullptr ? send_request(deadline) : Status::ok();
-    if (status && grant_.lease == 0) status = receive_answer(std::min(deadline, now + kLookForPeer));
+    if (status && grant_.lease == 0) status = receive_answer(std::min(deadline, now + timings_.leader_check));
     used_at_ = now = Clock::now();
     if (status && grant_.lease != 0) return grant_;
     if (status) {
       beat(now);
     } else if (status.code() == Code::kBusy || status.code() == Code::kTimeout) {
       reason_ = status.message();
-      LinkPool::pause(deadline);
+      links_.pause(deadline);
     } else {
       asked_at_ = Deadline::min();
       return status;
     }
   } while (Clock::now() < deadline);
-  const bool is_silent = link_ != nullptr && now >= heard_at_ + kLenderSilence;
+  const bool is_silent = link_ != nullptr && now >= heard_at_ + timings_.server_silence;
   return Status(Code::kTimeout, is_silent ? links_.dialer().silence() : reason_);
 }
 
@@ -86,7 +75,7 @@ void Lease::pass_to_guest() {
 }
 
 void Lease::beat(Deadline now) {
-  if (now < beaten_at_ + kHeartbeat) return;
+  if (now < beaten_at_ + timings_.heartbeat) return;
   beaten_at_ = now;
   const bool was_called = was_called_.exchange(false);
   if (was_called) used_at_ = now;
@@ -102,7 +91,7 @@ void Lease::tend(Clock::duration idle) {
   if (!is_wanted && link_ != nullptr && grant_.lease == 0 && !receive_answer(now)) return give_back();
   const bool is_remote = link_ != nullptr && grant_.lease != 0;
   if (link_ != nullptr) beat(now);
-  const bool keeps_place = now < used_at_ + kPlaceKept;
+  const bool keeps_place = now < used_at_ + timings_.lease_linger;
   if (is_remote ? !is_wanted || now - used_at_ >= idle : !is_wanted && !keeps_place) give_back();
 }
 

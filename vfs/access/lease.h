@@ -19,17 +19,10 @@ namespace dqlite::vfs {
 
 class Lease {
  public:
-  // How long a new loan is waited for even inside a lock call of SQLite, where other threads of an
-  // interpreter cannot run. Without that a connection that has no busy handler could never write.
-  static constexpr std::chrono::milliseconds kFirstAnswer{50};
-  static constexpr std::chrono::milliseconds kHeartbeat{200};
-  // How long a loan outlasts SQLite's WRITE lock at most. The confirmation of a COMMIT without changes, or the
-  // end of the snapshot, follows at once; only a ROLLBACK beside a statement that reads on lets it run out.
-  static constexpr std::chrono::milliseconds kAfterFinish{500};
-
   // `local`: the turn whose holder will use the loan; null: it is claimed from the beginning.
-  Lease(LinkPool& links, sharing::Acquire request, WriteLock* local)
+  Lease(LinkPool& links, const LockTimings& timings, sharing::Acquire request, WriteLock* local)
       : links_(links),
+        timings_(timings),
         request_(std::move(request)),
         local_(local),
         wanted_until_(local != nullptr ? Deadline::min() : Deadline::max()) {}
@@ -50,7 +43,7 @@ class Lease {
   // released WRITE without changes.
   void claim();
   void touch() { was_called_.store(true, std::memory_order_relaxed); }
-  void finish() { wanted_until_ = Clock::now() + kAfterFinish; }
+  void finish() { wanted_until_ = Clock::now() + timings_.lease_linger; }
 
   // Tells the lender that the transaction is a guest's, and outlives this process.
   void pass_to_guest();
@@ -68,6 +61,7 @@ class Lease {
   void give_back() noexcept;
 
   LinkPool& links_;
+  const LockTimings& timings_;
   const sharing::Acquire request_;
   std::atomic<WriteLock*> local_;
   std::atomic<bool> was_called_{false};

@@ -7,11 +7,6 @@
 #include "codec/base/thread.h"
 
 namespace dqlite::vfs {
-namespace {
-
-constexpr std::chrono::milliseconds kTendInterval{25};
-
-}  // namespace
 
 LeaseClient::~LeaseClient() {
   {
@@ -24,7 +19,7 @@ LeaseClient::~LeaseClient() {
 
 std::shared_ptr<Lease> LeaseClient::make_lease(sharing::Acquire request, WriteLock* local) {
   if (!thread_.joinable()) thread_ = base::start_thread("dqlite-loans", [this] { run(); });
-  auto lease = std::make_shared<Lease>(links_, std::move(request), local);
+  auto lease = std::make_shared<Lease>(links_, timings_, std::move(request), local);
   leases_.push_back(lease);
   if (std::exchange(is_resting_, false)) needed_.notify_all();
   return lease;
@@ -71,7 +66,7 @@ void LeaseClient::tend(const WriteAccess& access) {
 // Rests only after an interval without any loan, so that a steady writer need not wake it.
 void LeaseClient::run() {
   std::unique_lock lock(mutex_);
-  while (!needed_.wait_for(lock, kTendInterval, [this] { return is_ending_; })) {
+  while (!needed_.wait_for(lock, timings_.lease_check, [this] { return is_ending_; })) {
     is_resting_ = leases_.empty();
     needed_.wait(lock, [this] { return is_ending_ || !is_resting_; });
     tend_all(lock);

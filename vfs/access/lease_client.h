@@ -22,8 +22,8 @@ namespace dqlite::vfs {
 class LeaseClient {
  public:
   // `idle`: see Lease::tend.
-  explicit LeaseClient(Dialer& dialer, Clock::duration idle = Clock::duration::max())
-      : links_(dialer), idle_(idle) {}
+  LeaseClient(Dialer& dialer, const LockTimings& timings, Clock::duration idle = Clock::duration::max())
+      : timings_(timings), links_(dialer, timings), idle_(idle) {}
   ~LeaseClient();
   LeaseClient(const LeaseClient&) = delete;
   LeaseClient& operator=(const LeaseClient&) = delete;
@@ -61,6 +61,7 @@ class LeaseClient {
   Status attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadline& deadline);
   Status receive_outcome(std::unique_ptr<Link>& link, std::span<CommitPart> parts, Deadline deadline);
 
+  const LockTimings& timings_;
   LinkPool links_;
   const Clock::duration idle_;
   std::mutex mutex_;  // guards what follows

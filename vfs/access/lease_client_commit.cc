@@ -10,11 +10,6 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr size_t kPagesBytes = 256 << 10;  // in one message
-// The lender answers by itself when the time is over. This is for the way back, and for a busy machine.
-constexpr std::chrono::seconds kAnswerMargin{1};
-// The lender's time counts from its last progress, which is taken to be a megabyte a second at least.
-constexpr std::chrono::microseconds kTimePerByte{1};
-constexpr std::chrono::milliseconds kLookForLender{20};
 
 // Queues the frames, and sends all but the last ones. kBusy: the link is broken.
 Status send_frames(Link& link, uint64_t lease, std::span<const PageImage> frames, Clock::duration patience) {
@@ -76,7 +71,7 @@ Status LeaseClient::attempt_until_decided(std::span<CommitPart> parts, CommitTer
     for (CommitPart& part : parts) part.grant = {};
     if (status.code() != Code::kBusy && status.code() != Code::kUnknown) return status;
     const bool is_answer = !status.message().empty();
-    if (is_answer) LinkPool::pause(deadline);
+    if (is_answer) links_.pause(deadline);
     const bool has_time = Clock::now() < deadline;
     if (is_answer && status.code() == Code::kUnknown && (is_repeat || !has_time)) return status;
     if (has_time) status = lease_again(parts, terms.timeout_ms, deadline);
@@ -125,18 +120,19 @@ Status LeaseClient::attempt(std::span<CommitPart> parts, CommitTerms& terms, Dea
                              std::chrono::milliseconds(0));
   request.timeout_ms = static_cast<uint32_t>(left.count());
   for (size_t i = 0; i < parts.size(); i++) {
-    Status sent = send_frames(*link, request.parts[i].lease, parts[i].change.frames, left + kAnswerMargin);
+    Status sent =
+        send_frames(*link, request.parts[i].lease, parts[i].change.frames, left + timings_.reply_margin);
     if (!sent) return terms.sent_term == 0 ? sent : Status(Code::kBusy, sent.message());
   }
-  if (!link->send(request, Clock::now() + left + kAnswerMargin)) return {Code::kBusy, ""};
+  if (!link->send(request, Clock::now() + left + timings_.reply_margin)) return {Code::kBusy, ""};
   if (terms.sent_term == 0 && bytes > kPagesBytes) deadline = Clock::now() + left;
   const CommitTerms before = terms;
   if (bytes != 0) {
     if (terms.sent_term == 0) terms.sent_after = granted.applied;
     terms.sent_term = std::max(terms.sent_term, granted.term);
   }
-  Status status =
-      receive_outcome(link, parts, deadline + kAnswerMargin + static_cast<int64_t>(bytes) * kTimePerByte);
+  Status status = receive_outcome(
+      link, parts, deadline + timings_.reply_margin + static_cast<int64_t>(bytes) * timings_.reply_per_byte);
   if (status.code() == Code::kBusy) terms = before;
   if (link != nullptr) links_.put_back(std::move(link));
   return status;
@@ -145,9 +141,9 @@ Status LeaseClient::attempt(std::span<CommitPart> parts, CommitTerms& terms, Dea
 // `link` is null afterwards unless the answer has come.
 Status LeaseClient::receive_outcome(std::unique_ptr<Link>& link, std::span<CommitPart> parts,
                                     Deadline deadline) {
-  Result<sharing::Frame> frame = link->receive(Clock::now() + kLookForLender);
+  Result<sharing::Frame> frame = link->receive(Clock::now() + timings_.leader_check);
   while (!frame && !link->is_broken() && links_.is_current(*link) && Clock::now() < deadline)
-    frame = link->receive(Clock::now() + kLookForLender);
+    frame = link->receive(Clock::now() + timings_.leader_check);
   std::unique_ptr<Link> unanswered = std::move(link);
   if (!frame) return {Code::kUnknown, ""};
   const Result<sharing::Outcome> outcome = sharing::decode<sharing::Outcome>(*frame);

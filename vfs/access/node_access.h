@@ -11,6 +11,7 @@
 #include "vfs/access/state_access.h"
 #include "vfs/access/write_access.h"
 #include "vfs/lock/app_threads.h"
+#include "vfs/lock/lock_timings.h"
 #include "vfs/pages/frame_list.h"
 
 namespace dqlite::vfs {
@@ -37,6 +38,7 @@ class NodeAccess {
   [[nodiscard]] virtual bool knows(const std::string& name) = 0;
   // Returns an empty list for the frames of a transaction.
   [[nodiscard]] virtual FrameList frame_list() = 0;
+  [[nodiscard]] virtual const LockTimings& timings() const = 0;
   [[nodiscard]] virtual AppThreads& app_threads() = 0;
   // The node to which connections move at their next snapshot, since this process has become the host or
   // has resigned; or null.

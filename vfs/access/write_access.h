@@ -40,7 +40,7 @@ class WriteAccess {
   }
 
   // Returns a permit for the holder of `write_lock`; the tip is there to be read then. Waits until `deadline`, and
-  // for a first answer a moment longer (Lease::kFirstAnswer). kTimeout: not yet, and the place in line stays;
+  // for a first answer a moment longer (`first_reply`). kTimeout: not yet, and the place in line stays;
   // the sentence may be empty. `timeout_ms`: the connection's.
   virtual Result<WriteGrant> ask(Deadline deadline, int timeout_ms) = 0;
   // Called when a transaction begins to write under that permit: the next `ask` borrows anew.

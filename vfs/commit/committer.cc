@@ -75,7 +75,7 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
   }
   if (pending->begins_batch) {
     // The wake-up is kept for the wait below.
-    if (pending->decided.wait_until(Clock::now() + ProposalBatch::kLongestHold)) pending->decided.wake();
+    if (pending->decided.wait_until(Clock::now() + timings_.batch_delay)) pending->decided.wake();
     batch_.time_out(pending->marks[0].proposal, Clock::now());
   }
   if (Status status = wait(*pending, deadline); !status) return status;

@@ -62,12 +62,13 @@ class Committer {
  public:
   // `write_term`: the term in which this node may write, or 0. Whoever changes it withdraws the proposals on
   // the tips afterwards.
-  Committer(Replicator& replicator, const std::atomic<uint64_t>& write_term,
-            const TransactionLimits& limits = {})
-      : batch_(replicator, [this](uint64_t id) { drop_unsent(id); }),
+  Committer(Replicator& replicator, const std::atomic<uint64_t>& write_term, const TransactionLimits& limits,
+            const LockTimings& timings)
+      : batch_(replicator, timings, [this](uint64_t id) { drop_unsent(id); }),
         write_term_(write_term),
         limits_(limits),
-        timer_(limits.shortest_overdue) {}
+        timings_(timings),
+        timer_(timings.min_overdue) {}
 
   // Returns an id that is unique in this process, also if several nodes run in it.
   static uint64_t next_proposal_id();
@@ -174,6 +175,7 @@ class Committer {
   ProposalBatch batch_;
   const std::atomic<uint64_t>& write_term_;
   const TransactionLimits limits_;
+  const LockTimings& timings_;
   std::atomic<uint64_t> size_bytes_{0};
   std::atomic<uint64_t> committed_count_{0};
   std::mutex mutex_;  // guards what follows

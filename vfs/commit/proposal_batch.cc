@@ -8,8 +8,6 @@ namespace {
 // A batch leaves while a third of the writers are still in line, and two at least: they keep the turn busy
 // until the others come back.
 constexpr size_t kShortestLine = 2;
-// Nothing is held for so long after a batch has stopped growing: the next writer may have waited for it.
-constexpr std::chrono::milliseconds kBatchPause{50};
 
 }  // namespace
 
@@ -31,7 +29,7 @@ bool ProposalBatch::propose(ReplicatedProposal proposal, size_t in_line, Deadlin
 void ProposalBatch::time_out(uint64_t first_id, Deadline now) {
   std::lock_guard lock(mutex_);
   if (held_.empty() || held_.front().id != first_id) return;
-  if (now >= added_at_ + kLongestHold / 2) paused_until_ = now + kBatchPause;
+  if (now >= added_at_ + timings_.batch_delay / 2) paused_until_ = now + timings_.batch_pause;
   flush();
 }
 

@@ -12,19 +12,18 @@
 
 #include "codec/base/clock.h"
 #include "vfs/commit/replicator.h"
+#include "vfs/lock/lock_timings.h"
 
 namespace dqlite::vfs {
 
 class ProposalBatch {
  public:
-  static constexpr std::chrono::microseconds kLongestHold{3000};
-
   // `lost` is told the id of a held proposal for which there was no memory.
-  ProposalBatch(Replicator& replicator, std::function<void(uint64_t)> lost)
-      : replicator_(replicator), lost_(std::move(lost)) {}
+  ProposalBatch(Replicator& replicator, const LockTimings& timings, std::function<void(uint64_t)> lost)
+      : replicator_(replicator), timings_(timings), lost_(std::move(lost)) {}
 
   // Proposes after all that are held, or holds this one, too. `in_line`: writers that wait for the turn. True:
-  // it is the first that is held, and the caller must call `time_out` after kLongestHold. If it throws,
+  // it is the first that is held, and the caller must call `time_out` after `batch_delay`. If it throws,
   // this one was not proposed.
   bool propose(ReplicatedProposal proposal, size_t in_line, Deadline now);
   void time_out(uint64_t first_id, Deadline now);
@@ -35,6 +34,7 @@ class ProposalBatch {
   void flush();  // call with mutex_ held
 
   Replicator& replicator_;
+  const LockTimings& timings_;
   const std::function<void(uint64_t)> lost_;
   std::atomic<bool> is_holding_{false};
   std::mutex mutex_;  // guards what follows, and keeps the order

@@ -1,4 +1,4 @@
-// Limits for transactions that are too large for memory or for one entry of the log, or too slow. Set before
+// Limits for transactions that are too large for memory or for one entry of the log. Set before
 // the first connection; only tests change them.
 #pragma once
 
@@ -14,9 +14,6 @@ struct TransactionLimits {
   size_t fragment_bytes = 1 << 20;
   size_t fragments_in_flight = 4;                 // fragments that are proposed and not applied here yet
   std::chrono::milliseconds space_interval{100};  // how often a full disk is tried again
-  // No younger proposal is overdue (CommitTimer). With a shorter time, ordinary delays of a disk or the
-  // scheduler would keep writers from sharing a sync.
-  std::chrono::milliseconds shortest_overdue{20};
 };
 
 }  // namespace dqlite::vfs

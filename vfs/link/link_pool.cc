@@ -6,8 +6,8 @@
 
 namespace dqlite::vfs {
 
-void LinkPool::pause(Deadline deadline) {
-  std::this_thread::sleep_until(std::min(deadline, Clock::now() + std::chrono::milliseconds(4)));
+void LinkPool::pause(Deadline deadline) const {
+  std::this_thread::sleep_until(std::min(deadline, Clock::now() + timings_.retry_pause));
 }
 
 Result<std::unique_ptr<Link>> LinkPool::take(Deadline deadline) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "vfs/link/link.h"
+#include "vfs/lock/lock_timings.h"
 
 namespace dqlite::vfs {
 
@@ -29,7 +30,7 @@ class Dialer {
 
 class LinkPool {
  public:
-  explicit LinkPool(Dialer& dialer) : dialer_(dialer) {}
+  LinkPool(Dialer& dialer, const LockTimings& timings) : dialer_(dialer), timings_(timings) {}
 
   [[nodiscard]] Dialer& dialer() { return dialer_; }
   [[nodiscard]] bool is_current(const Link& link) { return link.peer == dialer_.peer(); }
@@ -40,12 +41,13 @@ class LinkPool {
   void clear();
 
   // Waits a moment before the next attempt: nothing tells when another process is ready.
-  static void pause(Deadline deadline);
+  void pause(Deadline deadline) const;
 
  private:
   static constexpr size_t kMostIdle = 32;
 
   Dialer& dialer_;
+  const LockTimings& timings_;
   std::mutex mutex_;  // guards idle_
   std::vector<std::unique_ptr<Link>> idle_;
 };

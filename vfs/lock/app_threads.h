@@ -5,7 +5,7 @@
 //
 // - Interpreters such as Ruby's hold a global lock during a SQLite call. The lock cannot be seen, but a call
 //   that arrives while another thread waits proves that there is none. Until one has arrived, a transaction
-//   that reads first waits for the turn only for `trial()`, and after kTrials waits in vain not at all.
+//   that reads first waits for the turn only for a short trial, and after kTrials waits in vain not at all.
 // - Servers such as Node.js run all connections on a few threads. If each of these waited for the turn, none
 //   would be left to run the COMMIT of the transaction that has it. So the last one does not wait unless it
 //   must.
@@ -51,11 +51,8 @@ class AppThreads {
   // True if all other threads that have called, and still live, wait for a write turn.
   [[nodiscard]] static bool is_last() { return threads_in_line.load() + 1 >= threads_known.load(); }
 
-  // How long a transaction that can do without the turn may wait for it, while it is unknown whether other
-  // threads can run.
-  [[nodiscard]] std::chrono::milliseconds trial() const {
-    return trials_.load() > 0 ? kTrial : std::chrono::milliseconds(0);
-  }
+  // True if a transaction that can do without the lock may still wait to find out whether other threads can run.
+  [[nodiscard]] bool has_trials_left() const { return trials_.load() > 0; }
   void wait_timed_out() {
     if (trials_.load() > 0) trials_--;
   }
@@ -67,7 +64,6 @@ class AppThreads {
   }
 
   static constexpr int kTrials = 3;
-  static constexpr std::chrono::milliseconds kTrial{10};
 
  private:
   struct Known {

@@ -7,13 +7,13 @@
 #include <chrono>
 
 #include "codec/base/clock.h"
+#include "vfs/lock/lock_timings.h"
 
 namespace dqlite::vfs {
 
 class FailoverGrace {
  public:
-  // How long it lasts after its beginning, and on a leader after each such transaction. Tests change it.
-  static inline std::atomic<int> length_ms{40};
+  explicit FailoverGrace(const LockTimings& timings) : timings_(timings) {}
 
   void begin() { since_ = Clock::now(); }
   void prolong() {
@@ -22,11 +22,12 @@ class FailoverGrace {
   [[nodiscard]] bool lasts() {
     Deadline since = since_;
     if (since == Deadline::min()) return false;
-    if (Clock::now() < since + std::chrono::milliseconds(length_ms.load())) return true;
+    if (Clock::now() < since + timings_.grace_period.load()) return true;
     return !since_.compare_exchange_strong(since, Deadline::min()) && since != Deadline::min();
   }
 
  private:
+  const LockTimings& timings_;
   std::atomic<Deadline> since_{Deadline::min()};  // min: it is over
 };
 

@@ -6,18 +6,17 @@
 namespace dqlite::vfs {
 namespace {
 
+using std::chrono::microseconds;
+
 constexpr size_t kTextThatCounts = 2000;  // bytes
 
 constexpr int kAll = 65535;
 constexpr int kManyRefused = kAll / 5;
 constexpr uint32_t kFirstPeriod = 32;  // transactions
 constexpr int kMaxPeriodDoublings = 10;
-constexpr uint32_t kLongestPeriodUs = 5'000'000;
 constexpr uint8_t kGoodTrial = 2;  // transactions that pass
 
 }  // namespace
-
-std::atomic<uint32_t> WritePredictor::short_think_time_us{500};
 
 size_t WritePredictor::fingerprint(const char* sql) {
   if (sql == nullptr) return 0;
@@ -34,28 +33,29 @@ size_t WritePredictor::fingerprint(const char* sql) {
   return 1 + hash % (std::tuple_size_v<decltype(stats_)> - 1);
 }
 
-std::chrono::milliseconds WritePredictor::time_to_write(size_t fingerprint) const {
-  return std::min(kMaxThinkTime, std::chrono::milliseconds(2 * stats_[fingerprint].think_time_us / 1000));
+Clock::duration WritePredictor::time_to_write(size_t fingerprint, const LockTimings& timings) const {
+  return std::min<Clock::duration>(timings.max_think_time,
+                                   2 * microseconds(stats_[fingerprint].think_time_us));
 }
 
 // Updates by two threads at once may count as one, here and below: an estimate is enough.
-void WritePredictor::wrote(size_t fingerprint, std::chrono::steady_clock::duration think_time) {
+void WritePredictor::wrote(size_t fingerprint, Clock::duration think_time, const LockTimings& timings) {
   Stats& stats = stats_[fingerprint];
   stats.patience = kPatience;
-  const auto time = std::chrono::duration_cast<std::chrono::microseconds>(think_time);
-  constexpr std::chrono::microseconds kLongest = kMaxThinkTime;
-  const auto now = static_cast<uint32_t>(std::clamp(time, std::chrono::microseconds(1), kLongest).count());
+  const auto now = static_cast<uint32_t>(
+      std::max<int64_t>(1, std::min(think_time, timings.max_think_time) / microseconds(1)));
   const uint32_t before = stats.think_time_us;
   stats.think_time_us = now > before ? now : before - (before - now) / 8;
   stats.usual_us = (7 * stats.usual_us + now) / 8;
-  if (time >= kLongThinkTime) stats.pessimistic_left = 0;  // the average would take several more to tell
+  if (think_time >= timings.long_think_time)
+    stats.pessimistic_left = 0;  // the average would take several more to tell
 }
 
-bool WritePredictor::wants_lock(size_t fingerprint) const {
+bool WritePredictor::wants_lock(size_t fingerprint, const LockTimings& timings) const {
   const Stats& stats = stats_[fingerprint];
-  const uint32_t usual = stats.usual_us;
-  constexpr std::chrono::microseconds kLong = kLongThinkTime;
-  return usual < short_think_time_us || (stats.pessimistic_left != 0 && usual < kLong.count());
+  const microseconds usual(stats.usual_us);
+  return usual < timings.short_think_time.load() ||
+         (stats.pessimistic_left != 0 && usual < timings.long_think_time);
 }
 
 void WritePredictor::went_without(size_t fingerprint, bool was_refused) {
@@ -76,10 +76,11 @@ void WritePredictor::went_without(size_t fingerprint, bool was_refused) {
   stats.doublings = static_cast<uint8_t>(std::clamp(doublings + step, 0, kMaxPeriodDoublings));
 }
 
-void WritePredictor::had_lock(size_t fingerprint) {
+void WritePredictor::had_lock(size_t fingerprint, const LockTimings& timings) {
   Stats& stats = stats_[fingerprint];
-  const uint32_t left = std::min<uint32_t>(stats.pessimistic_left, kLongestPeriodUs / (stats.usual_us + 1));
-  stats.pessimistic_left = static_cast<uint16_t>(std::max(left, 1U) - 1);
+  const int64_t left = std::min<int64_t>(stats.pessimistic_left,
+                                         timings.max_pessimistic_period / microseconds(stats.usual_us + 1));
+  stats.pessimistic_left = static_cast<uint16_t>(std::max<int64_t>(left, 1) - 1);
 }
 
 void WritePredictor::learn_from(const WritePredictor& other) {

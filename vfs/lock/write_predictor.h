@@ -18,6 +18,8 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "vfs/lock/lock_timings.h"
+
 namespace dqlite::vfs {
 
 class WritePredictor {
@@ -25,16 +27,6 @@ class WritePredictor {
   // Returns a number from 1 for the text of a statement, whatever its literals, blanks and semicolons; 0 for
   // null.
   static size_t fingerprint(const char* sql);
-
-  // How long the turn may be kept for a transaction that has read and not written yet: others wait meanwhile.
-  static constexpr std::chrono::milliseconds kMaxThinkTime{500};
-
-  // Transactions that usually write this soon after they have read hardly keep others waiting. Tests raise
-  // it.
-  static std::atomic<uint32_t> short_think_time_us;
-  // Transactions that usually take this long get no turn before they read, however often they are refused.
-  // One that does ends a spell.
-  static constexpr std::chrono::milliseconds kLongThinkTime{100};
 
   [[nodiscard]] bool writes_later(size_t fingerprint) const {
     return fingerprint != 0 && stats_[fingerprint].patience != 0;
@@ -47,17 +39,17 @@ class WritePredictor {
     return !was_seen && !was_seen.exchange(true);
   }
   // True if such a transaction should get the write turn before it reads.
-  [[nodiscard]] bool wants_lock(size_t fingerprint) const;
+  [[nodiscard]] bool wants_lock(size_t fingerprint, const LockTimings& timings) const;
   // How long the transaction may take from its first read to its first write: twice what others that began
   // alike have taken.
-  [[nodiscard]] std::chrono::milliseconds time_to_write(size_t fingerprint) const;
+  [[nodiscard]] Clock::duration time_to_write(size_t fingerprint, const LockTimings& timings) const;
   // Notes a first write. `think_time`: the time since the first read.
-  void wrote(size_t fingerprint, std::chrono::steady_clock::duration think_time);
+  void wrote(size_t fingerprint, Clock::duration think_time, const LockTimings& timings);
   void only_read(size_t fingerprint);
   // Notes that a transaction had no turn before it read, and whether its write was refused for that.
   void went_without(size_t fingerprint, bool was_refused);
   // Notes that a transaction had the turn before it read.
-  void had_lock(size_t fingerprint);
+  void had_lock(size_t fingerprint, const LockTimings& timings);
   // Takes over what `other` knows of transactions that are not expected to write here.
   void learn_from(const WritePredictor& other);
 

@@ -16,8 +16,6 @@ namespace {
 constexpr int kCreateAttempts = 60;
 // How often a write that waits for a leader looks whether another node leads.
 constexpr std::chrono::milliseconds kWatch{100};
-// How long a call waits here before it waits in the host's busy handler.
-constexpr std::chrono::milliseconds kMomentHere{5};
 // How long the replacement of a file waits until stock SQLite does not read it any more.
 constexpr std::chrono::seconds kInstallPatience{5};
 
@@ -42,10 +40,11 @@ Status loss_of(const DatabaseFile& file) {
 
 }  // namespace
 
-Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths paths, IfChanged if_changed) {
+Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths paths, IfChanged if_changed,
+                                                       const LockTimings& timings) {
   const auto open_file =
       if_changed == IfChanged::kRefuse ? DatabaseFile::open : DatabaseFile::open_or_move_aside;
-  std::unique_ptr<DatabaseSet> set(new DatabaseSet(files, std::move(paths)));
+  std::unique_ptr<DatabaseSet> set(new DatabaseSet(files, std::move(paths), timings));
   if (Status status = SpillFile::sweep(files, set->paths_.node_directory); !status) return status;
   Result<std::vector<uint64_t>> ids = DatabaseFile::list(files, set->paths_.node_directory);
   if (!ids) return ids.status();
@@ -71,7 +70,7 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
 
 void DatabaseSet::attach(Replicator& replicator) {
   replicator_ = &replicator;
-  committer_ = std::make_unique<Committer>(replicator, write_term_, limits_);
+  committer_ = std::make_unique<Committer>(replicator, write_term_, limits_, timings_);
   for (Database* database : databases()) watch(*database);
   checkpointer_ = std::make_unique<Checkpointer>(*this, replicator);
 }
@@ -116,7 +115,7 @@ void DatabaseSet::wait_for_leader(std::chrono::milliseconds patience, const AppB
   if (!may_lead_soon()) return leaderless_.store(Deadline::min());
   const Deadline now = Clock::now();
   const Deadline deadline = first_of(leaderless_, now) + patience;
-  await_leader(std::min(deadline, now + kMomentHere));
+  await_leader(std::min(deadline, now + timings_.brief_wait));
   while (may_lead_soon() && Clock::now() < deadline && host()) {
   }
   await_leader(deadline);
@@ -483,7 +482,7 @@ Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline, cons
   if (!index) return index.status();
   if (!host) return checkpointer_->wait(*index, deadline);
   Result<CheckpointReport> report =
-      checkpointer_->wait(*index, std::min(deadline, Clock::now() + kMomentHere));
+      checkpointer_->wait(*index, std::min(deadline, Clock::now() + timings_.brief_wait));
   bool has_patience = true;
   while (report.status().code() == Code::kTimeout && Clock::now() < deadline) {
     has_patience = has_patience && host();

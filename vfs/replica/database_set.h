@@ -58,7 +58,8 @@ class DatabaseSet {
   // from another member (DatabaseFile::open_or_move_aside).
   enum class IfChanged : uint8_t { kRefuse, kMoveAside };
   static Result<std::unique_ptr<DatabaseSet>> open(Files& files, NodePaths paths,
-                                                   IfChanged if_changed = IfChanged::kRefuse);
+                                                   IfChanged if_changed = IfChanged::kRefuse,
+                                                   const LockTimings& timings = kLockTimings);
 
   ~DatabaseSet() { stop_reading(); }
   // Lets other members ask about the copies, and asks them for those that are lost. Called when the consensus is
@@ -86,6 +87,7 @@ class DatabaseSet {
   [[nodiscard]] NodePermissions& permissions() { return permissions_; }
   [[nodiscard]] CopyModes& copy_modes() { return copy_modes_; }
   [[nodiscard]] const NodePaths& paths() const { return paths_; }
+  [[nodiscard]] const LockTimings& timings() const { return timings_; }
   [[nodiscard]] Files& files() { return files_; }
   [[nodiscard]] TransactionLimits& limits() { return limits_; }
 
@@ -176,10 +178,12 @@ class DatabaseSet {
   void installed(Point last);
 
  private:
-  DatabaseSet(Files& files, NodePaths paths)
-      : files_(files), paths_(std::move(paths)), stage_(files_, paths_.node_directory, limits_, [this] {
-          return replicator_->node_state() != NodeState::kFailed;
-        }) {}
+  DatabaseSet(Files& files, NodePaths paths, const LockTimings& timings)
+      : files_(files),
+        paths_(std::move(paths)),
+        timings_(timings),
+        stage_(files_, paths_.node_directory, limits_,
+               [this] { return replicator_->node_state() != NodeState::kFailed; }) {}
 
   Status apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command);
   Status create(uint64_t id, const codec::CreateDatabase& command, Point content);
@@ -200,13 +204,14 @@ class DatabaseSet {
 
   Files& files_;
   const NodePaths paths_;
+  const LockTimings& timings_;
   NodePermissions permissions_{paths_.directory, paths_.node_directory};
   CopyModes copy_modes_{paths_.directory};
   TransactionLimits limits_;
   TransactionStage stage_;
   std::atomic<uint64_t> others_transactions_{0};
   Outcomes outcomes_;
-  FailoverGrace failover_grace_;
+  FailoverGrace failover_grace_{timings_};
   Replicator* replicator_ = nullptr;
   AppThreads app_threads_;
   std::unique_ptr<Committer> committer_;

@@ -10,8 +10,6 @@ constexpr std::chrono::milliseconds kFollowTime{100};
 
 }  // namespace
 
-std::atomic<int> GuestDatabase::host_commit_ms{10};
-
 // A proposal of the host's own threads may be lost with the host, and nobody would send it again. So a
 // transaction does not stand on one before it is committed, or has had the time to leave that process.
 Result<WriteGrant> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
@@ -20,11 +18,10 @@ Result<WriteGrant> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
   if (!granted) return granted.status();
   node_.note_answer();
   const std::shared_ptr<Mapping> known = newest();
-  known->wait_until(lease->granted_at() + std::chrono::milliseconds(host_commit_ms.load()),
-                    [&](const PublishedState& state) {
-                      return state.newest.sequence >=
-                             std::min(state.tip.sequence, known->published().own_until.load());
-                    });
+  known->wait_until(
+      lease->granted_at() + node_.timings().grace_for_host_commit.load(), [&](const PublishedState& state) {
+        return state.newest.sequence >= std::min(state.tip.sequence, known->published().own_until.load());
+      });
   return WriteGrant{granted->term, std::move(lease)};  // the term comes with the turn [G66]
 }
 

@@ -18,9 +18,6 @@ namespace dqlite::vfs {
 
 class GuestDatabase final : public WriteAccess {
  public:
-  // How long a writer waits for a proposal of the host's own threads: see `ask`. Tests change it.
-  static std::atomic<int> host_commit_ms;
-
   GuestDatabase(GuestNode& node, std::string name, std::shared_ptr<Mapping> mapping)
       : node_(node), name_(std::move(name)), shown_(mapping), newest_(std::move(mapping)) {}
 

@@ -9,8 +9,6 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr std::chrono::milliseconds kGuestStep{20};
-// The host answers by itself when the time of a request is over. This is for a busy machine.
-constexpr std::chrono::seconds kHostMargin{1};
 
 Status guest_is_stopped() {
   return {Code::kPoisoned,
@@ -19,8 +17,8 @@ Status guest_is_stopped() {
 
 }  // namespace
 
-GuestNode::GuestNode(Files& files, NodePaths paths, Dialer& host)
-    : files_(files), paths_(std::move(paths)), host_(host), lease_client_(host) {}
+GuestNode::GuestNode(Files& files, NodePaths paths, Dialer& host, const LockTimings& timings)
+    : files_(files), paths_(std::move(paths)), host_(host), timings_(timings), lease_client_(host, timings) {}
 
 GuestNode::~GuestNode() = default;
 
@@ -37,7 +35,7 @@ Result<DatabaseAccess> GuestNode::access(const std::string& name, int timeout_ms
   lock.unlock();
   if (is_new) {
     Result<std::shared_ptr<Mapping>> mapping =
-        map(name, Clock::now() + std::chrono::milliseconds(timeout_ms) + kHostMargin);
+        map(name, Clock::now() + std::chrono::milliseconds(timeout_ms) + timings_.reply_margin);
     if (!mapping) return mapping.status();
     auto database = std::make_unique<GuestDatabase>(*this, name, std::move(*mapping));
     std::lock_guard again(mutex_);
@@ -88,7 +86,7 @@ std::vector<GuestDatabase*> GuestNode::databases() {
 }
 
 Result<std::shared_ptr<ReadLink>> GuestNode::read_link(Deadline deadline) {
-  for (;; LinkPool::pause(deadline)) {
+  for (;; lease_client_.links().pause(deadline)) {
     std::lock_guard lock(mutex_);
     if (is_stopped_ || connections_ == 0) return guest_is_stopped();
     if (read_link_ != nullptr && read_link_->generation() == generation() &&
@@ -105,7 +103,7 @@ Result<std::shared_ptr<ReadLink>> GuestNode::read_link(Deadline deadline) {
 }
 
 Result<std::shared_ptr<Mapping>> GuestNode::map(const std::string& name, Deadline deadline) {
-  for (;; LinkPool::pause(deadline)) {
+  for (;; lease_client_.links().pause(deadline)) {
     const Result<std::shared_ptr<ReadLink>> link = read_link(deadline);
     if (!link) return link.status();
     Result<std::shared_ptr<Mapping>> mapping =
@@ -134,7 +132,7 @@ bool GuestNode::watch_host(Deadline deadline) {
     const Result<std::shared_ptr<ReadLink>> link = read_link(Clock::now());
     if (!link) return false;
     const bool is_settled = follow(*link);
-    const Deadline next = Clock::now() + (is_settled ? kHostMargin : 5 * kGuestStep);
+    const Deadline next = Clock::now() + (is_settled ? 50 : 5) * kGuestStep;
     if ((*link)->wait_ended(std::min(deadline, next))) return false;
   } while (Clock::now() < deadline);
   return true;
@@ -163,7 +161,7 @@ Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline,
         // A host without a thread for the link has refused and closed it [G44].
         if (const auto refusal = (*taken)->receive(Clock::now())) return sharing::unexpected(*refusal);
         links.clear();
-        LinkPool::pause(step);
+        lease_client_.links().pause(step);
         continue;
       }
       link = std::move(*taken);
@@ -188,8 +186,8 @@ Result<Bytes> GuestNode::call(ByteView request, Deadline deadline, const std::fu
 
 Status GuestNode::wait(sharing::Wait::What what, const std::string& database, Deadline deadline,
                        const std::function<bool()>& goes_on) {
-  const Deadline end = deadline + kHostMargin;
-  for (;; LinkPool::pause(end)) {
+  const Deadline end = deadline + timings_.reply_margin;
+  for (;; lease_client_.links().pause(end)) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()).count();
     const sharing::Wait request{what, static_cast<uint32_t>(std::max<int64_t>(left, 0)), database};
     Status status = ask(request, end, goes_on).status();

@@ -23,7 +23,7 @@ class ReadLink;
 class GuestNode final : public NodeAccess {
  public:
   // `host` reaches the door of whichever process runs the node.
-  GuestNode(Files& files, NodePaths paths, Dialer& host);
+  GuestNode(Files& files, NodePaths paths, Dialer& host, const LockTimings& timings = kLockTimings);
   ~GuestNode() override;
 
   // --- for the extension ---
@@ -54,6 +54,7 @@ class GuestNode final : public NodeAccess {
   FrameList frame_list() override {
     return {files_, paths_.node_directory, TransactionLimits{}.memory_bytes};
   }
+  [[nodiscard]] const LockTimings& timings() const override { return timings_; }
   AppThreads& app_threads() override { return app_threads_; }
   NodeAccess* successor() override { return successor_; }
   bool leads_here() override { return false; }
@@ -87,6 +88,7 @@ class GuestNode final : public NodeAccess {
   Files& files_;
   const NodePaths paths_;
   Dialer& host_;
+  const LockTimings& timings_;
   AppThreads app_threads_;
   NodeAccess* former_ = nullptr;
   std::atomic<NodeAccess*> successor_{nullptr};

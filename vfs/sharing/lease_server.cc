@@ -13,8 +13,6 @@ namespace {
 
 // Links from the network are refused beyond so many: strangers can make them, and each takes a thread.
 constexpr size_t kMaxLinkHandlers = 1000;
-// How long writers are held up for a change of leader that nobody asked for.
-constexpr std::chrono::seconds kHandOverTime{1};
 // Short enough for a string that allocates nothing.
 constexpr const char* kGuestOutOfMemory = "out of memory";
 
@@ -33,9 +31,6 @@ bool hold(LeasedLock& held, Deadline deadline) {
 }
 
 }  // namespace
-
-std::atomic<int> LeaseServer::silence_ms{2000};
-std::atomic<int> LeaseServer::comeback_ms{1000};
 
 LeasedLock::LeasedLock(LeaseServer& owner, HostWriter& access, std::string lease_client)
     : lease_server(owner), writer(access), who(std::move(lease_client)) {
@@ -144,7 +139,7 @@ void LeaseServer::committed_for(uint64_t member) {
                                               databases.committer().committed_count(), Clock::now());
   lock.unlock();
   if (chosen == 0) return;
-  const Deadline deadline = Clock::now() + kHandOverTime;
+  const Deadline deadline = Clock::now() + node_.timings().transfer_timeout;
   std::list<LeasedLock> locks;
   if (hold_write_locks(locks, deadline)) service_.hand_over(chosen, deadline);
 }
@@ -170,7 +165,7 @@ void LeaseServer::keep_for(uint64_t member, std::unique_ptr<LeasedLock> write_lo
   std::unique_lock lock(mutex_);
   const auto [place, is_new] = kept_.try_emplace({member, &write_lock->writer}, &write_lock);
   if (!is_new) return;
-  changed_.wait_for(lock, std::chrono::milliseconds(comeback_ms.load()),
+  changed_.wait_for(lock, node_.timings().grace_for_lease.load(),
                     [&] { return write_lock == nullptr || is_leaving(); });
   if (write_lock != nullptr) kept_.erase(place);
 }

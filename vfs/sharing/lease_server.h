@@ -55,12 +55,6 @@ struct LeasedLock {
 
 class LeaseServer {
  public:
-  // How long a borrower may be silent before it loses its turn, or its place in line. A writer in line waits
-  // 5 s by default. Tests change it.
-  static std::atomic<int> silence_ms;
-  // How long the turn of a follower's guest is kept when that follower's host is gone. Tests change it.
-  static std::atomic<int> comeback_ms;
-
   LeaseServer(HostAccess& node, LeaseService& service) : node_(node), service_(service) {}
   ~LeaseServer() { close(Deadline::max()); }
   LeaseServer(const LeaseServer&) = delete;
@@ -121,7 +115,7 @@ class LeaseServer {
   std::list<Served> served_;
   std::map<uint64_t, std::unique_ptr<LeasedLock>> leases_;
   std::map<std::pair<uint64_t, const HostWriter*>, std::unique_ptr<LeasedLock>*> kept_;  // in `keep_for`
-  WriteLocality locality_;
+  WriteLocality locality_{node_.timings()};
   uint64_t last_lease_ = 0;
   int leased_locks_ = 0;  // LeasedLock objects
   int guests_ = 0;

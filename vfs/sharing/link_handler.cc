@@ -29,8 +29,8 @@ LinkHandler::~LinkHandler() {
   if (last_mapping_ != 0 && origin_ == Origin::kGuest) lease_server_.count_guest(-1);
 }
 
-Deadline LinkHandler::silence_ends(Deadline begin) {
-  return begin + std::chrono::milliseconds(LeaseServer::silence_ms.load());
+Deadline LinkHandler::silence_ends(Deadline begin) const {
+  return begin + databases_.timings().lease_timeout.load();
 }
 
 // An older version may send Acquire right behind a Commit, and is silent until that COMMIT has ended.

@@ -42,7 +42,7 @@ class LinkHandler {
     return result ? link_.send(*result, silence_ends(Clock::now())).is_ok() : refuse(result.status());
   }
   bool refuse(const Status& reason);
-  static Deadline silence_ends(Deadline begin);
+  [[nodiscard]] Deadline silence_ends(Deadline begin) const;
   [[nodiscard]] Deadline silent_since() const;
   Result<Database*> open(const std::string& name);
   // Each `serve` answers one request. False: the link is to end.

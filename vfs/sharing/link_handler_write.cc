@@ -7,9 +7,6 @@
 namespace dqlite::vfs {
 namespace {
 
-// One step of the wait in line, after which the stand-in and its borrower hear of each other.
-constexpr std::chrono::milliseconds kStepInLine{100};
-
 Status host_leaves() {
   return {Code::kBusy, "the process that runs the node is ending, and no other has taken over yet"};
 }
@@ -48,7 +45,7 @@ Status LinkHandler::wait_in_queue(LeasedLock& lent, const sharing::Acquire& requ
   WriteLock& write_lock = lent.writer.write_lock();
   while (!lease_server_.is_leaving()) {
     if (Status writable = become_writable(lent, request); !writable) return writable;
-    const Deadline step = Clock::now() + kStepInLine;
+    const Deadline step = Clock::now() + databases_.timings().queue_report;
     write_lock.stand_in(&lent, lent.who);
     const bool has_lock = write_lock.take(&lent) || write_lock.await(&lent, step);
     Result<WriteGrant> grant =
@@ -78,7 +75,7 @@ Status LinkHandler::become_writable(LeasedLock& lent, const sharing::Acquire& re
   }
   lent.writer.release(&lent);
   const NodeAccess::BusyHandler patience = [&] {
-    node.await_leader(Clock::now() + kStepInLine);
+    node.await_leader(Clock::now() + databases_.timings().queue_report);
     return keep_in_touch(databases_.replicator().why_no_leader());
   };
   databases_.wait_for_leader(std::chrono::milliseconds(request.timeout_ms), patience);

@@ -137,16 +137,6 @@ class Connection {
   bool shm_lock_inherited(int offset, int flags);
 
  private:
-  // A transaction that reads first does not wait for a writer that has had the turn for so long: the writer's
-  // application may be busy between two statements.
-  static constexpr std::chrono::seconds kLongHold{1};
-  // How long a transaction that has the write turn waits until what it reads is committed. Enough for some
-  // round trips between distant sites.
-  static constexpr std::chrono::seconds kCommitWait{1};
-  // Length of one step of that wait. The reservation of the turn, which lasts longer, is renewed after each
-  // step.
-  static constexpr std::chrono::milliseconds kCommitStep{50};
-
   enum class WritePhase : uint8_t {
     kNone,
     kOpen,       // SQLite holds WRITE
@@ -239,6 +229,7 @@ class Connection {
   // Private methods are explained at their definitions, in the file that stands above their group.
 
   // connection.cc
+  [[nodiscard]] const LockTimings& timings() const { return node_->timings(); }
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] uint32_t page_size() const;
   int pragma(char** arguments);

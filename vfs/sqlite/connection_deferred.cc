@@ -34,19 +34,19 @@ using std::chrono::steady_clock;
 // Waits until a frame is committed, before SQLite is given its page. The application must not see the page
 // earlier, and an older version will not do either, since the transaction is to write on the tip.
 //
-// If the frame is withdrawn, or is not committed within kCommitWait since there is no majority, the
+// If the frame is withdrawn, or is not committed within `commit_wait` since there is no majority, the
 // transaction goes on with the newest commit. All that it has read so far is the same there [P3, P4].
 void Connection::wait_for_frame(uint64_t sequence) {
   if (shown_.view.committed >= sequence) return;
   const Deadline begin = steady_clock::now();
   bool is_lost = false;
   for (Deadline now = begin; shown_.view.committed < sequence; now = steady_clock::now()) {
-    if (is_lost || now >= begin + kCommitWait) {
+    if (is_lost || now >= begin + timings().commit_wait) {
       deferred_.by_number_until = state_->fall_back();
       shown_.drops_cache = true;  // the header describes a newer state than SQLite was given
       break;
     }
-    shown_.view.committed = state_->wait_frame(sequence, now + kCommitStep, is_lost);
+    shown_.view.committed = state_->wait_frame(sequence, now + timings().commit_step, is_lost);
     writer_->write_lock().keep(this);  // [P5]
   }
   lock_.reads_since += steady_clock::now() - begin;
@@ -68,9 +68,9 @@ int Connection::write_after_reading() {
   std::optional<DatabaseView> tip;
   const bool may_write = is_newest || (has_lock && upgrade_snapshot(tip));
   if (sqlite3_get_autocommit(handle()) == 0) {
-    state_->write_predictor().wrote(lock_.fingerprint, think_time);
+    state_->write_predictor().wrote(lock_.fingerprint, think_time, timings());
     if (!lock_.did_without) {
-      state_->write_predictor().had_lock(lock_.fingerprint);
+      state_->write_predictor().had_lock(lock_.fingerprint, timings());
     } else if (has_lock) {
       state_->write_predictor().went_without(lock_.fingerprint, !may_write);
     }

@@ -132,7 +132,8 @@ void Connection::predict_write() {
   const bool is_repeated = write_lock.was_skipped(this);
   lock_.fingerprint = WritePredictor::fingerprint(sqlite3_sql(next_running(handle())));
   lock_.writes_later = predictor.writes_later(lock_.fingerprint) && expects_to_write();
-  lock_.did_without = !is_repeated && !write_lock.holds(this) && !predictor.wants_lock(lock_.fingerprint);
+  lock_.did_without =
+      !is_repeated && !write_lock.holds(this) && !predictor.wants_lock(lock_.fingerprint, timings());
   const bool gets_lock = lock_.writes_later && !lock_.did_without;
   if (gets_lock && !write_lock.holds(this)) write_lock.step_back(this);
   // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause needless
@@ -162,7 +163,9 @@ void Connection::lock_before_snapshot() {
   if (write_lock.was_skipped(this)) {
     bool has_lock = is_deferred ? wait_for_lock() : try_reserve_lock();
     if (has_lock && node_->is_writable(may_lease_)) {
-      has_lock = wait_for_grant(steady_clock::now() + (is_deferred ? kLongHold : kLongHold * 0)).is_ok();
+      has_lock =
+          wait_for_grant(steady_clock::now() + (is_deferred ? timings().long_hold : Clock::duration::zero()))
+              .is_ok();
       if (!has_lock && is_deferred) writer_->release(this);
     }
     lock_.reserved_until_end = has_lock && explicit_transaction;
@@ -196,11 +199,11 @@ bool Connection::is_about_to_write() const {
 DatabaseView Connection::take_view() {
   WriteLock& write_lock = writer_->write_lock();
   deferred_ = {};
-  if (is_about_to_write()) return state_->begin_write(steady_clock::now() + kCommitStep);
+  if (is_about_to_write()) return state_->begin_write(steady_clock::now() + timings().commit_step);
   if (lock_.reserved_until_end) {
-    const Deadline end = steady_clock::now() + kCommitWait;
+    const Deadline end = steady_clock::now() + timings().commit_wait;
     while (write_lock.keep(this) && steady_clock::now() < end) {
-      const auto ahead = state_->begin_read_ahead(steady_clock::now() + kCommitStep);
+      const auto ahead = state_->begin_read_ahead(steady_clock::now() + timings().commit_step);
       if (!ahead) continue;
       deferred_.only_committed = true;
       return *ahead;
@@ -208,7 +211,7 @@ DatabaseView Connection::take_view() {
   } else if (lock_.was_refused && lock_.refused_statement == nullptr && write_lock.holds(this)) {
     // This connection has the turn, but nobody knows whether this statement will write. If the proposals are
     // committed soon, the newest commit is the tip, and a write can follow.
-    state_->wait_drained(steady_clock::now() + kCommitStep);
+    state_->wait_drained(steady_clock::now() + timings().commit_step);
   } else if (lock_.was_refused && !write_lock.holds(this) && !write_lock.has_ticket(this)) {
     lock_.was_refused = false;
   }

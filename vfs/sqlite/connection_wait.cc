@@ -17,16 +17,6 @@ namespace {
 
 using std::chrono::steady_clock;
 
-// How long one look at the turn may wait.
-constexpr std::chrono::milliseconds kMoment{5};
-// How long a connection that was passed over waits for the turn before it reads.
-constexpr std::chrono::milliseconds kSkippedWait{50};
-// A shorter wait if this connection already has the write turn of another database: the connection that has
-// this one may be waiting for that one (deadlock).
-constexpr std::chrono::milliseconds kCrossingWait{2};
-// Another process is waited for longer than kLongHold: one that is stopped loses the turn before.
-constexpr std::chrono::seconds kLongLease{3};
-
 // What this thread waits for in xSleep: a write turn or a leader. Turns live as long as the process.
 struct Expected {
   NodeAccess* node = nullptr;
@@ -95,7 +85,7 @@ bool Connection::sleep(int microseconds) {
   if (is_trial) end = std::min(end, *awaited.trial_end);
   // If all other threads wait in line as well, the transaction that has the turn may need this one [P17].
   const bool is_last = may_block_holder && AppThreads::is_last();
-  if (is_last) end = std::min(end, steady_clock::now() + kMoment);
+  if (is_last) end = std::min(end, steady_clock::now() + awaited.node->timings().brief_wait);
   const AppThreads::Waiting waiting(threads);
   const AppThreads::InLine in_line;
   const bool has_lock = write_lock.await(awaited.owner, end);
@@ -131,9 +121,12 @@ bool Connection::try_reserve_lock() {
   WriteLock& write_lock = writer_->write_lock();
   // While others sleep in line, the turn goes from one to the next and is never free, so this connection
   // waits with them. They sleep inside calls of SQLite, which shows that this host lets several threads in.
-  const Deadline end = steady_clock::now() + (write_lock.sleeping() != 0 ? kMoment : kMoment * 0);
-  return write_lock.take_before_snapshot(this, end,
-                                         state_->write_predictor().time_to_write(lock_.fingerprint));
+  const Deadline end =
+      steady_clock::now() + (write_lock.sleeping() != 0 ? timings().brief_wait : Clock::duration::zero());
+  return write_lock.take_before_snapshot(
+      this, end,
+      std::chrono::ceil<std::chrono::milliseconds>(
+          state_->write_predictor().time_to_write(lock_.fingerprint, timings())));
 }
 
 // Waits for the turn in the busy handler, for a transaction that reads first: before it reads, or before its
@@ -144,11 +137,13 @@ bool Connection::wait_for_lock() {
   const std::optional<Deadline> end = short_patience();
   WriteLock& write_lock = writer_->write_lock();
   expect_lock();
-  awaited.trial_end = steady_clock::now() + node_->app_threads().trial();
+  awaited.trial_end =
+      node_->app_threads().has_trials_left() ? Clock::now() + timings().concurrency_trial : Clock::now();
   bool has_lock = try_reserve_lock();
   while (!has_lock && !awaited.is_in_vain && !write_lock.is_held_by_this_thread() &&
          steady_clock::now() <
-             end.value_or(write_lock.held_since() + (write_lock.is_remote() ? kLongLease : kLongHold)) &&
+             end.value_or(write_lock.held_since() +
+                          (write_lock.is_remote() ? timings().long_remote_hold : timings().long_hold)) &&
          ask_busy_handler()) {
     has_lock = try_reserve_lock();
   }
@@ -192,8 +187,8 @@ std::optional<Deadline> Connection::short_patience() const {
   // Lock order: a transaction that takes the turns out of the order of their names waits only briefly, so
   // that two transactions cannot block each other [G21].
   const auto comes_later = [this](const Connection* other) { return name() < other->name(); };
-  if (std::any_of(others.begin(), others.end(), comes_later)) return now + kCrossingWait;
-  if (!lock_.writes_later || !others.empty()) return now + kSkippedWait;
+  if (std::any_of(others.begin(), others.end(), comes_later)) return now + timings().out_of_order_wait;
+  if (!lock_.writes_later || !others.empty()) return now + timings().optional_wait;
   return std::nullopt;
 }
 

@@ -36,7 +36,7 @@ TEST_GROUP(Overdue) {
   const std::string insert = "INSERT INTO t VALUES(7, 'order')";
 
   void setup() override {
-    cluster.limits.shortest_overdue = milliseconds(1);
+    cluster.timings->min_overdue = milliseconds(1);
     host.emplace(cluster);
     guest.emplace(*host);
     Session(*host).run(kSchema);

@@ -10,7 +10,7 @@ using namespace dqlite::vfs::test;
 TEST_GROUP(ProposalBatch) {
   TemporaryDirectory directory{TemporaryDirectory::Place::kMemory};
   TestNode node{directory.path()};
-  ProposalBatch batch{node.cluster(), [](uint64_t) { FAIL("a proposal was lost"); }};
+  ProposalBatch batch{node.cluster(), kLockTimings, [](uint64_t) { FAIL("a proposal was lost"); }};
   Deadline now;
   uint64_t last_id = 0;
 
@@ -45,7 +45,7 @@ TEST(ProposalBatch, a_batch_leaves_in_order_when_a_third_of_the_line_is_left) {
 
 TEST(ProposalBatch, after_a_batch_that_stood_still_nothing_is_held_for_a_while) {
   CHECK_TRUE(propose(8));
-  now += ProposalBatch::kLongestHold;
+  now += kLockTimings.batch_delay;
   batch.time_out(1, now);
   CHECK_FALSE(propose(8));
   now += std::chrono::seconds(1);

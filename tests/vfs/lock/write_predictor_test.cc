@@ -2,6 +2,7 @@
 
 #include <CppUTest/TestHarness.h>
 
+using dqlite::vfs::kLockTimings;
 using dqlite::vfs::WritePredictor;
 
 TEST_GROUP(WritePredictor) {
@@ -24,7 +25,7 @@ TEST(WritePredictor, one_write_is_remembered_until_four_in_a_row_only_read) {
   CHECK_FALSE(write_predictor.writes_later(fingerprint));
   write_predictor.only_read(fingerprint);
   for (int round = 0; round < 2; round++) {
-    write_predictor.wrote(fingerprint, {});
+    write_predictor.wrote(fingerprint, {}, kLockTimings);
     for (int i = 0; i < 4; i++) {
       CHECK_TRUE(write_predictor.writes_later(fingerprint));
       write_predictor.only_read(fingerprint);
@@ -36,30 +37,32 @@ TEST(WritePredictor, one_write_is_remembered_until_four_in_a_row_only_read) {
 TEST(WritePredictor, the_turn_is_for_those_that_write_soon_or_are_in_each_others_way) {
   using std::chrono::milliseconds;
   const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
-  write_predictor.wrote(fingerprint, {});
-  CHECK_TRUE(write_predictor.wants_lock(fingerprint));
-  write_predictor.wrote(fingerprint, milliseconds(3));  // one slow transaction changes nothing
-  CHECK_TRUE(write_predictor.wants_lock(fingerprint));
-  for (int i = 0; i < 9; i++) write_predictor.wrote(fingerprint, milliseconds(20));
-  CHECK_FALSE(write_predictor.wants_lock(fingerprint));
+  write_predictor.wrote(fingerprint, {}, kLockTimings);
+  CHECK_TRUE(write_predictor.wants_lock(fingerprint, kLockTimings));
+  write_predictor.wrote(fingerprint, milliseconds(3), kLockTimings);  // one slow transaction changes nothing
+  CHECK_TRUE(write_predictor.wants_lock(fingerprint, kLockTimings));
+  for (int i = 0; i < 9; i++) write_predictor.wrote(fingerprint, milliseconds(20), kLockTimings);
+  CHECK_FALSE(write_predictor.wants_lock(fingerprint, kLockTimings));
   for (int i = 0; i < 4; i++)
     write_predictor.went_without(fingerprint, true);  // a few conflicts may be chance
-  CHECK_FALSE(write_predictor.wants_lock(fingerprint));
+  CHECK_FALSE(write_predictor.wants_lock(fingerprint, kLockTimings));
   for (int i = 0; i < 6; i++) write_predictor.went_without(fingerprint, true);
-  CHECK_TRUE(write_predictor.wants_lock(fingerprint));
+  CHECK_TRUE(write_predictor.wants_lock(fingerprint, kLockTimings));
   int had = 0;
-  for (; write_predictor.wants_lock(fingerprint); had++) write_predictor.had_lock(fingerprint);
+  for (; write_predictor.wants_lock(fingerprint, kLockTimings); had++)
+    write_predictor.had_lock(fingerprint, kLockTimings);
   CHECK(had > 20);                 // after these, one transaction tries without the turn
   for (int i = 0; i < 400; i++) {  // the first of these conflicts begin further spells
-    CHECK_TRUE(i < 100 || !write_predictor.wants_lock(fingerprint));
-    while (write_predictor.wants_lock(fingerprint)) write_predictor.had_lock(fingerprint);
+    CHECK_TRUE(i < 100 || !write_predictor.wants_lock(fingerprint, kLockTimings));
+    while (write_predictor.wants_lock(fingerprint, kLockTimings))
+      write_predictor.had_lock(fingerprint, kLockTimings);
     write_predictor.went_without(fingerprint, i % 10 == 0);
   }
   for (int i = 0; i < 50; i++) {
-    write_predictor.wrote(fingerprint, milliseconds(150));
+    write_predictor.wrote(fingerprint, milliseconds(150), kLockTimings);
     write_predictor.went_without(fingerprint, true);
   }
-  CHECK_FALSE(write_predictor.wants_lock(fingerprint));
+  CHECK_FALSE(write_predictor.wants_lock(fingerprint, kLockTimings));
 }
 
 TEST(WritePredictor, a_kind_that_always_conflicts_is_refused_ever_more_rarely_and_forgiven_in_time) {
@@ -67,9 +70,10 @@ TEST(WritePredictor, a_kind_that_always_conflicts_is_refused_ever_more_rarely_an
   const auto run = [&](int count, bool conflicts) {
     int without = 0;
     for (int i = 0; i < count; i++) {
-      write_predictor.wrote(fingerprint, std::chrono::milliseconds(2));
-      const bool has_lock = write_predictor.wants_lock(fingerprint);
-      has_lock ? write_predictor.had_lock(fingerprint) : write_predictor.went_without(fingerprint, conflicts);
+      write_predictor.wrote(fingerprint, std::chrono::milliseconds(2), kLockTimings);
+      const bool has_lock = write_predictor.wants_lock(fingerprint, kLockTimings);
+      has_lock ? write_predictor.had_lock(fingerprint, kLockTimings)
+               : write_predictor.went_without(fingerprint, conflicts);
       without += has_lock ? 0 : 1;
     }
     return without;
@@ -81,25 +85,26 @@ TEST(WritePredictor, a_kind_that_always_conflicts_is_refused_ever_more_rarely_an
 TEST(WritePredictor, a_kind_that_becomes_slow_keeps_others_waiting_once) {
   const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
   for (int i = 0; i < 10; i++) {
-    write_predictor.wrote(fingerprint, std::chrono::milliseconds(20));
+    write_predictor.wrote(fingerprint, std::chrono::milliseconds(20), kLockTimings);
     write_predictor.went_without(fingerprint, true);
   }
-  CHECK_TRUE(write_predictor.wants_lock(fingerprint));
-  write_predictor.wrote(fingerprint, std::chrono::milliseconds(150));
-  write_predictor.had_lock(fingerprint);
-  CHECK_FALSE(write_predictor.wants_lock(fingerprint));
+  CHECK_TRUE(write_predictor.wants_lock(fingerprint, kLockTimings));
+  write_predictor.wrote(fingerprint, std::chrono::milliseconds(150), kLockTimings);
+  write_predictor.had_lock(fingerprint, kLockTimings);
+  CHECK_FALSE(write_predictor.wants_lock(fingerprint, kLockTimings));
 }
 
 TEST(WritePredictor, time_to_write_is_twice_the_longest_of_late_and_bounded) {
   using std::chrono::milliseconds;
   const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
-  CHECK_EQUAL(0, write_predictor.time_to_write(fingerprint).count());
-  write_predictor.wrote(fingerprint, milliseconds(100));
-  CHECK_EQUAL(200, write_predictor.time_to_write(fingerprint).count());
-  write_predictor.wrote(fingerprint, milliseconds(20));  // one quick transaction changes the estimate little
-  CHECK_EQUAL(180, write_predictor.time_to_write(fingerprint).count());
-  for (int i = 0; i < 50; i++) write_predictor.wrote(fingerprint, milliseconds(20));
-  CHECK_TRUE(write_predictor.time_to_write(fingerprint) < milliseconds(60));
-  write_predictor.wrote(fingerprint, std::chrono::hours(1));
-  CHECK_TRUE(write_predictor.time_to_write(fingerprint) == WritePredictor::kMaxThinkTime);
+  CHECK_EQUAL(0, write_predictor.time_to_write(fingerprint, kLockTimings) / milliseconds(1));
+  write_predictor.wrote(fingerprint, milliseconds(100), kLockTimings);
+  CHECK_EQUAL(200, write_predictor.time_to_write(fingerprint, kLockTimings) / milliseconds(1));
+  write_predictor.wrote(fingerprint, milliseconds(20),
+                        kLockTimings);  // one quick transaction changes the estimate little
+  CHECK_EQUAL(180, write_predictor.time_to_write(fingerprint, kLockTimings) / milliseconds(1));
+  for (int i = 0; i < 50; i++) write_predictor.wrote(fingerprint, milliseconds(20), kLockTimings);
+  CHECK_TRUE(write_predictor.time_to_write(fingerprint, kLockTimings) < milliseconds(60));
+  write_predictor.wrote(fingerprint, std::chrono::hours(1), kLockTimings);
+  CHECK_TRUE(write_predictor.time_to_write(fingerprint, kLockTimings) == kLockTimings.max_think_time);
 }

@@ -229,9 +229,9 @@ TEST(FollowerWrite, G63_a_stopped_guest_of_a_follower_does_not_keep_the_turn_of_
   // The leader hears no more heartbeats, and so keeps its long patience: the follower has to act.
   follower.route.hold_next(Kind::kHeartbeat);
   eventually([&] { return follower.route.is_holding(); });
-  LeaseServer::silence_ms = 1;
+  cluster.timings->lease_timeout = std::chrono::milliseconds(1);
   eventually([&] { return !follower.write_lock().is_in_use(); });
-  LeaseServer::silence_ms = kLongMs;
+  cluster.timings->lease_timeout = kLongTime;
   follower.route.release();
   own.run(kRaise);
   LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
@@ -257,7 +257,7 @@ TEST(FollowerWrite, G65_the_loan_ends_with_the_commit) {
 }
 
 TEST(FollowerWrite, G65_a_follower_that_is_elected_within_a_transaction_releases_the_lock_at_commit) {
-  FailoverGrace::length_ms = 0;
+  cluster.timings->grace_period = std::chrono::milliseconds(0);
   Session sql(follower);
   sql.run("BEGIN; UPDATE counter SET v = 100");
   follower.lead();
@@ -276,7 +276,7 @@ TEST(FollowerWrite, consecutive_writes_of_each_process_lose_no_transaction) {
 }
 
 TEST(FollowerWrite, the_transaction_of_a_guest_outlives_its_host_while_others_wait_everywhere) {
-  LeaseServer::comeback_ms = kLongMs;
+  cluster.timings->grace_for_lease = kLongTime;
   Guest neighbour(follower);
   Session sql(far_guest);
   Session next(neighbour);
@@ -285,19 +285,19 @@ TEST(FollowerWrite, the_transaction_of_a_guest_outlives_its_host_while_others_wa
   std::future<int> on_leader = own.start(kRaise);
   std::future<int> on_follower = next.start(kRaise);
   eventually([&] { return host.write_lock().sleeping() == 1 && follower.write_lock().waiting() == 1; });
-  FailoverGrace::length_ms = kLongMs;
+  cluster.timings->grace_period = kLongTime;
   const int asked = neighbour.route.count(Kind::kAcquire);
   follower.route.close(Code::kPoisoned);  // a killed process gives nothing back
   follower.restart();
   eventually([&] { return neighbour.route.count(Kind::kAcquire) > asked; });
   const int code = sql.attempt("COMMIT");
-  FailoverGrace::length_ms = 0;
+  cluster.timings->grace_period = std::chrono::milliseconds(0);
   LONGS_EQUAL(SQLITE_OK, code | on_leader.get() | on_follower.get());
   LONGS_EQUAL(102, own.number(kCounter));
 }
 
 TEST(FollowerWrite, the_turn_of_a_guest_whose_machine_does_not_come_back_is_passed_on) {
-  LeaseServer::comeback_ms = 20;
+  cluster.timings->grace_for_lease = std::chrono::milliseconds(20);
   Session sql(far_guest);
   sql.run("BEGIN; UPDATE counter SET v = 100");
   follower.route.close(Code::kPoisoned);

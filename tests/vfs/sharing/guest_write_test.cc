@@ -12,9 +12,9 @@ TEST_GROUP_BASE(GuestWrite, HostAndGuest) {
 
   // Lets the stand-in take the pause between two heartbeats for silence.
   void lose_the_turn() {
-    LeaseServer::silence_ms = 1;  // counts from the next heartbeat
+    cluster.timings->lease_timeout = std::chrono::milliseconds(1);  // counts from the next heartbeat
     eventually([&] { return !host.write_lock().is_in_use(); });
-    LeaseServer::silence_ms = kLongMs;
+    cluster.timings->lease_timeout = kLongTime;
   }
 };
 

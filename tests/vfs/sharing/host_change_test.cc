@@ -147,20 +147,20 @@ TEST(HostChange, lost_proposals_come_before_new_writers_in_whatever_order_they_r
   std::future<int> second_code = second.start(kRaise);
   eventually([&] { return later.route.count(Kind::kCommit) == 1; });
   guest.route.close();
-  FailoverGrace::length_ms = kLongMs;
+  cluster.timings->grace_period = kLongTime;
   host.restart();
   Session newcomer(host);
   std::future<int> new_code = newcomer.start(kRaise);
   eventually([&] { return later.route.count(Kind::kCommit) > 2; });
   guest.route.reopen();
   const int codes = first_code.get() | second_code.get();
-  FailoverGrace::length_ms = 0;
+  cluster.timings->grace_period = std::chrono::milliseconds(0);
   LONGS_EQUAL(SQLITE_OK, codes | new_code.get());
   LONGS_EQUAL(5, sql.number(kCounter));
 }
 
 TEST(HostChange, a_guest_does_not_stand_on_a_transaction_that_is_lost_with_the_host) {
-  GuestDatabase::host_commit_ms = kLongMs;
+  cluster.timings->grace_for_host_commit = kLongTime;
   sql.run(kCounter);
   auto own = std::make_unique<Session>(host);
   std::future<int> lost = own->propose(host, "UPDATE counter SET v = 100");

@@ -92,7 +92,7 @@ TEST(LinkHandler, G24_the_wait_for_a_commit_is_not_counted_as_silence_of_the_tak
       link->send(sharing::Acquire{.database = "app.db", .timeout_ms = kLongMs, .is_early = 1}, far_deadline())
           .is_ok());
   host.replicator().wait_proposed(proposals + 1);
-  LeaseServer::silence_ms = kSilence.count();
+  cluster.timings->lease_timeout = kSilence;
   CHECK_FALSE(link->wait_ended(Clock::now() + kSilence));
   const Deadline resumed = Clock::now();
   host.replicator().resume();
@@ -105,7 +105,7 @@ TEST(LinkHandler, G24_a_silent_borrower_loses_its_place_in_line) {
   {
     Session own(host);
     own.run("BEGIN IMMEDIATE");
-    LeaseServer::silence_ms = 1;
+    cluster.timings->lease_timeout = std::chrono::milliseconds(1);
     dial(guest.route);
     CHECK_TRUE(refusal(sharing::Acquire{"app.db", kLongMs}) == Code::kIo);
     eventually([&] { return host.write_lock().waiting() == 0; });

@@ -58,6 +58,12 @@ void Route::reopen() {
   refusal_ = Code::kOk;
 }
 
+Cluster::Cluster() {
+  timings->lease_timeout = 10 * kLongTime;
+  timings->grace_period = std::chrono::milliseconds(1);
+  timings->grace_for_lease = timings->grace_for_host_commit = Clock::duration::zero();
+}
+
 // Requests for checkpoints are left out, so that followers and new hosts make one only when a test says so.
 void Cluster::commit(uint64_t index, const LogEntry& entry) {
   std::lock_guard lock(mutex_);
@@ -100,7 +106,8 @@ void Machine::checkpoint() {
 }
 
 void Machine::make_node(std::vector<LogEntry> log, uint64_t dropped) {
-  node_ = std::make_unique<TestNode>(directory(), std::move(log), cluster_.limits, posix_files(), dropped);
+  node_ = std::make_unique<TestNode>(directory(), std::move(log), cluster_.limits, posix_files(), dropped,
+                                     cluster_.timings);
   node_->access().lease_from(route, cluster_.idle);
   replicator().at_commit([this](uint64_t index, const LogEntry& entry) { cluster_.commit(index, entry); });
   route.reopen();

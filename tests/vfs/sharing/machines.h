@@ -16,8 +16,9 @@ namespace dqlite::vfs::test {
 
 // Long enough for any pause of the machine.
 inline constexpr int kLongMs = 120000;
+inline constexpr Clock::duration kLongTime = std::chrono::milliseconds(kLongMs);
 inline Deadline far_deadline() {
-  return Clock::now() + std::chrono::milliseconds(kLongMs);
+  return Clock::now() + kLongTime;
 }
 // Fails the test if `condition` does not come true.
 void eventually(const std::function<bool()>& condition);
@@ -74,6 +75,9 @@ enum class Uncommitted : uint8_t { kLost, kKept };
 // The committed log, and who leads. While it exists, nothing about write turns depends on time.
 class Cluster {
  public:
+  Cluster();
+
+  const std::shared_ptr<LockTimings> timings = test_timings();  // of all its nodes and guests
   // For nodes that start from now on.
   TransactionLimits limits;
   Clock::duration idle = Clock::duration::max();
@@ -86,17 +90,6 @@ class Cluster {
   void commit(const std::vector<LogEntry>& log);
   std::vector<LogEntry> log();
 
-  // A setting that tests may change, and that is restored with the end of the cluster.
-  struct Setting {
-    Setting(std::atomic<int>& setting, int value) : target(setting), usual(setting.exchange(value)) {}
-    ~Setting() { target = usual; }
-    std::atomic<int>& target;
-    const int usual;
-  };
-
-  const std::array<Setting, 4> settings_ = {
-      Setting(LeaseServer::silence_ms, 10 * kLongMs), Setting(LeaseServer::comeback_ms, 0),
-      Setting(FailoverGrace::length_ms, 1), Setting(GuestDatabase::host_commit_ms, 0)};
   std::atomic<Machine*> leader_{nullptr};
   std::atomic<uint64_t> term_{0};
   std::mutex mutex_;  // guards what follows
@@ -158,7 +151,8 @@ class Machine final : public Process, private LeaseService {
 class Guest final : public Process {
  public:
   explicit Guest(Machine& host)
-      : Process(host.cluster_, &host), node(posix_files(), host.node().databases().paths(), route) {
+      : Process(host.cluster_, &host),
+        node(posix_files(), host.node().databases().paths(), route, *host.cluster_.timings) {
     TestProvider::instance().set_guest(directory(), &node);
   }
   ~Guest();

@@ -6,7 +6,7 @@ using namespace dqlite;
 using namespace dqlite::vfs;
 
 TEST_GROUP(WriteLocality) {
-  WriteLocality locality;
+  WriteLocality locality{kLockTimings};
   Deadline now;
   uint64_t term = 1;
   uint64_t total = 0;

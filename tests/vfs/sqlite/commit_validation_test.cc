@@ -15,7 +15,8 @@ TEST_GROUP_BASE(CommitValidation, DeferredFixture) {
 
   void setup() override {
     DeferredFixture::setup();
-    WritePredictor::short_think_time_us = 0;  // nobody gets the write lock before reading, except for a retry
+    node->timings().short_think_time =
+        Clock::duration::zero();  // nobody gets the write lock before reading, except for a retry
     mine = std::make_unique<Sql>(*node);
     other = std::make_unique<Sql>(*node);
     other->run("CREATE TABLE log(x); CREATE TABLE n(id INTEGER PRIMARY KEY, i, x);" + forty +

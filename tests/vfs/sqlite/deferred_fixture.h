@@ -8,12 +8,11 @@
 namespace dqlite::vfs::test {
 
 struct DeferredFixture : PausedNode {
-  const uint32_t short_think_time_us = WritePredictor::short_think_time_us;
-
   // Two tables have two pages, which change independently.
   void setup() override {
-    WritePredictor::short_think_time_us = 1000000;  // a busy machine must not count as a slow application
     PausedNode::setup();
+    node->timings().short_think_time =
+        std::chrono::seconds(1);  // a busy machine must not count as a slow application
     Sql sql(*node);
     sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x); INSERT INTO t VALUES(1, 'old')");
     sql.run("CREATE TABLE u(id INTEGER PRIMARY KEY, x); INSERT INTO u VALUES(1, 'other')");
@@ -25,10 +24,6 @@ struct DeferredFixture : PausedNode {
       sql.run("UPDATE u SET x = x; COMMIT");
       sql.run("BEGIN; " + std::string(opening) + "; UPDATE u SET x = x; COMMIT");
     }
-  }
-  void teardown() override {
-    WritePredictor::short_think_time_us = short_think_time_us;
-    PausedNode::teardown();
   }
 
   static std::future<std::string> look(Sql& sql, const std::string& text) {

@@ -76,11 +76,6 @@ TEST_GROUP(DeferredRandom) {
   std::string place;  // of a failure
   int committed = 0;
   int refused_commits = 0;
-  const uint32_t short_think_time_us = WritePredictor::short_think_time_us;
-
-  void teardown() override {
-    WritePredictor::short_think_time_us = short_think_time_us;
-  }
 
   int number(int most) {
     return static_cast<int>(random() % static_cast<uint32_t>(most));
@@ -346,7 +341,7 @@ TEST_GROUP(DeferredRandom) {
     loses_leadership = seed % 4 == 0;
     has_second = seed % 3 == 0;
     // Whether transactions get the write lock before they read must not depend on the speed of the machine.
-    WritePredictor::short_think_time_us = seed % 5 == 0 ? UINT32_MAX : 0;
+    leader.node().timings().short_think_time = seed % 5 == 0 ? kLongTime : Clock::duration::zero();
     open_clients(process);
     for (int i = 0; i < 1500; i++) {
       place = "seed " + std::to_string(seed) + ", step " + std::to_string(i) + ": ";

@@ -144,7 +144,8 @@ TEST(Deferred, V_A6_a_commit_that_another_database_refuses_shows_nothing_to_an_o
       "WITH RECURSIVE k(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM k WHERE i < 40) "
       "INSERT INTO m SELECT i, 0, zeroblob(900) FROM k");
   Sql direct(*node, "second.db");
-  WritePredictor::short_think_time_us = 0;  // this kind has written, and reads without the write lock
+  node->timings().short_think_time =
+      Clock::duration::zero();  // this kind has written, and reads without the write lock
   direct.run("BEGIN; SELECT i FROM m WHERE id = 1; UPDATE m SET i = 0; COMMIT");
   other.run("PRAGMA main.cache_size = 0; CREATE TABLE n(id INTEGER PRIMARY KEY, i, x)");
   other.run("INSERT INTO n SELECT * FROM m; PRAGMA cache_size = 0");
@@ -273,7 +274,7 @@ TEST(Deferred, P6_a_commit_does_not_wait_for_the_tip_of_a_database_that_it_has_o
 }
 
 TEST(Deferred, P8_pages_of_earlier_transactions_are_no_conflict_for_one_that_thinks_long) {
-  WritePredictor::short_think_time_us = 0;
+  node->timings().short_think_time = Clock::duration::zero();
   Sql one(*node);
   Sql other(*node);
   other.run("SELECT x FROM t; BEGIN; SELECT x FROM u");

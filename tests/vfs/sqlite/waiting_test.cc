@@ -58,19 +58,18 @@ void run_elsewhere(Sql& sql, const std::string& text) {
 TEST_GROUP(Waiting) {
   TemporaryDirectory directory;
   std::unique_ptr<TestNode> node;
-  const uint32_t short_think_time_us = WritePredictor::short_think_time_us;
   std::atomic<bool> stop{false};
   std::vector<std::thread> background;
   std::atomic<int> failures{0};
 
   void setup() override {
-    WritePredictor::short_think_time_us = 1000000;  // a busy machine must not count as a slow application
     node = std::make_unique<TestNode>(directory.path());
+    node->timings().short_think_time =
+        std::chrono::seconds(1);  // a busy machine must not count as a slow application
     Sql sql(*node);
     sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
   }
   void teardown() override {
-    WritePredictor::short_think_time_us = short_think_time_us;
     stop_writers();
     node.reset();
   }
@@ -215,7 +214,8 @@ TEST(Waiting, B1_one_that_reads_first_waits_where_others_were_seen_to_go_on) {
   auto read_first = std::async(std::launch::async,
                                [&] { return sql.attempt(reads + "; INSERT INTO t(x) VALUES(5); COMMIT"); });
   wait_for_sleeper();
-  std::this_thread::sleep_for(5 * AppThreads::kTrial);  // the application is busy between two statements
+  std::this_thread::sleep_for(
+      5 * kLockTimings.concurrency_trial);  // the application is busy between two statements
   holder.run("COMMIT");
   CHECK_EQUAL(SQLITE_OK, read_first.get());
 }
@@ -282,7 +282,7 @@ TEST(Waiting, B1_the_turn_is_kept_for_as_long_as_others_took_to_write) {
   Sql sql(*node), writer(*node);
   sql.run(reads);
   // The application is busy between two statements.
-  std::this_thread::sleep_for(WritePredictor::kMaxThinkTime);
+  std::this_thread::sleep_for(kLockTimings.max_think_time);
   sql.run("INSERT INTO t(x) VALUES(1); COMMIT");
   sql.run(reads);
   auto other = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t(x) VALUES(2)"); });

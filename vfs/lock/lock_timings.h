@@ -1,0 +1,121 @@
+// Every time constant of the write path, each with what it trades off.
+//
+// These times affect liveness only: they decide who waits and for how long, and never what is committed. The
+// algorithm that uses them is in docs/architecture.md, "The write lock". The product uses kLockTimings. Tests pass
+// their own instance, and change its atomic fields while other threads run.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+
+#include "codec/base/clock.h"
+
+namespace dqlite::vfs {
+
+struct LockTimings {
+  using Duration = Clock::duration;
+  using Millis = std::chrono::milliseconds;
+  using Micros = std::chrono::microseconds;
+
+  // --- the queue (write_lock.h) ---
+  // Reservation for a waiter that has woken up. If shorter, it expires before SQLite retries the statement. If
+  // longer, a statement that has given up delays the next writer for longer.
+  Duration retry_reservation = Millis(10);
+  // Shortest reservation for a deferred transaction that has not written yet. The trade-off is the same.
+  Duration deferred_reservation = Millis(100);
+  // How long new writers may overtake a waiter that is waking up. It trades that waiter's latency for throughput.
+  Duration overtaking = Millis(1);
+
+  // --- a connection that waits ---
+  // Longest wait inside a call of SQLite, during which the other threads of an interpreter cannot run.
+  Duration brief_wait = Millis(5);
+  // A deferred transaction does not wait for a holder that has had the lock for this long, because that
+  // application may be idle between two statements. Error messages name such a holder.
+  Duration long_hold = Millis(1000);
+  // The same if the holder is another process. It exceeds lease_timeout, so that the lease of a stopped process
+  // expires first.
+  Duration long_remote_hold = Millis(3000);
+  // Longest wait before the snapshot of a transaction that may only read, or that has another write lock.
+  Duration optional_wait = Millis(50);
+  // Longest wait for a lock that is taken out of order. A deadlock between two databases lasts this long [G21].
+  Duration out_of_order_wait = Millis(2);
+  // How long a wait tests whether other threads of the application can run (app_threads.h).
+  Duration concurrency_trial = Millis(10);
+  // How long a deferred transaction keeps its reservation while it waits for a proposal that it has to read. It
+  // must cover some round trips between distant sites.
+  Duration commit_wait = Millis(1000);
+  // One step of that wait. It is shorter than deferred_reservation, which is renewed after each step.
+  Duration commit_step = Millis(50);
+
+  // --- deferred transactions (write_predictor.h) ---
+  // A transaction that usually writes this soon after its first read gets the lock before it reads.
+  std::atomic<Duration> short_think_time{Micros(500)};
+  // One that usually takes this long never does, because it would block other writers for too long.
+  Duration long_think_time = Millis(100);
+  // Longest reservation for a transaction that has read and not written yet.
+  Duration max_think_time = Millis(500);
+  // Longest time for which conflicts make a kind of transaction take the lock first. Each new trial without the
+  // lock may cost the application an error.
+  Duration max_pessimistic_period = Millis(5000);
+
+  // --- proposals (vfs/commit) ---
+  // Longest delay of a proposal that waits for those of queued writers, to share a sync with them.
+  Duration batch_delay = Millis(3);
+  // No proposal is delayed for this long after a batch has stopped growing, because the next writer may have
+  // been waiting for it.
+  Duration batch_pause = Millis(50);
+  // No younger proposal is overdue. If shorter, ordinary delays of a disk keep writers from sharing a sync.
+  Duration min_overdue = Millis(20);
+
+  // --- leases (vfs/access/lease.h, vfs/sharing/link_handler.h) ---
+  // How long a new lease is awaited inside SQLite's lock call. A connection without a busy handler cannot write
+  // if a round trip takes longer.
+  Duration first_reply = Millis(50);
+  // Interval of a client's heartbeats. Several of them must fit into lease_timeout.
+  Duration heartbeat = Millis(200);
+  // A client that is silent for this long loses its lease, or its place in the queue. It is shorter than the usual
+  // busy timeout of 5 s, so that a stopped process fails no other writer.
+  std::atomic<Duration> lease_timeout{Millis(2000)};
+  // Interval at which a server tells a queued client why it waits, and reads its heartbeats.
+  Duration queue_report = Millis(100);
+  // A client that has had no such report for this long says that the server does not answer.
+  Duration server_silence = Millis(500);
+  // How long a client keeps its place in the queue for a statement that has not retried [G57], and its lease for
+  // the COMMIT of a transaction without changes. Both cost other writers time if nothing follows.
+  Duration lease_linger = Millis(500);
+  // Interval at which a client releases leases that no transaction wants. It bounds how long they block others.
+  Duration lease_check = Millis(25);
+  // Interval at which a waiting follower checks whether the leader has changed, which closes no socket.
+  Duration leader_check = Millis(10);
+  // Pause before a refused request is sent again. Nothing signals that another process has become ready.
+  Duration retry_pause = Millis(4);
+  // How long a reply may take beyond the request's own timeout, and for each byte of a COMMIT. If shorter, a slow
+  // server turns a known outcome into an unknown one.
+  Duration reply_margin = Millis(1000);
+  Duration reply_per_byte = Micros(1);
+  // How long a follower blocks the cluster's writers while it applies the leader's tip [G58]. It doubles after each
+  // miss, because otherwise a follower with a slow disk could never write.
+  Duration catch_up = Millis(50);
+
+  // --- failover grace (failover_grace.h) ---
+  // New writers wait this long after a failover, and after each retried COMMIT, for further retries.
+  std::atomic<Duration> grace_period{Millis(40)};
+  // How long the leader keeps the lease of a follower's guest for that follower's next host.
+  std::atomic<Duration> grace_for_lease{Millis(1000)};
+  // A follower's new host begins no grace period later than this. It exceeds grace_for_lease.
+  Duration grace_for_guests = Millis(2000);
+  // How long a guest waits for a proposal of the host's own threads before it depends on that proposal.
+  std::atomic<Duration> grace_for_host_commit{Millis(10)};
+
+  // --- leadership follows the writes (vfs/sharing/write_locality.h) ---
+  // Writes are counted over this time. If shorter, a burst moves leadership.
+  Duration locality_window = Millis(10000);
+  // Leadership stays for this long after any change, because the former leader may be about to stop [G51].
+  Duration locality_cooldown = Millis(60000);
+  // Longest time for which such a transfer blocks all writers.
+  Duration transfer_timeout = Millis(1000);
+};
+
+inline constinit const LockTimings kLockTimings;
+
+}  // namespace dqlite::vfs
