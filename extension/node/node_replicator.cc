@@ -152,7 +152,7 @@ void NodeReplicator::report_corrupt_copy(const std::string& reason) {
   if (raft::Node* opened = node()) opened->set_corruption(reason);
 }
 
-void NodeReplicator::copy_differs(const Status& reason) {
+void NodeReplicator::fail(const Status& reason) {
   if (raft::Node* opened = node()) opened->fail(reason);
 }
 

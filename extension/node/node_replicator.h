@@ -38,7 +38,7 @@ class NodeReplicator : public vfs::Replicator {
   Result<uint64_t> request_checkpoint(Deadline deadline) override;
   void checkpoint_done() override;
   void report_corrupt_copy(const std::string& reason) override;
-  void copy_differs(const Status& reason) override;
+  void fail(const Status& reason) override;
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
   Result<Bytes> ask_leader(const Bytes& question, Deadline deadline) override;
   std::string fault() override;

@@ -408,7 +408,7 @@ void FakeReplicator::report_corrupt_copy(const std::string& reason) {
   corruption_reports_.push_back(reason);
 }
 
-void FakeReplicator::copy_differs(const Status& reason) {
+void FakeReplicator::fail(const Status& reason) {
   std::lock_guard lock(mutex_);
   difference_ = reason.message();
 }

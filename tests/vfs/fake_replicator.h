@@ -51,7 +51,7 @@ class FakeReplicator : public Replicator {
   Result<uint64_t> request_checkpoint(Deadline deadline) override;
   void checkpoint_done() override;
   void report_corrupt_copy(const std::string& reason) override;
-  void copy_differs(const Status& reason) override;
+  void fail(const Status& reason) override;
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
   std::string fault() override { return "a test"; }
   std::string leader_address() override { return "127.0.0.1:9999"; }

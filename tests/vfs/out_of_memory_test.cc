@@ -125,7 +125,7 @@ TEST(OutOfMemory, B13_a_commit_in_parts_fails_whole_or_succeeds) {
 TEST(OutOfMemory, what_stands_on_a_proposal_fails_whole_or_succeeds) {
   Sql sql(*node);
   Sql other(*node);
-  WriteLock& write_lock = node->database().write_lock();
+  BlockingWriteLock& write_lock = node->database().write_lock();
   const std::string text = "INSERT INTO t(x) SELECT count(*) FROM t";
   for (int granted = 0;; granted++) {
     node->cluster().pause();
@@ -133,7 +133,7 @@ TEST(OutOfMemory, what_stands_on_a_proposal_fails_whole_or_succeeds) {
     auto under_way =
         std::async(std::launch::async, [&] { return other.attempt("INSERT INTO t(x) VALUES(1)"); });
     node->cluster().wait_proposed(before + 1);
-    while (!write_lock.holds(nullptr)) std::this_thread::yield();
+    while (!write_lock.is_holder(nullptr)) std::this_thread::yield();
     // Commits go on when this transaction is proposed, too, or after a while: if it fails, it may wait for
     // what it has read.
     auto resumed = std::async(std::launch::async, [&] {

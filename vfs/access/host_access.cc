@@ -178,6 +178,10 @@ Status HostAccess::refuse_write() {
 }
 
 Status HostAccess::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
+  if (checks().has_failed()) {  // the node fails a moment later
+    for (CommitPart& part : parts) part.access->release(part.change.holder);
+    return checks().failure();
+  }
   const Deadline began = Clock::now();
   Status status = commit_anywhere(parts, terms);
   statistics_.count(status, Clock::now() - began);

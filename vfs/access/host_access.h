@@ -21,7 +21,7 @@ class HostWriter final : public WriteAccess {
 
   [[nodiscard]] Database& database() { return database_; }
   [[nodiscard]] const std::string& name() const override { return database_.name(); }
-  [[nodiscard]] WriteLock& write_lock() override { return database_.write_lock(); }
+  [[nodiscard]] BlockingWriteLock& write_lock() override { return database_.write_lock(); }
   Result<WriteGrant> ask(Deadline deadline, int timeout_ms) override {
     return ask(deadline, timeout_ms, Need::kLockAndTip);
   }
@@ -74,6 +74,7 @@ class HostAccess final : public NodeAccess {
   bool knows(const std::string& name) override { return databases_.knows(name); }
   FrameList frame_list() override;
   [[nodiscard]] const LockTimings& timings() const override { return databases_.timings(); }
+  Checks& checks() override { return databases_.checks(); }
   AppThreads& app_threads() override { return databases_.app_threads(); }
   NodeAccess* successor() override { return successor_; }
   bool is_retired() override { return is_released_ && successor_ != nullptr; }

@@ -86,8 +86,8 @@ void Lease::tend(Clock::duration idle) {
   const std::unique_lock lock(mutex_, std::try_to_lock);
   if (!lock.owns_lock()) return;
   const Deadline now = Clock::now();
-  WriteLock* local = local_;
-  const bool is_wanted = (local != nullptr && local->is_in_use()) || now < wanted_until_.load();
+  BlockingWriteLock* local = local_;
+  const bool is_wanted = (local != nullptr && local->holder().exists) || now < wanted_until_.load();
   if (!is_wanted && link_ != nullptr && grant_.lease == 0 && !receive_answer(now)) return give_back();
   const bool is_remote = link_ != nullptr && grant_.lease != 0;
   if (link_ != nullptr) beat(now);

@@ -13,14 +13,14 @@
 #include <string>
 
 #include "vfs/link/link_pool.h"
-#include "vfs/lock/write_lock.h"
+#include "vfs/lock/blocking_write_lock.h"
 
 namespace dqlite::vfs {
 
 class Lease {
  public:
   // `local`: the turn whose holder will use the loan; null: it is claimed from the beginning.
-  Lease(LinkPool& links, const LockTimings& timings, sharing::Acquire request, WriteLock* local)
+  Lease(LinkPool& links, const LockTimings& timings, sharing::Acquire request, BlockingWriteLock* local)
       : links_(links),
         timings_(timings),
         request_(std::move(request)),
@@ -63,7 +63,7 @@ class Lease {
   LinkPool& links_;
   const LockTimings& timings_;
   const sharing::Acquire request_;
-  std::atomic<WriteLock*> local_;
+  std::atomic<BlockingWriteLock*> local_;
   std::atomic<bool> was_called_{false};
   std::atomic<Deadline> wanted_until_;               // even if nobody has the local turn
   std::atomic<Deadline> asked_at_{Deadline::min()};  // min: nobody waits for it

@@ -17,7 +17,7 @@ LeaseClient::~LeaseClient() {
   if (thread_.joinable()) thread_.join();
 }
 
-std::shared_ptr<Lease> LeaseClient::make_lease(sharing::Acquire request, WriteLock* local) {
+std::shared_ptr<Lease> LeaseClient::make_lease(sharing::Acquire request, BlockingWriteLock* local) {
   if (!thread_.joinable()) thread_ = base::start_thread("dqlite-loans", [this] { run(); });
   auto lease = std::make_shared<Lease>(links_, timings_, std::move(request), local);
   leases_.push_back(lease);

@@ -49,7 +49,7 @@ class LeaseClient {
   };
 
   // These two require mutex_.
-  std::shared_ptr<Lease> make_lease(sharing::Acquire request, WriteLock* local);
+  std::shared_ptr<Lease> make_lease(sharing::Acquire request, BlockingWriteLock* local);
   std::shared_ptr<Lease> offered(const WriteAccess& access);
   void run();
   void tend_all(std::unique_lock<std::mutex>& lock);

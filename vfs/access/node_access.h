@@ -39,6 +39,7 @@ class NodeAccess {
   // Returns an empty list for the frames of a transaction.
   [[nodiscard]] virtual FrameList frame_list() = 0;
   [[nodiscard]] virtual const LockTimings& timings() const = 0;
+  [[nodiscard]] virtual Checks& checks() = 0;
   [[nodiscard]] virtual AppThreads& app_threads() = 0;
   // The node to which connections move at their next snapshot, since this process has become the host or
   // has resigned; or null.

@@ -16,7 +16,7 @@
 
 #include "codec/base/clock.h"
 #include "vfs/commit/committer.h"
-#include "vfs/lock/write_lock.h"
+#include "vfs/lock/blocking_write_lock.h"
 
 namespace dqlite::vfs {
 
@@ -32,10 +32,10 @@ class WriteAccess {
  public:
   virtual ~WriteAccess() = default;
   [[nodiscard]] virtual const std::string& name() const = 0;
-  [[nodiscard]] virtual WriteLock& write_lock() = 0;
+  [[nodiscard]] virtual BlockingWriteLock& write_lock() = 0;
   // Says who keeps `write_lock` for long, or nothing.
-  [[nodiscard]] std::string why_busy() {
-    const std::string holder = write_lock().long_holder();
+  [[nodiscard]] std::string why_busy(bool for_member = false) {
+    const std::string holder = write_lock().long_holder(for_member);
     return holder.empty() ? holder : name() + " is locked by a write transaction of " + holder;
   }
 

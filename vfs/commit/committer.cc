@@ -146,10 +146,9 @@ Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t te
 // Returns the number of writers in line whose proposals may share a batch with this one.
 size_t Committer::writers_to_wait_for(const Pending& pending) {
   if (pending.parts.size() != 1 || pending.closed_set != 0) return 0;
-  WriteLock& write_lock = pending.parts[0].database->write_lock();
-  const size_t in_line = write_lock.sleeping();
+  const WriteLock::QueueSize queue = pending.parts[0].database->write_lock().queue_size();
   // A guest in line would wait for a proposal of this process (GuestDatabase::ask).
-  return in_line == 0 || pending.parts[0].is_remote || !write_lock.has_remote_owners() ? in_line : 0;
+  return pending.parts[0].is_remote || !queue.has_remote ? queue.waiting : 0;
 }
 
 Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {

@@ -49,7 +49,7 @@ struct DatabaseCommit {
 // A write turn that the transaction holds on a database which it did not change. It is passed on with the
 // others.
 struct HeldLock {
-  WriteLock* write_lock = nullptr;
+  BlockingWriteLock* write_lock = nullptr;
   WriteLock::Owner holder = nullptr;
 };
 
@@ -62,8 +62,8 @@ class Committer {
  public:
   // `write_term`: the term in which this node may write, or 0. Whoever changes it withdraws the proposals on
   // the tips afterwards.
-  Committer(Replicator& replicator, const std::atomic<uint64_t>& write_term, const TransactionLimits& limits,
-            const LockTimings& timings)
+  Committer(Replicator& replicator, const std::atomic<uint64_t>& write_term,
+            const TransactionLimits& limits = {}, const LockTimings& timings = kLockTimings)
       : batch_(replicator, timings, [this](uint64_t id) { drop_unsent(id); }),
         write_term_(write_term),
         limits_(limits),

@@ -82,9 +82,9 @@ class Replicator {
   // Called when a copy of this node has rotten pages, which are being repaired, and with an empty sentence
   // when it has none any more. Such a node should not lead [B9]. Never waits.
   virtual void report_corrupt_copy(const std::string& reason) = 0;
-  // Stops the node: one of its copies is not what it should be, and nobody knows where, or its disk does not
-  // keep what is written. Never waits.
-  virtual void copy_differs(const Status& reason) = 0;
+  // Fails the node, because a check has failed, a copy differs in an unknown page, or the disk loses writes.
+  // Never blocks.
+  virtual void fail(const Status& reason) = 0;
   // Asks the other members a question of vfs/replica/verification.h, and returns the first answer that is no
   // failure. kRefused: there is no other member.
   virtual Result<Bytes> ask_others(const Bytes& question, Deadline deadline) = 0;

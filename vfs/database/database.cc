@@ -15,8 +15,9 @@ CommitMark mark_of(const CheckpointRecord& record, uint64_t sequence) {
 
 }  // namespace
 
-Database::Database(std::string name, std::unique_ptr<DatabaseFile> file)
-    : name_(std::move(name)), versions_(std::move(file)) {
+Database::Database(std::string name, std::unique_ptr<DatabaseFile> file, const LockTimings& timings,
+                   Checks& checks)
+    : name_(std::move(name)), versions_(std::move(file)), write_lock_(timings, checks) {
   // Sequences begin at 1, with everything in the file: so frame number 1 of a connection means "all is in the
   // file".
   wal_.reset(mark_of(versions_.file().record(), 1));

@@ -25,7 +25,7 @@
 #include "codec/base/mutex.h"
 #include "vfs/database/database_observer.h"
 #include "vfs/file/file_versions.h"
-#include "vfs/lock/write_lock.h"
+#include "vfs/lock/blocking_write_lock.h"
 #include "vfs/lock/write_predictor.h"
 #include "vfs/pages/memory_wal.h"
 #include "vfs/pages/page_set.h"
@@ -76,11 +76,11 @@ struct ReadSnapshot {
 
 class Database {
  public:
-  Database(std::string name, std::unique_ptr<DatabaseFile> file);
+  Database(std::string name, std::unique_ptr<DatabaseFile> file, const LockTimings& timings, Checks& checks);
 
   [[nodiscard]] const std::string& name() const { return name_; }
   [[nodiscard]] uint64_t id();
-  [[nodiscard]] WriteLock& write_lock() { return write_lock_; }
+  [[nodiscard]] BlockingWriteLock& write_lock() { return write_lock_; }
   [[nodiscard]] WritePredictor& write_predictor() { return write_predictor_; }
   [[nodiscard]] FileVersions& versions() { return versions_; }
 
@@ -343,7 +343,7 @@ class Database {
   const std::string name_;
   ReadState read_state_;
   FileVersions versions_;
-  WriteLock write_lock_;
+  BlockingWriteLock write_lock_;
   WritePredictor write_predictor_;
   std::mutex file_work_;
   std::mutex mutex_;

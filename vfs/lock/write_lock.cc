@@ -1,255 +1,146 @@
 #include "vfs/lock/write_lock.h"
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <thread>
 
 namespace dqlite::vfs {
+namespace {
 
-using std::chrono::steady_clock;
-
-std::list<WriteLock::Ticket>::iterator WriteLock::find(Owner owner) {
-  return std::find_if(line_.begin(), line_.end(),
-                      [&](const Ticket& ticket) { return ticket.owner == owner; });
+bool is_holder_state(LockState state) {
+  return state == LockState::kReserved || state == LockState::kHolding;
 }
 
-void WriteLock::drop_ticket(Owner owner) {
-  auto ticket = find(owner);
-  if (ticket != line_.end()) line_.erase(ticket);
+// True if the table in the header has this transition.
+bool is_transition(LockState from, LockState to) {
+  if (to == LockState::kQueued) return from == LockState::kIdle || from == LockState::kReserved;
+  return to != LockState::kReserved || from != LockState::kIdle;
 }
 
-void WriteLock::pass_on(Time now) {
-  Delivery at_once;
-  pass_on(now, at_once);
+}  // namespace
+
+WriteLock::Place WriteLock::find(Owner owner) {
+  return std::find_if(entries_.begin(), entries_.end(),
+                      [owner](const Entry& entry) { return entry.owner == owner; });
 }
 
-// Called when the turn is free. Reserves it for the first in line who waits, if there is one.
-void WriteLock::pass_on(Time now, Delivery& delivery) {
-  holder_ = nullptr;
-  reserved_ = false;
-  holder_thread_ = {};
-  for (Ticket& ticket : line_) {
-    if (!ticket.waits()) {
-      ticket.skipped = true;
-      continue;
+WriteLock::Place WriteLock::find_or_append(Owner owner) {
+  const auto entry = find(owner);
+  return entry != entries_.end() ? entry : entries_.insert(entry, {owner});
+}
+
+WriteLock::Place WriteLock::move_to_front(Place entry) {
+  std::rotate(entries_.begin(), entry, entry + 1);
+  return entries_.begin();
+}
+
+// Every transition goes through here.
+void WriteLock::change(Entry& entry, LockState to) {
+  const bool was_holder = holder_ == entry.owner;
+  DQLITE_CHECK(checks_, is_transition(entry.state, to));
+  DQLITE_CHECK(checks_, was_holder == is_holder_state(entry.state));
+  DQLITE_CHECK(checks_, was_holder || holder_ == nullptr || !is_holder_state(to));
+  entry.state = to;
+  if (!was_holder && !is_holder_state(to)) return;
+  holder_ = is_holder_state(to) ? entry.owner : nullptr;
+  expires_at_ = Deadline::max();
+}
+
+void WriteLock::pass_on(Deadline now) {
+  for (auto entry = entries_.begin(); holder_ == nullptr && entry != entries_.end(); ++entry) {
+    change(*entry, entry->is_waiting ? LockState::kReserved : LockState::kSkipped);
+    if (entry->is_waiting) entry->chosen_at = std::min(entry->chosen_at, now);
+  }
+}
+
+bool WriteLock::acquire(Owner owner, Deadline now, bool may_overtake) {
+  expire(now);
+  const auto entry = find_or_append(owner);
+  if (holder_ != nullptr && holder_ != owner) {
+    Entry& chosen = *find(holder_);
+    if (!may_overtake || entry->has_waited || !chosen.is_waiting ||
+        now - chosen.chosen_at >= timings_.overtaking) {
+      if (entry->state == LockState::kIdle) change(*entry, LockState::kQueued);
+      return false;
     }
-    holder_ = ticket.owner;
-    reserved_ = true;
-    reserved_until_ = now + reservations_.woken;
-    if (ticket.woken_at == Time()) ticket.woken_at = now;
-    ticket.signal->wake(delivery);
-    return;
+    change(chosen, LockState::kQueued);
   }
-}
-
-void WriteLock::expire_reservation(Time now) {
-  if (reserved_ && now >= reserved_until_) pass_on(now);
-}
-
-// The waiter that is overtaken keeps its place, and is woken again when the turn is passed on.
-bool WriteLock::may_overtake(Owner owner, Time now) {
-  const bool holder_is_waking = reserved_ && holder_thread_ == std::thread::id();
-  if (!holder_is_waking) return false;
-  const auto woken = find(holder_);
-  if (woken == line_.end() || now >= woken->woken_at + reservations_.overtaking) return false;
-  const auto own = find(owner);
-  return own == line_.end() || !own->has_waited;
-}
-
-bool WriteLock::owner_may_take(Owner owner, Time now) {
-  expire_reservation(now);
-  if (holder_ == owner) return true;
-  bool somebody_waits =
-      std::any_of(line_.begin(), line_.end(), [](const Ticket& ticket) { return ticket.waits(); });
-  return holder_ == nullptr && !somebody_waits;
-}
-
-bool WriteLock::take(Owner owner, bool is_prompt) {
-  std::lock_guard lock(mutex_);
-  const Time now = steady_clock::now();
-  if (owner_may_take(owner, now) || (is_prompt && may_overtake(owner, now))) {
-    if (holder_ != owner || reserved_) taken_at_ = now;
-    holder_ = owner;
-    reserved_ = false;
-    holder_thread_ = std::this_thread::get_id();
-    drop_ticket(owner);
-    return true;
-  }
-  if (find(owner) == line_.end()) line_.push_back({owner});
-  return false;
-}
-
-bool WriteLock::await_locked(std::unique_lock<std::mutex>& lock, Owner owner, Time deadline) {
-  auto ticket = find(owner);
-  if (ticket == line_.end()) return holder_ == owner;
-  if (ticket->signal != nullptr) {
-    // Another thread waits with this ticket. Either the connection has changed hands, or a new one has its
-    // address.
-    lock.unlock();
-    std::this_thread::sleep_until(deadline);
-    lock.lock();
-    return false;
-  }
-  base::Wakeup signal;
-  ticket->signal = &signal;
-  ticket->has_waited = true;
-  uint64_t wake_ups = wake_ups_;
-  Time now = steady_clock::now();
-  if (holder_ == nullptr) pass_on(now);
-  while (holder_ != owner && now < deadline && wake_ups == wake_ups_) {
-    // Each waiter watches over the reservation of the one before it. That may begin unnoticed, since only its
-    // owner is woken: so no sleep is longer than kWatch.
-    Time watch = reserved_ ? std::min(reserved_until_, now + kWatch) : now + kWatch;
-    lock.unlock();
-    signal.wait_until(std::min(deadline, watch));
-    lock.lock();
-    now = steady_clock::now();
-    if (holder_ != owner) expire_reservation(now);
-  }
-  ticket = find(owner);  // which may have gone meanwhile
-  if (ticket != line_.end() && ticket->signal == &signal) ticket->signal = nullptr;
-  if (holder_ != owner) return false;
-  reserved_until_ = now + reservations_.woken;  // the time counts from the waking
-  holder_thread_ = std::this_thread::get_id();
+  if (entry->state != LockState::kHolding) acquired_at_ = now;
+  *entry = {owner, entry->state};
+  change(*entry, LockState::kHolding);
   return true;
 }
 
-void WriteLock::reserve_again(Owner owner) {
-  std::lock_guard lock(mutex_);
-  if (holder_ != owner) return;
-  if (find(owner) == line_.end()) line_.push_front({owner});
-  reserved_ = true;
-  reserved_until_ = steady_clock::now() + reservations_.woken;
+void WriteLock::begin_wait(Owner owner, Deadline now) {
+  expire(now);
+  const auto entry = find(owner);
+  if (entry == entries_.end() || holder_ == owner) return;
+  entry->is_waiting = entry->has_waited = true;
+  pass_on(now);
 }
 
-void WriteLock::step_back(Owner owner) {
-  std::lock_guard lock(mutex_);
-  bool held = holder_ == owner;
-  if (find(owner) == line_.end()) line_.insert(held ? line_.begin() : line_.end(), {owner});
-  find(owner)->skipped = true;
-  if (held) pass_on(steady_clock::now());
+void WriteLock::end_wait(Owner owner) {
+  if (const auto entry = find(owner); entry != entries_.end()) entry->is_waiting = false;
 }
 
-bool WriteLock::was_skipped(Owner owner) {
-  std::lock_guard lock(mutex_);
-  auto ticket = find(owner);
-  return ticket != line_.end() && ticket->skipped;
+bool WriteLock::reserve(Owner owner, Deadline until) {
+  if (state(owner) == LockState::kHolding) change(*move_to_front(find(owner)), LockState::kReserved);
+  return renew(owner, until);
 }
 
-bool WriteLock::await(Owner owner, Time deadline) {
-  std::unique_lock lock(mutex_);
-  return await_locked(lock, owner, deadline);
-}
-
-bool WriteLock::take_before_snapshot(Owner owner, Time deadline, std::chrono::milliseconds time_to_write) {
-  std::unique_lock lock(mutex_);
-  if (find(owner) == line_.end()) return holder_ == owner;
-  const Time now = steady_clock::now();
-  expire_reservation(now);
-  if (may_overtake(owner, now)) holder_ = owner;
-  if (holder_ != owner && holder_thread_ == std::this_thread::get_id()) return false;
-  if (!await_locked(lock, owner, deadline)) return false;
-  // One ticket gives one reservation: if this transaction only reads after all, the next one of its
-  // connection must not take the turn again.
-  drop_ticket(owner);
-  upgrade_ = std::max(reservations_.upgrade, time_to_write);
-  reserved_until_ = steady_clock::now() + upgrade_;
-  return true;
-}
-
-bool WriteLock::keep(Owner owner) {
-  std::lock_guard lock(mutex_);
-  if (holder_ != owner) return false;
-  reserved_until_ = steady_clock::now() + std::max(reservations_.upgrade, upgrade_);
-  return true;
-}
-
-void WriteLock::hold_on(Owner owner) {
-  std::lock_guard lock(mutex_);
-  if (holder_ != owner) return;
-  reserved_ = true;
-  reserved_until_ = Time::max();
-}
-
-void WriteLock::stand_in(Owner owner, const std::string& who) {
-  std::lock_guard lock(mutex_);
-  stand_ins_[owner] = &who;
-}
-
-bool WriteLock::has_remote_owners() {
-  std::lock_guard lock(mutex_);
-  return !stand_ins_.empty();
-}
-
-bool WriteLock::is_remote() {
-  std::lock_guard lock(mutex_);
-  return stand_ins_.contains(holder_);
-}
-
-bool WriteLock::is_in_use() {
-  std::lock_guard lock(mutex_);
-  expire_reservation(steady_clock::now());
-  return holder_ != nullptr;
-}
-
-std::string WriteLock::long_holder() {
-  std::lock_guard lock(mutex_);
-  const auto seconds = std::chrono::floor<std::chrono::seconds>(steady_clock::now() - taken_at_).count();
-  if (holder_ == nullptr || reserved_ || seconds == 0) return "";
-  const auto lent = stand_ins_.find(holder_);
-  const std::string who = lent != stand_ins_.end() ? *lent->second : "process " + std::to_string(::getpid());
-  return who + ", for " + std::to_string(seconds) + " s";
-}
-
-bool WriteLock::has_ticket(Owner owner) {
-  std::lock_guard lock(mutex_);
-  return find(owner) != line_.end();
-}
-
-bool WriteLock::holds(Owner owner) {
-  std::lock_guard lock(mutex_);
+bool WriteLock::renew(Owner owner, Deadline until) {
+  if (state(owner) == LockState::kReserved) expires_at_ = until;
   return holder_ == owner;
 }
 
-bool WriteLock::is_held_by_this_thread() {
-  std::lock_guard lock(mutex_);
-  return holder_ != nullptr && holder_thread_ == std::this_thread::get_id();
+void WriteLock::expire(Deadline now) {
+  if (now >= expires_at_) requeue(holder_, now);
 }
 
-WriteLock::Time WriteLock::held_since() {
-  std::lock_guard lock(mutex_);
-  return holder_ != nullptr && !reserved_ ? taken_at_ : steady_clock::now();
+void WriteLock::requeue(Owner owner, Deadline now) {
+  auto entry = find_or_append(owner);
+  const bool was_holder = holder_ == owner;
+  if (entry->state == LockState::kHolding) entry = move_to_front(entry);
+  change(*entry, LockState::kSkipped);
+  if (was_holder) pass_on(now);
 }
 
-void WriteLock::release(Owner owner) {
-  Delivery after_unlock;
-  std::lock_guard lock(mutex_);
-  drop_ticket(owner);
-  if (!stand_ins_.empty()) stand_ins_.erase(owner);
-  if (holder_ == owner) pass_on(steady_clock::now(), after_unlock);
+void WriteLock::release(Owner owner, Deadline now) {
+  const auto entry = find(owner);
+  if (entry == entries_.end()) return;
+  const bool was_holder = holder_ == owner;
+  change(*entry, LockState::kIdle);
+  entries_.erase(entry);
+  if (was_holder) pass_on(now);
 }
 
 void WriteLock::end_term() {
-  std::lock_guard lock(mutex_);
-  holder_ = nullptr;
-  reserved_ = false;
-  holder_thread_ = {};
-  wake_ups_++;
-  for (Ticket& ticket : line_) {
-    if (ticket.signal != nullptr) ticket.signal->wake();
+  for (Entry& entry : entries_) {
+    entry.is_waiting = false;
+    if (entry.state == LockState::kReserved) change(entry, LockState::kQueued);
+    if (entry.state == LockState::kHolding) change(entry, LockState::kIdle);
   }
+  std::erase_if(entries_, [](const Entry& entry) { return entry.state == LockState::kIdle; });
 }
 
-size_t WriteLock::waiting() {
-  std::lock_guard lock(mutex_);
-  return line_.size();
+LockState WriteLock::state(Owner owner) const {
+  for (const Entry& entry : entries_) {
+    if (entry.owner == owner) return entry.state;
+  }
+  return LockState::kIdle;
 }
 
-size_t WriteLock::sleeping() {
-  std::lock_guard lock(mutex_);
-  return static_cast<size_t>(
-      std::count_if(line_.begin(), line_.end(), [](const Ticket& ticket) { return ticket.waits(); }));
+Clock::duration WriteLock::held_for(Deadline now) const {
+  return state(holder_) == LockState::kHolding ? now - acquired_at_ : Clock::duration::zero();
+}
+
+WriteLock::QueueSize WriteLock::queue_size() const {
+  QueueSize size;
+  for (const Entry& entry : entries_) {
+    size.has_remote |= entry.owner->is_remote();
+    if (entry.owner == holder_) continue;
+    size.owners++;
+    size.waiting += entry.is_waiting ? 1 : 0;
+  }
+  return size;
 }
 
 }  // namespace dqlite::vfs

@@ -1,137 +1,112 @@
-// The write turn of one database: a fair queue for SQLite's WRITE lock.
+// Decides who writes next to one database: a first-come, first-served queue for SQLite's WRITE lock.
 //
-// SQLite lets one transaction at a time write. A connection that asks while another one writes gets a ticket,
-// and SQLITE_BUSY at once. SQLite then calls the busy handler, which sleeps through the VFS's xSleep, and
-// there the connection waits with its ticket. So the application's busy time-out holds exactly [V-B1]. First
-// come, first served; each waiter is woken alone.
+// This is a pure state machine. It has no clock, mutex or thread, and is given the time. BlockingWriteLock runs it
+// for threads, and the simulator runs it in virtual time. The whole algorithm, with the reasons for its rules, is in
+// docs/architecture.md, "The write lock".
 //
-// A waiter takes longer to wake than a small transaction takes to write. If the turn always waited for it, every
-// writer would find it reserved and go to sleep, too (a lock convoy). So until the waiter is awake, and for a
-// moment at most, a writer that has just arrived may go first.
+// Each owner is in one state. At most one owner is reserved or holding, and is called the holder.
 //
-// The owner of a ticket may not be waiting when its turn comes: its busy handler sleeps by itself, or its
-// statement gave up. It is passed over then, but keeps its place for `take_before_snapshot` [V-B4, B1].
+//   idle      It does not want the lock.
+//   queued    It has a place in the queue. It *waits* only between `begin_wait` and `end_wait`.
+//   skipped   The same, but the lock has gone by while it did not wait.
+//   reserved  The lock is kept for it, until the reservation expires.
+//   holding   It writes. This state has no time limit.
 //
-// Owners are opaque keys. Any thread.
+//   event              idle      queued    skipped   reserved  holding
+//   -----------------  --------  --------  --------  --------  --------
+//   acquire, granted   holding   holding   holding   holding   holding
+//   acquire, refused   queued    queued    skipped   -         -
+//   free, first waiter -         reserved  reserved  -         -
+//   free, not waiting  idle      skipped   skipped   -         -
+//   overtaken          -         -         -         queued    -
+//   reserve            idle      queued    skipped   reserved  reserved
+//   renew              idle      queued    skipped   reserved  holding
+//   expire             idle      queued    skipped   skipped   holding
+//   requeue            skipped   skipped   skipped   skipped   skipped
+//   release            idle      idle      idle      idle      idle
+//   end_term           idle      queued    skipped   queued    idle
+//
+// "-" cannot occur. "Free" happens whenever the lock has no holder: the first owner that waits gets a reservation,
+// and those before it are skipped. An owner enters the queue at the end, and a holding one returns to the front.
+// tests/vfs/lock/write_lock_test.cc walks every cell.
 #pragma once
 
-#include <chrono>
-#include <list>
-#include <map>
-#include <memory>
-#include <mutex>
+#include <cstdint>
 #include <string>
-#include <thread>
+#include <vector>
 
-#include "codec/base/wakeup.h"
+#include "codec/base/check.h"
+#include "vfs/lock/lock_timings.h"
 
 namespace dqlite::vfs {
 
+// Identifies a writer by its address. It must call `release` before it is destroyed.
+struct LockOwner {
+  std::string remote_name{};  // "process 4711" if it acts for another process; empty for a connection here
+  bool is_on_this_machine = true;  // true unless it acts for another member, or for no process at all
+
+  [[nodiscard]] bool is_remote() const { return !remote_name.empty(); }
+};
+
+enum class LockState : uint8_t { kIdle, kQueued, kSkipped, kReserved, kHolding };
+
 class WriteLock {
  public:
-  using Owner = const void*;
-  using Time = std::chrono::steady_clock::time_point;
+  using Owner = const LockOwner*;
 
-  struct Reservations {
-    // How long the turn stays reserved for a waiter that was woken and has not taken it yet.
-    std::chrono::milliseconds woken{10};
-    // How long it stays reserved for a transaction that reads first and writes later.
-    std::chrono::milliseconds upgrade{100};
-    // How long a waiter may be overtaken, from when it was woken first.
-    std::chrono::milliseconds overtaking{1};
+  struct QueueSize {
+    size_t owners = 0;        // queued or skipped
+    size_t waiting = 0;       // of these
+    bool has_remote = false;  // true if any owner, or the holder, acts for another process
   };
-  // How often a waiter looks whether the reservation of the one before it has expired.
-  static constexpr std::chrono::milliseconds kWatch{25};
 
-  WriteLock() = default;
-  explicit WriteLock(const Reservations& reservations) : reservations_(reservations) {}
+  WriteLock(const LockTimings& timings, Checks& checks) : timings_(timings), checks_(checks) {}
 
-  // Takes the turn if it is free and nobody waits, or if `owner` holds it, has it reserved or may overtake.
-  // Else `owner` has a ticket from then on, at the end of the line unless it had one. `is_prompt`: `owner`
-  // will use the turn at once; no other one overtakes.
-  bool take(Owner owner, bool is_prompt = true);
-
-  // Turns the turn that `owner` has just taken into a reservation again: it needs a newer snapshot first.
-  void reserve_again(Owner owner);
-  // Gives `owner` a ticket that it does not wait with; it comes back with `take_before_snapshot`. If it holds
-  // the turn, the turn is passed on, and the ticket is the first in line.
-  void step_back(Owner owner);
-
-  // Waits with the ticket of `owner` until the turn is reserved for it. False at `deadline`, and the ticket
-  // stays. Does not wait without a ticket.
-  bool await(Owner owner, Time deadline);
-
-  // Called for an owner that was passed over, before it looks at the database. Waits for the turn and
-  // reserves it, for the time of an upgrade or for `time_to_write` if that is longer. False at `deadline`,
-  // and at once if another connection of this thread has the turn, which would be a deadlock.
-  bool take_before_snapshot(Owner owner, Time deadline, std::chrono::milliseconds time_to_write = {});
-
-  // Begins the time of that reservation anew. False: `owner` does not have the turn any more.
-  bool keep(Owner owner);
-
-  // Reserves the turn that `owner` has without a limit, until it calls `take`, `keep` or `reserve_again`: it
-  // waits for another process meanwhile.
-  void hold_on(Owner owner);
-
-  // Notes that `owner` stands in for another process, until it calls `release`. `who` lives as long.
-  void stand_in(Owner owner, const std::string& who);
-  [[nodiscard]] bool has_remote_owners();
-  // True if such an owner has the turn: no thread of this process is needed to end its transaction.
-  [[nodiscard]] bool is_remote();
-  // True if somebody has the turn, or a reservation that has not expired.
-  [[nodiscard]] bool is_in_use();
-  // Says who has had the turn for more than a second, as in "process 4711, for 3 s"; else empty.
-  [[nodiscard]] std::string long_holder();
-
-  // True if `owner` has a ticket and was passed over, or stepped back.
-  [[nodiscard]] bool was_skipped(Owner owner);
-  [[nodiscard]] bool has_ticket(Owner owner);
-  [[nodiscard]] bool holds(Owner owner);
-  [[nodiscard]] bool is_held_by_this_thread();
-  // When the present writer took the turn; now, if nobody writes.
-  [[nodiscard]] Time held_since();
-
-  // Passes the turn on if `owner` holds it or has it reserved. Drops its ticket, too.
-  void release(Owner owner);
-  // Called when leadership is lost. The holder of the turn can commit nothing any more, and loses it. Every
-  // waiter is woken, asks again and gets the right answer.
+  // Grants the lock if it is free or `owner` is its holder. With `may_overtake` it is also granted to an owner that
+  // has not waited yet, if the holder is a waiter that was chosen less than `overtaking` ago and has not woken up.
+  bool acquire(Owner owner, Deadline now, bool may_overtake);
+  void begin_wait(Owner owner, Deadline now);
+  // A reservation does not expire while its owner waits. The owner must `renew` it afterwards.
+  void end_wait(Owner owner);
+  // These two set the end of the reservation, and return false if `owner` is not the holder.
+  bool reserve(Owner owner, Deadline until);
+  bool renew(Owner owner, Deadline until);
+  void expire(Deadline now);
+  void requeue(Owner owner, Deadline now);
+  void release(Owner owner, Deadline now);
+  // Called when the node stops leading. The holder can commit nothing any more, and all waits end.
   void end_term();
 
-  [[nodiscard]] size_t waiting();   // in line
-  [[nodiscard]] size_t sleeping();  // of these, in `await` or `take_before_snapshot` now
+  [[nodiscard]] LockState state(Owner owner) const;
+  [[nodiscard]] Owner holder() const { return holder_; }  // null if the lock is free
+  // Returns when `expire` has something to do next, or Deadline::max().
+  [[nodiscard]] Deadline expires_at() const { return expires_at_; }
+  // Returns for how long an owner has been holding, or zero.
+  [[nodiscard]] Clock::duration held_for(Deadline now) const;
+  [[nodiscard]] QueueSize queue_size() const;
 
  private:
-  struct Ticket {
-    Owner owner;
-    base::Wakeup* signal = nullptr;  // set while its owner waits
-    bool skipped = false;            // the turn went by while its owner did not wait
+  struct Entry {
+    Owner owner = nullptr;
+    LockState state = LockState::kIdle;
+    bool is_waiting = false;
     bool has_waited = false;
-    Time woken_at{};  // when the turn was reserved for it first
-
-    [[nodiscard]] bool waits() const { return signal != nullptr; }
+    Deadline chosen_at = Deadline::max();  // when the lock was first reserved for this waiter
   };
-  using Delivery = base::Wakeup::Delivery;
+  using Place = std::vector<Entry>::iterator;
 
-  std::list<Ticket>::iterator find(Owner owner);
-  void drop_ticket(Owner owner);
-  bool owner_may_take(Owner owner, Time now);
-  bool may_overtake(Owner owner, Time now);
-  void expire_reservation(Time now);
-  void pass_on(Time now);
-  void pass_on(Time now, Delivery& delivery);
-  bool await_locked(std::unique_lock<std::mutex>& lock, Owner owner, Time deadline);
+  Place find(Owner owner);
+  Place find_or_append(Owner owner);
+  Place move_to_front(Place entry);
+  void change(Entry& entry, LockState to);
+  void pass_on(Deadline now);
 
-  Reservations reservations_;
-  std::mutex mutex_;               // guards everything below
-  Owner holder_ = nullptr;         // of the turn or of its reservation
-  bool reserved_ = false;          // holder_ was woken and has not taken it yet
-  std::thread::id holder_thread_;  // the one that took the turn, or found it reserved
-  Time reserved_until_;
-  std::chrono::milliseconds upgrade_{0};  // length of a reservation before a snapshot
-  Time taken_at_;
-  std::list<Ticket> line_;
-  std::map<Owner, const std::string*> stand_ins_;
-  uint64_t wake_ups_ = 0;  // counts calls of end_term
+  const LockTimings& timings_;
+  Checks& checks_;
+  std::vector<Entry> entries_;  // all owners that are not idle, in the order of the queue
+  Owner holder_ = nullptr;
+  Deadline expires_at_ = Deadline::max();
+  Deadline acquired_at_;
 };
 
 }  // namespace dqlite::vfs

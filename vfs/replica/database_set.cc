@@ -58,7 +58,7 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
                     "two checkpoint records in " + set->paths_.node_directory + " speak of " + name);
     }
     const DatabaseFile& opened = **file;
-    set->databases_[name] = std::make_unique<Database>(name, std::move(*file));
+    set->databases_[name] = std::make_unique<Database>(name, std::move(*file), timings, set->checks_);
     if (opened.is_lost()) set->databases_[name]->quarantine(loss_of(opened).message());
     if (opened.is_lost() && opened.aside_path().empty()) set->permissions_.restore(name);
     set->permissions_.remember(name);
@@ -70,6 +70,7 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
 
 void DatabaseSet::attach(Replicator& replicator) {
   replicator_ = &replicator;
+  checks_.on_failure([&replicator](const Status& reason) { replicator.fail(reason); });
   committer_ = std::make_unique<Committer>(replicator, write_term_, limits_, timings_);
   for (Database* database : databases()) watch(*database);
   checkpointer_ = std::make_unique<Checkpointer>(*this, replicator);
@@ -194,7 +195,7 @@ void DatabaseSet::allow_without_file(const std::string& name) {
 }
 
 Database* DatabaseSet::add(const std::string& name, std::unique_ptr<DatabaseFile> file) {
-  auto database = std::make_unique<Database>(name, std::move(file));
+  auto database = std::make_unique<Database>(name, std::move(file), timings_, checks_);
   watch(*database);
   std::lock_guard lock(mutex_);
   return databases_.try_emplace(name, std::move(database)).first->second.get();
@@ -522,7 +523,7 @@ std::vector<DatabaseStatus> DatabaseSet::status() {
     DatabaseView view = database->committed();
     all.push_back({database->name(), view.database, view.file->record().index, database->wal_frames(),
                    database->wal_bytes(), view.page_size, view.mark.page_count, view.mark.checksum,
-                   database->write_lock().waiting()});
+                   database->write_lock().queue_size().owners});
   }
   return all;
 }

@@ -88,6 +88,7 @@ class DatabaseSet {
   [[nodiscard]] CopyModes& copy_modes() { return copy_modes_; }
   [[nodiscard]] const NodePaths& paths() const { return paths_; }
   [[nodiscard]] const LockTimings& timings() const { return timings_; }
+  [[nodiscard]] Checks& checks() { return checks_; }
   [[nodiscard]] Files& files() { return files_; }
   [[nodiscard]] TransactionLimits& limits() { return limits_; }
 
@@ -205,6 +206,7 @@ class DatabaseSet {
   Files& files_;
   const NodePaths paths_;
   const LockTimings& timings_;
+  Checks checks_;
   NodePermissions permissions_{paths_.directory, paths_.node_directory};
   CopyModes copy_modes_{paths_.directory};
   TransactionLimits limits_;

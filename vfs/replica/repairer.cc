@@ -190,7 +190,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   if (is_hopeless) {
     const Status reason(Code::kCorrupt,
                         difference.reason.message() + "; it cannot be got anew: " + resynced.message());
-    databases_.replicator().copy_differs(reason);
+    databases_.replicator().fail(reason);
   }
   return false;
 }
@@ -241,7 +241,7 @@ bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch
     return true;
   }
   if (present.code() == Code::kPoisoned) {
-    databases_.replicator().copy_differs(present.in(file.path() + " cannot be repaired"));
+    databases_.replicator().fail(present.in(file.path() + " cannot be repaired"));
     return false;
   }
   if (database.is_overwritten()) {

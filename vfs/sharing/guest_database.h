@@ -19,10 +19,14 @@ namespace dqlite::vfs {
 class GuestDatabase final : public WriteAccess {
  public:
   GuestDatabase(GuestNode& node, std::string name, std::shared_ptr<Mapping> mapping)
-      : node_(node), name_(std::move(name)), shown_(mapping), newest_(std::move(mapping)) {}
+      : node_(node),
+        name_(std::move(name)),
+        write_lock_(node.timings(), node.checks()),
+        shown_(mapping),
+        newest_(std::move(mapping)) {}
 
   [[nodiscard]] const std::string& name() const override { return name_; }
-  [[nodiscard]] WriteLock& write_lock() override { return write_lock_; }
+  [[nodiscard]] BlockingWriteLock& write_lock() override { return write_lock_; }
   Result<WriteGrant> ask(Deadline deadline, int timeout_ms) override;
   void claim(const WriteGrant& grant) override { node_.lease_client().claim(grant.lease); }
   void release(WriteLock::Owner owner) override;
@@ -49,7 +53,7 @@ class GuestDatabase final : public WriteAccess {
 
   GuestNode& node_;
   const std::string name_;
-  WriteLock write_lock_;
+  BlockingWriteLock write_lock_;
   std::atomic<uint64_t> silent_at_{UINT64_MAX};  // GuestNode::answer_count before the last wait in vain
   std::mutex mutex_;                             // guards what follows
   std::shared_ptr<Mapping> shown_;

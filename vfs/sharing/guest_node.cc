@@ -197,13 +197,14 @@ Status GuestNode::wait(sharing::Wait::What what, const std::string& database, De
 }
 
 Status GuestNode::become_writable(bool, int, const BusyHandler&) {
+  if (checks_.has_failed()) return checks_.failure();
   return is_stopped_ ? guest_is_stopped() : Status::ok();
 }
 
 Status GuestNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) {
-  if (is_stopped_) {
+  if (const Status writable = become_writable(true, 0, {}); !writable) {
     for (CommitPart& part : parts) part.access->release(part.change.holder);
-    return {Code::kNotCommitted, guest_is_stopped().message()};
+    return {Code::kNotCommitted, writable.message()};
   }
   Status status = lease_client_.commit(parts, terms);
   if (status) note_answer();

@@ -55,10 +55,11 @@ class GuestNode final : public NodeAccess {
     return {files_, paths_.node_directory, TransactionLimits{}.memory_bytes};
   }
   [[nodiscard]] const LockTimings& timings() const override { return timings_; }
+  Checks& checks() override { return checks_; }
   AppThreads& app_threads() override { return app_threads_; }
   NodeAccess* successor() override { return successor_; }
   bool leads_here() override { return false; }
-  bool is_writable(bool) override { return !is_stopped_; }
+  bool is_writable(bool) override { return !is_stopped_ && !checks_.has_failed(); }
   Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& patience) override;
   void await_leader(Deadline) override {}  // the stand-in does
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
@@ -89,6 +90,7 @@ class GuestNode final : public NodeAccess {
   const NodePaths paths_;
   Dialer& host_;
   const LockTimings& timings_;
+  Checks checks_;
   AppThreads app_threads_;
   NodeAccess* former_ = nullptr;
   std::atomic<NodeAccess*> successor_{nullptr};

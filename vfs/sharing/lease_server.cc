@@ -18,10 +18,10 @@ constexpr const char* kGuestOutOfMemory = "out of memory";
 
 // A follower borrows the turn, which the leader lends when its tip is committed.
 bool hold(LeasedLock& held, Deadline deadline) {
-  WriteLock& write_lock = held.writer.write_lock();
-  write_lock.stand_in(&held, held.who);
-  while (!write_lock.take(&held)) {
-    if (!write_lock.await(&held, deadline) && Clock::now() >= deadline) return false;
+  BlockingWriteLock& write_lock = held.writer.write_lock();
+  while (!write_lock.acquire(&held)) {
+    if (!write_lock.wait(&held, deadline, BlockingWriteLock::kUnlimited) && Clock::now() >= deadline)
+      return false;
   }
   Result<WriteGrant> grant = held.writer.ask(deadline, 0);
   if (!grant) return false;
@@ -32,8 +32,8 @@ bool hold(LeasedLock& held, Deadline deadline) {
 
 }  // namespace
 
-LeasedLock::LeasedLock(LeaseServer& owner, HostWriter& access, std::string lease_client)
-    : lease_server(owner), writer(access), who(std::move(lease_client)) {
+LeasedLock::LeasedLock(LeaseServer& owner, HostWriter& access, LockOwner client)
+    : LockOwner(std::move(client)), lease_server(owner), writer(access) {
   std::lock_guard lock(lease_server.mutex_);
   lease_server.leased_locks_++;
 }
@@ -148,7 +148,9 @@ bool LeaseServer::hold_write_locks(std::list<LeasedLock>& locks, Deadline deadli
   bool has_all = true;
   for (Database* database : node_.databases().databases()) {
     if (database->id() == 0 && !node_.leads_here()) continue;  // a loan would make its file on the leader
-    has_all &= hold(locks.emplace_back(*this, node_.writer(*database), "the change of leader"), deadline);
+    has_all &=
+        hold(locks.emplace_back(*this, node_.writer(*database), LockOwner{"the change of leader", false}),
+             deadline);
   }
   return has_all;
 }

@@ -41,15 +41,14 @@ class LeaseService {
 };
 
 // A place in line for another process, and then its write turn. Passes the turn on when it is destroyed.
-struct LeasedLock {
-  LeasedLock(LeaseServer& owner, HostWriter& access, std::string lease_client);
+struct LeasedLock : LockOwner {
+  LeasedLock(LeaseServer& owner, HostWriter& access, LockOwner client);
   ~LeasedLock();
   LeasedLock(const LeasedLock&) = delete;
   LeasedLock& operator=(const LeasedLock&) = delete;
 
   LeaseServer& lease_server;
   HostWriter& writer;
-  const std::string who;
   WriteGrant grant;
 };
 

@@ -24,7 +24,8 @@ bool LinkHandler::serve(const sharing::Acquire& request) {
   HostWriter& writer = lease_server_.node().writer(**database);
   std::unique_ptr<LeasedLock> lent =
       origin_ == Origin::kMember ? lease_server_.take_kept(member_, writer) : nullptr;
-  if (lent == nullptr) lent = std::make_unique<LeasedLock>(lease_server_, writer, who_);
+  if (lent == nullptr)
+    lent = std::make_unique<LeasedLock>(lease_server_, writer, LockOwner{who_, origin_ != Origin::kMember});
   const Status taken = wait_in_queue(*lent, request);
   if (!taken || lease_server_.is_leaving()) {
     lent.reset();
@@ -42,15 +43,16 @@ sharing::Grant LinkHandler::deposit(std::unique_ptr<LeasedLock> lent) {
 }
 
 Status LinkHandler::wait_in_queue(LeasedLock& lent, const sharing::Acquire& request) {
-  WriteLock& write_lock = lent.writer.write_lock();
+  BlockingWriteLock& write_lock = lent.writer.write_lock();
   while (!lease_server_.is_leaving()) {
     if (Status writable = become_writable(lent, request); !writable) return writable;
     const Deadline step = Clock::now() + databases_.timings().queue_report;
-    write_lock.stand_in(&lent, lent.who);
-    const bool has_lock = write_lock.take(&lent) || write_lock.await(&lent, step);
-    Result<WriteGrant> grant =
-        has_lock ? grant_for(lent, request, step) : Status(Code::kTimeout, lent.writer.why_busy());
-    if (grant && write_lock.take(&lent)) {
+    const bool has_lock =
+        write_lock.acquire(&lent) || write_lock.wait(&lent, step, BlockingWriteLock::kUnlimited);
+    Result<WriteGrant> grant = has_lock
+                                   ? grant_for(lent, request, step)
+                                   : Status(Code::kTimeout, lent.writer.why_busy(origin_ == Origin::kMember));
+    if (grant && write_lock.acquire(&lent)) {
       lent.grant = std::move(*grant);
       lent.writer.claim(lent.grant);
       if (lent.grant.lease != nullptr && origin_ == Origin::kGuest) lent.grant.lease->pass_to_guest();
@@ -85,7 +87,7 @@ Status LinkHandler::become_writable(LeasedLock& lent, const sharing::Acquire& re
 // A follower sees only what is committed, so it gets a tip without proposals.
 Result<WriteGrant> LinkHandler::grant_for(LeasedLock& lent, const sharing::Acquire& request,
                                           Deadline deadline) {
-  lent.writer.write_lock().hold_on(&lent);
+  lent.writer.write_lock().reserve(&lent, BlockingWriteLock::kUnlimited);
   if (origin_ != Origin::kMember)
     return lent.writer.ask(deadline, static_cast<int>(request.timeout_ms), need_of(request));
   // The borrower may be this node itself, whose offer counts as wanted while this stand-in has the turn.
@@ -106,9 +108,7 @@ bool LinkHandler::keep_in_touch(const std::string& reason) {
   while (link_.receive(now)) {
   }
   if (now >= silence_ends(silent_since())) link_.shut_down();
-  const bool is_from_afar = origin_ == Origin::kMember && reason.find(" of process ") != reason.npos;
-  return link_.send(sharing::Waiting{is_from_afar ? reason + " (on the leader's machine)" : reason}, now)
-      .is_ok();
+  return link_.send(sharing::Waiting{reason}, now).is_ok();
 }
 
 bool LinkHandler::serve(const sharing::Heartbeat& request) {

@@ -46,7 +46,7 @@ struct ConnectionOptions {
   uint64_t max_transaction_mb = 4096;  // limit for the pages that a transaction changes in this database
 };
 
-class Connection {
+class Connection : public LockOwner {
  public:
   Connection(DatabaseAccess access, const ConnectionOptions& options, OpenRequest request = {});
   ~Connection();
@@ -171,7 +171,7 @@ class Connection {
   };
 
   // This connection and the write turn. Predictions come from WritePredictor.
-  struct LockState {
+  struct LockRequest {
     bool was_refused = false;  // SQLite got SQLITE_BUSY for WRITE: there may be a ticket or a reservation
     sqlite3_stmt* refused_statement = nullptr;  // only compared; null: unknown which one asked
     bool was_wanted = false;                    // SQLite asked for WRITE in this snapshot
@@ -302,6 +302,7 @@ class Connection {
   static void expect_nothing();
   void forget_expected() const;
   [[nodiscard]] bool has_slept() const;
+  [[nodiscard]] Clock::duration deferred_reservation() const;
   bool try_reserve_lock();
   bool wait_for_lock();
   [[nodiscard]] std::optional<Deadline> short_patience() const;
@@ -376,7 +377,7 @@ class Connection {
   bool read_held_ = false;           // SQLite holds a read lock
   Deferred deferred_;                // how pages are read in this snapshot
   std::vector<SharedPage> fetched_;  // pages that SQLite reads in place
-  LockState lock_;
+  LockRequest lock_;
   WriteState write_;
   FrameList pending_;               // frames of the open write transaction
   uint32_t pending_page_size_ = 0;  // from SQLite's WAL header, for a database without pages

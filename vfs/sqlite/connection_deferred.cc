@@ -47,7 +47,7 @@ void Connection::wait_for_frame(uint64_t sequence) {
       break;
     }
     shown_.view.committed = state_->wait_frame(sequence, now + timings().commit_step, is_lost);
-    writer_->write_lock().keep(this);  // [P5]
+    writer_->write_lock().renew(this, deferred_reservation());  // [P5]
   }
   lock_.reads_since += steady_clock::now() - begin;
 }
@@ -56,14 +56,14 @@ void Connection::wait_for_frame(uint64_t sequence) {
 // there is a conflict. SQLite calls no busy handler within a transaction, since with stock SQLite a wait could
 // not help: `wait_for_lock` calls it [V-B2].
 int Connection::write_after_reading() {
-  WriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = writer_->write_lock();
   const steady_clock::duration think_time = steady_clock::now() - lock_.reads_since;
   lock_.writes_later = true;  // no prediction any more: it writes
-  const bool is_first_here = write_lock.take(this) || wait_for_lock();
+  const bool is_first_here = write_lock.acquire(this) || wait_for_lock();
   Result<WriteGrant> grant = is_first_here ? wait_for_grant(Deadline::max()) : Status(Code::kTimeout, "");
   lock_.writes_later = false;
   if (!grant && grant.status().code() != Code::kTimeout) return refuse_write(grant.status());
-  const bool has_lock = grant && write_lock.take(this);
+  const bool has_lock = grant && write_lock.acquire(this);
   const bool is_newest = has_lock && is_as_shown() && state_->is_tip(shown_.view.mark);
   std::optional<DatabaseView> tip;
   const bool may_write = is_newest || (has_lock && upgrade_snapshot(tip));
@@ -87,7 +87,7 @@ int Connection::write_after_reading() {
 
 // Releases the write lock after a refusal. The connection's next transaction gets it before it reads [B1].
 void Connection::queue_next_attempt() {
-  writer_->write_lock().step_back(this);
+  writer_->write_lock().requeue(this);
   lock_.was_refused = true;
   lock_.refused_statement = nullptr;
 }

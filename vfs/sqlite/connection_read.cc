@@ -127,15 +127,15 @@ bool Connection::expects_to_write() {
 
 // Decides for a transaction that reads first whether it stands in line before it reads.
 void Connection::predict_write() {
-  WriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = writer_->write_lock();
   WritePredictor& predictor = state_->write_predictor();
-  const bool is_repeated = write_lock.was_skipped(this);
+  const bool is_repeated = write_lock.state(this) == LockState::kSkipped;
   lock_.fingerprint = WritePredictor::fingerprint(sqlite3_sql(next_running(handle())));
   lock_.writes_later = predictor.writes_later(lock_.fingerprint) && expects_to_write();
   lock_.did_without =
-      !is_repeated && !write_lock.holds(this) && !predictor.wants_lock(lock_.fingerprint, timings());
+      !is_repeated && !write_lock.is_holder(this) && !predictor.wants_lock(lock_.fingerprint, timings());
   const bool gets_lock = lock_.writes_later && !lock_.did_without;
-  if (gets_lock && !write_lock.holds(this)) write_lock.step_back(this);
+  if (gets_lock && !write_lock.is_holder(this)) write_lock.requeue(this);
   // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause needless
   // conflicts [P8]. They stay for a kind that has never written, and for one that gets the turn first.
   shown_.drops_cache |= predictor.is_first(lock_.fingerprint) || is_repeated ||
@@ -155,12 +155,12 @@ void Connection::lock_before_snapshot() {
   if (handle() == nullptr || is_second_attempt()) return;
   const bool explicit_transaction = sqlite3_get_autocommit(handle()) == 0;
   if ((!lock_.was_refused && !explicit_transaction) || transaction_is_open()) return;
-  WriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = writer_->write_lock();
   const bool writes_at_once = writing_statement() != nullptr;
   if (!explicit_transaction && !writes_at_once) return;
   const bool is_deferred = explicit_transaction && !writes_at_once;
   if (is_deferred) predict_write();
-  if (write_lock.was_skipped(this)) {
+  if (write_lock.state(this) == LockState::kSkipped) {
     bool has_lock = is_deferred ? wait_for_lock() : try_reserve_lock();
     if (has_lock && node_->is_writable(may_lease_)) {
       has_lock =
@@ -177,14 +177,14 @@ void Connection::lock_before_snapshot() {
 std::vector<Connection*> Connection::others_with_lock() const {
   std::vector<Connection*> siblings = ConnectionRegistry::of(handle());
   std::erase_if(siblings, [this](Connection* sibling) {
-    return sibling == this || !sibling->writer_->write_lock().holds(sibling);
+    return sibling == this || !sibling->writer_->write_lock().is_holder(sibling);
   });
   return siblings;
 }
 
 // True if the statement that was refused the write turn runs again, and its connection has the turn by now.
 bool Connection::is_about_to_write() const {
-  if (!lock_.was_refused || lock_.refused_statement == nullptr || !writer_->write_lock().holds(this))
+  if (!lock_.was_refused || lock_.refused_statement == nullptr || !writer_->write_lock().is_holder(this))
     return false;
   return writing_statement() == lock_.refused_statement;
 }
@@ -197,22 +197,22 @@ bool Connection::is_about_to_write() const {
 //   [B1];
 // - the newest commit for all others.
 DatabaseView Connection::take_view() {
-  WriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = writer_->write_lock();
   deferred_ = {};
   if (is_about_to_write()) return state_->begin_write(steady_clock::now() + timings().commit_step);
   if (lock_.reserved_until_end) {
     const Deadline end = steady_clock::now() + timings().commit_wait;
-    while (write_lock.keep(this) && steady_clock::now() < end) {
+    while (write_lock.renew(this, deferred_reservation()) && steady_clock::now() < end) {
       const auto ahead = state_->begin_read_ahead(steady_clock::now() + timings().commit_step);
       if (!ahead) continue;
       deferred_.only_committed = true;
       return *ahead;
     }
-  } else if (lock_.was_refused && lock_.refused_statement == nullptr && write_lock.holds(this)) {
+  } else if (lock_.was_refused && lock_.refused_statement == nullptr && write_lock.is_holder(this)) {
     // This connection has the turn, but nobody knows whether this statement will write. If the proposals are
     // committed soon, the newest commit is the tip, and a write can follow.
     state_->wait_drained(steady_clock::now() + timings().commit_step);
-  } else if (lock_.was_refused && !write_lock.holds(this) && !write_lock.has_ticket(this)) {
+  } else if (lock_.was_refused && write_lock.state(this) == LockState::kIdle) {
     lock_.was_refused = false;
   }
   return state_->begin_read();

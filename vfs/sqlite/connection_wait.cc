@@ -20,8 +20,8 @@ using std::chrono::steady_clock;
 // What this thread waits for in xSleep: a write turn or a leader. Turns live as long as the process.
 struct Expected {
   NodeAccess* node = nullptr;
-  WriteAccess* writer = nullptr;      // null: it waits for a leader
-  const Connection* owner = nullptr;  // of the ticket; only compared
+  WriteAccess* writer = nullptr;     // null: it waits for a leader
+  WriteLock::Owner owner = nullptr;  // of the ticket; only compared
   int timeout_ms = 0;
   bool may_lease = false;
   bool has_lock = false;      // of this process: only the permit is missing
@@ -76,26 +76,28 @@ bool Connection::sleep(int microseconds) {
     await_grant(end);
     return true;
   }
-  WriteLock& write_lock = awaited.writer->write_lock();
-  if (!write_lock.has_ticket(awaited.owner)) return false;
+  BlockingWriteLock& write_lock = awaited.writer->write_lock();
+  const LockState state = write_lock.state(awaited.owner);
+  if (state == LockState::kIdle || state == LockState::kHolding) return false;
+  const LockTimings& timings = awaited.node->timings();
   awaited.has_slept = true;
   AppThreads& threads = awaited.node->app_threads();
-  const bool may_block_holder = awaited.trial_end.has_value() && !write_lock.is_remote();
+  const bool may_block_holder = awaited.trial_end.has_value() && !write_lock.holder().is_remote;
   const bool is_trial = may_block_holder && !threads.go_on();
   if (is_trial) end = std::min(end, *awaited.trial_end);
   // If all other threads wait in line as well, the transaction that has the turn may need this one [P17].
   const bool is_last = may_block_holder && AppThreads::is_last();
-  if (is_last) end = std::min(end, steady_clock::now() + awaited.node->timings().brief_wait);
+  if (is_last) end = std::min(end, steady_clock::now() + timings.brief_wait);
   const AppThreads::Waiting waiting(threads);
   const AppThreads::InLine in_line;
-  const bool has_lock = write_lock.await(awaited.owner, end);
+  const bool has_lock = write_lock.wait(awaited.owner, end, timings.retry_reservation);
   if (has_lock && !awaited.trial_end && (awaited.lacked_grant || !awaited.node->leads_here())) {
-    write_lock.hold_on(awaited.owner);
+    write_lock.reserve(awaited.owner, BlockingWriteLock::kUnlimited);
     await_grant(end);
-    write_lock.reserve_again(awaited.owner);
+    write_lock.reserve(awaited.owner, timings.retry_reservation);
   }
   const bool was_trial = is_trial && !threads.go_on() && steady_clock::now() >= *awaited.trial_end;
-  awaited.is_in_vain = !has_lock && (was_trial || is_last) && !write_lock.is_remote();
+  awaited.is_in_vain = !has_lock && (was_trial || is_last) && !write_lock.holder().is_remote;
   if (awaited.is_in_vain) threads.wait_timed_out();
   return true;
 }
@@ -115,18 +117,23 @@ bool Connection::ask_busy_handler() {
   return call != nullptr && call(busy_handler_[1]) != 0;
 }
 
+// Returns how long the lock is reserved for this transaction until its first write.
+Clock::duration Connection::deferred_reservation() const {
+  return std::max(timings().deferred_reservation,
+                  state_->write_predictor().time_to_write(lock_.fingerprint, timings()));
+}
+
 // Reserves the turn for a connection that was passed over in line, if the turn is free or becomes free in a
 // moment.
 bool Connection::try_reserve_lock() {
-  WriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = writer_->write_lock();
+  if (write_lock.acquire(this)) return write_lock.reserve(this, deferred_reservation());
+  if (write_lock.holder().is_this_thread) return false;  // a wait would be a deadlock
   // While others sleep in line, the turn goes from one to the next and is never free, so this connection
   // waits with them. They sleep inside calls of SQLite, which shows that this host lets several threads in.
-  const Deadline end =
-      steady_clock::now() + (write_lock.sleeping() != 0 ? timings().brief_wait : Clock::duration::zero());
-  return write_lock.take_before_snapshot(
-      this, end,
-      std::chrono::ceil<std::chrono::milliseconds>(
-          state_->write_predictor().time_to_write(lock_.fingerprint, timings())));
+  const Deadline end = steady_clock::now() + (write_lock.queue_size().waiting != 0 ? timings().brief_wait
+                                                                                   : Clock::duration::zero());
+  return write_lock.wait(this, end, deferred_reservation());
 }
 
 // Waits for the turn in the busy handler, for a transaction that reads first: before it reads, or before its
@@ -135,18 +142,17 @@ bool Connection::try_reserve_lock() {
 // could run. So the wait ends early where it would keep them from that (AppThreads).
 bool Connection::wait_for_lock() {
   const std::optional<Deadline> end = short_patience();
-  WriteLock& write_lock = writer_->write_lock();
+  const auto is_worth_waiting = [&] {
+    const BlockingWriteLock::Holder holder = writer_->write_lock().holder();
+    if (awaited.is_in_vain || holder.is_this_thread) return false;
+    return end ? Clock::now() < *end
+               : holder.held_for < (holder.is_remote ? timings().long_remote_hold : timings().long_hold);
+  };
   expect_lock();
   awaited.trial_end =
       node_->app_threads().has_trials_left() ? Clock::now() + timings().concurrency_trial : Clock::now();
   bool has_lock = try_reserve_lock();
-  while (!has_lock && !awaited.is_in_vain && !write_lock.is_held_by_this_thread() &&
-         steady_clock::now() <
-             end.value_or(write_lock.held_since() +
-                          (write_lock.is_remote() ? timings().long_remote_hold : timings().long_hold)) &&
-         ask_busy_handler()) {
-    has_lock = try_reserve_lock();
-  }
+  while (!has_lock && is_worth_waiting() && ask_busy_handler()) has_lock = try_reserve_lock();
   expect_nothing();
   return has_lock;
 }
@@ -159,8 +165,8 @@ Result<WriteGrant> Connection::wait_for_grant(Deadline end) {
     if (at_once.status().code() != Code::kTimeout) return at_once;
   }
   end = std::min(end, short_patience().value_or(end));
-  WriteLock& write_lock = writer_->write_lock();
-  write_lock.hold_on(this);
+  BlockingWriteLock& write_lock = writer_->write_lock();
+  write_lock.reserve(this, BlockingWriteLock::kUnlimited);
   Result<WriteGrant> grant = Status(Code::kTimeout, "");
   try {
     for (bool goes_on = true; goes_on;) {
@@ -175,7 +181,7 @@ Result<WriteGrant> Connection::wait_for_grant(Deadline end) {
     grant = Status(Code::kFull, "no resources");  // memory or a thread; needs no allocation itself
   }
   expect_nothing();
-  write_lock.keep(this);
+  write_lock.renew(this, deferred_reservation());
   return grant;
 }
 

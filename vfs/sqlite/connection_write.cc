@@ -129,12 +129,12 @@ int Connection::acquire_write() {
   lock_.is_prompt |= has_slept();
   expect_nothing();
   write_.grant.lease.reset();
-  WriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = writer_->write_lock();
   lock_.reserved_until_end = false;
   lock_.was_wanted = true;
   if (Status writable = become_writable(); !writable) return refuse_write(writable);
   if (transaction_is_open()) return write_after_reading();
-  const bool taken = write_lock.take(this, lock_.is_prompt);
+  const bool taken = write_lock.acquire(this, lock_.is_prompt);
   Result<WriteGrant> grant = taken ? writer_->ask({}, options_.timeout_ms) : Status(Code::kTimeout, "");
   if (!grant && grant.status().code() != Code::kTimeout) return refuse_write(grant.status());
   // The cookie is 0 unless SQLite is shown a stand-in for the schema (connection_joining.cc).
@@ -145,7 +145,7 @@ int Connection::acquire_write() {
   // After SQLITE_BUSY SQLite drops its snapshot, calls the busy handler, which waits in `sleep`, and begins
   // anew. If the turn was taken, only the snapshot was too old: the turn stays reserved, and `sleep` returns
   // at once.
-  if (taken) write_lock.reserve_again(this);
+  if (taken) write_lock.reserve(this, timings().retry_reservation);
   expect_lock(taken && !grant);
   lock_.is_prompt = false;
   lock_.was_refused = true;

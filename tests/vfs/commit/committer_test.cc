@@ -35,7 +35,7 @@ class RecordingReplicator : public Replicator {
   Result<uint64_t> request_checkpoint(Deadline) override { return uint64_t{0}; }
   void checkpoint_done() override {}
   void report_corrupt_copy(const std::string&) override {}
-  void copy_differs(const Status&) override {}
+  void fail(const Status&) override {}
   Result<Bytes> ask_others(const Bytes&, Deadline) override { return Status(Code::kNotFound, "nobody"); }
   std::string fault() override { return ""; }
   std::string leader_address() override { return ""; }
@@ -68,7 +68,7 @@ TEST_GROUP(Committer) {
   RecordingReplicator replicator;
   std::atomic<uint64_t> write_term{7};
   std::unique_ptr<Committer> committer;
-  int connection = 0;  // its address is the owner of the write turn
+  LockOwner connection;
 
   void setup() override {
     node = std::make_unique<TestNode>(directory.path());
@@ -94,7 +94,7 @@ TEST_GROUP(Committer) {
     Bytes bytes = **page;
     bytes[100] = value;
     part.frames.push_back({2, std::make_shared<const Bytes>(std::move(bytes))});
-    CHECK_TRUE(database.write_lock().take(&connection));
+    CHECK_TRUE(database.write_lock().acquire(&connection));
     return part;
   }
   std::future<Status> commit(uint8_t value, std::chrono::milliseconds time = std::chrono::seconds(60),
@@ -119,8 +119,9 @@ TEST_GROUP(Committer) {
   }
   // Waits until the committing thread has passed the write turn on, right after its proposal.
   void wait_for_lock() {
-    while (!node->database().write_lock().take(this)) std::this_thread::yield();
-    node->database().write_lock().release(this);
+    const LockOwner next;
+    while (!node->database().write_lock().acquire(&next)) std::this_thread::yield();
+    node->database().write_lock().release(&next);
   }
   uint8_t on_tip() {
     return (**node->database().tip_page(2))[100];
@@ -210,7 +211,7 @@ TEST(Committer, B14_the_proposal_names_what_each_database_stands_on_in_order) {
   Bytes bytes = **other.newest_page(2);
   bytes[100] = 9;
   of_other.frames.push_back({2, std::make_shared<const Bytes>(std::move(bytes))});
-  CHECK_TRUE(other.write_lock().take(&connection));
+  CHECK_TRUE(other.write_lock().acquire(&connection));
   parts.insert(parts.begin(), std::move(of_other));
   auto result = std::async(std::launch::async, [this, moved = std::move(parts)]() mutable {
     return committer->commit(std::move(moved), 7, in(std::chrono::seconds(60))).status();

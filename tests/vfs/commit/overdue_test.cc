@@ -58,7 +58,7 @@ TEST_GROUP(Overdue) {
   // Runs the same INSERT after `before`, and returns when it has asked for the write lock.
   std::future<int> repeat(Session & sql, const std::string& before) {
     std::future<int> code = sql.start(before + insert);
-    eventually([&] { return host->write_lock().is_in_use() || is_done(code); });
+    eventually([&] { return host->write_lock().holder().exists || is_done(code); });
     return code;
   }
 };
@@ -108,12 +108,12 @@ TEST(Overdue, B15_a_guest_that_is_next_in_line_waits_too) {
   Session first(*host);
   Session second(*guest);
   std::future<int> lost = propose(first);
-  const int holder = 0;
-  eventually([&] { return host->write_lock().take(&holder); });
+  const LockOwner holder;
+  eventually([&] { return host->write_lock().acquire(&holder); });
   std::future<int> repeated = second.start(insert);
-  eventually([&] { return host->write_lock().waiting() == 1; });
+  eventually([&] { return host->write_lock().queue_size().owners == 1; });
   host->write_lock().release(&holder);
-  eventually([&] { return host->write_lock().waiting() == 0; });
+  eventually([&] { return host->write_lock().queue_size().owners == 0; });
   overwrite();
   CHECK_EQUAL(kNotCommitted, lost.get());
   CHECK_EQUAL(SQLITE_OK, repeated.get());

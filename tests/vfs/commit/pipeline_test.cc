@@ -169,7 +169,7 @@ TEST(Pipeline, A10_a_select_after_an_insert_that_gave_up_sees_committed_rows_onl
   Sql other(*node);
   other.busy_timeout(0);
   std::future<int> first = propose(one, "INSERT INTO t(x) VALUES('soon')");
-  while (!node->database().write_lock().holds(nullptr)) std::this_thread::yield();
+  while (!node->database().write_lock().is_holder(nullptr)) std::this_thread::yield();
   // The write turn is free, and is reserved for this connection: only its snapshot was too old.
   CHECK_EQUAL(SQLITE_BUSY, other.attempt("INSERT INTO t(x) VALUES('refused')"));
   STRCMP_EQUAL("1", other.value("SELECT count(*) FROM t").c_str());

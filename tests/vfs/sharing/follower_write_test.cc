@@ -105,24 +105,26 @@ TEST(FollowerWrite, G46_a_follower_that_is_elected_within_its_commit_commits_its
 TEST(FollowerWrite, G23_a_follower_that_is_elected_stops_waiting_for_the_last_leader) {
   own.run("BEGIN IMMEDIATE");
   HostWriter& writer = follower.node().access().writer(follower.node().database());
-  CHECK_TRUE(writer.write_lock().take(this));
+  const LockOwner owner;
+  CHECK_TRUE(writer.write_lock().acquire(&owner));
   std::future<int> statement = std::async(std::launch::async, [&] {
     return static_cast<int>(writer.ask(Deadline::max(), kLongMs).status().code());  // until the election
   });
   eventually([&] { return follower.route.count(Kind::kAcquire) != 0; });
   follower.lead();
   LONGS_EQUAL(static_cast<int>(Code::kTimeout), statement.get());
-  writer.release(this);
+  writer.release(&owner);
   Session(follower).run(kRaise);
 }
 
 TEST(FollowerWrite, G23_a_follower_that_is_elected_does_not_keep_a_turn_that_it_has_asked_of_itself) {
   HostWriter& writer = follower.node().access().writer(follower.node().database());
-  CHECK_TRUE(writer.write_lock().take(this));
+  const LockOwner owner;
+  CHECK_TRUE(writer.write_lock().acquire(&owner));
   follower.route.before_dial = [&] { follower.lead(); };
   (void)writer.ask(Deadline::max(), kLongMs);  // ends with the election, or with its own node's answer
   eventually([&] { return follower.route.count(Kind::kAcquire) != 0; });
-  writer.release(this);
+  writer.release(&owner);
   Session(follower).run(kRaise);
 }
 
@@ -168,7 +170,7 @@ TEST(FollowerWrite, G48_a_repeated_commit_waits_for_the_one_that_is_still_on_its
   std::future<int> code = sql.start(kRaise);
   eventually([&] { return follower.route.is_holding(); });
   follower.route.cut_caller();
-  eventually([&] { return host.write_lock().sleeping() == 1; });
+  eventually([&] { return host.write_lock().queue_size().waiting == 1; });
   follower.route.release();
   LONGS_EQUAL(SQLITE_OK, code.get());
   LONGS_EQUAL(2, follower.route.count(Kind::kCommit));
@@ -230,7 +232,7 @@ TEST(FollowerWrite, G63_a_stopped_guest_of_a_follower_does_not_keep_the_turn_of_
   follower.route.hold_next(Kind::kHeartbeat);
   eventually([&] { return follower.route.is_holding(); });
   cluster.timings->lease_timeout = std::chrono::milliseconds(1);
-  eventually([&] { return !follower.write_lock().is_in_use(); });
+  eventually([&] { return !follower.write_lock().holder().exists; });
   cluster.timings->lease_timeout = kLongTime;
   follower.route.release();
   own.run(kRaise);
@@ -262,7 +264,7 @@ TEST(FollowerWrite, G65_a_follower_that_is_elected_within_a_transaction_releases
   sql.run("BEGIN; UPDATE counter SET v = 100");
   follower.lead();
   sql.run("COMMIT");
-  eventually([&] { return !follower.write_lock().is_in_use(); });
+  eventually([&] { return !follower.write_lock().holder().exists; });
   sql.run(kRaise);
 }
 
@@ -284,7 +286,9 @@ TEST(FollowerWrite, the_transaction_of_a_guest_outlives_its_host_while_others_wa
   eventually([&] { return follower.route.count(Kind::kHeartbeat) != 0; });
   std::future<int> on_leader = own.start(kRaise);
   std::future<int> on_follower = next.start(kRaise);
-  eventually([&] { return host.write_lock().sleeping() == 1 && follower.write_lock().waiting() == 1; });
+  eventually([&] {
+    return host.write_lock().queue_size().waiting == 1 && follower.write_lock().queue_size().owners == 1;
+  });
   cluster.timings->grace_period = kLongTime;
   const int asked = neighbour.route.count(Kind::kAcquire);
   follower.route.close(Code::kPoisoned);  // a killed process gives nothing back

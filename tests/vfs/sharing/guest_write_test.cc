@@ -13,7 +13,7 @@ TEST_GROUP_BASE(GuestWrite, HostAndGuest) {
   // Lets the stand-in take the pause between two heartbeats for silence.
   void lose_the_turn() {
     cluster.timings->lease_timeout = std::chrono::milliseconds(1);  // counts from the next heartbeat
-    eventually([&] { return !host.write_lock().is_in_use(); });
+    eventually([&] { return !host.write_lock().holder().exists; });
     cluster.timings->lease_timeout = kLongTime;
   }
 };
@@ -85,7 +85,7 @@ TEST(GuestWrite, G15_a_writer_that_lost_its_turn_waits_for_the_one_that_has_it) 
   guest.route.cut();
   own.run("BEGIN; UPDATE counter SET v = 2");
   std::future<int> code = sql.start("COMMIT");
-  eventually([&] { return host.write_lock().sleeping() == 1; });
+  eventually([&] { return host.write_lock().queue_size().waiting == 1; });
   own.run("COMMIT");
   LONGS_EQUAL(kNotCommitted, code.get());
   LONGS_EQUAL(2, sql.number(kCounter));
@@ -159,7 +159,8 @@ TEST(GuestWrite, G57_the_stand_in_waits_in_line_while_the_busy_handler_sleeps_by
   };
   sqlite3_busy_handler(sql.handle(), handler, nullptr);
   std::future<int> code = sql.start("UPDATE t SET v = 2");
-  eventually([&] { return guest.route.count(Kind::kWaiting) != 0 && host.write_lock().sleeping() == 1; });
+  eventually(
+      [&] { return guest.route.count(Kind::kWaiting) != 0 && host.write_lock().queue_size().waiting == 1; });
   // The turn is hardly ever free.
   eventually([&] {
     own.run("COMMIT; BEGIN; UPDATE counter SET v = v + 1");

@@ -318,7 +318,7 @@ TEST(HostChange, G66_a_host_that_leaves_ends_what_it_has_lent_and_the_next_one_s
   Session next(other);
   sql.run("BEGIN; UPDATE counter SET v = v + 1");
   std::future<int> code = next.start(kRaise);
-  eventually([&] { return host.write_lock().sleeping() == 1; });
+  eventually([&] { return host.write_lock().queue_size().waiting == 1; });
   host.lease_server().leave(Clock::now());
   sql.run("COMMIT");
   host.lease_server().leave(far_deadline());

@@ -108,7 +108,7 @@ TEST(LinkHandler, G24_a_silent_borrower_loses_its_place_in_line) {
     cluster.timings->lease_timeout = std::chrono::milliseconds(1);
     dial(guest.route);
     CHECK_TRUE(refusal(sharing::Acquire{"app.db", kLongMs}) == Code::kIo);
-    eventually([&] { return host.write_lock().waiting() == 0; });
+    eventually([&] { return host.write_lock().queue_size().owners == 0; });
   }
   check_unharmed();
 }

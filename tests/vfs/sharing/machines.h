@@ -106,7 +106,7 @@ class Machine final : public Process, private LeaseService {
   [[nodiscard]] TestNode& node() { return *node_; }
   [[nodiscard]] FakeReplicator& replicator() { return node_->cluster(); }
   [[nodiscard]] LeaseServer& lease_server() { return *lease_server_; }
-  [[nodiscard]] WriteLock& write_lock(const std::string& name = "app.db") {
+  [[nodiscard]] BlockingWriteLock& write_lock(const std::string& name = "app.db") {
     return node_->database(name).write_lock();
   }
   // Moves all that is applied here to the files.

@@ -61,7 +61,7 @@ TEST(LinearizableRead, A10_a_select_after_an_insert_that_gave_up_takes_its_barri
   const size_t before = node->cluster().proposals();
   auto under_way = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t VALUES(2)"); });
   node->cluster().wait_proposed(before + 1);
-  while (!node->database().write_lock().holds(nullptr)) std::this_thread::yield();
+  while (!node->database().write_lock().is_holder(nullptr)) std::this_thread::yield();
   // From here on the write turn is reserved for this connection.
   LONGS_EQUAL(SQLITE_BUSY, reader.attempt("INSERT INTO t VALUES(3)"));
   LONGS_EQUAL(1, barriers_of(reader, "SELECT * FROM t"));

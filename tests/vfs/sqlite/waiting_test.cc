@@ -89,10 +89,10 @@ TEST_GROUP(Waiting) {
     background.clear();
   }
   void wait_for_waiters(size_t count) {
-    while (node->database().write_lock().waiting() < count) std::this_thread::yield();
+    while (node->database().write_lock().queue_size().owners < count) std::this_thread::yield();
   }
   void wait_for_sleeper() {
-    while (node->database().write_lock().sleeping() == 0) std::this_thread::yield();
+    while (node->database().write_lock().queue_size().waiting == 0) std::this_thread::yield();
   }
   // Shows the node that threads can run while another one waits inside a call, so no interpreter holds a
   // lock.
@@ -154,7 +154,8 @@ TEST(Waiting, V_B1_a_refused_writer_waits_in_its_busy_handler_alone) {
   std::atomic<bool> done{false};
   auto watch = std::async(std::launch::async, [&] {
     bool has_slept = false;
-    for (; !done; std::this_thread::yield()) has_slept |= node->database().write_lock().sleeping() != 0;
+    for (; !done; std::this_thread::yield())
+      has_slept |= node->database().write_lock().queue_size().waiting != 0;
     return has_slept;
   });
   const int code = sql.attempt("BEGIN IMMEDIATE; INSERT INTO t(x) VALUES(2); COMMIT");
@@ -191,7 +192,8 @@ TEST(Waiting, V_B1_one_that_reads_first_does_not_sleep_where_nobody_goes_on_mean
     std::atomic<bool> done{false};
     auto watch = std::async(std::launch::async, [&] {
       bool has_slept = false;
-      for (; !done; std::this_thread::yield()) has_slept |= node->database().write_lock().sleeping() != 0;
+      for (; !done; std::this_thread::yield())
+        has_slept |= node->database().write_lock().queue_size().waiting != 0;
       return has_slept;
     });
     sql.run(reads);
@@ -287,7 +289,7 @@ TEST(Waiting, B1_the_turn_is_kept_for_as_long_as_others_took_to_write) {
   sql.run(reads);
   auto other = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t(x) VALUES(2)"); });
   wait_for_waiters(1);
-  std::this_thread::sleep_for(WriteLock::Reservations().upgrade * 3 / 2);
+  std::this_thread::sleep_for(kLockTimings.deferred_reservation * 3 / 2);
   CHECK_EQUAL(SQLITE_OK, sql.attempt("INSERT INTO t(x) VALUES(3); COMMIT"));
   CHECK_EQUAL(SQLITE_OK, other.get());
 }
@@ -405,20 +407,20 @@ TEST(Waiting, B1_nobody_waits_to_read_for_a_transaction_that_takes_long) {
   holder.run("BEGIN; SELECT count(*) FROM t; INSERT INTO t(x) VALUES(1)");
   const auto read = [&] { Sql(*node).run(reads); };
   std::async(std::launch::async, read).get();  // this one was expected to write
-  WriteLock& write_lock = node->database().write_lock();
+  BlockingWriteLock& write_lock = node->database().write_lock();
   auto others = std::async(std::launch::async, [&] {
     for (int i = 0; i < 2; i++) read();
   });
   bool has_waited = false;
   while (others.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
-    has_waited |= write_lock.sleeping() != 0;
+    has_waited |= write_lock.queue_size().waiting != 0;
   }
   CHECK_FALSE(has_waited);
   // The predictor learns from transactions without the turn, too.
   Sql reader(*node);
   reader.run(reads);
   reader.run("BEGIN; SELECT count(*) FROM t");
-  CHECK_EQUAL(0U, write_lock.waiting());
+  CHECK_EQUAL(0U, write_lock.queue_size().owners);
 }
 
 TEST(Waiting, B1_two_who_read_both_databases_and_write_to_one_each_do_not_take_the_turn_from_each_other) {
