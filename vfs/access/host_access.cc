@@ -5,6 +5,7 @@
 
 #include "codec/base/log_queue.h"
 #include "vfs/access/own_state.h"
+#include "vfs/access/remote_commit.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -197,7 +198,7 @@ Status HostAccess::commit_anywhere(std::span<CommitPart> parts, const CommitTerm
     if (!part.change.frames.empty() && database_of(part).id() == 0)
       databases_.copy_modes().announce_original(part.access->name(), databases_.replicator());
   }
-  if (Status status = lease_client_->commit(parts, terms); !status) return status;
+  if (Status status = commit_remotely(*lease_client_, parts, terms); !status) return status;
   const Deadline applied_by = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
   for (CommitPart& part : parts) {
     if (part.change.frames.empty()) continue;

@@ -4,7 +4,9 @@
 #include <new>
 #include <utility>
 
+#include "codec/base/random.h"
 #include "codec/base/thread.h"
+#include "vfs/commit/outcomes.h"
 
 namespace dqlite::vfs {
 
@@ -37,6 +39,22 @@ std::shared_ptr<Lease> LeaseClient::offer(WriteAccess& access, int timeout_ms) {
   sharing::Acquire request{.database = access.name(), .timeout_ms = static_cast<uint32_t>(timeout_ms)};
   offers_.push_back({&access, make_lease(std::move(request), &access.write_lock())});
   return offers_.back().lease;
+}
+
+std::shared_ptr<Lease> LeaseClient::lease_for_retry(const WriteAccess& access, int timeout_ms) {
+  std::lock_guard lock(mutex_);
+  return make_lease(
+      {.database = access.name(), .timeout_ms = static_cast<uint32_t>(timeout_ms), .is_again = 1}, nullptr);
+}
+
+Result<uint64_t> LeaseClient::next_name() {
+  std::lock_guard lock(mutex_);
+  if (name_ == 0) {
+    Result<uint64_t> first = base::random_number();
+    if (!first) return first;
+    name_ = *first;
+  }
+  return ++name_ | Outcomes::kNameBit;
 }
 
 void LeaseClient::claim(const std::shared_ptr<Lease>& lease) {

@@ -1,9 +1,5 @@
 // Borrows write turns from one other process, the host or the leader, and has transactions committed there.
 //
-// A COMMIT without an answer is sent again under its name and a new loan. The turn is exclusive, so the old
-// loan has ended by then, and the leader can look up what became of the name (vfs/commit/outcomes.h). No
-// transaction is committed twice, and its outcome is known as soon as anybody leads [G12, G46, G48].
-//
 // Any thread. A thread of its own, `dqlite-loans`, tends the loans while there are any.
 #pragma once
 
@@ -28,6 +24,7 @@ class LeaseClient {
   LeaseClient(const LeaseClient&) = delete;
   LeaseClient& operator=(const LeaseClient&) = delete;
 
+  [[nodiscard]] const LockTimings& timings() const { return timings_; }
   [[nodiscard]] LinkPool& links() { return links_; }
 
   // Returns the loan that the next writer of `access` will use, which may not be lent yet.
@@ -39,8 +36,10 @@ class LeaseClient {
   // Gives the offer of `access` back if it is lent and nobody here has the local turn.
   void tend(const WriteAccess& access);
 
-  // Implements NodeAccess::commit. The marks have the lender's sequences.
-  Status commit(std::span<CommitPart> parts, CommitTerms terms);
+  // Returns a lease for a COMMIT that is sent again. It is claimed from the start.
+  std::shared_ptr<Lease> lease_for_retry(const WriteAccess& access, int timeout_ms);
+  // Returns a name that no other transaction has.
+  Result<uint64_t> next_name();
 
  private:
   struct Offer {
@@ -53,13 +52,6 @@ class LeaseClient {
   std::shared_ptr<Lease> offered(const WriteAccess& access);
   void run();
   void tend_all(std::unique_lock<std::mutex>& lock);
-
-  // lease_client_commit.cc
-  Result<uint64_t> next_name();
-  Status attempt_until_decided(std::span<CommitPart> parts, CommitTerms& terms);
-  Status lease_again(std::span<CommitPart> parts, int timeout_ms, Deadline deadline);
-  Status attempt(std::span<CommitPart> parts, CommitTerms& terms, Deadline& deadline);
-  Status receive_outcome(std::unique_ptr<Link>& link, std::span<CommitPart> parts, Deadline deadline);
 
   const LockTimings& timings_;
   LinkPool links_;

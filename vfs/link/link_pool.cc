@@ -29,6 +29,13 @@ Result<std::unique_ptr<Link>> LinkPool::take(Deadline deadline) {
   }
 }
 
+Result<sharing::Frame> LinkPool::receive(Link& link, Deadline deadline) {
+  for (;;) {
+    Result<sharing::Frame> frame = link.receive(std::min(deadline, Clock::now() + timings_.leader_check));
+    if (frame || link.is_broken() || !is_current(link) || Clock::now() >= deadline) return frame;
+  }
+}
+
 void LinkPool::put_back(std::unique_ptr<Link> link) noexcept {
   if (link->is_broken()) return;
   try {

@@ -36,6 +36,8 @@ class LinkPool {
   [[nodiscard]] bool is_current(const Link& link) { return link.peer == dialer_.peer(); }
   // Returns an idle link or a new one. kTimeout: nobody was there until `deadline`.
   Result<std::unique_ptr<Link>> take(Deadline deadline);
+  // Waits for the next frame on `link`. Fails early if another process has replaced the one at its other end.
+  Result<sharing::Frame> receive(Link& link, Deadline deadline);
   // Takes back a link on which no answer is due.
   void put_back(std::unique_ptr<Link> link) noexcept;
   void clear();

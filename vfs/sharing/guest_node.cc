@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "vfs/access/remote_commit.h"
 #include "vfs/sharing/guest_database.h"
 #include "vfs/sharing/shared_state.h"
 
@@ -206,7 +207,7 @@ Status GuestNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) 
     for (CommitPart& part : parts) part.access->release(part.change.holder);
     return {Code::kNotCommitted, writable.message()};
   }
-  Status status = lease_client_.commit(parts, terms);
+  Status status = commit_remotely(lease_client_, parts, terms);
   if (status) note_answer();
   return status;
 }

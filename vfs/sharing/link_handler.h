@@ -11,6 +11,7 @@
 #include <memory>
 #include <vector>
 
+#include "vfs/access/lease_protocol.h"
 #include "vfs/sharing/lease_server.h"
 
 namespace dqlite::vfs {
@@ -61,14 +62,13 @@ class LinkHandler {
   Result<WriteGrant> grant_for(LeasedLock& lent, const sharing::Acquire& request, Deadline deadline);
   bool keep_in_touch(const std::string& reason);
   void end_lease();
-  static Status leader_changed() { return {Code::kBusy, "the leader has changed"}; }
 
   // link_handler_commit.cc
   bool serve(const sharing::Pages& request);
   bool serve(const sharing::Commit& request);
   Result<sharing::Outcome> commit(const sharing::Commit& request, const Locks& locks);
-  Status commit_as_leader(std::span<CommitPart> parts, const CommitTerms& terms);
-  Result<uint64_t> find_earlier(std::span<CommitPart> parts, const CommitTerms& terms);
+  Status commit_as_leader(const sharing::Commit& request, std::span<CommitPart> parts,
+                          const CommitTerms& terms);
 
   LeaseServer& lease_server_;
   DatabaseSet& databases_;

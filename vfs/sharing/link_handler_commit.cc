@@ -5,19 +5,6 @@
 #include "vfs/sharing/link_handler.h"
 
 namespace dqlite::vfs {
-namespace {
-
-Status others_were_first(const std::string& name) {
-  return {
-      Code::kNotCommitted,
-      "the transaction lost its turn to write, and " + name +
-          " has changed since: nothing of it was committed, do it again. That happens if leadership is "
-          "lost or handed over (dqlite_transfer), if the process that runs the node ends, if this process "
-          "does not answer for 2 s, or if a transaction on a follower touches no new page for the time of "
-          "idle= in the URI"};
-}
-
-}  // namespace
 
 bool LinkHandler::serve(const sharing::Pages& request) {
   const size_t size = request.content.size() / std::max<size_t>(1, request.numbers.size());
@@ -79,7 +66,7 @@ Result<sharing::Outcome> LinkHandler::commit(const sharing::Commit& request, con
                           [this] { return link_.wait_ended(Clock::now()); },
                           request.named_after};
   const Status status =
-      borrowed != 0 ? lease_server_.node().commit(parts, terms) : commit_as_leader(parts, terms);
+      borrowed != 0 ? lease_server_.node().commit(parts, terms) : commit_as_leader(request, parts, terms);
   if (!status) return status;
   sharing::Outcome outcome;
   for (const CommitPart& part : parts) {
@@ -90,47 +77,32 @@ Result<sharing::Outcome> LinkHandler::commit(const sharing::Commit& request, con
   return outcome;
 }
 
-Status LinkHandler::commit_as_leader(std::span<CommitPart> parts, const CommitTerms& terms) {
-  const uint64_t term = parts.front().grant.term;
-  const Result<uint64_t> earlier = find_earlier(parts, terms);
-  if (earlier) {
+Status LinkHandler::commit_as_leader(const sharing::Commit& request, std::span<CommitPart> parts,
+                                     const CommitTerms& terms) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
+  std::vector<LeasedDatabase> leased;
+  bool has_changes = false;
+  for (CommitPart& part : parts) {
+    Database& database = *part.change.database;
+    if (request.sent_term != 0 && !database.wait_drained(deadline))
+      return {Code::kBusy, "no majority confirmed it in time"};
+    DatabaseView tip = database.tip();
+    leased.push_back({database.name(), part.grant.term, database.committed().mark.index,
+                      is_same_content(tip.mark, part.change.base.mark)});
+    part.change.base = std::move(tip);
+    has_changes |= !part.change.frames.empty();
+  }
+  FailoverGrace& grace = databases_.failover_grace();
+  const uint64_t term = databases_.write_term();
+  const Result<uint64_t> earlier = admit_commit(request, leased, databases_.outcomes(), term, grace.lasts());
+  if (!earlier) return earlier.status();
+  if (*earlier != 0) {
     for (CommitPart& part : parts) part.after = {.index = *earlier};
     return Status::ok();
   }
-  Status status = earlier.status().code() == Code::kNotFound ? Status::ok() : earlier.status();
-  bool has_frames = false;
-  for (CommitPart& part : parts) {
-    DatabaseView tip = part.change.database->tip();
-    if (status && !is_same_content(tip.mark, part.change.base.mark))
-      status = others_were_first(part.access->name());
-    part.change.base = std::move(tip);
-    has_frames |= !part.change.frames.empty();
-    // Looked at last: a leader that is deposed withdraws proposals which the next one may commit.
-    if (part.grant.term != databases_.write_term() || term < terms.sent_term) return leader_changed();
-  }
-  // The transaction that this one stands on may still come.
-  if (status.code() == Code::kNotCommitted && databases_.failover_grace().lasts())
-    return {Code::kBusy, status.message()};
-  if (!status) return status;
-  databases_.failover_grace().prolong();
-  status = lease_server_.node().commit(parts, terms);
-  // A refused transaction may still fit the tip of the next leader.
-  const bool is_refused = status.code() == Code::kNotCommitted || (!status && !has_frames);
-  return is_refused && term != databases_.write_term() ? Status(Code::kBusy, status.message()) : status;
-}
-
-// Returns the log index at which an earlier request of this name was committed; kNotFound if certainly none
-// was. Its loan has ended, since this one has the turn. So when no proposal is open, it is decided.
-Result<uint64_t> LinkHandler::find_earlier(std::span<CommitPart> parts, const CommitTerms& terms) {
-  if (terms.sent_term == 0) return Status(Code::kNotFound, "");
-  const Deadline deadline = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
-  bool has_changed = false;
-  for (const CommitPart& part : parts) {
-    if (!part.change.database->wait_drained(deadline))
-      return Status(Code::kBusy, "no majority confirmed it in time");
-    has_changed |= part.change.database->committed().mark.index > terms.sent_after;
-  }
-  return has_changed ? databases_.outcomes().find(terms.name, terms.sent_after) : Status(Code::kNotFound, "");
+  grace.prolong();
+  const Status outcome = lease_server_.node().commit(parts, terms);
+  return reply_to_commit(outcome, has_changes, term != databases_.write_term());
 }
 
 }  // namespace dqlite::vfs

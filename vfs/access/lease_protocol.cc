@@ -1,0 +1,84 @@
+#include "vfs/access/lease_protocol.h"
+
+#include <algorithm>
+
+namespace dqlite::vfs {
+namespace {
+
+Status base_has_changed(std::string_view name) {
+  return {
+      Code::kNotCommitted,
+      "the transaction lost its turn to write, and " + std::string(name) +
+          " has changed since: nothing of it was committed, do it again. That happens if leadership is "
+          "lost or handed over (dqlite_transfer), if the process that runs the node ends, if this process "
+          "does not answer for 2 s, or if a transaction on a follower touches no new page for the time of "
+          "idle= in the URI"};
+}
+
+}  // namespace
+
+void CommitRetry::describe(codec::sharing::Commit& request) const {
+  request.sent_term = earlier_.term;
+  request.sent_after = earlier_.after;
+}
+
+void CommitRetry::sent(const codec::sharing::Grant& grant) {
+  if (!may_be_committed()) sent_.after = grant.applied;
+  sent_.term = std::max(sent_.term, grant.term);
+}
+
+std::optional<Status> CommitRetry::finish(const CommitAttempt& attempt, bool has_time) {
+  using Delivery = CommitAttempt::Delivery;
+  const bool is_retry = earlier_.term != 0;
+  const Code code = attempt.status.code();
+  // A local failure says nothing about an earlier attempt.
+  if (attempt.delivery == Delivery::kUnreadable && !is_retry) return attempt.status;
+  if (attempt.delivery == Delivery::kReplied) {
+    if (code == Code::kBusy) {
+      sent_ = earlier_;
+    } else if (code != Code::kUnknown || is_retry || !has_time) {
+      return attempt.status;
+    }
+  }
+  earlier_ = sent_;
+  return std::nullopt;
+}
+
+Status CommitRetry::give_up(const std::string& reason) const {
+  if (!may_be_committed())
+    return {Code::kNotCommitted, "nothing of the transaction was committed: " + reason};
+  return {Code::kUnknown, "the transaction was sent, and may still be committed (" + reason +
+                              "). Look within BEGIN IMMEDIATE before you repeat it"};
+}
+
+Result<uint64_t> admit_commit(const codec::sharing::Commit& request,
+                              std::span<const LeasedDatabase> databases, Outcomes& outcomes,
+                              uint64_t write_term, bool is_in_failover_grace) {
+  const auto has_changed = [&](const LeasedDatabase& database) {
+    return database.newest_index > request.sent_after;
+  };
+  Result<uint64_t> earlier = Status(Code::kNotFound, "");
+  if (request.sent_term != 0 && std::ranges::any_of(databases, has_changed))
+    earlier = outcomes.find(request.name, request.sent_after);
+  if (earlier) return earlier;
+  // Only a leader that is at least as new as the earlier attempt knows that this was not committed [G46].
+  for (const LeasedDatabase& database : databases) {
+    if (database.lease_term != write_term || write_term < request.sent_term) return leader_changed();
+  }
+  if (earlier.status().code() != Code::kNotFound) return earlier;
+  for (const LeasedDatabase& database : databases) {
+    if (database.base_is_tip) continue;
+    // During the grace period the transaction that this one depends on may still arrive.
+    const Status refusal = base_has_changed(database.name);
+    return is_in_failover_grace ? Status(Code::kBusy, refusal.message()) : refusal;
+  }
+  return uint64_t{0};
+}
+
+// A transaction that a deposed leader has refused may still fit the tip of the next leader.
+Status reply_to_commit(const Status& outcome, bool has_changes, bool is_deposed) {
+  const bool is_refused = outcome.code() == Code::kNotCommitted || (!outcome && !has_changes);
+  return is_refused && is_deposed ? Status(Code::kBusy, outcome.message()) : outcome;
+}
+
+}  // namespace dqlite::vfs

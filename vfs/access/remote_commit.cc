@@ -1,0 +1,141 @@
+#include "vfs/access/remote_commit.h"
+
+#include <algorithm>
+#include <exception>
+
+#include "vfs/access/lease_protocol.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr size_t kPagesBytes = 256 << 10;  // in one message
+
+class RemoteCommit {
+ public:
+  RemoteCommit(LeaseClient& client, std::span<CommitPart> parts, const CommitTerms& terms, CommitRetry& retry)
+      : client_(client), parts_(parts), terms_(terms), retry_(retry) {}
+
+  Status run(uint64_t name);
+
+ private:
+  using Delivery = CommitAttempt::Delivery;
+
+  Status lease_again();
+  CommitAttempt attempt(uint64_t name);
+  CommitAttempt receive_outcome(std::unique_ptr<Link> link, Deadline deadline);
+
+  LeaseClient& client_;
+  const std::span<CommitPart> parts_;
+  const CommitTerms& terms_;
+  CommitRetry& retry_;
+  Deadline deadline_ = Clock::now() + std::chrono::milliseconds(terms_.timeout_ms);
+};
+
+// Queues the frames, and sends all but the last message. Stops early if the link breaks.
+Status send_frames(Link& link, uint64_t lease, std::span<const PageImage> frames, Clock::duration timeout) {
+  while (!frames.empty()) {
+    const size_t size = frames.front().size();
+    const size_t count = std::min(frames.size(), kPagesBytes / size);
+    sharing::Pages pages{lease, std::vector<uint32_t>(count), Bytes(count * size)};
+    for (size_t i = 0; i < count; i++) {
+      pages.numbers[i] = frames[i].number;
+      if (Status read = frames[i].read(std::span(pages.content).subspan(i * size, size)); !read) return read;
+    }
+    link.queue(pages);
+    frames = frames.subspan(count);
+    if (!frames.empty() && !link.flush(Clock::now() + timeout)) break;
+  }
+  return Status::ok();
+}
+
+Status RemoteCommit::run(uint64_t name) {
+  for (;;) {
+    const CommitAttempt result = attempt(name);
+    for (CommitPart& part : parts_) part.grant = {};
+    if (std::optional<Status> outcome = retry_.finish(result, Clock::now() < deadline_)) return *outcome;
+    if (result.needs_pause()) client_.links().pause(deadline_);
+    const bool has_time = Clock::now() < deadline_;
+    const Status leased = has_time ? lease_again() : result.status;
+    if (terms_.is_gone && terms_.is_gone()) return {Code::kUnknown, "the guest has closed its link"};
+    if (!has_time || !leased)
+      return retry_.give_up(leased.message().empty() ? client_.links().dialer().silence() : leased.message());
+  }
+}
+
+// Acquires the leases in the order of the names, so that two such transactions cannot deadlock [G21].
+Status RemoteCommit::lease_again() {
+  std::vector<CommitPart*> ordered;
+  for (CommitPart& part : parts_) ordered.push_back(&part);
+  std::sort(ordered.begin(), ordered.end(),
+            [](const CommitPart* a, const CommitPart* b) { return a->access->name() < b->access->name(); });
+  for (CommitPart* part : ordered) {
+    part->grant.lease = client_.lease_for_retry(*part->access, terms_.timeout_ms);
+    if (const Result<sharing::Grant> granted = part->grant.lease->await(deadline_); !granted)
+      return granted.status();
+  }
+  return Status::ok();
+}
+
+CommitAttempt RemoteCommit::attempt(uint64_t name) {
+  const LockTimings& timings = client_.timings();
+  sharing::Commit request{.name = name, .named_after = terms_.named_after};
+  retry_.describe(request);
+  sharing::Grant granted;
+  size_t bytes = 0;
+  for (const CommitPart& part : parts_) {
+    granted = part.grant.lease == nullptr ? sharing::Grant{} : part.grant.lease->grant();
+    if (granted.lease == 0) return {Delivery::kNoLink};
+    const DatabaseCommit& change = part.change;
+    request.parts.push_back(
+        {granted.lease, change.base.mark.checksum, change.base.mark.page_count, change.page_count});
+    if (!change.frames.empty()) bytes += change.frames.size() * change.frames.front().size();
+  }
+  std::unique_ptr<Link> link = parts_.front().grant.lease->take_link();
+  if (link == nullptr) return {Delivery::kNoLink};
+  const auto left = std::max(std::chrono::ceil<std::chrono::milliseconds>(deadline_ - Clock::now()),
+                             std::chrono::milliseconds(0));
+  request.timeout_ms = static_cast<uint32_t>(left.count());
+  const Clock::duration timeout = left + timings.reply_margin;
+  for (size_t i = 0; i < parts_.size() && !link->is_broken(); i++) {
+    Status read = send_frames(*link, request.parts[i].lease, parts_[i].change.frames, timeout);
+    if (!read) return {Delivery::kUnreadable, std::move(read)};
+  }
+  if (!link->send(request, Clock::now() + timeout)) return {Delivery::kNoLink};
+  // The time that a large transaction takes to send does not count, once.
+  if (!retry_.may_be_committed() && bytes > kPagesBytes) deadline_ = Clock::now() + left;
+  if (bytes != 0) retry_.sent(granted);
+  return receive_outcome(std::move(link), deadline_ + timings.reply_margin +
+                                              static_cast<int64_t>(bytes) * timings.reply_per_byte);
+}
+
+CommitAttempt RemoteCommit::receive_outcome(std::unique_ptr<Link> link, Deadline deadline) {
+  const Result<sharing::Frame> frame = client_.links().receive(*link, deadline);
+  if (!frame) return {Delivery::kNoReply};
+  const Result<sharing::Outcome> outcome = sharing::decode<sharing::Outcome>(*frame);
+  if (outcome ? outcome->marks.size() != parts_.size() : frame->kind != sharing::Kind::kFailure)
+    return {Delivery::kNoReply};
+  client_.links().put_back(std::move(link));
+  for (size_t i = 0; outcome && i < parts_.size(); i++) {
+    const sharing::Outcome::Mark& mark = outcome->marks[i];
+    parts_[i].after = {mark.sequence, mark.index, mark.term, mark.page_count, mark.checksum, mark.proposal};
+  }
+  return {Delivery::kReplied, outcome.status()};
+}
+
+}  // namespace
+
+Status commit_remotely(LeaseClient& client, std::span<CommitPart> parts, const CommitTerms& terms) {
+  // The next writer of this process can enter the server's queue meanwhile.
+  for (CommitPart& part : parts) part.access->write_lock().release(part.change.holder);
+  CommitRetry retry(terms.sent_term, terms.sent_after);
+  try {
+    const Result<uint64_t> name = terms.name != 0 ? terms.name : client.next_name();
+    return name ? RemoteCommit(client, parts, terms, retry).run(*name)
+                : retry.give_up(name.status().message());
+  } catch (const std::exception&) {
+    if (!retry.may_be_committed()) throw;
+    return {Code::kUnknown, "no memory"};  // must not look like a refusal
+  }
+}
+
+}  // namespace dqlite::vfs
