@@ -439,9 +439,9 @@ mutation("a writer builds on an overdue proposal", "vfs/access/host_access.cc", 
 mutation("a fetched page does not count as read", "vfs/sqlite/connection_fetch.cc", "  shown_.cached_pages.add(page_number);\n", "")
 mutation("an old snapshot fetches pages of a later checkpoint", "vfs/file/file_versions.cc",
          "return version.is_replaced_.load(std::memory_order_relaxed) ? nullptr : page;", "return (void)version, page;")
-mutation("an early Take counts as silent during the COMMIT before it", "vfs/sharing/link_handler.cc",
+mutation("an early Acquire counts as silent during the COMMIT before it", "vfs/sharing/lease_session.cc",
          "return std::max(link_.last_heard(), asked_at_);", "return link_.last_heard();")
-mutation("an elected follower keeps what it has asked of itself", "vfs/sharing/link_handler_write.cc", "  lent.writer.cancel_lease();\n", "")
+mutation("an elected follower keeps what it has asked of itself", "vfs/sharing/lease_session.cc", "  leased.writer.cancel_lease();\n", "")
 mutation("what was only read of another database may vanish", COMMIT,
          "precondition ? wait_for_what_was_read(group) : precondition", "precondition")
 mutation("a commit without changes does not wait for what it read", COMMIT,

@@ -1,4 +1,4 @@
-// Model of one transaction that borrows the leader's write turn (vfs/access/lease_client_commit.cc). It runs
+// Model of one transaction that borrows the leader's write turn (vfs/access/remote_commit.cc). It runs
 // beside the node of its host, and outlives that node's process as a guest does.
 //
 // It borrows the turn, waits until its own node has the tip, and sends a COMMIT with a name. Without an

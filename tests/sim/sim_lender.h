@@ -1,4 +1,4 @@
-// Model of a leader that lends its write turn (vfs/sharing/link_handler_write.cc), for one database. It belongs
+// Model of a leader that lends its write turn (vfs/sharing/lease_session.cc), for one database. It belongs
 // to a process. The names of transactions are remembered by the production code.
 #pragma once
 

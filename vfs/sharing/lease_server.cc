@@ -5,18 +5,19 @@
 
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
+#include "codec/command.h"
 #include "vfs/sharing/link_handler.h"
 #include "vfs/sharing/publisher.h"
 
 namespace dqlite::vfs {
 namespace {
 
-// Links from the network are refused beyond so many: strangers can make them, and each takes a thread.
+// Further links from the network are refused, because unauthenticated peers can make them and each takes a thread.
 constexpr size_t kMaxLinkHandlers = 1000;
 // Short enough for a string that allocates nothing.
 constexpr const char* kGuestOutOfMemory = "out of memory";
 
-// A follower borrows the turn, which the leader lends when its tip is committed.
+// Acquires one lock, on a follower with the leader's lease, and waits until the tip is committed.
 bool hold(LeasedLock& held, Deadline deadline) {
   BlockingWriteLock& write_lock = held.writer.write_lock();
   while (!write_lock.acquire(&held)) {
@@ -32,19 +33,6 @@ bool hold(LeasedLock& held, Deadline deadline) {
 
 }  // namespace
 
-LeasedLock::LeasedLock(LeaseServer& owner, HostWriter& access, LockOwner client)
-    : LockOwner(std::move(client)), lease_server(owner), writer(access) {
-  std::lock_guard lock(lease_server.mutex_);
-  lease_server.leased_locks_++;
-}
-
-LeasedLock::~LeasedLock() {
-  grant = {};
-  writer.release(this);
-  std::lock_guard lock(lease_server.mutex_);
-  if (--lease_server.leased_locks_ == 0 && lease_server.is_leaving()) lease_server.changed_.notify_all();
-}
-
 void LeaseServer::admit(int descriptor, Bytes first_bytes, Origin origin,
                         base::SocketStream stream) noexcept {
   try {
@@ -52,8 +40,8 @@ void LeaseServer::admit(int descriptor, Bytes first_bytes, Origin origin,
     std::list<Served> one(1);
     Served& served = one.front();
     served.link = std::make_unique<Link>(std::move(socket), std::move(first_bytes), std::move(stream));
-    std::lock_guard lock(mutex_);
-    join_ended();
+    MutexLock lock(mutex_);
+    join_exited();
     if (is_closed_ || (origin == Origin::kMember && served_.size() >= kMaxLinkHandlers)) return;
     try {
       served.thread =
@@ -66,7 +54,7 @@ void LeaseServer::admit(int descriptor, Bytes first_bytes, Origin origin,
       (void)served.link->send(sharing::Failure{static_cast<uint32_t>(Code::kBusy), reason}, Clock::now());
     }
   } catch (const std::exception&) {
-    // The socket is closed, and the other side tries again.
+    // The socket is closed, and the other side retries.
     if (origin == Origin::kGuest) refusals_.note_refusal(kGuestOutOfMemory, Clock::now());
   }
 }
@@ -80,49 +68,47 @@ void LeaseServer::serve(Served& served, Origin origin) {
     if (origin == Origin::kGuest) refusals_.note_refusal(kGuestOutOfMemory, Clock::now());
   }
   served.link->shut_down();
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   served.link.reset();
-  changed_.notify_all();
+  thread_exits_.notify_all();
 }
 
-void LeaseServer::join_ended() {
+void LeaseServer::join_exited() {
   served_.remove_if([](Served& served) {
     if (served.link == nullptr) served.thread.join();
     return served.link == nullptr;
   });
 }
 
-void LeaseServer::count_guest(int change) {
-  std::lock_guard lock(mutex_);
-  guests_ += change;
-}
-
-size_t LeaseServer::guest_count() {
-  std::lock_guard lock(mutex_);
-  return static_cast<size_t>(guests_);
-}
-
-void LeaseServer::leave(Deadline deadline) {
-  std::unique_lock lock(mutex_);
-  is_leaving_ = true;
-  changed_.notify_all();
-  changed_.wait_until(lock, deadline, [this] { return leased_locks_ == 0; });
-}
-
 bool LeaseServer::close(Deadline deadline) {
-  std::unique_lock lock(mutex_);
-  is_leaving_ = is_closed_ = true;
-  changed_.notify_all();
-  join_ended();
+  leases_.close(Clock::now());
+  MutexLock lock(mutex_);
+  is_closed_ = true;
+  join_exited();
   for (Served& served : served_) served.link->shut_down();
-  return changed_.wait_until(lock, deadline, [this] {
-    join_ended();
-    return served_.empty();
-  });
+  for (bool has_time = true; has_time && !served_.empty(); join_exited())
+    has_time = thread_exits_.wait_until(mutex_, deadline);
+  return served_.empty();
+}
+
+bool LeaseServer::refuse(Link& link, const Status& reason) {
+  const sharing::Failure failure{static_cast<uint32_t>(reason.code()), reason.message()};
+  return link.send(failure, Clock::now() + node_.timings().lease_timeout.load()).is_ok();
+}
+
+// A database that nobody has written to yet may be unknown to a leader, or to the next host.
+Result<Database*> LeaseServer::open_database(const std::string& name, Origin origin) {
+  if (!codec::is_database_name(name))
+    return Status(Code::kInvalid, "'" + name + "' is no name of a database");
+  Result<Database*> database = node_.databases().open_database(name, true);
+  if (!database || (*database)->id() != 0 || (*database)->versions().file().found().empty) return database;
+  return Status(Code::kRefused, (*database)->versions().file().path() +
+                                    (origin == Origin::kMember ? " on the leader" : "") +
+                                    " holds data that are not the cluster's: move it away");
 }
 
 Result<std::shared_ptr<Publisher>> LeaseServer::publisher(Database& database) {
-  std::lock_guard lock(publishing_);
+  MutexLock lock(publishing_);
   std::weak_ptr<Publisher>& known = publishers_[&database];
   if (std::shared_ptr<Publisher> running = known.lock(); running && !running->is_retired()) return running;
   Result<std::shared_ptr<Publisher>> started =
@@ -131,13 +117,15 @@ Result<std::shared_ptr<Publisher>> LeaseServer::publisher(Database& database) {
   return started;
 }
 
-// Has all write turns meanwhile, so that no open transaction fails.
+// Holds all write locks during the transfer, so that no open transaction fails.
 void LeaseServer::committed_for(uint64_t member) {
   DatabaseSet& databases = node_.databases();
-  std::unique_lock lock(mutex_);
-  const uint64_t chosen = locality_.committed(member, databases.write_term(),
-                                              databases.committer().committed_count(), Clock::now());
-  lock.unlock();
+  uint64_t chosen = 0;
+  {
+    MutexLock lock(mutex_);
+    chosen = locality_.committed(member, databases.write_term(), databases.committer().committed_count(),
+                                 Clock::now());
+  }
   if (chosen == 0) return;
   const Deadline deadline = Clock::now() + node_.timings().transfer_timeout;
   std::list<LeasedLock> locks;
@@ -147,43 +135,12 @@ void LeaseServer::committed_for(uint64_t member) {
 bool LeaseServer::hold_write_locks(std::list<LeasedLock>& locks, Deadline deadline) {
   bool has_all = true;
   for (Database* database : node_.databases().databases()) {
-    if (database->id() == 0 && !node_.leads_here()) continue;  // a loan would make its file on the leader
+    if (database->id() == 0 && !node_.leads_here()) continue;  // a lease would create its file on the leader
     has_all &=
-        hold(locks.emplace_back(*this, node_.writer(*database), LockOwner{"the change of leader", false}),
+        hold(locks.emplace_back(leases_, node_.writer(*database), LockOwner{"the change of leader", false}),
              deadline);
   }
   return has_all;
-}
-
-uint64_t LeaseServer::deposit(std::unique_ptr<LeasedLock> write_lock) {
-  std::lock_guard lock(mutex_);
-  leases_[++last_lease_] = std::move(write_lock);
-  return last_lease_;
-}
-
-// The turn is passed on after the mutex is released.
-void LeaseServer::keep_for(uint64_t member, std::unique_ptr<LeasedLock> write_lock) {
-  if (write_lock == nullptr) return;
-  std::unique_lock lock(mutex_);
-  const auto [place, is_new] = kept_.try_emplace({member, &write_lock->writer}, &write_lock);
-  if (!is_new) return;
-  changed_.wait_for(lock, node_.timings().grace_for_lease.load(),
-                    [&] { return write_lock == nullptr || is_leaving(); });
-  if (write_lock != nullptr) kept_.erase(place);
-}
-
-std::unique_ptr<LeasedLock> LeaseServer::take_kept(uint64_t member, const HostWriter& writer) {
-  std::lock_guard lock(mutex_);
-  const auto found = kept_.extract({member, &writer});
-  if (!found) return nullptr;
-  changed_.notify_all();
-  return std::move(*found.mapped());
-}
-
-std::unique_ptr<LeasedLock> LeaseServer::take_out(uint64_t lease) {
-  std::lock_guard lock(mutex_);
-  auto found = leases_.extract(lease);
-  return found ? std::move(found.mapped()) : nullptr;
 }
 
 }  // namespace dqlite::vfs

@@ -1,55 +1,46 @@
-// Serves other processes with the node of this one: guests, and followers that borrow the write turn. Each
-// link gets a LinkHandler on a thread of its own, `dqlite-standin`. Any thread.
+// Serves other processes with the node of this one: guests, and followers that lease the write lock. Each link gets
+// a LinkHandler on a thread of its own, `dqlite-standin`. Any thread.
 #pragma once
 
-#include <atomic>
-#include <condition_variable>
 #include <functional>
 #include <list>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <thread>
 
-#include "vfs/access/host_access.h"
 #include "vfs/link/link.h"
 #include "vfs/sharing/guest_refusals.h"
+#include "vfs/sharing/lease_table.h"
 #include "vfs/sharing/write_locality.h"
 
 namespace dqlite::vfs {
 
-class LeaseServer;
 class Publisher;
 
 enum class Origin : uint8_t {
   kGuest,
   kOwnProcess,  // connections of a guest that has become the host, until they have moved
-  kMember,      // may only borrow the write turn, and only from a leader
+  kMember,      // may only lease the write lock, and only from a leader
 };
 
-// What the extension decides for a LeaseServer. Called on the threads of stand-ins.
+// The process at the other end of a link.
+struct LinkPeer {
+  Origin origin = Origin::kGuest;
+  uint64_t member = 0;
+  std::string name{};
+};
+
+// What the extension decides for a LeaseServer. Called on the threads of the links.
 class LeaseService {
  public:
   virtual ~LeaseService() = default;
-  // Judges the greeting of a follower. kBusy: it may ask again.
+  // Checks the hello of a follower. kBusy: it may retry.
   virtual Status admit_member(const sharing::Hello& hello) = 0;
-  // Hands leadership to a member that does most of the writing, if it votes.
+  // Transfers leadership to a member that does most of the writing, if it votes.
   virtual void hand_over(uint64_t /*member*/, Deadline) {}
-  // Answers GuestNode::call. `is_gone`: true when nobody waits for the answer any more.
+  // Answers GuestNode::call. `is_gone` returns true when nobody waits for the reply any more.
   virtual Result<Bytes> call(ByteView request, const std::function<bool()>& is_gone) = 0;
-};
-
-// A place in line for another process, and then its write turn. Passes the turn on when it is destroyed.
-struct LeasedLock : LockOwner {
-  LeasedLock(LeaseServer& owner, HostWriter& access, LockOwner client);
-  ~LeasedLock();
-  LeasedLock(const LeasedLock&) = delete;
-  LeasedLock& operator=(const LeasedLock&) = delete;
-
-  LeaseServer& lease_server;
-  HostWriter& writer;
-  WriteGrant grant;
 };
 
 class LeaseServer {
@@ -59,66 +50,62 @@ class LeaseServer {
   LeaseServer(const LeaseServer&) = delete;
   LeaseServer& operator=(const LeaseServer&) = delete;
 
-  // Takes over a connected socket, and what was read from it. Never waits.
+  // Takes over a connected socket, and what was read from it. Never blocks.
   void admit(int descriptor, Bytes first_bytes, Origin origin, base::SocketStream stream = {}) noexcept;
-  // Number of other processes that read a database here.
-  [[nodiscard]] size_t guest_count();
+  // Returns the number of other processes that read a database here.
+  [[nodiscard]] size_t guest_count() const { return static_cast<size_t>(guests_.load()); }
   [[nodiscard]] GuestRefusals& refusals() { return refusals_; }
 
-  // Lends no more turns, and waits until those that are lent and their COMMITs have ended. Whoever asks from
-  // now on waits for the next host or leader.
-  void leave(Deadline deadline);
-  // Ends all links, by which guests learn that the host has gone, and waits for the stand-ins. False: some
+  // Grants no more leases, and waits until the present ones and their COMMITs have ended. Later clients wait for the
+  // next host or leader.
+  void leave(Deadline deadline) { leases_.close(deadline); }
+  [[nodiscard]] bool is_leaving() const { return leases_.is_closed(); }
+  // Closes all links, which tells guests that the host has gone, and waits for their threads. Returns false if some
   // still run at `deadline`.
   bool close(Deadline deadline);
 
-  // Takes the cluster's write turns of all databases, and waits until their proposals are decided: leadership
-  // can then be handed over without cutting a transaction off. False: somebody still writes at `deadline`.
+  // Acquires the cluster's write locks of all databases, and waits until their proposals are decided. Leadership can
+  // then be transferred without failing a transaction. Returns false if somebody still writes at `deadline`.
   bool hold_write_locks(std::list<LeasedLock>& locks, Deadline deadline);
 
-  // --- for stand-ins ---
+  // --- for the handlers of the links ---
   [[nodiscard]] HostAccess& node() { return node_; }
   [[nodiscard]] LeaseService& service() { return service_; }
-  [[nodiscard]] bool is_leaving() const { return is_leaving_; }
-  void count_guest(int change);
+  [[nodiscard]] LeaseTable& leases() { return leases_; }
+  void count_guest(int change) { guests_ += change; }
+  Result<Database*> open_database(const std::string& name, Origin origin);
   Result<std::shared_ptr<Publisher>> publisher(Database& database);
-  // Keeps a turn under a new number, until one stand-in takes it out: its own, or the one that commits a
-  // transaction over several databases. Null: another one was first.
-  uint64_t deposit(std::unique_ptr<LeasedLock> write_lock);
-  std::unique_ptr<LeasedLock> take_out(uint64_t lease);
-  // Keeps a turn for the next host of `member`, whose guest has an open transaction. Returns when
-  // `take_kept` has got it, or the time is over.
-  void keep_for(uint64_t member, std::unique_ptr<LeasedLock> write_lock);
-  std::unique_ptr<LeasedLock> take_kept(uint64_t member, const HostWriter& writer);  // null: there is none
-  // Called after a transaction of a follower. May hand leadership over, and wait for that.
+  // Called after a transaction of a follower. May transfer leadership, and wait for that.
   void committed_for(uint64_t member);
+  // These two return false if the client has not taken the reply within `lease_timeout`.
+  template <typename Message>
+  bool reply(Link& link, const Result<Message>& result) {
+    if (!result) return refuse(link, result.status());
+    return link.send(*result, Clock::now() + node_.timings().lease_timeout.load()).is_ok();
+  }
+  bool refuse(Link& link, const Status& reason);
 
  private:
-  friend struct LeasedLock;
   struct Served {
-    std::unique_ptr<Link> link;  // null: the thread is at its end
+    std::unique_ptr<Link> link;  // null: the thread is about to exit
     std::thread thread;
   };
 
   void serve(Served& served, Origin origin);
-  void join_ended();  // call with mutex_ held
+  void join_exited() DQLITE_REQUIRES(mutex_);
 
   HostAccess& node_;
   LeaseService& service_;
-  std::atomic<bool> is_leaving_{false};
+  LeaseTable leases_;
   GuestRefusals refusals_;
-  std::mutex publishing_;  // guards publishers_; taken before a database's mutex
-  std::map<Database*, std::weak_ptr<Publisher>> publishers_;
-  std::mutex mutex_;  // guards what follows
-  std::condition_variable changed_;
-  std::list<Served> served_;
-  std::map<uint64_t, std::unique_ptr<LeasedLock>> leases_;
-  std::map<std::pair<uint64_t, const HostWriter*>, std::unique_ptr<LeasedLock>*> kept_;  // in `keep_for`
-  WriteLocality locality_{node_.timings()};
-  uint64_t last_lease_ = 0;
-  int leased_locks_ = 0;  // LeasedLock objects
-  int guests_ = 0;
-  bool is_closed_ = false;
+  std::atomic<int> guests_{0};
+  Mutex publishing_;  // taken before a database's mutex
+  std::map<Database*, std::weak_ptr<Publisher>> publishers_ DQLITE_GUARDED_BY(publishing_);
+  Mutex mutex_;
+  Condition thread_exits_;
+  std::list<Served> served_ DQLITE_GUARDED_BY(mutex_);
+  WriteLocality locality_ DQLITE_GUARDED_BY(mutex_){node_.timings()};
+  bool is_closed_ DQLITE_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace dqlite::vfs

@@ -1,0 +1,242 @@
+#include "vfs/sharing/lease_session.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "codec/page.h"
+#include "vfs/access/lease_protocol.h"
+
+namespace dqlite::vfs {
+namespace {
+
+Status host_is_exiting() {
+  return {Code::kBusy, "the process that runs the node is ending, and no other has taken over yet"};
+}
+
+}  // namespace
+
+// An older version may send Acquire right behind a Commit, and is silent until that COMMIT has ended.
+Deadline LeaseSession::silent_since() const {
+  return std::max(link_.last_heard(), asked_at_);
+}
+
+bool LeaseSession::serve(const sharing::Acquire& request) {
+  if (has_lease()) return false;
+  asked_at_ = Clock::now();
+  const Result<Database*> database = server_.open_database(request.database, peer_.origin);
+  if (!database) return server_.refuse(link_, database.status());
+  HostWriter& writer = server_.node().writer(**database);
+  std::unique_ptr<LeasedLock> leased =
+      is_member() ? server_.leases().take_kept(peer_.member, writer) : nullptr;
+  if (leased == nullptr)
+    leased = std::make_unique<LeasedLock>(server_.leases(), writer, LockOwner{peer_.name, !is_member()});
+  const Status acquired = wait_in_queue(*leased, request);
+  if (!acquired || server_.is_leaving()) {
+    leased.reset();
+    return server_.refuse(link_, server_.is_leaving() ? host_is_exiting() : acquired);
+  }
+  const uint64_t term = leased->grant.term;
+  const uint64_t newest = (*database)->committed().mark.index;
+  upstream_lease_ = leased->grant.lease;
+  lease_ = server_.leases().add(std::move(leased));
+  return server_.reply<sharing::Grant>(
+      link_, sharing::Grant{lease_, term, std::max(databases_.applied_point().index, newest), newest});
+}
+
+Status LeaseSession::wait_in_queue(LeasedLock& leased, const sharing::Acquire& request) {
+  BlockingWriteLock& write_lock = leased.writer.write_lock();
+  while (!server_.is_leaving()) {
+    if (Status writable = become_writable(leased, request); !writable) return writable;
+    const Deadline step = Clock::now() + databases_.timings().queue_report;
+    const bool has_lock =
+        write_lock.acquire(&leased) || write_lock.wait(&leased, step, BlockingWriteLock::kUnlimited);
+    Result<WriteGrant> grant = has_lock ? request_grant(leased, request, step)
+                                        : Status(Code::kTimeout, leased.writer.why_busy(is_member()));
+    if (grant && write_lock.acquire(&leased)) {
+      leased.grant = std::move(*grant);
+      leased.writer.claim(leased.grant);
+      if (leased.grant.lease != nullptr && peer_.origin == Origin::kGuest)
+        leased.grant.lease->pass_to_guest();
+      return Status::ok();
+    }
+    if (!grant && grant.status().code() != Code::kTimeout) return grant.status();
+    if (!report_waiting(grant.status().message())) break;
+  }
+  return host_is_exiting();
+}
+
+Status LeaseSession::become_writable(LeasedLock& leased, const sharing::Acquire& request) {
+  HostAccess& node = server_.node();
+  const auto may_write = [&] {
+    const bool may_lease = !is_member();
+    return node.is_writable(may_lease) || (request.is_again != 0 && node.can_write(may_lease));
+  };
+  if (may_write()) return Status::ok();
+  if (is_member()) {
+    const bool leads = databases_.replicator().node_state() == NodeState::kLeader && !node.leads_here();
+    return leads ? Status(Code::kBusy, databases_.replicator().why_no_leader()) : leader_changed();
+  }
+  leased.writer.release(&leased);
+  const NodeAccess::BusyHandler busy_handler = [&] {
+    node.await_leader(Clock::now() + databases_.timings().queue_report);
+    return report_waiting(databases_.replicator().why_no_leader());
+  };
+  databases_.wait_for_leader(std::chrono::milliseconds(request.timeout_ms), busy_handler);
+  return may_write() ? Status::ok() : node.become_writable(true, static_cast<int>(request.timeout_ms), {});
+}
+
+// A follower sees only what is committed, so it is granted the lease when the tip has no proposals.
+Result<WriteGrant> LeaseSession::request_grant(LeasedLock& leased, const sharing::Acquire& request,
+                                               Deadline deadline) {
+  leased.writer.write_lock().reserve(&leased, BlockingWriteLock::kUnlimited);
+  if (!is_member())
+    return leased.writer.ask(deadline, static_cast<int>(request.timeout_ms),
+                             request.is_again != 0 ? HostWriter::Need::kLock : HostWriter::Need::kLockAndTip);
+  // The client may be this node itself, which would keep its own request alive while this session has the lock.
+  leased.writer.cancel_lease();
+  // The follower asks again until this node has its copy, or another one leads.
+  if (Status served = leased.writer.database().availability(); !served)
+    return Status(Code::kBusy, "the leader cannot commit: " + served.message());
+  const uint64_t term = databases_.write_term();
+  if (!leased.writer.database().wait_drained(deadline)) return awaits_majority();
+  if (term == 0 || term != databases_.write_term()) return leader_changed();
+  databases_.replicator().tell_commit();
+  return WriteGrant{term};
+}
+
+// Reads the heartbeats of a queued client, and tells it why it waits. Returns false if the link has ended.
+bool LeaseSession::report_waiting(const std::string& reason) {
+  const Deadline now = Clock::now();
+  while (link_.receive(now)) {
+  }
+  if (now >= silent_since() + databases_.timings().lease_timeout.load()) link_.shut_down();
+  return link_.send(sharing::Waiting{reason}, now).is_ok();
+}
+
+bool LeaseSession::serve(const sharing::Heartbeat& request) {
+  const std::shared_ptr<Lease> lease = upstream_lease_.lock();
+  if (lease != nullptr && request.was_called != 0) lease->touch();
+  is_for_guest_ |= lease_ != 0 && request.is_for_guest != 0;
+  return true;
+}
+
+bool LeaseSession::serve(const sharing::Release&) {
+  end_lease();
+  return true;
+}
+
+void LeaseSession::keep_lease_for_guest() {
+  if (!is_for_guest_) return;
+  LeaseTable& leases = server_.leases();
+  leases.keep_for(peer_.member, leases.take(lease_),
+                  Clock::now() + databases_.timings().grace_for_lease.load());
+}
+
+void LeaseSession::end_lease() {
+  server_.leases().take(std::exchange(lease_, 0));
+  is_for_guest_ = false;
+  frames_.clear();
+  frames_stored_ = {};
+}
+
+bool LeaseSession::serve(const sharing::Pages& request) {
+  if (!has_lease()) return false;
+  const size_t size = request.content.size() / std::max<size_t>(1, request.numbers.size());
+  if (!codec::is_page_size(size) || size * request.numbers.size() != request.content.size()) return false;
+  FrameList& frames = frames_.try_emplace(request.lease, server_.node().frame_list()).first->second;
+  if (!frames.empty() && frames[0].size() != size) return false;
+  const uint8_t* content = request.content.data();
+  for (const uint32_t page_number : request.numbers) {
+    if (page_number == 0) return false;
+    Bytes page(content, content + size);
+    if (page_number == 1) codec::make_canonical_page1(page);
+    if (frames_stored_) frames_stored_ = frames.append(page_number, std::move(page));
+    content += size;
+  }
+  return serve(sharing::Heartbeat{1});
+}
+
+bool LeaseSession::serve(const sharing::Commit& request) {
+  if (!has_lease() || request.parts.empty() || (request.name & Outcomes::kNameBit) == 0) return false;
+  Locks locks;  // a host that exits waits for these, and so for the reply
+  for (const sharing::Commit::Part& part : request.parts) locks.push_back(server_.leases().take(part.lease));
+  const Result<sharing::Outcome> outcome = commit(request, locks);
+  const bool is_write_of_member = outcome && is_member() && !frames_.empty();
+  if (is_write_of_member) databases_.replicator().tell_commit();
+  const bool is_answered = server_.reply(link_, outcome);
+  locks.clear();
+  end_lease();
+  if (is_write_of_member) server_.committed_for(peer_.member);
+  return is_answered;
+}
+
+Result<sharing::Outcome> LeaseSession::commit(const sharing::Commit& request, const Locks& locks) {
+  // A failure of this attempt says nothing about an earlier one.
+  if (!frames_stored_)
+    return Status(request.sent_term == 0 ? frames_stored_.code() : Code::kBusy, frames_stored_.message());
+  std::vector<CommitPart> parts(locks.size());
+  size_t upstream_leases = 0;
+  for (size_t i = 0; i < parts.size(); i++) {
+    if (locks[i] == nullptr) return Status(Code::kBusy, "");
+    const sharing::Commit::Part& sent = request.parts[i];
+    parts[i] = {&locks[i]->writer, std::move(locks[i]->grant)};
+    upstream_leases += parts[i].grant.lease != nullptr ? 1 : 0;
+    DatabaseCommit& change = parts[i].change;
+    change.database = &locks[i]->writer.database();
+    change.holder = locks[i].get();
+    change.base.mark.checksum = sent.base_checksum;
+    change.base.mark.page_count = sent.base_page_count;
+    change.page_count = sent.page_count;
+    change.is_remote = peer_.origin != Origin::kOwnProcess;
+    if (const auto frames = frames_.find(sent.lease); frames != frames_.end())
+      change.frames = frames->second.take();
+    if (!change.frames.empty() && change.page_count == 0)
+      return Status(Code::kInvalid, "a commit without a size");
+  }
+  const CommitTerms terms{static_cast<int>(request.timeout_ms),
+                          request.name,
+                          request.sent_term,
+                          request.sent_after,
+                          [this] { return link_.wait_ended(Clock::now()); },
+                          request.named_after};
+  const Status status =
+      upstream_leases != 0 ? server_.node().commit(parts, terms) : commit_as_leader(request, parts, terms);
+  if (!status) return status;
+  sharing::Outcome outcome;
+  for (const CommitPart& part : parts) {
+    const CommitMark& mark = part.after;
+    outcome.marks.push_back(
+        {mark.sequence, mark.index, mark.term, mark.page_count, mark.checksum, mark.proposal});
+  }
+  return outcome;
+}
+
+Status LeaseSession::commit_as_leader(const sharing::Commit& request, std::span<CommitPart> parts,
+                                      const CommitTerms& terms) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
+  std::vector<LeasedDatabase> leased;
+  bool has_changes = false;
+  for (CommitPart& part : parts) {
+    Database& database = *part.change.database;
+    if (request.sent_term != 0 && !database.wait_drained(deadline))
+      return {Code::kBusy, "no majority confirmed it in time"};
+    DatabaseView tip = database.tip();
+    leased.push_back({database.name(), part.grant.term, database.committed().mark.index,
+                      is_same_content(tip.mark, part.change.base.mark)});
+    part.change.base = std::move(tip);
+    has_changes |= !part.change.frames.empty();
+  }
+  FailoverGrace& grace = databases_.failover_grace();
+  const uint64_t term = databases_.write_term();
+  const Result<uint64_t> earlier = admit_commit(request, leased, databases_.outcomes(), term, grace.lasts());
+  if (!earlier) return earlier.status();
+  if (*earlier != 0) {
+    for (CommitPart& part : parts) part.after = {.index = *earlier};
+    return Status::ok();
+  }
+  grace.prolong();
+  const Status outcome = server_.node().commit(parts, terms);
+  return reply_to_commit(outcome, has_changes, term != databases_.write_term());
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,61 @@
+#include "vfs/sharing/lease_table.h"
+
+namespace dqlite::vfs {
+
+LeasedLock::LeasedLock(LeaseTable& leases, HostWriter& database, LockOwner client)
+    : LockOwner(std::move(client)), table(leases), writer(database) {
+  table.count_lock(1);
+}
+
+LeasedLock::~LeasedLock() {
+  grant = {};
+  writer.release(this);
+  table.count_lock(-1);
+}
+
+void LeaseTable::count_lock(int change) {
+  MutexLock lock(mutex_);
+  lock_count_ += change;
+  if (lock_count_ == 0 && is_closed_) changed_.notify_all();
+}
+
+uint64_t LeaseTable::add(std::unique_ptr<LeasedLock> leased) {
+  MutexLock lock(mutex_);
+  leases_[++last_lease_] = std::move(leased);
+  return last_lease_;
+}
+
+std::unique_ptr<LeasedLock> LeaseTable::take(uint64_t lease) {
+  MutexLock lock(mutex_);
+  auto found = leases_.extract(lease);
+  return found ? std::move(found.mapped()) : nullptr;
+}
+
+// As a parameter, `leased` is destroyed after the mutex is released.
+void LeaseTable::keep_for(uint64_t member, std::unique_ptr<LeasedLock> leased, Deadline deadline) {
+  if (leased == nullptr) return;
+  MutexLock lock(mutex_);
+  const auto [entry, is_new] = kept_.try_emplace({member, &leased->writer}, &leased);
+  if (!is_new) return;
+  while (leased != nullptr && !is_closed_ && changed_.wait_until(mutex_, deadline)) {
+  }
+  if (leased != nullptr) kept_.erase(entry);
+}
+
+std::unique_ptr<LeasedLock> LeaseTable::take_kept(uint64_t member, const HostWriter& writer) {
+  MutexLock lock(mutex_);
+  const auto found = kept_.extract({member, &writer});
+  if (!found) return nullptr;
+  changed_.notify_all();
+  return std::move(*found.mapped());
+}
+
+void LeaseTable::close(Deadline deadline) {
+  MutexLock lock(mutex_);
+  is_closed_ = true;
+  changed_.notify_all();
+  while (lock_count_ != 0 && changed_.wait_until(mutex_, deadline)) {
+  }
+}
+
+}  // namespace dqlite::vfs
