@@ -134,10 +134,10 @@ bool HostAccess::can_write(bool may_lease) {
 bool HostAccess::is_writable(bool may_lease) {
   if (!can_write(may_lease)) return false;
   if (const Deadline until = expects_guests_until_; until != Deadline::min()) {
-    if (!leads_here() && Clock::now() < until) databases_.failover_grace().begin();
+    if (!leads_here() && Clock::now() < until) databases_.failover_grace().begin(Clock::now());
     expects_guests_until_ = Deadline::min();
   }
-  return !databases_.failover_grace().lasts();
+  return !databases_.failover_grace().lasts(Clock::now());
 }
 
 Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHandler& patience) {
@@ -150,7 +150,10 @@ Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHan
   } else if (patience) {
     databases_.wait_for_leader(timeout, patience);
   }
-  while (!is_writable(may_lease) && can_write(may_lease)) std::this_thread::sleep_for(timings().retry_pause);
+  // The grace period affects liveness only, so a write that has waited for its whole timeout goes ahead.
+  if (!is_writable(may_lease) && can_write(may_lease))
+    databases_.failover_grace().wait(Clock::now() +
+                                     std::max<Clock::duration>(timeout, timings().grace_period));
   if (can_write(may_lease)) return Status::ok();
   Status refusal = refuse_write();
   // A leader may have appeared in between.

@@ -381,7 +381,7 @@ void DatabaseSet::applied(uint64_t index, uint64_t term) {
 }
 
 void DatabaseSet::leadership_gained(uint64_t term) {
-  if (outcomes_.has_seen_names()) failover_grace_.begin();
+  if (outcomes_.has_seen_names()) failover_grace_.begin(Clock::now());
   {
     std::lock_guard lock(leading_);
     write_term_.store(term);
@@ -397,6 +397,7 @@ void DatabaseSet::leadership_lost() {
     database->discard_all();
     database->write_lock().end_term();
   }
+  failover_grace_.end();
 }
 
 void DatabaseSet::failed(const Status& reason) {

@@ -228,13 +228,14 @@ Status LeaseSession::commit_as_leader(const sharing::Commit& request, std::span<
   }
   FailoverGrace& grace = databases_.failover_grace();
   const uint64_t term = databases_.write_term();
-  const Result<uint64_t> earlier = admit_commit(request, leased, databases_.outcomes(), term, grace.lasts());
+  const Result<uint64_t> earlier =
+      admit_commit(request, leased, databases_.outcomes(), term, grace.lasts(Clock::now()));
   if (!earlier) return earlier.status();
   if (*earlier != 0) {
     for (CommitPart& part : parts) part.after = {.index = *earlier};
     return Status::ok();
   }
-  grace.prolong();
+  grace.prolong(Clock::now());
   const Status outcome = server_.node().commit(parts, terms);
   return reply_to_commit(outcome, has_changes, term != databases_.write_term());
 }
