@@ -54,7 +54,7 @@ Result<WriteGrant> HostWriter::borrow(Deadline deadline, int timeout_ms, Need ne
   };
   if (need != Need::kLock && !database_.wait_published(lacked_, deadline)) return behind();
   has_requested_ = true;
-  std::shared_ptr<Lease> lease = lease_client_->offer(*this, timeout_ms);
+  std::shared_ptr<Lease> lease = lease_client_->pending_lease(*this, timeout_ms);
   const Result<sharing::Grant> granted = await_as_follower(*lease, deadline);
   if (!granted) return granted.status();
   const Deadline given_up =
@@ -98,11 +98,11 @@ void HostWriter::claim(const WriteGrant& grant) {
 
 void HostWriter::release(WriteLock::Owner owner) {
   write_lock().release(owner);
-  if (has_requested_) lease_client_->tend(*this);
+  if (has_requested_) lease_client_->maintain(*this);
 }
 
 void HostAccess::lease_from(Dialer& leader, Clock::duration idle) {
-  lease_client_ = std::make_unique<LeaseClient>(leader, timings(), idle);
+  lease_client_ = std::make_unique<LeaseClient>(leader, timings(), timings().leader_check, idle);
 }
 
 HostWriter& HostAccess::writer(Database& database) {

@@ -55,7 +55,7 @@ class HostAccess final : public NodeAccess {
   explicit HostAccess(DatabaseSet& databases) : databases_(databases) {}
 
   // Lets this node write as a follower. `leader` reaches whoever leads, which may be this node by the time
-  // of a COMMIT. `idle`: see Lease::tend. Called before the first connection.
+  // of a COMMIT. `idle`: see Lease::maintain. Called before the first connection.
   void lease_from(Dialer& leader, Clock::duration idle);
   // Called by a host that takes over guests. If it follows, their transactions that were cut off go first.
   void expect_guests();

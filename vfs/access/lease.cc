@@ -6,18 +6,24 @@
 namespace dqlite::vfs {
 
 Result<sharing::Grant> Lease::await(Deadline deadline) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
+  if (is_idle()) asked_at_ = Clock::now();
+  awaited_until_ = std::max(deadline, asked_at() + timings_.first_reply);
+  Result<sharing::Grant> granted = await_locked(awaited_until_);
+  awaited_until_ = Deadline::min();
+  return granted;
+}
+
+Result<sharing::Grant> Lease::await_locked(Deadline deadline) {
   Deadline now = Clock::now();
-  if (asked_at() == Deadline::min()) asked_at_ = now;
-  deadline = std::max(deadline, asked_at() + timings_.first_reply);
   do {
     if (link_ != nullptr && (link_->is_broken() || !links_.is_current(*link_))) link_.reset();
     Status status = link_ == nullptr ? send_request(deadline) : Status::ok();
-    if (status && grant_.lease == 0) status = receive_answer(std::min(deadline, now + timings_.leader_check));
+    if (status && grant_.lease == 0) status = receive_reply(std::min(deadline, now + timings_.heartbeat));
     used_at_ = now = Clock::now();
     if (status && grant_.lease != 0) return grant_;
     if (status) {
-      beat(now);
+      send_heartbeat_if_due(now);
     } else if (status.code() == Code::kBusy || status.code() == Code::kTimeout) {
       reason_ = status.message();
       links_.pause(deadline);
@@ -34,15 +40,15 @@ Status Lease::send_request(Deadline deadline) {
   grant_ = {};
   Result<std::unique_ptr<Link>> link = links_.take(deadline);
   if (!link) return link.status();
-  (void)(*link)->send(request_, deadline);  // the answer tells, and may be there although this fails [G44]
+  (void)(*link)->send(request_, deadline);  // a refusal may have arrived although this fails [G44]
   link_ = std::move(*link);
-  heard_at_ = beaten_at_ = Clock::now();
+  heard_at_ = heartbeat_at_ = Clock::now();
   return Status::ok();
 }
 
-// Returns ok also while there is no answer. After a failure the loan is not in line.
-Status Lease::receive_answer(Deadline deadline) {
-  const Result<sharing::Frame> frame = link_->receive(deadline);
+// Returns ok also while there is no reply. After a failure the lease is not in the queue.
+Status Lease::receive_reply(Deadline deadline) {
+  const Result<sharing::Frame> frame = links_.receive(*link_, deadline);
   if (!frame) {
     if (!link_->is_broken()) return Status::ok();
     link_.reset();
@@ -70,49 +76,49 @@ void Lease::claim() {
 }
 
 void Lease::pass_to_guest() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (link_ != nullptr) (void)link_->send(sharing::Heartbeat{.is_for_guest = 1}, Clock::now());
 }
 
-void Lease::beat(Deadline now) {
-  if (now < beaten_at_ + timings_.heartbeat) return;
-  beaten_at_ = now;
+void Lease::send_heartbeat_if_due(Deadline now) {
+  if (now < heartbeat_at_ + timings_.heartbeat) return;
+  heartbeat_at_ = now;
   const bool was_called = was_called_.exchange(false);
   if (was_called) used_at_ = now;
-  (void)link_->send(sharing::Heartbeat{was_called ? 1U : 0U}, now);  // a broken link says so later
+  (void)link_->send(sharing::Heartbeat{was_called ? 1U : 0U}, now);  // the next receive notices a broken link
 }
 
-void Lease::tend(Clock::duration idle) {
-  const std::unique_lock lock(mutex_, std::try_to_lock);
-  if (!lock.owns_lock()) return;
+void Lease::maintain(Clock::duration idle) {
+  if (!mutex_.try_lock()) return;
+  const MutexLock lock(mutex_, std::adopt_lock);
   const Deadline now = Clock::now();
   BlockingWriteLock* local = local_;
   const bool is_wanted = (local != nullptr && local->holder().exists) || now < wanted_until_.load();
-  if (!is_wanted && link_ != nullptr && grant_.lease == 0 && !receive_answer(now)) return give_back();
-  const bool is_remote = link_ != nullptr && grant_.lease != 0;
-  if (link_ != nullptr) beat(now);
+  if (!is_wanted && link_ != nullptr && grant_.lease == 0 && !receive_reply(now)) return release();
+  const bool is_granted = link_ != nullptr && grant_.lease != 0;
+  if (link_ != nullptr) send_heartbeat_if_due(now);
   const bool keeps_place = now < used_at_ + timings_.lease_linger;
-  if (is_remote ? !is_wanted || now - used_at_ >= idle : !is_wanted && !keeps_place) give_back();
+  if (is_granted ? !is_wanted || now - used_at_ >= idle : !is_wanted && !keeps_place) release();
 }
 
-void Lease::give_back() noexcept {
+void Lease::release() noexcept {
   asked_at_ = Deadline::min();
   try {
     if (link_ != nullptr && grant_.lease != 0 && link_->send(sharing::Release{}, Clock::now()))
       links_.put_back(std::move(link_));
   } catch (const std::bad_alloc&) {
-    // The end of the link says the same.
+    // Closing the link releases the lease, too.
   }
   link_.reset();
 }
 
 sharing::Grant Lease::grant() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return link_ != nullptr && !link_->is_broken() && links_.is_current(*link_) ? grant_ : sharing::Grant{};
 }
 
 std::unique_ptr<Link> Lease::take_link() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return std::move(link_);
 }
 

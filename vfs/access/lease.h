@@ -1,17 +1,17 @@
-// The write turn of one database, borrowed from another process for one transaction.
+// The write lock of one database, leased from another process for one transaction.
 //
-// A loan has a link to itself. It sends Acquire, and then heartbeats until it ends: the lender takes the turn
-// away from a borrower that is silent (vfs/sharing/link_handler.h). Nothing rests on these times but who waits: a
-// transaction whose loan has ended borrows again at COMMIT, and succeeds if nobody wrote in between.
+// A lease has a link to itself. It sends Acquire, and then heartbeats until it ends, because the server revokes the
+// lease of a silent client (vfs/sharing/lease_session.h). Revoking affects liveness only: the transaction acquires a
+// new lease at COMMIT, and succeeds if nobody has written in between.
 //
-// The thread that has the local write turn calls `await`; the LeaseClient's thread calls `tend`.
+// The holder of the local write lock calls `await`. The LeaseClient's thread calls `maintain`.
 #pragma once
 
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <string>
 
+#include "codec/base/mutex.h"
 #include "vfs/link/link_pool.h"
 #include "vfs/lock/blocking_write_lock.h"
 
@@ -19,25 +19,27 @@ namespace dqlite::vfs {
 
 class Lease {
  public:
-  // `local`: the turn whose holder will use the loan; null: it is claimed from the beginning.
+  // `local`: the lock whose holder will use the lease. Null: the lease is claimed from the start.
   Lease(LinkPool& links, const LockTimings& timings, sharing::Acquire request, BlockingWriteLock* local)
       : links_(links),
         timings_(timings),
         request_(std::move(request)),
         local_(local),
         wanted_until_(local != nullptr ? Deadline::min() : Deadline::max()) {}
-  ~Lease() { give_back(); }
+  ~Lease() { release(); }
   Lease(const Lease&) = delete;
   Lease& operator=(const Lease&) = delete;
 
-  // Waits until the turn is lent, by whichever process lends it by then. kTimeout: not yet.
+  // Waits until the lease is granted, by whichever process is the server by then. kTimeout: not yet.
   Result<sharing::Grant> await(Deadline deadline);
-  // What was lent, if the loan has not ended as far as is known here; else its `lease` is 0.
+  // Returns the grant. Its `lease` is 0 if the lease is known to have ended.
   [[nodiscard]] sharing::Grant grant();
-  // True if it is neither in line nor lent.
+  // True if the lease is neither queued nor granted.
   [[nodiscard]] bool is_idle() const { return asked_at() == Deadline::min(); }
   [[nodiscard]] Deadline asked_at() const { return asked_at_; }
   [[nodiscard]] Deadline granted_at() const { return granted_at_; }
+  // Returns the deadline of a running `await`, which maintains the lease by itself. Otherwise Deadline::min().
+  [[nodiscard]] Deadline awaited_until() const { return awaited_until_; }
 
   // Called when a transaction begins to write, when SQLite reads or writes a page for it, and when it has
   // released WRITE without changes.
@@ -45,37 +47,39 @@ class Lease {
   void touch() { was_called_.store(true, std::memory_order_relaxed); }
   void finish() { wanted_until_ = Clock::now() + timings_.lease_linger; }
 
-  // Tells the lender that the transaction is a guest's, and outlives this process.
+  // Tells the server that the transaction is a guest's, and outlives this process.
   void pass_to_guest();
 
-  // Sends a heartbeat if one is due, and gives back a turn that nobody uses [G23], or for which SQLite was not
-  // called during `idle`. Never waits.
-  void tend(Clock::duration idle);
-  // Returns the link for a COMMIT, which ends the loan. Null: it has ended already.
+  // Sends a heartbeat if one is due. Releases the lease if no transaction wants it [G23], or if SQLite was not called
+  // during `idle`. Never blocks.
+  void maintain(Clock::duration idle);
+  // Returns the link for a COMMIT, which ends the lease. Null if it has ended already.
   std::unique_ptr<Link> take_link();
 
  private:
-  Status send_request(Deadline deadline);
-  Status receive_answer(Deadline deadline);
-  void beat(Deadline now);
-  void give_back() noexcept;
+  Result<sharing::Grant> await_locked(Deadline deadline) DQLITE_REQUIRES(mutex_);
+  Status send_request(Deadline deadline) DQLITE_REQUIRES(mutex_);
+  Status receive_reply(Deadline deadline) DQLITE_REQUIRES(mutex_);
+  void send_heartbeat_if_due(Deadline now) DQLITE_REQUIRES(mutex_);
+  void release() noexcept DQLITE_REQUIRES(mutex_);
 
   LinkPool& links_;
   const LockTimings& timings_;
   const sharing::Acquire request_;
   std::atomic<BlockingWriteLock*> local_;
   std::atomic<bool> was_called_{false};
-  std::atomic<Deadline> wanted_until_;               // even if nobody has the local turn
-  std::atomic<Deadline> asked_at_{Deadline::min()};  // min: nobody waits for it
+  std::atomic<Deadline> wanted_until_;               // even if the local lock is free
+  std::atomic<Deadline> asked_at_{Deadline::min()};  // min: idle
   std::atomic<Deadline> granted_at_{Deadline::min()};
+  std::atomic<Deadline> awaited_until_{Deadline::min()};
 
-  std::mutex mutex_;            // guards what follows; held while `await` waits
-  std::unique_ptr<Link> link_;  // null: not in line
-  sharing::Grant grant_;
-  std::string reason_;  // why it waits
-  Deadline heard_at_;
-  Deadline beaten_at_;
-  Deadline used_at_;
+  Mutex mutex_;                                           // held while `await` waits
+  std::unique_ptr<Link> link_ DQLITE_GUARDED_BY(mutex_);  // null: not in the server's queue
+  sharing::Grant grant_ DQLITE_GUARDED_BY(mutex_);
+  std::string reason_ DQLITE_GUARDED_BY(mutex_);  // why the server lets it wait
+  Deadline heard_at_ DQLITE_GUARDED_BY(mutex_);
+  Deadline heartbeat_at_ DQLITE_GUARDED_BY(mutex_);
+  Deadline used_at_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::vfs

@@ -1,12 +1,14 @@
-// Borrows write turns from one other process, the host or the leader, and has transactions committed there.
+// The leases that this process has from one other process: the host or the leader.
 //
-// Any thread. A thread of its own, `dqlite-loans`, tends the loans while there are any.
+// A lease that no transaction has claimed yet is *pending*. It belongs to the database, and serves whichever
+// connection has the local write lock when it is granted. So a statement that SQLite retries keeps its place in the
+// server's queue.
+//
+// Any thread. A thread of its own, `dqlite-loans`, maintains the leases for which no other thread is waiting.
 #pragma once
 
-#include <condition_variable>
+#include <map>
 #include <memory>
-#include <mutex>
-#include <span>
 #include <thread>
 #include <vector>
 
@@ -17,9 +19,10 @@ namespace dqlite::vfs {
 
 class LeaseClient {
  public:
-  // `idle`: see Lease::tend.
-  LeaseClient(Dialer& dialer, const LockTimings& timings, Clock::duration idle = Clock::duration::max())
-      : timings_(timings), links_(dialer, timings), idle_(idle) {}
+  // `peer_check`: see LinkPool. `idle`: see Lease::maintain.
+  LeaseClient(Dialer& dialer, const LockTimings& timings, Clock::duration peer_check,
+              Clock::duration idle = Clock::duration::max())
+      : timings_(timings), links_(dialer, timings, peer_check), idle_(idle) {}
   ~LeaseClient();
   LeaseClient(const LeaseClient&) = delete;
   LeaseClient& operator=(const LeaseClient&) = delete;
@@ -27,42 +30,36 @@ class LeaseClient {
   [[nodiscard]] const LockTimings& timings() const { return timings_; }
   [[nodiscard]] LinkPool& links() { return links_; }
 
-  // Returns the loan that the next writer of `access` will use, which may not be lent yet.
-  std::shared_ptr<Lease> offer(WriteAccess& access, int timeout_ms);
-  // Takes the loan out of the offers, for its transaction alone.
+  // Returns the pending lease of `access`, and creates it if there is none.
+  std::shared_ptr<Lease> pending_lease(WriteAccess& access, int timeout_ms);
+  // Gives a pending lease to one transaction.
   void claim(const std::shared_ptr<Lease>& lease);
-  // Ends the offer of `access`, if there is one.
+  // Ends the pending lease of `access`.
   void cancel(const WriteAccess& access);
-  // Gives the offer of `access` back if it is lent and nobody here has the local turn.
-  void tend(const WriteAccess& access);
-
+  // Releases the pending lease of `access` if it is granted and the local lock is free.
+  void maintain(const WriteAccess& access);
   // Returns a lease for a COMMIT that is sent again. It is claimed from the start.
   std::shared_ptr<Lease> lease_for_retry(const WriteAccess& access, int timeout_ms);
   // Returns a name that no other transaction has.
   Result<uint64_t> next_name();
 
  private:
-  struct Offer {
-    const WriteAccess* access = nullptr;
-    std::shared_ptr<Lease> lease;
-  };
-
-  // These two require mutex_.
-  std::shared_ptr<Lease> make_lease(sharing::Acquire request, BlockingWriteLock* local);
-  std::shared_ptr<Lease> offered(const WriteAccess& access);
+  std::shared_ptr<Lease> make_lease(sharing::Acquire request, BlockingWriteLock* local)
+      DQLITE_REQUIRES(mutex_);
+  void maintain(std::shared_ptr<Lease> lease) noexcept;
   void run();
-  void tend_all(std::unique_lock<std::mutex>& lock);
+  Deadline maintain_all() DQLITE_REQUIRES(mutex_);
 
   const LockTimings& timings_;
   LinkPool links_;
   const Clock::duration idle_;
-  std::mutex mutex_;  // guards what follows
-  std::condition_variable needed_;
-  std::vector<Offer> offers_;
-  std::vector<std::weak_ptr<Lease>> leases_;
-  uint64_t name_ = 0;  // the last one
-  bool is_resting_ = false;
-  bool is_ending_ = false;
+  Mutex mutex_;
+  Condition changed_;
+  std::map<const WriteAccess*, std::shared_ptr<Lease>> pending_ DQLITE_GUARDED_BY(mutex_);
+  std::vector<std::weak_ptr<Lease>> leases_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t last_name_ DQLITE_GUARDED_BY(mutex_) = 0;
+  Deadline next_check_ DQLITE_GUARDED_BY(mutex_) = Deadline::max();
+  bool is_stopping_ DQLITE_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

@@ -12,7 +12,7 @@ void LinkPool::pause(Deadline deadline) const {
 
 Result<std::unique_ptr<Link>> LinkPool::take(Deadline deadline) {
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     while (!idle_.empty()) {
       std::unique_ptr<Link> link = std::move(idle_.back());
       idle_.pop_back();
@@ -31,7 +31,7 @@ Result<std::unique_ptr<Link>> LinkPool::take(Deadline deadline) {
 
 Result<sharing::Frame> LinkPool::receive(Link& link, Deadline deadline) {
   for (;;) {
-    Result<sharing::Frame> frame = link.receive(std::min(deadline, Clock::now() + timings_.leader_check));
+    Result<sharing::Frame> frame = link.receive(std::min(deadline, Clock::now() + peer_check_));
     if (frame || link.is_broken() || !is_current(link) || Clock::now() >= deadline) return frame;
   }
 }
@@ -39,7 +39,7 @@ Result<sharing::Frame> LinkPool::receive(Link& link, Deadline deadline) {
 void LinkPool::put_back(std::unique_ptr<Link> link) noexcept {
   if (link->is_broken()) return;
   try {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (idle_.size() < kMostIdle) idle_.push_back(std::move(link));
   } catch (const std::bad_alloc&) {
     // The link is closed.
@@ -47,7 +47,7 @@ void LinkPool::put_back(std::unique_ptr<Link> link) noexcept {
 }
 
 void LinkPool::clear() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   idle_.clear();
 }
 

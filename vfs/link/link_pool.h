@@ -3,10 +3,10 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "vfs/link/link.h"
 #include "vfs/lock/lock_timings.h"
 
@@ -30,7 +30,9 @@ class Dialer {
 
 class LinkPool {
  public:
-  LinkPool(Dialer& dialer, const LockTimings& timings) : dialer_(dialer), timings_(timings) {}
+  // `peer_check`: interval at which `receive` checks whether the other process was replaced.
+  LinkPool(Dialer& dialer, const LockTimings& timings, Clock::duration peer_check)
+      : dialer_(dialer), timings_(timings), peer_check_(peer_check) {}
 
   [[nodiscard]] Dialer& dialer() { return dialer_; }
   [[nodiscard]] bool is_current(const Link& link) { return link.peer == dialer_.peer(); }
@@ -50,8 +52,9 @@ class LinkPool {
 
   Dialer& dialer_;
   const LockTimings& timings_;
-  std::mutex mutex_;  // guards idle_
-  std::vector<std::unique_ptr<Link>> idle_;
+  const Clock::duration peer_check_;
+  Mutex mutex_;
+  std::vector<std::unique_ptr<Link>> idle_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::vfs

@@ -13,7 +13,7 @@ constexpr std::chrono::milliseconds kFollowTime{100};
 // A proposal of the host's own threads may be lost with the host, and nobody would send it again. So a
 // transaction does not stand on one before it is committed, or has had the time to leave that process.
 Result<WriteGrant> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
-  std::shared_ptr<Lease> lease = node_.lease_client().offer(*this, timeout_ms);
+  std::shared_ptr<Lease> lease = node_.lease_client().pending_lease(*this, timeout_ms);
   const Result<sharing::Grant> granted = lease->await(deadline);
   if (!granted) return granted.status();
   node_.note_answer();
@@ -27,7 +27,7 @@ Result<WriteGrant> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
 
 void GuestDatabase::release(WriteLock::Owner owner) {
   write_lock_.release(owner);
-  node_.lease_client().tend(*this);
+  node_.lease_client().maintain(*this);
 }
 
 std::shared_ptr<Mapping> GuestDatabase::newest() {

@@ -18,8 +18,13 @@ Status guest_is_stopped() {
 
 }  // namespace
 
+// A guest need not check often whether its host was replaced, because the exit of a host closes all links.
 GuestNode::GuestNode(Files& files, NodePaths paths, Dialer& host, const LockTimings& timings)
-    : files_(files), paths_(std::move(paths)), host_(host), timings_(timings), lease_client_(host, timings) {}
+    : files_(files),
+      paths_(std::move(paths)),
+      host_(host),
+      timings_(timings),
+      lease_client_(host, timings, timings.heartbeat) {}
 
 GuestNode::~GuestNode() = default;
 
