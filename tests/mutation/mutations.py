@@ -452,3 +452,15 @@ mutation("whoever has the turn sees what is not committed, also in a SELECT", "v
          "return writing_statement() == lock_.refused_statement;", "return true;")
 mutation("a ROLLBACK tells of rows that may never be", "vfs/sqlite/connection_write.cc",
          "    writer_->release(this);\n  }\n  wait_for_base();\n", "    writer_->release(this);\n  }\n")
+
+# --- the write lock and leases ---
+LOCK = "vfs/lock/write_lock.cc"
+mutation("a waiter that is awake is overtaken", LOCK, " || !chosen.is_waiting", "")
+mutation("a waiter is overtaken without end", LOCK, "std::min(entry->chosen_at, now)", "now")
+mutation("a released lock is not passed on", LOCK, "  entries_.erase(entry);\n  if (was_holder) pass_on(now);", "  entries_.erase(entry);")
+mutation("nobody wakes up when a reservation expires", "vfs/lock/blocking_write_lock.cc", "  sleepers_.back()->wakes_at = expiry;\n", "")
+LEASE = "vfs/access/lease_protocol.cc"
+mutation("a retried COMMIT is not looked up", LEASE, "  if (earlier) return earlier;\n", "  if (earlier) earlier = Status(Code::kNotFound, \"\");\n")
+mutation("a retry forgets the oldest attempt", LEASE, "if (!may_be_committed()) sent_.after", "sent_.after")
+mutation("a busy reply cancels all attempts", LEASE, "      sent_ = earlier_;", "      sent_ = {};")
+mutation("an outdated leader decides about a retry", LEASE, " || write_term < request.sent_term", "")

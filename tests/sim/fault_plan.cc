@@ -43,7 +43,7 @@ constexpr std::array<const char*, kFaults> kNames{
     "set-back",
     "set-back-many",
     "replace",
-    "borrow",
+    "lease",
 };
 
 // Range of the mean time between two events of a class, and how many seeds of a thousand have that class.
@@ -80,7 +80,7 @@ constexpr std::array<Usual, 27> kUsual{{
     {Fault::kRestore, 500 * kMillisecond, 3 * kSecond, 300},
     {Fault::kRestoreMany, 200 * kMillisecond, 1 * kSecond, 100},
     {Fault::kReplace, 300 * kMillisecond, 4 * kSecond, 400},
-    {Fault::kBorrow, 40 * kMillisecond, 600 * kMillisecond, 600},
+    {Fault::kLease, 40 * kMillisecond, 600 * kMillisecond, 600},
 }};
 
 // Faults that a seed with set-back-many may have besides. With hosts that are away as well, or members that

@@ -121,7 +121,7 @@ void SimProcess::iterate() {
   if (!poisoned_) member_->iterate();
   if (!poisoned_) member_->wake_threads();
   settle_questions();
-  lease_server_.serve_line();
+  lease_server_.serve_queue();
   if (!poisoned_) observe();
 }
 

@@ -12,7 +12,7 @@
 #include "raft/node/member_runtime.h"
 #include "tests/sim/sim_executor.h"
 #include "tests/sim/sim_host.h"
-#include "tests/sim/sim_lender.h"
+#include "tests/sim/sim_lease_server.h"
 
 namespace dqlite::raft::sim {
 
@@ -91,10 +91,10 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   Result<Index> change(const std::function<Result<Index>(Core&)>& change);
   void make_checkpoint();
 
-  // --- borrowed write turns ---
+  // --- leases of the write lock ---
   void propose(const Proposal& proposal);
   void tell_commit();
-  [[nodiscard]] SimLender& lease_server() { return lease_server_; }
+  [[nodiscard]] SimLeaseServer& lease_server() { return lease_server_; }
   [[nodiscard]] std::string leader_address() const;  // empty: none is known
 
   [[nodiscard]] const MemberRuntime* member() const { return member_.get(); }
@@ -162,7 +162,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   std::vector<Read> reads_;
   std::vector<StatusCompletion> transfers_;
   std::vector<MemberCompletion> changes_;
-  SimLender lease_server_{host_.world, *this};
+  SimLeaseServer lease_server_{host_.world, *this};
 
   // --- what was observed ---
   std::map<Index, Term> logged_;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "tests/sim/sim_borrower.h"
+#include "tests/sim/sim_lease_client.h"
 
 namespace dqlite::raft::sim {
 
@@ -237,8 +237,8 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
       const Micros timeout = random.below(3 * kSecond) + 10 * kMillisecond;
       return process->write_anywhere(random.below(200), timeout);
     }
-    case Fault::kBorrow:
-      SimBorrower::begin(host, random.below(kStillUnderWay));
+    case Fault::kLease:
+      SimLeaseClient::begin(host, random.below(kStillUnderWay));
       return;
     case Fault::kRead:
       return process->confirm_leadership();

@@ -1,13 +1,13 @@
-// A transaction with a borrowed write turn gets no answer to its COMMIT.
+// A transaction with a leased write lock gets no reply to its COMMIT.
 #include "tests/sim/scenario.h"
-#include "tests/sim/sim_borrower.h"
+#include "tests/sim/sim_lease_client.h"
 
 using dqlite::Code;
 
-TEST_GROUP_BASE(SimBorrow, SimScenario) {
+TEST_GROUP_BASE(SimLease, SimScenario) {
   SimHost* leader = nullptr;
   SimHost* follower = nullptr;
-  std::shared_ptr<SimBorrower> lease_client;
+  std::shared_ptr<SimLeaseClient> lease_client;
   SimNetwork& network = cluster.world.network;
   Counters& counters = cluster.world.counters;
 
@@ -16,14 +16,14 @@ TEST_GROUP_BASE(SimBorrow, SimScenario) {
     leader = cluster.leader();
     follower = &cluster.follower();
   }
-  // Returns when the COMMIT had the time to arrive and be committed, and the borrower still waits.
+  // Returns when the COMMIT had the time to arrive and be committed, and the client still waits.
   void commit_after(std::function<void()> fault) {
-    lease_client = SimBorrower::begin(*follower, 10 * kSecond);
+    lease_client = SimLeaseClient::begin(*follower, 10 * kSecond);
     lease_client->before_commit = std::move(fault);
     cluster.run_for(100 * kMillisecond);
     CHECK_FALSE(lease_client->outcome().has_value());
   }
-  void commit_and_lose_the_answer() {
+  void commit_and_lose_the_reply() {
     commit_after([this] { network.cut_one_way(leader->number(), follower->number()); });
     LONGS_EQUAL(1, cluster.acked());
     network.heal();
@@ -38,28 +38,28 @@ TEST_GROUP_BASE(SimBorrow, SimScenario) {
   }
 };
 
-TEST(SimBorrow, G12_the_next_process_of_the_leader_finds_the_name) {
-  commit_and_lose_the_answer();
+TEST(SimLease, G12_the_next_process_of_the_leader_finds_the_name) {
+  commit_and_lose_the_reply();
   leader->replace_process(false);
   check_outcome(Code::kOk);
   LONGS_EQUAL(1, counters[Count::kNamesFound]);
 }
 
-TEST(SimBorrow, G12_another_leader_finds_the_name) {
-  commit_and_lose_the_answer();
+TEST(SimLease, G12_another_leader_finds_the_name) {
+  commit_and_lose_the_reply();
   cluster.isolate(*leader);
   check_outcome(Code::kOk);
   LONGS_EQUAL(1, counters[Count::kNamesFound]);
 }
 
-TEST(SimBorrow, G13_a_name_behind_the_checkpoint_is_unknown_and_not_committed_again) {
-  commit_and_lose_the_answer();
+TEST(SimLease, G13_a_name_behind_the_checkpoint_is_unknown_and_not_committed_again) {
+  commit_and_lose_the_reply();
   leader->process()->make_checkpoint();
   leader->replace_process(false);
   check_outcome(Code::kUnknown);
 }
 
-TEST(SimBorrow, G46_what_a_deposed_leader_took_is_committed_by_the_next_one_alone) {
+TEST(SimLease, G46_what_a_deposed_leader_took_is_committed_by_the_next_one_alone) {
   const Index last = leader->process()->core().last().index;
   commit_after([this] {
     for (const auto& [number, host] : cluster.hosts()) network.cut_one_way(leader->number(), number);
@@ -69,7 +69,7 @@ TEST(SimBorrow, G46_what_a_deposed_leader_took_is_committed_by_the_next_one_alon
   LONGS_EQUAL(1, counters[Count::kNamesAbsent]);
 }
 
-TEST(SimBorrow, G48_a_commit_that_arrives_after_its_repetition_has_no_effect) {
+TEST(SimLease, G48_a_commit_that_arrives_after_its_retry_has_no_effect) {
   commit_after([this] { network.clog(follower->number(), leader->number(), 5 * kSecond); });
   network.unclog();
   cluster.run_for(kSecond);
@@ -80,7 +80,7 @@ TEST(SimBorrow, G48_a_commit_that_arrives_after_its_repetition_has_no_effect) {
   check_outcome(Code::kOk);
 }
 
-TEST(SimBorrow, a_name_that_is_committed_twice_is_found) {
+TEST(SimLease, a_name_that_is_committed_twice_is_found) {
   InvariantChecker checker(cluster.world.trace);
   const uint64_t name = checker.new_write();
   for (Index index = 1; index <= 2; index++) {
