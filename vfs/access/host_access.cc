@@ -106,7 +106,7 @@ void HostAccess::lease_from(Dialer& leader, Clock::duration idle) {
 }
 
 HostWriter& HostAccess::writer(Database& database) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return writers_.try_emplace(&database, databases_, database, lease_client_).first->second;
 }
 

@@ -5,7 +5,6 @@
 #include <atomic>
 #include <map>
 #include <memory>
-#include <mutex>
 
 #include "vfs/access/commit_statistics.h"
 #include "vfs/access/lease_client.h"
@@ -96,8 +95,8 @@ class HostAccess final : public NodeAccess {
   std::atomic<Deadline> expects_guests_until_{Deadline::min()};
   std::atomic<NodeAccess*> successor_{nullptr};
   std::atomic<bool> is_released_{false};
-  std::mutex mutex_;  // guards writers_
-  std::map<Database*, HostWriter> writers_;
+  Mutex mutex_;
+  std::map<Database*, HostWriter> writers_ DQLITE_GUARDED_BY(mutex_);
   std::unique_ptr<LeaseClient> lease_client_;  // null: a follower refuses writes
 };
 

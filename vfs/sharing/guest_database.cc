@@ -31,14 +31,14 @@ void GuestDatabase::release(WriteLock::Owner owner) {
 }
 
 std::shared_ptr<Mapping> GuestDatabase::newest() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return newest_;
 }
 
 Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline) {
   const Result<std::shared_ptr<Mapping>> mapped = node_.map(name_, deadline);
   move_on();  // the last life may have caught up since anybody looked
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const Code code = mapped.status().code();
   if (code != Code::kTimeout) refusal_ = code == Code::kPoisoned ? Status::ok() : mapped.status();
   if (!mapped) return mapped.status();
@@ -60,12 +60,12 @@ Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline d
 }
 
 Status GuestDatabase::refusal() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return newest_->is_current() ? Status::ok() : refusal_;
 }
 
 std::shared_ptr<Mapping> GuestDatabase::move_on() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (newest_ != shown_ &&
       (newest_->is_caught_up || newest_->state().newest.index >= shown_->state().newest.index)) {
     superseded_.push_back(shown_);
@@ -114,7 +114,7 @@ bool GuestDatabase::follow(const std::shared_ptr<ReadLink>& link) {
   // A node that was restored or recovered may never reach the old index.
   if (move_on() != known && node_.wait(sharing::Wait::kCaughtUp, "", Clock::now(), [] { return false; }))
     known->is_caught_up = known->is_current();
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return shown_->is_current() && superseded_.empty();
 }
 
@@ -127,7 +127,7 @@ void GuestDatabase::stop_guarding() {
 }
 
 void GuestDatabase::discard() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   shown_->discard();
   newest_->discard();
 }

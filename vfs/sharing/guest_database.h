@@ -7,7 +7,6 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
@@ -55,11 +54,11 @@ class GuestDatabase final : public WriteAccess {
   const std::string name_;
   BlockingWriteLock write_lock_;
   std::atomic<uint64_t> silent_at_{UINT64_MAX};  // GuestNode::answer_count before the last wait in vain
-  std::mutex mutex_;                             // guards what follows
-  std::shared_ptr<Mapping> shown_;
-  std::shared_ptr<Mapping> newest_;
-  std::vector<std::weak_ptr<Mapping>> superseded_;
-  Status refusal_;
+  Mutex mutex_;
+  std::shared_ptr<Mapping> shown_ DQLITE_GUARDED_BY(mutex_);
+  std::shared_ptr<Mapping> newest_ DQLITE_GUARDED_BY(mutex_);
+  std::vector<std::weak_ptr<Mapping>> superseded_ DQLITE_GUARDED_BY(mutex_);
+  Status refusal_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::vfs

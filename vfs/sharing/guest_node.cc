@@ -29,32 +29,32 @@ GuestNode::GuestNode(Files& files, NodePaths paths, Dialer& host, const LockTimi
 GuestNode::~GuestNode() = default;
 
 Result<DatabaseAccess> GuestNode::access(const std::string& name, int timeout_ms) {
-  std::unique_lock lock(mutex_);
-  if (connections_ == 0) {
-    lock.unlock();
-    return successor()->access(name, timeout_ms);
+  std::optional<SharedState::Presence> presence;
+  GuestDatabase* database = nullptr;
+  {
+    MutexLock lock(mutex_);
+    if (connections_ != 0) {
+      connections_++;
+      presence.emplace(this);
+    }
+    if (const auto known = databases_.find(name); known != databases_.end()) database = known->second.get();
   }
-  connections_++;
-  SharedState::Presence presence(this);
-  auto known = databases_.find(name);
-  const bool is_new = known == databases_.end();
-  lock.unlock();
-  if (is_new) {
+  if (!presence) return successor()->access(name, timeout_ms);
+  if (database == nullptr) {
     Result<std::shared_ptr<Mapping>> mapping =
         map(name, Clock::now() + std::chrono::milliseconds(timeout_ms) + timings_.reply_margin);
     if (!mapping) return mapping.status();
-    auto database = std::make_unique<GuestDatabase>(*this, name, std::move(*mapping));
-    std::lock_guard again(mutex_);
-    known = databases_.try_emplace(name, std::move(database)).first;
+    auto created = std::make_unique<GuestDatabase>(*this, name, std::move(*mapping));
+    MutexLock lock(mutex_);
+    database = databases_.try_emplace(name, std::move(created)).first->second.get();
   }
-  GuestDatabase& database = *known->second;
-  return DatabaseAccess{this, std::make_unique<SharedState>(std::move(presence), database, timeout_ms),
-                        &database};
+  return DatabaseAccess{this, std::make_unique<SharedState>(std::move(*presence), *database, timeout_ms),
+                        database};
 }
 
 // A process that has become the host stops being its own guest, so that it pays nothing when it is alone.
 void GuestNode::connection_left() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (--connections_ != 0) return;
   if (read_link_ != nullptr) read_link_->shut_down();
   for (const auto& [name, database] : databases_) database->discard();
@@ -72,19 +72,19 @@ void GuestNode::supersede(NodeAccess& own) {
 void GuestNode::stop() {
   is_stopped_ = true;
   lease_client_.links().clear();
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (read_link_ != nullptr) read_link_->shut_down();
   for (const auto& [name, database] : databases_) database->stop_guarding();
 }
 
 bool GuestNode::knows(const std::string& name) {
   if (former_ != nullptr && former_->knows(name)) return true;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return databases_.contains(name);
 }
 
 std::vector<GuestDatabase*> GuestNode::databases() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   std::vector<GuestDatabase*> all;
   all.reserve(databases_.size());
   for (const auto& [name, database] : databases_) all.push_back(database.get());
@@ -93,7 +93,7 @@ std::vector<GuestDatabase*> GuestNode::databases() {
 
 Result<std::shared_ptr<ReadLink>> GuestNode::read_link(Deadline deadline) {
   for (;; lease_client_.links().pause(deadline)) {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (is_stopped_ || connections_ == 0) return guest_is_stopped();
     if (read_link_ != nullptr && read_link_->generation() == generation() &&
         !read_link_->wait_ended(Clock::now()))
@@ -145,7 +145,7 @@ bool GuestNode::watch_host(Deadline deadline) {
 }
 
 bool GuestNode::is_in_touch() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return read_link_ != nullptr && !read_link_->wait_ended(Clock::now());
 }
 

@@ -6,7 +6,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
@@ -96,11 +95,11 @@ class GuestNode final : public NodeAccess {
   std::atomic<NodeAccess*> successor_{nullptr};
   std::atomic<bool> is_stopped_{false};
   std::atomic<uint64_t> answers_{0};
-  std::mutex mutex_;  // guards the next three
-  std::shared_ptr<ReadLink> read_link_;
-  std::map<std::string, std::unique_ptr<GuestDatabase>> databases_;
-  int connections_ = 1;       // and 1 until `supersede`
-  LeaseClient lease_client_;  // last: its thread uses the databases' turns
+  Mutex mutex_;
+  std::shared_ptr<ReadLink> read_link_ DQLITE_GUARDED_BY(mutex_);
+  std::map<std::string, std::unique_ptr<GuestDatabase>> databases_ DQLITE_GUARDED_BY(mutex_);
+  int connections_ DQLITE_GUARDED_BY(mutex_) = 1;  // and 1 until `supersede`
+  LeaseClient lease_client_;                       // last: its thread uses the databases' turns
 };
 
 }  // namespace dqlite::vfs
