@@ -1,5 +1,5 @@
 // Messages with which one process uses the node of another: a guest that of its host, and a follower the
-// write turn of the leader.
+// write lock of the leader.
 //
 // The connecting side sends `kPreamble` and a Hello. Then it sends requests, and gets in their order the
 // answer that is named at each, or a Failure. Every message is a frame:
@@ -53,7 +53,7 @@ struct Hello {
   static constexpr Kind kKind = Kind::kHello;
   uint32_t oldest_version = kProtocolVersion;
   uint32_t newest_version = kProtocolVersion;
-  std::string who{};  // for sentences: "process 4711", "member 10.0.0.2:9001"
+  std::string who{};  // for messages: "process 4711", "member 10.0.0.2:9001"
   // A follower's cluster and its id there.
   std::string cluster{};
   uint64_t member = 0;
@@ -77,35 +77,35 @@ struct Done {
   static void fields(auto& m, auto& each) { each(m.number, m.bytes); }
 };
 
-// --- the write turn ---
+// --- the write lock ---
 
-// Stands in line for the write turn. Answers: any number of Waiting, then Grant. kBusy: ask again.
+// Queues for the write lock. Answers: any number of Waiting, then Grant. kBusy: ask again.
 struct Acquire {
   static constexpr Kind kKind = Kind::kAcquire;
   std::string database{};
   uint32_t timeout_ms = 0;  // of the wait for a leader
-  uint32_t is_again = 0;    // 1: for a finished transaction whose loan has ended
+  uint32_t is_again = 0;    // 1: for a finished transaction whose lease has ended
   uint32_t is_early = 0;    // set by older versions, and ignored
   static void fields(auto& m, auto& each) { each(m.database, m.timeout_ms, m.is_again, m.is_early); }
 };
 
 struct Waiting {
   static constexpr Kind kKind = Kind::kWaiting;
-  std::string reason{};  // who keeps the turn for long, or empty
+  std::string reason{};  // names a long holder, or empty
   static void fields(auto& m, auto& each) { each(m.reason); }
 };
 
-// The turn is lent until Release or Commit, or until the link ends.
+// The lease lasts until Release or Commit, or until the link ends.
 struct Grant {
   static constexpr Kind kKind = Kind::kGrant;
   uint64_t lease = 0;
   uint64_t term = 0;
-  uint64_t applied = 0;  // whatever is committed under this loan has a higher log index
+  uint64_t applied = 0;  // whatever is committed under this lease has a higher log index
   uint64_t newest = 0;   // log index of the database's newest commit; for a follower that is the tip
   static void fields(auto& m, auto& each) { each(m.lease, m.term, m.applied, m.newest); }
 };
 
-// The borrower's heartbeat, from Acquire until the loan ends. No answer.
+// The client's heartbeat, from Acquire until the lease ends. No answer.
 struct Heartbeat {
   static constexpr Kind kKind = Kind::kHeartbeat;
   uint32_t was_called = 0;    // 1: SQLite has read or written a page since the last one
@@ -113,7 +113,7 @@ struct Heartbeat {
   static void fields(auto& m, auto& each) { each(m.was_called, m.is_for_guest); }
 };
 
-// Ends the loan. No answer.
+// Ends the lease. No answer.
 struct Release {
   static constexpr Kind kKind = Kind::kRelease;
   static void fields(auto&, auto& each) { each(); }
@@ -128,8 +128,8 @@ struct Pages {
   static void fields(auto& m, auto& each) { each(m.lease, m.numbers, m.content); }
 };
 
-// Commits the pages of all these loans as one transaction, and ends the loans. Answer: Outcome. kBusy:
-// this request had no effect, and may be repeated under new loans.
+// Commits the pages of all these leases as one transaction, and ends the leases. Answer: Outcome. kBusy:
+// this request had no effect, and may be retried under new leases.
 struct Commit {
   static constexpr Kind kKind = Kind::kCommit;
   struct Part {

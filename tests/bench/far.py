@@ -64,8 +64,8 @@ class FarNetwork:
     def _carry_packets(self, here, there):
         waiting = collections.deque()  # (when it is due, to which end, packet), in order
         while True:
-            patience = max(0, waiting[0][0] - time.monotonic()) if waiting else None
-            for end in select.select([here, there], [], [], patience)[0]:
+            timeout = max(0, waiting[0][0] - time.monotonic()) if waiting else None
+            for end in select.select([here, there], [], [], timeout)[0]:
                 waiting.append((time.monotonic() + self._delay, there if end == here else here, os.read(end, 65536)))
             while waiting and waiting[0][0] <= time.monotonic():
                 _, end, packet = waiting.popleft()

@@ -1,4 +1,4 @@
-// SQLite calls that the measured processes share. Any error ends the process with code 1 and a sentence on
+// SQLite calls that the measured processes share. Any error ends the process with code 1 and a message on
 // standard error: measured failures would be of no use.
 #pragma once
 

@@ -86,10 +86,10 @@ def memory(node):
 
 def begin_beside(root, file):
     """Loads the machine as a joining node does, but without one: founds another cluster, and copies the file."""
-    stranger = start_node(root, "stranger", f"&listen=127.0.0.1:{free_port()}")
-    stranger.ask("sql CREATE TABLE t(x)")
+    unrelated = start_node(root, "unrelated", f"&listen=127.0.0.1:{free_port()}")
+    unrelated.ask("sql CREATE TABLE t(x)")
     copy_over_loopback(file, root / "copy")
-    stranger.end()
+    unrelated.end()
 
 
 def join(root, port, before=()):
@@ -128,7 +128,7 @@ def measure(root, megabytes):
     node.ask("sql UPDATE t SET body = zeroblob(100) WHERE id % 7 = 1 AND id < 7000")
     yield "checkpoint of 1000 changed rows", timed(lambda: node.ask("sql SELECT dqlite_checkpoint()")) * 1000, "{:.0f} ms"
     yield "COMMIT on the first, p99", p99_while(node, lambda: time.sleep(1)), "{:.2f} ms"
-    yield "the same while strangers do a joiner's work", p99_while(node, lambda: begin_beside(root, file)), "{:.2f} ms"
+    yield "the same while other programs do a joiner's work", p99_while(node, lambda: begin_beside(root, file)), "{:.2f} ms"
     joined = []
     yield "the same while a second node joins", p99_while(node, lambda: joined.append(join(root, port))), "{:.2f} ms"
     second, took = joined.pop()

@@ -423,7 +423,7 @@ mutation("the next writer waits for the commit of the one before", COMMITTER,
 mutation("of two databases one keeps what the other did not take", PARTS,
          "      discard(*pending, id);\n      return base_is_lost();", "      return base_is_lost();")
 mutation("a database that was locked in an old term counts as locked", "vfs/access/host_access.cc",
-         "    is_void |= part.grant.term != term;\n", "")
+         "    is_stale |= part.grant.term != term;\n", "")
 READ_FIRST = "vfs/sqlite/connection_deferred.cc"
 mutation("a snapshot moves beside an older one of another database", READ_FIRST, " || reads_older_state_elsewhere()", "")
 mutation("a transaction on an older snapshot may write page 1", "vfs/pages/allocation.h", "frame.number == 1 ||", "")

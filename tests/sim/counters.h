@@ -50,7 +50,7 @@ enum class Count : uint8_t {
   kMessagesRepeated,
   kMessagesReordered,
   kFramesCorrupted,
-  kGreetingsRefused,
+  kHellosRefused,
   kDurabilityProofs,
   kRestores,
   kRestoresDetected,

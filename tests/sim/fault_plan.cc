@@ -158,7 +158,7 @@ FaultPlan::FaultPlan(uint64_t seed, const std::set<Fault>& without) {
   drift = rate(Fault::kClockDrift, 150);
   host.full_installs = rate(Fault::kFullInstall, 500);
   is_early = rate(Fault::kEarly, 1000) > 0;
-  // A leader that joined while a member was away looks for it at its old address, and that member does not
+  // A leader that joined while a member was away dials it at its old address, and that member does not
   // know the leader. So no member joins in a seed with moves.
   if (interval_of(Fault::kMove) != 0) {
     interval.at(static_cast<size_t>(Fault::kAddMember)) = 0;

@@ -145,7 +145,7 @@ class FoundingWorld {
         heard(at, round, place, {Sighting::Kind::kSilent, "no answer"});
       });
     }
-    if (questions.empty()) go_on(at);
+    if (questions.empty()) start_next_round(at);
   }
 
   void respond(size_t asker, size_t self, uint64_t generation, uint64_t round,
@@ -176,10 +176,10 @@ class FoundingWorld {
     Founding& founding = *machines_[at].founding;
     if (machines_[at].disk.cluster != 0 || round != founding.round() || founding.is_round_over()) return;
     founding.heard(round, place, sighting);
-    if (founding.is_round_over()) go_on(at);
+    if (founding.is_round_over()) start_next_round(at);
   }
 
-  void go_on(size_t at) {
+  void start_next_round(size_t at) {
     const Founding::Step step = machines_[at].founding->next();
     if (step.kind != Founding::Step::Kind::kWait) disturb();
     switch (step.kind) {

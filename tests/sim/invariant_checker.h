@@ -8,7 +8,7 @@
 //   one vote                   for each node and term, whatever crashes come between
 //   no ack before durable      what a message promises is on the disk of its sender
 //   applied <= durable         no state machine is ahead of its node's log
-//   fates                      an acknowledged write is there for ever, a dropped one never, none twice
+//   outcomes                   an acknowledged write is there for ever, a dropped one never, none twice
 //   names                      the same for a named transaction, however often its COMMIT was repeated
 #pragma once
 

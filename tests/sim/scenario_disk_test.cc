@@ -52,7 +52,7 @@ TEST(SimDisks, B5_D12_a_leader_with_a_full_disk_acknowledges_what_the_others_sto
   const uint64_t acked = cluster.acked();
   CHECK(cluster.run_until([&] { return cluster.acked() > acked + 50; }));
   CHECK_FALSE(full.process()->is_poisoned());
-  // The node goes on by itself when there is space again.
+  // The node continues by itself when there is space again.
   full.empty_disk();
   cluster.stop_load();
   CHECK(cluster.settle());

@@ -110,7 +110,7 @@ TEST(SimRestored, A13_what_only_one_has_left_is_not_voted_away) {
   }
 }
 
-// Goes on where the test before ended: a, which alone has the writes, fails again as soon as the others know
+// Continues where the test before ended: a, which alone has the writes, fails again as soon as the others know
 // of them.
 TEST(SimRestored, A13_a_majority_that_ends_below_a_committed_entry_waits_for_who_has_it) {
   cluster.form(3);

@@ -100,7 +100,7 @@ TEST(SimNetworkFaults, N1_loss30_replay50_reorder) {
 
 TEST(SimNetworkFaults, N2_asymmetric_send_only) {
   cluster.form(3);
-  SimHost& deaf = *cluster.leader();  // hears no other host, and goes on sending
+  SimHost& deaf = *cluster.leader();  // hears no other host, and continues to send
   for (auto& [number, host] : cluster.hosts()) cluster.world.network.cut_one_way(number, deaf.number());
   CHECK(cluster.run_until([&] { return cluster.leader() != nullptr && cluster.leader() != &deaf; }));
   CHECK(cluster.write(20));
@@ -216,7 +216,7 @@ TEST(SimMoves, C3_a_standby_that_moved_is_found_again) {
   CHECK(cluster.settle());
 }
 
-// The mover's greetings do not reach the leader, but the leader's messages would reach the mover.
+// The mover's hellos do not reach the leader, but the leader's messages would reach the mover.
 TEST(SimMoves, C3_a_member_that_moved_is_found_by_way_of_another) {
   for (int i = 0; i < 3; i++) cluster.add_host();
   cluster.await_voters(3);

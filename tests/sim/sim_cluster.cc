@@ -134,7 +134,7 @@ bool SimCluster::is_settled() {
   return true;
 }
 
-// --- looking ---
+// --- observing ---
 
 SimHost* SimCluster::find(NodeId member) {
   for (auto& [number, each] : hosts_) {

@@ -166,7 +166,7 @@ bool SimNetwork::send_hello(NetworkHost& from, NetworkHost& to, NodeId expected)
   const bool is_member = from.make_hello(0).node_id != 0;
   if (is_member) from.link_judged(expected, hello_received);
   if (!hello_received) {
-    counters_[Count::kGreetingsRefused]++;
+    counters_[Count::kHellosRefused]++;
   } else if (is_member) {  // a node without an id greets on every connection
     hello_received_.insert({from.generation(), to.generation()});
   }

@@ -2,7 +2,7 @@
 // direction or both, and holds a link up to deliver everything at once later.
 //
 // Messages travel as the bytes of raft/net/wire.h, and the real frame reader takes them apart. Before two
-// processes talk, each one judges the greeting of the other with the real HandshakePolicy. A request (to
+// processes talk, each one judges the hello of the other with the real HandshakePolicy. A request (to
 // join, to propose) is never repeated, as on a TCP connection; if it or its answer is lost, the asker learns
 // that the link is gone.
 #pragma once
@@ -32,7 +32,7 @@ class NetworkHost {
   virtual Status judge_answer(NodeId peer, const net::Hello& answer) = 0;
   virtual void handle_frame(net::ConnectionId from, NodeId sender, const net::Frame& frame) = 0;
   virtual void link_lost(NodeId peer) = 0;
-  // Tells how the peer judged this process's greeting.
+  // Tells how the peer judged this process's hello.
   virtual void link_judged(NodeId peer, const Status& status) = 0;
 };
 

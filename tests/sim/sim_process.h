@@ -1,7 +1,7 @@
-// Process of a simulated node: the production code from the log to the driver's turn, on executors in virtual
+// Process of a simulated node: the production code from the log to the driver's iteration, on executors in virtual
 // time.
 //
-// It takes the place of raft::Driver, RealNode and the transport, which are built on libuv. A turn has the
+// It takes the place of raft::Driver, RealNode and the transport, which are built on libuv. An iteration has the
 // driver's order (what arrived, the core's outputs, the sends, then the log writer and the applier).
 // Everything else is the node's own code.
 #pragma once
@@ -69,7 +69,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
     request_iteration();
   }
 
-  // --- its life ---
+  // --- start and exit ---
   void begin();  // starts the ticks
   void become_member(const MemberFiles& files);
   void begin_joining();

@@ -1,4 +1,4 @@
-// Part of SimProcess: requests of clients and operators, their answers, and what is observed after each turn.
+// Part of SimProcess: requests of clients and operators, their answers, and what is observed after each iteration.
 #include "codec/base/clock.h"
 #include "raft/membership/known_leader.h"
 #include "tests/sim/sim_process.h"
@@ -7,7 +7,7 @@ namespace dqlite::raft::sim {
 
 namespace {
 
-// Turns between two calls of Core::check_invariants, which is also called when the term or the role changes.
+// Iterations between two calls of Core::check_invariants, which is also called when the term or the role changes.
 constexpr uint64_t kInvariantsInterval = 16;
 
 // Returns the answer if it is there, and never waits.
@@ -113,7 +113,7 @@ void SimProcess::handle_own_outcome(uint64_t write, const Result<Index>& outcome
   InvariantChecker& checker = host_.world.checker;
   Counters& counters = host_.world.counters;
   const Code code = outcome.status().code();
-  host_.world.trace.note(host(), "fate", write, static_cast<uint64_t>(code));
+  host_.world.trace.note(host(), "outcome", write, static_cast<uint64_t>(code));
   if (outcome) {
     counters[Count::kWritesAcked]++;
     checker.acked(write, *outcome);
@@ -193,7 +193,7 @@ void SimProcess::note_logged() {
 void SimProcess::observe() {
   const Core& core = SimProcess::core();
   InvariantChecker& checker = host_.world.checker;
-  // `check_invariants` looks at the whole log, so it is not called after every turn.
+  // `check_invariants` reads the whole log, so it is not called after every iteration.
   const bool is_due =
       ++turns_ % kInvariantsInterval == 0 || core.term() != seen_term_ || core.role() != seen_role_;
   if (const Status status = is_due ? core.check_invariants() : Status::ok(); !status)

@@ -119,13 +119,13 @@ Status SimStateMachine::apply(const Entry& entry, std::optional<ProposalId> own)
   const Write write = entry.kind == EntryKind::kCommand ? decode_write(entry.payload) : Write{};
   if (write.stream != 0) {
     if (state_.streams[write.stream] != write.base)
-      checker_.fail("compare and append [A1]: entry " + text(entry.id()) + " stands on " + text(write.base) +
+      checker_.fail("compare and append [A1]: entry " + text(entry.id()) + " depends on " + text(write.base) +
                     ", the newest of its stream is " + text(state_.streams[write.stream]));
     state_.streams[write.stream] = entry.id();
   }
   events_.applied(entry);
   if (own) {
-    if (*own != write.id) checker_.fail("a proposal was told another's fate");
+    if (*own != write.id) checker_.fail("a proposal was told another's outcome");
     events_.own(*own, entry.index);
   }
   return Status::ok();

@@ -20,7 +20,7 @@ struct AppliedState {
 // State that outlives a process.
 struct Storage {
   AppliedState checkpoint;
-  Bytes incoming;  // snapshot that was cut off: the next one may go on from there
+  Bytes incoming;  // snapshot that was cut off: the next one may continue from there
 };
 
 class SimStateMachine final : public StateMachine {

@@ -32,7 +32,7 @@ Result<WriteGrant> HostWriter::ask(Deadline deadline, int timeout_ms, Need need)
   if (databases_.committer().has_overdue(database_) && !database_.wait_drained(deadline))
     return awaits_majority();
   const uint64_t term = databases_.write_term();
-  if (term == 0) return borrow(deadline, timeout_ms, need);
+  if (term == 0) return request_lease(deadline, timeout_ms, need);
   cancel_lease();
   return WriteGrant{term};
 }
@@ -41,7 +41,7 @@ void HostWriter::cancel_lease() {
   if (has_requested_ && has_requested_.exchange(false)) lease_client_->cancel(*this);
 }
 
-Result<WriteGrant> HostWriter::borrow(Deadline deadline, int timeout_ms, Need need) {
+Result<WriteGrant> HostWriter::request_lease(Deadline deadline, int timeout_ms, Need need) {
   if (lease_client_ == nullptr || databases_.replicator().node_state() != NodeState::kFollower)
     return Status(Code::kTimeout, "");
   if (Status obstacle = lease_client_->links().dialer().obstacle(); !obstacle) return obstacle;
@@ -72,7 +72,7 @@ Result<WriteGrant> HostWriter::borrow(Deadline deadline, int timeout_ms, Need ne
   return behind();
 }
 
-// Ends when this node is elected: the caller has the turn, which transactions with precedence need then.
+// Returns when this node is elected, because retried COMMITs then need the write lock that the caller holds.
 Result<sharing::Grant> HostWriter::await_as_follower(Lease& lease, Deadline deadline) {
   for (;;) {
     Result<sharing::Grant> granted =
@@ -130,7 +130,7 @@ bool HostAccess::can_write(bool may_lease) {
                           databases_.replicator().node_state() == NodeState::kFollower);
 }
 
-// A leader's precedence begins with its term, and a follower's with its first writer.
+// A leader's grace period begins with its term, and a follower's with its first writer.
 bool HostAccess::is_writable(bool may_lease) {
   if (!can_write(may_lease)) return false;
   if (const Deadline until = expects_guests_until_; until != Deadline::min()) {
@@ -140,15 +140,15 @@ bool HostAccess::is_writable(bool may_lease) {
   return !databases_.failover_grace().lasts(Clock::now());
 }
 
-Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHandler& patience) {
+Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) {
   const std::chrono::milliseconds timeout(timeout_ms);
   if (databases_.replicator().node_state() == NodeState::kNew) {
     Status status = databases_.replicator().bootstrap(false, Clock::now() + timeout);
     // kNotLeader: another cluster misses a member at this node's address. It would not help to try again.
     if (!status)
       return status.code() == Code::kNotLeader ? status : Status(Code::kNoQuorum, status.message());
-  } else if (patience) {
-    databases_.wait_for_leader(timeout, patience);
+  } else if (busy_handler) {
+    databases_.wait_for_leader(timeout, busy_handler);
   }
   // The grace period affects liveness only, so a write that has waited for its whole timeout goes ahead.
   if (!is_writable(may_lease) && can_write(may_lease))
@@ -172,9 +172,9 @@ Status HostAccess::refuse_write() {
     case NodeState::kFailed:
       return {Code::kPoisoned, "this node has stopped: " + replicator.fault()};
     case NodeState::kJoining: {
-      const std::string in_the_way = replicator.fault();
+      const std::string obstacle = replicator.fault();
       return {Code::kNoQuorum,
-              in_the_way.empty() ? "this node is joining a cluster: wait until it is a member" : in_the_way};
+              obstacle.empty() ? "this node is joining a cluster: wait until it is a member" : obstacle};
     }
     default:
       return {Code::kNoQuorum, replicator.why_no_leader()};
@@ -215,12 +215,12 @@ Status HostAccess::commit_anywhere(std::span<CommitPart> parts, const CommitTerm
 Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& terms) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
   const uint64_t term = parts.front().grant.term;
-  // A write turn of an older term is void: another leader may have written since [A1].
-  bool is_void = term != databases_.write_term();
+  // A grant of an older term is invalid, because another leader may have written since [A1].
+  bool is_stale = term != databases_.write_term();
   std::vector<DatabaseCommit> changes;
   std::vector<HeldLock> unchanged;
   for (CommitPart& part : parts) {
-    is_void |= part.grant.term != term;
+    is_stale |= part.grant.term != term;
     part.change.database = &database_of(part);
     if (part.change.frames.empty()) {
       unchanged.push_back({&part.access->write_lock(), part.change.holder});
@@ -228,7 +228,7 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
       changes.push_back(std::move(part.change));
     }
   }
-  if (is_void || changes.empty()) {
+  if (is_stale || changes.empty()) {
     for (CommitPart& part : parts) part.access->write_lock().release(part.change.holder);
     return changes.empty() ? databases_.replicator().confirm_leadership(term, deadline) : base_is_lost();
   }
@@ -252,8 +252,8 @@ Status HostAccess::read_barrier(Deadline deadline) {
   return databases_.replicator().read_barrier(deadline);
 }
 
-Status HostAccess::checkpoint(Deadline deadline, const BusyHandler& patience) {
-  return databases_.checkpoint_cluster(deadline, patience).status();
+Status HostAccess::checkpoint(Deadline deadline, const BusyHandler& busy_handler) {
+  return databases_.checkpoint_cluster(deadline, busy_handler).status();
 }
 
 }  // namespace dqlite::vfs

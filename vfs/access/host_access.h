@@ -1,5 +1,5 @@
-// The node that runs in this process, as its connections and the stand-ins of others use it. While it leads
-// they commit here; on a follower they borrow the write turn from the leader. Any thread.
+// The node that runs in this process, as its connections and the lease sessions of other processes use it. While
+// it leads they commit here. On a follower they lease the write lock from the leader. Any thread.
 #pragma once
 
 #include <atomic>
@@ -31,20 +31,20 @@ class HostWriter final : public WriteAccess {
   Result<WriteGrant> ask(Deadline deadline, int timeout_ms, Need need);
   void claim(const WriteGrant& grant) override;
   void release(WriteLock::Owner owner) override;
-  // Ends what this node has asked for as a follower. Called with the turn, once it leads.
+  // Cancels the lease that this node requested as a follower. Called with the write lock, once the node leads.
   void cancel_lease();
   // Waits until this node has applied the entry `index` of the database. False: it has not by `deadline`.
   bool wait_applied(uint64_t index, Deadline deadline);
 
  private:
-  Result<WriteGrant> borrow(Deadline deadline, int timeout_ms, Need need);
+  Result<WriteGrant> request_lease(Deadline deadline, int timeout_ms, Need need);
   Result<sharing::Grant> await_as_follower(Lease& lease, Deadline deadline);
 
   DatabaseSet& databases_;
   Database& database_;
   const std::unique_ptr<LeaseClient>& lease_client_;
   std::atomic<bool> has_requested_{false};  // there may be an offer
-  // The entry that this node lacked when it gave the turn back, and how often in a row it did so.
+  // The entry that this node lacked when it released a lease unused, and how often in a row it did so.
   std::atomic<uint64_t> lacked_{0};
   std::atomic<int> misses_{0};
 };
@@ -56,13 +56,13 @@ class HostAccess final : public NodeAccess {
   // Lets this node write as a follower. `leader` reaches whoever leads, which may be this node by the time
   // of a COMMIT. `idle`: see Lease::maintain. Called before the first connection.
   void lease_from(Dialer& leader, Clock::duration idle);
-  // Called by a host that takes over guests. If it follows, their transactions that were cut off go first.
+  // Called by a host that takes over guests. On a follower, their interrupted transactions go first.
   void expect_guests();
   // Called by a host that resigns: its connections move to `guest`.
   void supersede(NodeAccess& guest) { successor_ = &guest; }
   // Called before the directory's lock is released.
   void note_release() { is_released_ = true; }
-  // True if this node leads or may borrow, even during a FailoverGrace.
+  // True if this node leads or may request a lease, even during the failover grace.
   [[nodiscard]] bool can_write(bool may_lease);
   [[nodiscard]] DatabaseSet& databases() { return databases_; }
   [[nodiscard]] HostWriter& writer(Database& database);
@@ -79,11 +79,11 @@ class HostAccess final : public NodeAccess {
   bool is_retired() override { return is_released_ && successor_ != nullptr; }
   bool leads_here() override { return databases_.write_term() != 0; }
   bool is_writable(bool may_lease) override;
-  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& patience) override;
+  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) override;
   void await_leader(Deadline deadline) override { databases_.await_leader(deadline); }
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
   Status read_barrier(Deadline deadline) override;
-  Status checkpoint(Deadline deadline, const BusyHandler& patience) override;
+  Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;
 
  private:
   Status refuse_write();

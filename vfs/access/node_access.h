@@ -26,7 +26,7 @@ struct DatabaseAccess {
 
 class NodeAccess {
  public:
-  // Lets the application's busy handler wait for a moment. False: there is none, or it has no patience left.
+  // Lets the application's busy handler wait for a moment. Returns false if there is none, or if it gives up.
   using BusyHandler = std::function<bool()>;
 
   virtual ~NodeAccess() = default;
@@ -47,22 +47,22 @@ class NodeAccess {
   // True if another process may have committed what this node does not show, and there is a successor.
   [[nodiscard]] virtual bool is_retired() { return false; }
 
-  // True if nothing has to be borrowed: this process is the host, and its node leads.
+  // True if no lease is needed: this process is the host, and its node leads.
   [[nodiscard]] virtual bool leads_here() = 0;
-  // True if it makes sense to ask for a permit. `may_lease`: also for one of another node.
+  // True if a grant can be requested. `may_lease`: it may also come from another node.
   [[nodiscard]] virtual bool is_writable(bool may_lease) = 0;
-  // Makes a new node a cluster of one, and with `patience` waits for a leader while none is known. Else
-  // kNotLeader, kNoQuorum or kPoisoned, with the reason.
-  virtual Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& patience) = 0;
+  // Makes a new node a cluster of one, and with `busy_handler` waits for a leader while none is known.
+  // Fails with kNotLeader, kNoQuorum or kPoisoned.
+  virtual Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) = 0;
   virtual void await_leader(Deadline deadline) = 0;
   // Commits all parts as one entry, and fills in `after`; if none has frames, confirms that what they read
-  // was the newest. Passes the write turns on, whatever the outcome. Codes: see Committer::commit.
+  // was the newest. Releases the write locks, whatever the outcome. Codes: see Committer::commit.
   virtual Status commit(std::span<CommitPart> parts, const CommitTerms& terms) = 0;
 
   // Returns when this node shows all that was committed anywhere before the call.
   virtual Status read_barrier(Deadline deadline) = 0;
   // Returns when this node has carried out a checkpoint of the whole cluster.
-  virtual Status checkpoint(Deadline deadline, const BusyHandler& patience) = 0;
+  virtual Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) = 0;
 };
 
 }  // namespace dqlite::vfs

@@ -1,12 +1,12 @@
 // How the connections of this process get to write to one database, and what they bring to a COMMIT.
 //
-// There are two lines. A connection first takes the write turn of its process. In the leader's host that is
-// all; elsewhere it then borrows the turn of the next process on the way there:
+// A connection first acquires the write lock of its own process. In the leader's host that is all. Elsewhere it then
+// leases the lock of the next process on the way to the leader:
 //
-//   guest ──borrows──▶ its host, a follower ──borrows──▶ the leader's host
+//   guest ──lease──▶ its host, a follower ──lease──▶ the leader's host
 //
-// So whatever concerns threads, interpreter locks and connections of one thread is settled within a process
-// [G22]. Any thread; an object lives as long as its node.
+// So whatever concerns threads and interpreter locks is settled within one process [G22]. Any thread; an object
+// lives as long as its node.
 #pragma once
 
 #include <functional>
@@ -22,7 +22,7 @@ namespace dqlite::vfs {
 
 class Lease;
 
-// The right to commit on the tip. A loan ends with the last copy of its permit.
+// The right to commit on the tip. A lease ends with the last copy of its grant.
 struct WriteGrant {
   uint64_t term = 0;
   std::shared_ptr<Lease> lease{};  // null: this process leads
@@ -33,19 +33,19 @@ class WriteAccess {
   virtual ~WriteAccess() = default;
   [[nodiscard]] virtual const std::string& name() const = 0;
   [[nodiscard]] virtual BlockingWriteLock& write_lock() = 0;
-  // Says who keeps `write_lock` for long, or nothing.
+  // Returns a message that names a long holder of `write_lock`, or nothing.
   [[nodiscard]] std::string why_busy(bool for_member = false) {
     const std::string holder = write_lock().long_holder(for_member);
     return holder.empty() ? holder : name() + " is locked by a write transaction of " + holder;
   }
 
-  // Returns a permit for the holder of `write_lock`; the tip is there to be read then. Waits until `deadline`, and
-  // for a first answer a moment longer (`first_reply`). kTimeout: not yet, and the place in line stays;
-  // the sentence may be empty. `timeout_ms`: the connection's.
+  // Returns a grant for the holder of `write_lock`, who can then read the tip. Waits until `deadline`, and for a new
+  // lease at least `first_reply`. kTimeout: not yet, and the request keeps its place in the queue; the message may be
+  // empty. `timeout_ms` is the connection's.
   virtual Result<WriteGrant> ask(Deadline deadline, int timeout_ms) = 0;
-  // Called when a transaction begins to write under that permit: the next `ask` borrows anew.
+  // Called when a transaction begins to write under that grant. The next transaction needs a new lease.
   virtual void claim(const WriteGrant& grant) = 0;
-  // Releases `write_lock`, and a loan that nobody here has a use for.
+  // Releases `write_lock`, and a pending lease that no other connection wants.
   virtual void release(WriteLock::Owner owner) = 0;
 };
 
@@ -64,7 +64,7 @@ struct CommitTerms {
   uint64_t name = 0;
   uint64_t sent_term = 0;
   uint64_t sent_after = 0;
-  // True if that process has lost its link. It may repeat the transaction then, so this one must not.
+  // True if that process has lost its link. It may retry the transaction then, so this one must not.
   std::function<bool()> is_gone{};
   // Not 0: the application has asked for `name`. See TransactionName::after.
   uint64_t named_after = 0;

@@ -1,6 +1,6 @@
 // Owns a socket or a piece of shared memory, in a process whose program knows nothing of it.
 //
-// A forked child closes all of them, or it would keep its parent's snapshots and write turns alive [G17]. A
+// A forked child closes all of them, or it would keep its parent's snapshots and leases alive [G17]. A
 // program may close all its descriptors and get their numbers again for other files: those are neither
 // written to nor closed [G43]. Any thread.
 #pragma once

@@ -19,7 +19,7 @@ namespace sharing = codec::sharing;
 
 class Link {
  public:
-  // The connecting side. The greeting goes out with the first message.
+  // The connecting side. The hello goes out with the first message.
   Link(HeldDescriptor socket, const sharing::Hello& hello, base::SocketStream stream = {});
   // The accepting side. `first_bytes`: what was read from the socket already.
   Link(HeldDescriptor socket, Bytes first_bytes, base::SocketStream stream = {});

@@ -16,13 +16,13 @@ namespace dqlite::vfs {
 class Dialer {
  public:
   virtual ~Dialer() = default;
-  // A number that rises whenever another process may have taken its place: the life of the host, which rises
-  // by 1 before each new host answers anybody, or the term of the leader (0 while none is known). Cheap.
+  // Returns a number that rises whenever another process may have replaced it: the host generation, which rises by 1
+  // before a new host replies to anybody, or the term of the leader (0 while none is known). Cheap.
   [[nodiscard]] virtual uint64_t peer() = 0;
-  // Returns why no write turn can be borrowed there, however long one waits.
+  // Returns why no lease can be granted there, however long one waits.
   virtual Status obstacle() { return Status::ok(); }
-  // Connects. A temporary failure (FailureClass) is tried again soon, and a connection that is under way at
-  // `deadline` goes on for the next call. Other failures are the application's answer.
+  // Connects. A temporary failure (FailureClass) is retried soon, and a connection that is under way at
+  // `deadline` continues for the next call. Other failures are the application's answer.
   virtual Result<std::unique_ptr<Link>> dial(Deadline deadline) = 0;
   // Says who does not answer, and what to do.
   [[nodiscard]] virtual std::string silence() = 0;

@@ -41,7 +41,7 @@ Clock::duration WritePredictor::time_to_write(size_t fingerprint, const LockTimi
 // Updates by two threads at once may count as one, here and below: an estimate is enough.
 void WritePredictor::wrote(size_t fingerprint, Clock::duration think_time, const LockTimings& timings) {
   Stats& stats = stats_[fingerprint];
-  stats.patience = kPatience;
+  stats.reads_left = kReadsUntilForgotten;
   const auto now = static_cast<uint32_t>(
       std::max<int64_t>(1, std::min(think_time, timings.max_think_time) / microseconds(1)));
   const uint32_t before = stats.think_time_us;
@@ -63,7 +63,7 @@ void WritePredictor::went_without(size_t fingerprint, bool was_refused) {
   const int before = stats.refused;
   const int share = before + ((was_refused ? kAll : 0) - before) / 32;
   stats.refused = static_cast<uint16_t>(share);
-  if (stats.pessimistic_left != 0) return;  // it began before the spell
+  if (stats.pessimistic_left != 0) return;  // it began before the period
   if (!was_refused) {
     if (stats.passed < kGoodTrial) stats.passed++;
     if (share <= kManyRefused / 2) stats.doublings = 0;
@@ -91,13 +91,13 @@ void WritePredictor::learn_from(const WritePredictor& other) {
     stats_[i].refused = other.stats_[i].refused.load();
     stats_[i].doublings = other.stats_[i].doublings.load();
     stats_[i].pessimistic_left = other.stats_[i].pessimistic_left.load();
-    stats_[i].patience = other.stats_[i].patience.load();
+    stats_[i].reads_left = other.stats_[i].reads_left.load();
   }
 }
 
 void WritePredictor::only_read(size_t fingerprint) {
-  const uint8_t left = stats_[fingerprint].patience;
-  if (left != 0) stats_[fingerprint].patience = static_cast<uint8_t>(left - 1);
+  const uint8_t left = stats_[fingerprint].reads_left;
+  if (left != 0) stats_[fingerprint].reads_left = static_cast<uint8_t>(left - 1);
 }
 
 }  // namespace dqlite::vfs

@@ -1,13 +1,12 @@
-// Predicts which transactions will write after they have read, from the statement that they begin with.
+// Predicts from its first statement whether a deferred transaction will write.
 //
-// Such a transaction is refused its write if what it has read was changed meanwhile, and many applications
-// and libraries have no answer to that. But they send the same few statements again and again, on any
-// connection. So a transaction whose first statement usually leads to a write can get the write turn before
-// it reads [B1].
+// The write of such a transaction is refused if what it has read was changed meanwhile, and many applications do not
+// retry. But they send the same few statements again and again, on any connection. So a transaction whose first
+// statement usually leads to a write can get the write lock before it reads [B1].
 //
-// Others cannot write meanwhile. So a transaction that usually takes long to its first write goes without,
-// unless those of its kind often conflict. Then they get the turn for a spell, after which they try without
-// again. A trial that fails at once doubles the next spell, since each one costs an application an error.
+// That blocks other writers. So a transaction with a long think time, from its first read to its first write, reads
+// without the lock. If its kind often conflicts, it locks first for a pessimistic period, and then tries without the
+// lock again. A trial that fails at once doubles the next period, because each failure costs the application an error.
 //
 // Any thread; no locks. The guests of a node have one in shared memory, so its layout is a format.
 #pragma once
@@ -29,7 +28,7 @@ class WritePredictor {
   static size_t fingerprint(const char* sql);
 
   [[nodiscard]] bool writes_later(size_t fingerprint) const {
-    return fingerprint != 0 && stats_[fingerprint].patience != 0;
+    return fingerprint != 0 && stats_[fingerprint].reads_left != 0;
   }
   // True if any transaction of this kind has written, however long ago.
   [[nodiscard]] bool has_written(size_t fingerprint) const { return stats_[fingerprint].think_time_us != 0; }
@@ -38,7 +37,7 @@ class WritePredictor {
     std::atomic<bool>& was_seen = stats_[fingerprint].was_seen;
     return !was_seen && !was_seen.exchange(true);
   }
-  // True if such a transaction should get the write turn before it reads.
+  // True if such a transaction should get the write lock before it reads.
   [[nodiscard]] bool wants_lock(size_t fingerprint, const LockTimings& timings) const;
   // How long the transaction may take from its first read to its first write: twice what others that began
   // alike have taken.
@@ -46,27 +45,27 @@ class WritePredictor {
   // Notes a first write. `think_time`: the time since the first read.
   void wrote(size_t fingerprint, Clock::duration think_time, const LockTimings& timings);
   void only_read(size_t fingerprint);
-  // Notes that a transaction had no turn before it read, and whether its write was refused for that.
+  // Notes that a transaction had no lock before it read, and whether its write was refused for that.
   void went_without(size_t fingerprint, bool was_refused);
-  // Notes that a transaction had the turn before it read.
+  // Notes that a transaction had the lock before it read.
   void had_lock(size_t fingerprint, const LockTimings& timings);
   // Takes over what `other` knows of transactions that are not expected to write here.
   void learn_from(const WritePredictor& other);
 
  private:
-  // After so many transactions in a row that only read, none is expected to write. A needless turn keeps
-  // others waiting for a moment; a missing one costs somebody an error.
-  static constexpr uint8_t kPatience = 4;
+  // After this many transactions in a row that only read, the next one is not expected to write. If higher, readers
+  // block writers for longer. If lower, more writes are refused.
+  static constexpr uint8_t kReadsUntilForgotten = 4;
 
   struct Stats {
-    std::atomic<uint8_t> patience{0};
-    std::atomic<uint8_t> doublings{0};  // of the next spell
-    std::atomic<uint8_t> passed{0};     // without the turn, since the last refusal
+    std::atomic<uint8_t> reads_left{0};
+    std::atomic<uint8_t> doublings{0};  // of the next pessimistic period
+    std::atomic<uint8_t> passed{0};     // without the lock, since the last refusal
     std::atomic<bool> was_seen{false};
     std::atomic<uint32_t> think_time_us{0};  // the longest of late, from first read to first write; 0: none
     std::atomic<uint32_t> usual_us{0};       // the average
-    std::atomic<uint16_t> refused{0};        // share of those without the turn, in 65536ths
-    std::atomic<uint16_t> pessimistic_left{0};  // of the present spell
+    std::atomic<uint16_t> refused{0};        // share of those without the lock, in 65536ths
+    std::atomic<uint16_t> pessimistic_left{0};  // of the present pessimistic period
   };
 
   std::array<Stats, 1024> stats_{};

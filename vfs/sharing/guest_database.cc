@@ -10,8 +10,7 @@ constexpr std::chrono::milliseconds kFollowTime{100};
 
 }  // namespace
 
-// A proposal of the host's own threads may be lost with the host, and nobody would send it again. So a
-// transaction does not stand on one before it is committed, or has had the time to leave that process.
+// Before it returns, proposals of the host's own threads get the time to be committed (failover_grace.h).
 Result<WriteGrant> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
   std::shared_ptr<Lease> lease = node_.lease_client().pending_lease(*this, timeout_ms);
   const Result<sharing::Grant> granted = lease->await(deadline);
@@ -22,7 +21,7 @@ Result<WriteGrant> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
       lease->granted_at() + node_.timings().grace_for_host_commit.load(), [&](const PublishedState& state) {
         return state.newest.sequence >= std::min(state.tip.sequence, known->published().own_until.load());
       });
-  return WriteGrant{granted->term, std::move(lease)};  // the term comes with the turn [G66]
+  return WriteGrant{granted->term, std::move(lease)};  // the term comes with the grant [G66]
 }
 
 void GuestDatabase::release(WriteLock::Owner owner) {
@@ -37,7 +36,7 @@ std::shared_ptr<Mapping> GuestDatabase::newest() {
 
 Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline) {
   const Result<std::shared_ptr<Mapping>> mapped = node_.map(name_, deadline);
-  move_on();  // the last life may have caught up since anybody looked
+  move_on();  // the last generation may have caught up since the last check
   MutexLock lock(mutex_);
   const Code code = mapped.status().code();
   if (code != Code::kTimeout) refusal_ = code == Code::kPoisoned ? Status::ok() : mapped.status();
@@ -47,7 +46,7 @@ Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline d
   const bool is_older =
       next->link()->generation() < newest_->link()->generation() || next->published().is_retired != 0;
   if (newest_ != outdated && (newest_->is_current() || is_older)) return Status::ok();  // another was faster
-  // A life that this process has missed may have shown more than the one before.
+  // If this process skipped a host generation, that host may have published newer commits than its predecessor.
   const bool follows = next->link()->generation() <= newest_->link()->generation() + 1;
   if (follows && !newest_->may_be_behind && newest_->published().is_retired == 0) next->may_be_behind = false;
   next->published().writable.write_predictor.learn_from(shown_->published().writable.write_predictor);

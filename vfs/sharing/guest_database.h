@@ -1,9 +1,9 @@
-// One database in a guest: the write turn among its threads, and the life of a host that its snapshots read.
+// One database in a guest: the write lock of its threads, and the host generation that its snapshots read.
 //
 // A new host may know less than the last one had shown, until the cluster has confirmed its log. So snapshots
 // begin in the old memory, which nobody changes, until the new one has at least as much: reads neither pause
-// nor go back [G11]. Nothing newer can be missed meanwhile, since every snapshot looks at the number of the
-// life first [G59]. Any thread; the mutex is not held over a message.
+// nor go back [G11]. Nothing newer can be missed meanwhile, since every snapshot checks the
+// generation first [G59]. Any thread; the mutex is not held over a message.
 #pragma once
 
 #include <memory>
@@ -36,7 +36,7 @@ class GuestDatabase final : public WriteAccess {
   Status refusal();
   // See DatabaseSet::wait_timed_out.
   bool wait_timed_out(int timeout_ms);
-  // Maps a new life ahead of the connections, and frees old ones. False: there is more to do later.
+  // Maps a new generation ahead of the connections, and frees old ones. False: there is more to do later.
   bool follow(const std::shared_ptr<ReadLink>& link);
 
   void teach(WritePredictor& other);
@@ -53,7 +53,8 @@ class GuestDatabase final : public WriteAccess {
   GuestNode& node_;
   const std::string name_;
   BlockingWriteLock write_lock_;
-  std::atomic<uint64_t> silent_at_{UINT64_MAX};  // GuestNode::answer_count before the last wait in vain
+  std::atomic<uint64_t> silent_at_{
+      UINT64_MAX};  // GuestNode::answer_count before the last wait that timed out
   Mutex mutex_;
   std::shared_ptr<Mapping> shown_ DQLITE_GUARDED_BY(mutex_);
   std::shared_ptr<Mapping> newest_ DQLITE_GUARDED_BY(mutex_);

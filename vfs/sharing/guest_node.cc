@@ -101,7 +101,7 @@ Result<std::shared_ptr<ReadLink>> GuestNode::read_link(Deadline deadline) {
     if (std::exchange(read_link_, nullptr) != nullptr) lease_client_.links().clear();
     Result<std::unique_ptr<Link>> link = lease_client_.links().take(Clock::now());
     if (link) {
-      (void)(*link)->flush(Clock::now());  // the greeting; a link that has ended says so later
+      (void)(*link)->flush(Clock::now());  // the hello; a link that has ended says so later
       return read_link_ = std::make_shared<ReadLink>(std::move(*link));
     }
     if (link.status().code() != Code::kTimeout || Clock::now() >= deadline) return link.status();
@@ -151,7 +151,7 @@ bool GuestNode::is_in_touch() {
 
 template <typename Request>
 Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline,
-                                     const std::function<bool()>& goes_on) {
+                                     const std::function<bool()>& keeps_waiting) {
   LinkPool& links = lease_client_.links();
   std::unique_ptr<Link> link;
   Status waiting;
@@ -180,25 +180,27 @@ Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline,
     }
     if (link->is_broken())
       return Status(Code::kUnknown, "the process that ran the node ended before it answered");
-  } while (Clock::now() < deadline && (!goes_on || goes_on()));
+  } while (Clock::now() < deadline && (!keeps_waiting || keeps_waiting()));
   return waiting ? Status(Code::kTimeout, host_.silence()) : waiting;
 }
 
-Result<Bytes> GuestNode::call(ByteView request, Deadline deadline, const std::function<bool()>& goes_on) {
-  Result<sharing::Done> done = ask(sharing::Call{Bytes(request.begin(), request.end())}, deadline, goes_on);
+Result<Bytes> GuestNode::call(ByteView request, Deadline deadline,
+                              const std::function<bool()>& keeps_waiting) {
+  Result<sharing::Done> done =
+      ask(sharing::Call{Bytes(request.begin(), request.end())}, deadline, keeps_waiting);
   if (!done) return done.status();
   return std::move(done->bytes);
 }
 
 Status GuestNode::wait(sharing::Wait::What what, const std::string& database, Deadline deadline,
-                       const std::function<bool()>& goes_on) {
+                       const std::function<bool()>& keeps_waiting) {
   const Deadline end = deadline + timings_.reply_margin;
   for (;; lease_client_.links().pause(end)) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()).count();
     const sharing::Wait request{what, static_cast<uint32_t>(std::max<int64_t>(left, 0)), database};
-    Status status = ask(request, end, goes_on).status();
+    Status status = ask(request, end, keeps_waiting).status();
     if (status.code() != Code::kUnknown) return status;
-    if (Clock::now() >= end || (goes_on && !goes_on())) return {Code::kTimeout, status.message()};
+    if (Clock::now() >= end || (keeps_waiting && !keeps_waiting())) return {Code::kTimeout, status.message()};
   }
 }
 
@@ -218,10 +220,10 @@ Status GuestNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) 
 }
 
 // The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.
-Status GuestNode::checkpoint(Deadline deadline, const BusyHandler& patience) {
-  bool has_patience = static_cast<bool>(patience);
+Status GuestNode::checkpoint(Deadline deadline, const BusyHandler& busy_handler) {
+  bool may_wait = static_cast<bool>(busy_handler);
   return wait(sharing::Wait::kCheckpoint, "", deadline, [&] {
-    has_patience = has_patience && patience();
+    may_wait = may_wait && busy_handler();
     return true;
   });
 }

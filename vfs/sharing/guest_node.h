@@ -1,5 +1,5 @@
 // A node that another process of this machine runs, as a guest uses it: connections read its shared memory,
-// and borrow its write turn. The object goes on over changes of the host. Any thread.
+// and lease its write lock. The object outlives changes of the host. Any thread.
 #pragma once
 
 #include <atomic>
@@ -21,16 +21,16 @@ class ReadLink;
 
 class GuestNode final : public NodeAccess {
  public:
-  // `host` reaches the door of whichever process runs the node.
+  // `host` reaches the guest listener of whichever process runs the node.
   GuestNode(Files& files, NodePaths paths, Dialer& host, const LockTimings& timings = kLockTimings);
   ~GuestNode() override;
 
   // --- for the extension ---
   // Has LeaseService::call answer `request`, and waits for a host if there is none. kTimeout: there was none
-  // by `deadline`, or it did not answer by then or while `goes_on`, which is asked every 20 ms. kUnknown: it
+  // by `deadline`, or it did not answer by then or while `keeps_waiting`, which is asked every 20 ms. kUnknown: it
   // ended before it answered.
-  Result<Bytes> call(ByteView request, Deadline deadline, const std::function<bool()>& goes_on = {});
-  // Keeps in touch with the host until `deadline`: moves the databases to a new life, and frees old ones. One
+  Result<Bytes> call(ByteView request, Deadline deadline, const std::function<bool()>& keeps_waiting = {});
+  // Keeps in touch with the host until `deadline`: moves the databases to a new generation, and frees old ones. One
   // thread calls this again and again. False, at once: no host is there, or it has just ended.
   bool watch_host(Deadline deadline);
   // True if a host has not ended its link yet.
@@ -40,10 +40,10 @@ class GuestNode final : public NodeAccess {
   // Makes `knows` true for the databases of `former`, the node that this process has resigned from. Called
   // before the first connection.
   void inherit_names(NodeAccess& former) { former_ = &former; }
-  // Takes the place of `watch_host` after `supersede`. False: a read of an old life is still open, and keeps
+  // Replaces `watch_host` after `supersede`. False: a read of an old generation is still open, and keeps
   // the file pinned until a call after its end.
   bool free_old_generations();
-  // Takes this process out of the node, as dqlite_stop() does: writes are refused, reads go on as far as they
+  // Takes this process out of the node, as dqlite_stop() does: writes are refused, reads continue as far as they
   // can, and the files are not guarded.
   void stop();
 
@@ -59,11 +59,11 @@ class GuestNode final : public NodeAccess {
   NodeAccess* successor() override { return successor_; }
   bool leads_here() override { return false; }
   bool is_writable(bool) override { return !is_stopped_ && !checks_.has_failed(); }
-  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& patience) override;
-  void await_leader(Deadline) override {}  // the stand-in does
+  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) override;
+  void await_leader(Deadline) override {}  // the host's LeaseSession does
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
   Status read_barrier(Deadline deadline) override { return wait(sharing::Wait::kReadBarrier, "", deadline); }
-  Status checkpoint(Deadline deadline, const BusyHandler& patience) override;
+  Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;
 
   // --- for its databases ---
   [[nodiscard]] LeaseClient& lease_client() { return lease_client_; }
@@ -74,14 +74,15 @@ class GuestNode final : public NodeAccess {
   Result<std::shared_ptr<Mapping>> map(const std::string& name, Deadline deadline);
   // Asks the host, and the next one if that ends meanwhile. kTimeout: none answered.
   Status wait(sharing::Wait::What what, const std::string& database, Deadline deadline,
-              const std::function<bool()>& goes_on = {});
+              const std::function<bool()>& keeps_waiting = {});
   // Called when a connection is closed or has moved.
   void connection_left();
 
  private:
   Result<std::shared_ptr<ReadLink>> read_link(Deadline deadline);
   template <typename Request>
-  Result<sharing::Done> ask(const Request& request, Deadline deadline, const std::function<bool()>& goes_on);
+  Result<sharing::Done> ask(const Request& request, Deadline deadline,
+                            const std::function<bool()>& keeps_waiting);
   std::vector<GuestDatabase*> databases();
   bool follow(const std::shared_ptr<ReadLink>& link);
 
@@ -99,7 +100,7 @@ class GuestNode final : public NodeAccess {
   std::shared_ptr<ReadLink> read_link_ DQLITE_GUARDED_BY(mutex_);
   std::map<std::string, std::unique_ptr<GuestDatabase>> databases_ DQLITE_GUARDED_BY(mutex_);
   int connections_ DQLITE_GUARDED_BY(mutex_) = 1;  // and 1 until `supersede`
-  LeaseClient lease_client_;                       // last: its thread uses the databases' turns
+  LeaseClient lease_client_;                       // last: its thread uses the databases' locks
 };
 
 }  // namespace dqlite::vfs

@@ -34,7 +34,7 @@ TEST(WritePredictor, one_write_is_remembered_until_four_in_a_row_only_read) {
   }
 }
 
-TEST(WritePredictor, the_turn_is_for_those_that_write_soon_or_are_in_each_others_way) {
+TEST(WritePredictor, transactions_lock_first_if_they_write_soon_or_conflict_often) {
   using std::chrono::milliseconds;
   const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
   write_predictor.wrote(fingerprint, {}, kLockTimings);
@@ -51,8 +51,8 @@ TEST(WritePredictor, the_turn_is_for_those_that_write_soon_or_are_in_each_others
   int had = 0;
   for (; write_predictor.wants_lock(fingerprint, kLockTimings); had++)
     write_predictor.had_lock(fingerprint, kLockTimings);
-  CHECK(had > 20);                 // after these, one transaction tries without the turn
-  for (int i = 0; i < 400; i++) {  // the first of these conflicts begin further spells
+  CHECK(had > 20);                 // after these, one transaction tries without the lock
+  for (int i = 0; i < 400; i++) {  // the first of these conflicts begin further periods
     CHECK_TRUE(i < 100 || !write_predictor.wants_lock(fingerprint, kLockTimings));
     while (write_predictor.wants_lock(fingerprint, kLockTimings))
       write_predictor.had_lock(fingerprint, kLockTimings);
@@ -79,7 +79,7 @@ TEST(WritePredictor, a_kind_that_always_conflicts_is_refused_ever_more_rarely_an
     return without;
   };
   CHECK_COMPARE(run(10000, true), <=, 16);
-  CHECK_COMPARE(run(10000, false), >=, 7500);  // a spell lasts five seconds at most
+  CHECK_COMPARE(run(10000, false), >=, 7500);  // a period lasts five seconds at most
 }
 
 TEST(WritePredictor, a_kind_that_becomes_slow_keeps_others_waiting_once) {

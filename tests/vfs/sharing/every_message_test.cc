@@ -1,4 +1,4 @@
-// A fault at each message of a transaction in turn. The transaction is committed once or not at all, in all of
+// A fault at each message of a transaction, one at a time. The transaction is committed once or not at all, in all of
 // its databases, and its answer is true.
 
 #include "tests/vfs/sharing/machines.h"
@@ -13,8 +13,8 @@ enum class Mishap : uint8_t {
   kLinkBreaks,
   kLinkBreaksBehindIt,  // the message still arrives, if it is a request
   kAnotherWrites,       // while the link is broken
-  kLenderDies,
-  kBorrowerDies,
+  kServerDies,
+  kClientDies,
 };
 
 struct Shape {
@@ -54,13 +54,13 @@ TEST_GROUP_BASE(EveryMessage, HostAndGuest) {
       route.cut_caller();
       return route.release();
     }
-    route.close(mishap == Mishap::kBorrowerDies ? Code::kPoisoned : Code::kTimeout);
+    route.close(mishap == Mishap::kClientDies ? Code::kPoisoned : Code::kTimeout);
     if (mishap == Mishap::kAnotherWrites) Session(host).run("UPDATE rival SET v = v + 1");
-    if (mishap == Mishap::kLenderDies) lease_server.restart();
-    if (mishap != Mishap::kBorrowerDies) route.reopen();
+    if (mishap == Mishap::kServerDies) lease_server.restart();
+    if (mishap != Mishap::kClientDies) route.reopen();
   }
 
-  // Takes the turns on the leader, so that none may have been left behind, and nothing is under way.
+  // Takes the write locks on the leader, so that none may have been left behind, and nothing is under way.
   std::string final_counters(const Shape& shape) {
     Session own(host);
     own.attach("second");
@@ -90,7 +90,7 @@ TEST_GROUP_BASE(EveryMessage, HostAndGuest) {
     const std::string raised = std::to_string(before + 1) + "\n";
     if (code == SQLITE_OK) CHECK_EQUAL_TEXT(raised, sql.rows(shape.counters), place.c_str());
     const bool may_fail =
-        mishap == Mishap::kBorrowerDies || (mishap == Mishap::kAnotherWrites && code == kNotCommitted);
+        mishap == Mishap::kClientDies || (mishap == Mishap::kAnotherWrites && code == kNotCommitted);
     CHECK_TEXT(code == SQLITE_OK || may_fail, place.c_str());
     const std::string after = final_counters(shape);
     const bool is_committed = code == SQLITE_OK || (code == kLeadershipLost && after == raised);
@@ -106,7 +106,7 @@ TEST_GROUP_BASE(EveryMessage, HostAndGuest) {
     sql.attach("second");
     for (const Shape& shape : kShapes) {
       for (const Mishap mishap : {Mishap::kLinkBreaks, Mishap::kLinkBreaksBehindIt, Mishap::kAnotherWrites,
-                                  Mishap::kLenderDies, Mishap::kBorrowerDies}) {
+                                  Mishap::kServerDies, Mishap::kClientDies}) {
         int number = 1;
         while (try_message(number, mishap, shape, sql, route, lease_server)) number++;
         CHECK(number > shape.least_messages);

@@ -59,7 +59,7 @@ TEST(Fetch, a_snapshot_gets_no_page_of_a_later_checkpoint) {
   });
 }
 
-TEST(Fetch, a_page_stays_while_a_statement_stands_on_it_and_the_cache_takes_a_newer_one) {
+TEST(Fetch, a_page_stays_while_a_statement_uses_it_and_the_cache_takes_a_newer_one) {
   in_both([&](Session& sql, const Process& process) {
     sqlite3_stmt* statement = nullptr;
     sqlite3_prepare_v2(sql.handle(),
@@ -79,7 +79,7 @@ TEST(Fetch, a_page_stays_while_a_statement_stands_on_it_and_the_cache_takes_a_ne
 
 TEST(Fetch, a_fetched_page_counts_as_read_when_the_transaction_writes) {
   in_both([&](Session& sql, const Process& process) {
-    // Each statement text is new, so that no transaction gets the turn before it reads.
+    // Each statement text is new, so that no transaction gets the lock before it reads.
     const std::string name = &process == &host ? "host" : "guest";
     sql.run("BEGIN; SELECT v AS first_" + name + " FROM t WHERE id = 3");
     writer.run("UPDATE t SET v = 5 WHERE id = 4");

@@ -26,7 +26,7 @@ TEST_GROUP_BASE(FollowerWrite, HostAndGuest) {
   }
 };
 
-TEST(FollowerWrite, G60_all_processes_write_in_turn) {
+TEST(FollowerWrite, G60_all_processes_write_alternately) {
   for (Process* process : both()) {
     own.run(kRaise);
     Session(*process).run(kRaise);
@@ -59,7 +59,7 @@ TEST(FollowerWrite, G42_commit_returns_when_every_connection_of_the_node_sees_it
   }
 }
 
-TEST(FollowerWrite, G45_pages_that_stand_on_another_content_are_refused) {
+TEST(FollowerWrite, G45_pages_with_another_base_are_refused) {
   Database& copy = follower.node().database();
   CommitMark wrong = copy.committed().mark;
   wrong.checksum++;
@@ -117,7 +117,7 @@ TEST(FollowerWrite, G23_a_follower_that_is_elected_stops_waiting_for_the_last_le
   Session(follower).run(kRaise);
 }
 
-TEST(FollowerWrite, G23_a_follower_that_is_elected_does_not_keep_a_turn_that_it_has_asked_of_itself) {
+TEST(FollowerWrite, G23_an_elected_follower_does_not_keep_a_lease_that_it_requested_from_itself) {
   HostWriter& writer = follower.node().access().writer(follower.node().database());
   const LockOwner owner;
   CHECK_TRUE(writer.write_lock().acquire(&owner));
@@ -177,7 +177,7 @@ TEST(FollowerWrite, G48_a_repeated_commit_waits_for_the_one_that_is_still_on_its
   LONGS_EQUAL(2, sql.number(kCounter));
 }
 
-TEST(FollowerWrite, G48_a_stand_in_does_not_commit_after_its_guest_has_heard_of_a_refusal) {
+TEST(FollowerWrite, G48_a_host_does_not_commit_after_its_guest_was_told_of_a_refusal) {
   Session sql(far_guest);
   sql.run("BEGIN; UPDATE counter SET v = 100");
   follower.route.cut();
@@ -213,7 +213,7 @@ TEST(FollowerWrite, G50_an_open_statement_reads_on_although_the_entry_has_its_pa
   }
 }
 
-TEST(FollowerWrite, G58_a_follower_that_is_behind_gives_the_turn_back_until_it_has_caught_up) {
+TEST(FollowerWrite, G58_a_follower_that_is_behind_releases_its_lease_until_it_has_caught_up) {
   Session sql(follower);
   follower.fall_behind();
   own.run(kRaise);
@@ -225,10 +225,10 @@ TEST(FollowerWrite, G58_a_follower_that_is_behind_gives_the_turn_back_until_it_h
   LONGS_EQUAL(4, sql.number(kCounter));
 }
 
-TEST(FollowerWrite, G63_a_stopped_guest_of_a_follower_does_not_keep_the_turn_of_the_leader) {
+TEST(FollowerWrite, G63_a_stopped_guest_of_a_follower_does_not_keep_the_lock_of_the_leader) {
   Session sql(far_guest);
   sql.run("BEGIN; UPDATE counter SET v = 100");
-  // The leader hears no more heartbeats, and so keeps its long patience: the follower has to act.
+  // The leader hears no more heartbeats, and so keeps its long timeout: the follower has to act.
   follower.route.hold_next(Kind::kHeartbeat);
   eventually([&] { return follower.route.is_holding(); });
   cluster.timings->lease_timeout = std::chrono::milliseconds(1);
@@ -239,7 +239,7 @@ TEST(FollowerWrite, G63_a_stopped_guest_of_a_follower_does_not_keep_the_turn_of_
   LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
 }
 
-TEST(FollowerWrite, a_forgotten_transaction_loses_the_turn_after_the_idle_time) {
+TEST(FollowerWrite, a_forgotten_transaction_loses_its_lease_after_the_idle_time) {
   cluster.idle = std::chrono::milliseconds(30);
   follower.restart();
   for (Process* process : both()) {
@@ -250,7 +250,7 @@ TEST(FollowerWrite, a_forgotten_transaction_loses_the_turn_after_the_idle_time) 
   }
 }
 
-TEST(FollowerWrite, G65_the_loan_ends_with_the_commit) {
+TEST(FollowerWrite, G65_the_lease_ends_with_the_commit) {
   Session sql(follower);
   sql.run(kRaise);
   follower.route.freeze();
@@ -301,7 +301,7 @@ TEST(FollowerWrite, the_transaction_of_a_guest_outlives_its_host_while_others_wa
   LONGS_EQUAL(102, own.number(kCounter));
 }
 
-TEST(FollowerWrite, the_turn_of_a_guest_whose_machine_does_not_come_back_is_passed_on) {
+TEST(FollowerWrite, the_lease_of_a_guest_expires_if_its_machine_does_not_return) {
   cluster.timings->grace_for_lease = std::chrono::milliseconds(20);
   Session sql(far_guest);
   sql.run("BEGIN; UPDATE counter SET v = 100");
@@ -311,14 +311,14 @@ TEST(FollowerWrite, the_turn_of_a_guest_whose_machine_does_not_come_back_is_pass
   LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
 }
 
-TEST(FollowerWrite, the_turn_is_lent_when_the_proposals_of_the_leader_are_committed) {
+TEST(FollowerWrite, the_lease_is_granted_when_the_proposals_of_the_leader_are_committed) {
   Session sql(follower);
   std::future<int> first = own.propose(host, kRaise);
   std::future<int> second = sql.start(kRaise);
   eventually([&] { return follower.route.count(Kind::kWaiting) != 0; });
-  const int lent = follower.route.count(Kind::kGrant);
+  const int granted = follower.route.count(Kind::kGrant);
   host.replicator().resume();
-  LONGS_EQUAL(0, lent);
+  LONGS_EQUAL(0, granted);
   LONGS_EQUAL(SQLITE_OK, second.get());
   LONGS_EQUAL(3, sql.number(kCounter));
 }

@@ -89,7 +89,7 @@ TEST(GuestRead, G4_what_is_kept_for_a_guest_is_named_and_goes_with_its_link) {
   LONGS_EQUAL(kSnapshotLost, sql.attempt(kSumOfAll));
 }
 
-TEST(GuestRead, G5_a_writer_gets_no_frame_that_has_the_sequence_of_a_withdrawn_one) {
+TEST(GuestRead, G5_a_writer_gets_no_frame_that_has_the_sequence_of_a_discarded_one) {
   std::future<int> lost = own.propose(host, "UPDATE t SET v = 100");
   sql.run("BEGIN; UPDATE counter SET v = 7");
   host.lead();
@@ -100,7 +100,7 @@ TEST(GuestRead, G5_a_writer_gets_no_frame_that_has_the_sequence_of_a_withdrawn_o
   LONGS_EQUAL(1, sql.number(kCounter));
 }
 
-TEST(GuestRead, G5_withdrawn_pages_do_not_stay_in_the_cache_of_SQLite) {
+TEST(GuestRead, G5_discarded_pages_do_not_stay_in_the_cache_of_SQLite) {
   std::future<int> lost = own.propose(host, "UPDATE t SET v = 100");
   sql.run("BEGIN IMMEDIATE");
   LONGS_EQUAL(2000, sql.number(kSumOfAll));
@@ -111,13 +111,13 @@ TEST(GuestRead, G5_withdrawn_pages_do_not_stay_in_the_cache_of_SQLite) {
   LONGS_EQUAL(60, sql.number(kSumOfAll));
 }
 
-TEST(GuestRead, G5_a_committed_snapshot_outlasts_more_withdrawals_than_are_remembered) {
+TEST(GuestRead, G5_a_committed_snapshot_outlasts_more_discards_than_are_remembered) {
   begin();
   for (size_t i = 0; i < Published::kStates + 2; i++) discard(kRaise);
   LONGS_EQUAL(20, sql.number(kSumOfAll));
 }
 
-TEST(GuestRead, G5_a_host_that_stops_within_a_withdrawal_leaves_a_state_that_can_be_read) {
+TEST(GuestRead, G5_a_host_that_stops_while_it_discards_frames_leaves_a_readable_state) {
   std::future<int> code = own.propose(host, kRaise);
   const int descriptor = (*host.lease_server().publisher(host.node().database()))->descriptor();
   const Result<SharedMemory> memory = SharedMemory::map(HeldDescriptor(::dup(descriptor)), sizeof(Published));

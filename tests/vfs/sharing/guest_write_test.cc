@@ -1,4 +1,4 @@
-// How guests get the write turn, lose it and give it back.
+// How guests acquire, lose and release a lease.
 
 #include "tests/vfs/sharing/machines.h"
 
@@ -10,8 +10,8 @@ TEST_GROUP_BASE(GuestWrite, HostAndGuest) {
   Session own{host};
   Session sql{guest};
 
-  // Lets the stand-in take the pause between two heartbeats for silence.
-  void lose_the_turn() {
+  // Lets the host take the pause between two heartbeats for silence.
+  void lose_the_lease() {
     cluster.timings->lease_timeout = std::chrono::milliseconds(1);  // counts from the next heartbeat
     eventually([&] { return !host.write_lock().holder().exists; });
     cluster.timings->lease_timeout = kLongTime;
@@ -30,7 +30,7 @@ TEST(GuestWrite, SQLite_keeps_its_cache_after_a_commit) {
   LONGS_EQUAL(60, own.number(kSumOfAll));
 }
 
-TEST(GuestWrite, the_next_writer_stands_on_a_proposal_of_another_process) {
+TEST(GuestWrite, the_next_writer_depends_on_a_proposal_of_another_process) {
   Session second(guest);
   std::future<int> codes[] = {sql.propose(host, kRaise), own.propose(host, kRaise),
                               second.propose(host, kRaise)};
@@ -39,7 +39,7 @@ TEST(GuestWrite, the_next_writer_stands_on_a_proposal_of_another_process) {
   LONGS_EQUAL(4, sql.number(kCounter));
 }
 
-TEST(GuestWrite, the_turn_comes_back_however_a_transaction_ends) {
+TEST(GuestWrite, the_lease_is_released_however_a_transaction_ends) {
   sql.run("BEGIN; UPDATE counter SET v = 100; ROLLBACK");
   own.run(kRaise);
   LONGS_EQUAL(SQLITE_CONSTRAINT_PRIMARYKEY, sql.attempt("INSERT INTO counter(id) VALUES(1)"));
@@ -66,21 +66,21 @@ TEST(GuestWrite, a_transaction_without_changes_succeeds_while_the_next_writer_wa
   sql.run("BEGIN IMMEDIATE");
   std::future<int> code = sql.start("COMMIT");
   std::future<int> after = next.start(kRaise);
-  code.wait_for(std::chrono::milliseconds(50));  // a loan that counts as unused would end meanwhile
+  code.wait_for(std::chrono::milliseconds(50));  // a lease that counts as unused would end meanwhile
   host.replicator().resume();
   LONGS_EQUAL(SQLITE_OK, code.get());
 }
 
-TEST(GuestWrite, G14_a_writer_that_lost_its_turn_does_not_replace_the_pages_of_the_next) {
+TEST(GuestWrite, G14_a_writer_that_lost_its_lease_does_not_replace_the_pages_of_the_next) {
   sql.run("BEGIN; UPDATE counter SET v = 100");
-  lose_the_turn();
+  lose_the_lease();
   own.run(kRaise);
   LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
   STRCMP_CONTAINS("lost its turn", sql.message().c_str());
   LONGS_EQUAL(2, sql.number(kCounter));
 }
 
-TEST(GuestWrite, G15_a_writer_that_lost_its_turn_waits_for_the_one_that_has_it) {
+TEST(GuestWrite, G15_a_writer_that_lost_its_lease_waits_for_the_new_holder) {
   sql.run("BEGIN; UPDATE counter SET v = 100");
   guest.route.cut();
   own.run("BEGIN; UPDATE counter SET v = 2");
@@ -93,12 +93,12 @@ TEST(GuestWrite, G15_a_writer_that_lost_its_turn_waits_for_the_one_that_has_it) 
 
 TEST(GuestWrite, G24_a_writer_that_was_late_commits_if_nobody_wrote_meanwhile) {
   sql.run("BEGIN; UPDATE counter SET v = 100");
-  lose_the_turn();
+  lose_the_lease();
   sql.run("COMMIT");
   LONGS_EQUAL(100, own.number(kCounter));
 }
 
-TEST(GuestWrite, G21_of_two_that_take_two_turns_crosswise_one_gives_way) {
+TEST(GuestWrite, G21_two_transactions_that_lock_in_opposite_order_do_not_deadlock) {
   Guest other(host);
   Session rival(other);
   sql.attach("second");
@@ -125,7 +125,7 @@ TEST(GuestWrite, G22_a_connection_does_not_wait_for_another_of_its_thread) {
   LONGS_EQUAL(asked, guest.route.count(Kind::kAcquire));
 }
 
-TEST(GuestWrite, G23_a_turn_that_comes_when_the_statement_has_given_up_is_given_back) {
+TEST(GuestWrite, G23_a_lease_that_is_granted_after_the_statement_has_given_up_is_released) {
   guest.route.hold_next(Kind::kGrant);
   sql.busy_timeout(0);
   eventually([&] { return sql.attempt(kRaise) == SQLITE_BUSY && guest.route.is_holding(); });
@@ -151,7 +151,7 @@ TEST(GuestWrite, G44_a_host_without_a_thread_is_busy_and_says_so) {
   sql.run(kRaise);
 }
 
-TEST(GuestWrite, G57_the_stand_in_waits_in_line_while_the_busy_handler_sleeps_by_itself) {
+TEST(GuestWrite, G57_the_host_keeps_the_place_of_a_guest_whose_busy_handler_sleeps_by_itself) {
   own.run("BEGIN; UPDATE counter SET v = 10");
   const auto handler = [](void*, int) {
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
@@ -161,7 +161,7 @@ TEST(GuestWrite, G57_the_stand_in_waits_in_line_while_the_busy_handler_sleeps_by
   std::future<int> code = sql.start("UPDATE t SET v = 2");
   eventually(
       [&] { return guest.route.count(Kind::kWaiting) != 0 && host.write_lock().queue_size().waiting == 1; });
-  // The turn is hardly ever free.
+  // The lock is hardly ever free.
   eventually([&] {
     own.run("COMMIT; BEGIN; UPDATE counter SET v = v + 1");
     return is_done(code);

@@ -20,7 +20,7 @@ TEST_GROUP_BASE(HostChange, HostAndGuest) {
     }
     return count;
   }
-  // Lets a snapshot wait in vain for the memory of a new host.
+  // Lets a snapshot time out while it waits for the memory of a new host.
   void miss_the_new_host(const DatabaseAccess& hasty) {
     guest.route.close();
     host.restart();
@@ -29,7 +29,7 @@ TEST_GROUP_BASE(HostChange, HostAndGuest) {
   }
 };
 
-TEST(HostChange, reads_go_on_without_a_host) {
+TEST(HostChange, reads_continue_without_a_host) {
   host.checkpoint();
   Session(guest).run(kRaise);
   host.kill();
@@ -71,7 +71,7 @@ TEST(HostChange, G7_a_page_that_the_next_host_has_overwritten_is_lost_and_not_wr
   LONGS_EQUAL(kSnapshotLost, old.attempt(kSumOfAll));
 }
 
-TEST(HostChange, G9_the_same_sequence_in_a_new_life_is_another_state) {
+TEST(HostChange, G9_the_same_sequence_in_a_new_generation_is_another_state) {
   for (int generation = 2; generation < 5; generation++) {
     Session(host).run(kRaise);
     host.checkpoint();
@@ -81,7 +81,7 @@ TEST(HostChange, G9_the_same_sequence_in_a_new_life_is_another_state) {
   }
 }
 
-TEST(HostChange, G10_an_open_transaction_goes_on_if_nobody_wrote_in_between) {
+TEST(HostChange, G10_an_open_transaction_continues_if_nobody_wrote_in_between) {
   sql.run(kRaise);
   sql.run("BEGIN; UPDATE counter SET v = v + 1");
   host.restart();
@@ -114,7 +114,7 @@ TEST(HostChange, G11_reads_neither_wait_nor_go_back_while_the_next_host_knows_le
   LONGS_EQUAL(3, sql.number(kCounter));
 }
 
-TEST(HostChange, G11_a_guest_that_has_missed_a_life_waits_until_the_host_has_caught_up) {
+TEST(HostChange, G11_a_guest_that_skipped_a_generation_waits_until_the_host_has_caught_up) {
   host.checkpoint();
   sql.run("CREATE TEMP TABLE seen(v); SELECT v FROM counter");
   host.restart();
@@ -160,7 +160,7 @@ TEST(HostChange, lost_proposals_come_before_new_writers_in_whatever_order_they_r
   LONGS_EQUAL(5, sql.number(kCounter));
 }
 
-TEST(HostChange, a_guest_does_not_stand_on_a_transaction_that_is_lost_with_the_host) {
+TEST(HostChange, a_guest_does_not_depend_on_a_transaction_that_is_lost_with_the_host) {
   cluster.timings->grace_for_host_commit = kLongTime;
   sql.run(kCounter);
   auto own = std::make_unique<Session>(host);
@@ -217,7 +217,7 @@ TEST(HostChange, G13_the_outcome_is_unknown_if_the_log_begins_behind_the_entry) 
   LONGS_EQUAL(2, sql.number(kCounter));
 }
 
-TEST(HostChange, G13_the_outcome_is_known_if_the_log_begins_right_behind_the_loan) {
+TEST(HostChange, G13_the_outcome_is_known_if_the_log_begins_right_after_the_grant) {
   host.checkpoint();
   const uint64_t all = host.replicator().log().size();
   std::future<int> code = sql.propose(host, kRaiseAll);
@@ -297,7 +297,7 @@ TEST(HostChange, G59_the_old_memory_is_not_read_beside_a_host_that_refuses_the_g
   LONGS_EQUAL(2, sql.number(kCounter));
 }
 
-TEST(HostChange, G64_an_old_life_is_freed_when_its_last_snapshot_ends) {
+TEST(HostChange, G64_an_old_generation_is_freed_when_its_last_snapshot_ends) {
   const int before = pieces_of_shared_memory();
   Session idle(guest);
   idle.run(kCounter);
@@ -314,7 +314,7 @@ TEST(HostChange, G64_an_old_life_is_freed_when_its_last_snapshot_ends) {
   LONGS_EQUAL(20, idle.number(kSumOfAll));
 }
 
-TEST(HostChange, G66_a_host_that_leaves_ends_what_it_has_lent_and_the_next_one_serves_the_line) {
+TEST(HostChange, G66_a_host_that_exits_finishes_its_leases_and_the_next_host_serves_the_queue) {
   Guest other(host);
   Session next(other);
   sql.run("BEGIN; UPDATE counter SET v = v + 1");

@@ -1,5 +1,5 @@
-// Memory runs out at each allocation of a guest or a follower in turn. The answer is true, no turn is left
-// behind, and the connection goes on.
+// Memory runs out at each allocation of a guest or a follower in sequence. The answer is true, no lock is left
+// behind, and the connection continues.
 
 #include "tests/vfs/failing_new.h"
 #include "tests/vfs/sharing/machines.h"
@@ -8,7 +8,7 @@ using namespace dqlite;
 using namespace dqlite::vfs;
 using namespace dqlite::vfs::test;
 
-TEST_GROUP_BASE(BorrowerMemory,
+TEST_GROUP_BASE(LeaseClientMemory,
                 HostAndGuest){// `prepare` runs before each attempt.
                               void exhaust(const Process& process, const std::string& text,
                                            const std::function<void()>& prepare){Session sql(process);
@@ -31,21 +31,21 @@ sql.check_integrity();
 }
 ;
 
-TEST(BorrowerMemory, in_a_guest) {
+TEST(LeaseClientMemory, in_a_guest) {
   exhaust(guest, kRaise, [] {});
   exhaust(guest, "BEGIN; SELECT v FROM t WHERE id = 1; UPDATE counter SET v = v + 1; COMMIT", [] {});
 }
 
-TEST(BorrowerMemory, in_a_guest_that_reads_by_message) {
+TEST(LeaseClientMemory, in_a_guest_that_reads_by_message) {
   host.node().databases().limits().memory_bytes = 0;
   exhaust(guest, kRaise, [] {});
 }
 
-TEST(BorrowerMemory, in_a_guest_that_meets_a_new_host) {
+TEST(LeaseClientMemory, in_a_guest_that_meets_a_new_host) {
   exhaust(guest, kRaise, [this] { host.restart(); });
 }
 
-TEST(BorrowerMemory, on_a_follower) {
+TEST(LeaseClientMemory, on_a_follower) {
   Machine follower(cluster);
   exhaust(follower, kRaise, [&] { follower.replicator().wait_idle(); });
 }

@@ -1,4 +1,4 @@
-// A stand-in and the messages of a process of another version, or of one that makes mistakes.
+// A LinkHandler and the messages of a process of another version, or of one that makes mistakes.
 
 #include "tests/vfs/sharing/machines.h"
 
@@ -23,8 +23,8 @@ TEST_GROUP_BASE(LinkHandler, HostAndGuest) {
   Code refusal(const auto& request) {
     return ask<sharing::Done>(request).status().code();
   }
-  // Takes the turn on a new link, and returns a request that stands on the tip.
-  sharing::Commit borrow() {
+  // Acquires a lease on a new link, and returns a request whose base is the tip.
+  sharing::Commit acquire() {
     dial(guest.route);
     const uint64_t lease = ask<sharing::Grant>(sharing::Acquire{"app.db", kLongMs})->lease;
     const CommitMark tip = host.node().database().tip().mark;
@@ -45,7 +45,7 @@ TEST(LinkHandler, another_version_is_refused_with_advice) {
   STRCMP_CONTAINS("end the programs with the older one first", sql.message().c_str());
 }
 
-TEST(LinkHandler, a_request_that_it_does_not_know_is_refused_and_the_link_goes_on) {
+TEST(LinkHandler, an_unknown_request_is_refused_and_the_link_stays_open) {
   dial(guest.route);
   CHECK_TRUE(refusal(sharing::Outcome{}) == Code::kUnsupported);
   CHECK_TRUE(refusal(sharing::Acquire{"folder/app.db"}) == Code::kInvalid);
@@ -60,10 +60,10 @@ TEST(LinkHandler, a_member_gets_nothing_that_is_for_guests) {
   CHECK_TRUE(refusal(sharing::Call{}) == Code::kIo);
 }
 
-TEST(LinkHandler, malformed_pages_commit_nothing_and_end_the_loan) {
+TEST(LinkHandler, malformed_pages_commit_nothing_and_end_the_lease) {
   for (sharing::Pages pages : {sharing::Pages{0, {2}, Bytes(4095)}, sharing::Pages{0, {0}, Bytes(4096)},
                                sharing::Pages{0, {}, Bytes(4096)}, sharing::Pages{0, {2}, Bytes(512)}}) {
-    const sharing::Commit commit = borrow();
+    const sharing::Commit commit = acquire();
     pages.lease = commit.parts[0].lease;
     link->queue(pages);
     CHECK_FALSE(ask<sharing::Outcome>(commit).is_ok());
@@ -71,9 +71,9 @@ TEST(LinkHandler, malformed_pages_commit_nothing_and_end_the_loan) {
   check_unharmed();
 }
 
-TEST(LinkHandler, G15_a_loan_that_has_ended_commits_nothing) {
-  const sharing::Commit ended = borrow();
-  borrow();
+TEST(LinkHandler, G15_a_lease_that_has_ended_commits_nothing) {
+  const sharing::Commit ended = acquire();
+  acquire();
   link->queue(sharing::Pages{ended.parts[0].lease, {2}, Bytes(4096)});
   CHECK_TRUE(refusal(ended) == Code::kBusy);
   check_unharmed();
@@ -81,7 +81,7 @@ TEST(LinkHandler, G15_a_loan_that_has_ended_commits_nothing) {
 
 TEST(LinkHandler, G24_the_wait_for_a_commit_is_not_counted_as_silence_of_the_take_behind_it) {
   constexpr std::chrono::milliseconds kSilence{300};  // longer than a busy machine takes for the COMMIT
-  const sharing::Commit commit = borrow();
+  const sharing::Commit commit = acquire();
   Bytes page = **host.node().database().tip_page(2);
   page[2000] ^= 1;  // between the cell pointers and the cells
   host.replicator().pause();
@@ -101,7 +101,7 @@ TEST(LinkHandler, G24_the_wait_for_a_commit_is_not_counted_as_silence_of_the_tak
   check_unharmed();
 }
 
-TEST(LinkHandler, G24_a_silent_borrower_loses_its_place_in_line) {
+TEST(LinkHandler, G24_a_silent_client_loses_its_place_in_the_queue) {
   {
     Session own(host);
     own.run("BEGIN IMMEDIATE");

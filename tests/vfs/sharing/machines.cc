@@ -30,7 +30,7 @@ Result<std::unique_ptr<Link>> Route::dial(Deadline) {
   if (before_dial) std::exchange(before_dial, nullptr)();
   Machine& callee = host_ != nullptr ? *host_ : *cluster_.leader_;
   std::lock_guard dialing(dialing_);
-  std::lock_guard door(callee.door_);
+  std::lock_guard listener_lock(callee.listener_mutex_);
   if (refusal_ != Code::kOk) return Status(refusal_, "the route is closed");
   if (callee.lease_server_ == nullptr) return Status(Code::kTimeout, "nobody runs the node");
   const Ends ends = connect();
@@ -114,7 +114,7 @@ void Machine::make_node(std::vector<LogEntry> log, uint64_t dropped) {
 }
 
 void Machine::open_guest_listener() {
-  std::lock_guard lock(door_);
+  std::lock_guard lock(listener_mutex_);
   if (generation_++ != 0) node_->access().expect_guests();
   lease_server_ = std::make_unique<LeaseServer>(node_->access(), static_cast<LeaseService&>(*this));
 }
@@ -139,9 +139,9 @@ void Machine::start_behind() {
 }
 
 void Machine::kill(Uncommitted entries) {
-  std::unique_lock door(door_);
+  std::unique_lock listener_lock(listener_mutex_);
   std::unique_ptr<LeaseServer> lease_server = std::move(lease_server_);
-  door.unlock();
+  listener_lock.unlock();
   lease_server->close(Clock::now());
   route.close(Code::kPoisoned);
   if (replicator().node_state() != NodeState::kFollower) {

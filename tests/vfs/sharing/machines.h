@@ -72,7 +72,7 @@ class Process {
 // What becomes of entries that a leader has not committed when it goes.
 enum class Uncommitted : uint8_t { kLost, kKept };
 
-// The committed log, and who leads. While it exists, nothing about write turns depends on time.
+// The committed log, and who leads. While it exists, nothing about write locks depends on time.
 class Cluster {
  public:
   Cluster();
@@ -144,7 +144,7 @@ class Machine final : public Process, private LeaseService {
   Cluster& cluster_;
   std::unique_ptr<TestNode> node_;
   std::atomic<uint64_t> generation_{0};
-  std::mutex door_;  // guards changes of lease_server_
+  std::mutex listener_mutex_;  // guards changes of lease_server_
   std::unique_ptr<LeaseServer> lease_server_;
 };
 
@@ -167,7 +167,7 @@ class Guest final : public Process {
   std::thread watcher_;
 };
 
-// A connection of a process, with a patient busy handler.
+// A connection of a process, with a long busy timeout.
 class Session : public Sql {
  public:
   explicit Session(const Process& process, const std::string& uri_parameters = "",

@@ -1,4 +1,4 @@
-// Threads of guests move money between accounts and check the total, beside checkpoints, withdrawals, broken
+// Threads of guests move money between accounts and check the total, beside checkpoints, discarded proposals, broken
 // links and changes of hosts and leaders. The seed chooses the transfers and the events, not their interleaving.
 
 #include <random>
