@@ -262,15 +262,16 @@ bool Simulation::everybody_knows_the_addresses() {
   return true;
 }
 
-// True if the host knows all members durably. After a move it has to find them by itself, since they cannot
-// find it.
+// True if the host knows all members and their addresses durably. After a move it has to find them by itself,
+// because they cannot find it.
 bool Simulation::knows_the_cluster(SimHost& host) {
   const Core& core = host.process()->core();
   const Result<LogStart> known = core.log_start_at(std::min(core.commit_index(), core.durable_index()));
   if (!known || known->configuration.find(core.self()) == nullptr) return false;
   for (const Configuration& configuration : cluster_.configurations()) {
     for (const Member& member : configuration.members) {
-      if (known->configuration.find(member.id) == nullptr) return false;
+      const Member* durable = known->configuration.find(member.id);
+      if (durable == nullptr || durable->address != member.address) return false;
     }
   }
   return true;
