@@ -4,6 +4,7 @@ import statistics
 
 LABEL = 52
 COLUMN = 26
+NOISE = 0.15  # by this share a median may be worse than an accepted figure
 
 
 def number(value):
@@ -26,6 +27,7 @@ class Table:
     def __init__(self, columns):
         self._columns = columns
         self._met = []
+        self.regressions: list[str] = []
 
     def begin(self):
         print(" " * LABEL + "".join(f"{name:>{COLUMN}}" for name in self._columns), flush=True)
@@ -45,6 +47,13 @@ class Table:
         limit = f"at least {at_least:g}" if at_most is None else f"at most {at_most:g}"
         self._met.append(met)
         print(f"    {'met   ' if met else 'NOT MET'} {what}: {spread(values)}, wanted {limit}", flush=True)
+
+    def guard(self, what: str, values: list[float], accepted: float, higher_is_better: bool = False) -> None:
+        """Compares the median with a figure that was accepted as it is. A worse one makes the run fail."""
+        limit = {"at_least": accepted * (1 - NOISE)} if higher_is_better else {"at_most": accepted * (1 + NOISE)}
+        self.want(f"{what} (accepted: {accepted:g})", values, **limit)
+        if not self._met[-1]:
+            self.regressions.append(f"{what}: {spread(values)}, accepted: {accepted:g}")
 
     def end(self):
         print(f"\n{sum(self._met)} of {len(self._met)} wanted figures are met.", flush=True)

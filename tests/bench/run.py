@@ -1,4 +1,4 @@
-"""The benchmark. All systems are measured in turns within one run, so that a slow moment of the machine
+"""The benchmark. All systems are measured alternately within one run, so that a slow moment of the machine
 affects all of them."""
 
 import argparse
@@ -82,6 +82,8 @@ def main():
             if stolen:
                 print(f"  The host of this virtual machine took {stolen / ticks:.0%} of its processor time meanwhile.")
         table.end()
+    if table.regressions and not given.quick:
+        raise SystemExit("worse than accepted:\n  " + "\n  ".join(table.regressions))
 
 
 if __name__ == "__main__":

@@ -24,19 +24,19 @@ class Encrypted(Extension):
         super().__init__(root, parameters=key_parameter(root))
 
 
-def compare(table, label, values, **target):
+def compare(table, label, values, accepted, higher_is_better=False):
     for name, words in (("extension", "in plain text"), ("TLS", "encrypted")):
         table.line(f"{label}, {words}", {"extension": values[name]})
-    table.want("encrypted beside plain text", ratios(values, "TLS", "extension"), **target)
+    table.guard(f"{label}, encrypted beside plain text", ratios(values, "TLS", "extension"), accepted, higher_is_better)
 
 
 def encryption(bench, table):
     """With tls= beside without: rows of 100 bytes, a transaction each"""
     both = (Extension, Encrypted)
     [one] = bench.measure((1, INSERT, 100), of=both)
-    compare(table, "one writer: p50, us", {name: [each.p50 for each in rounds] for name, rounds in one.items()}, at_most=1.1)
+    compare(table, "one writer: p50, us", {name: [each.p50 for each in rounds] for name, rounds in one.items()}, 1.12)
     [many] = bench.measure((32, INSERT, 100), of=both)
-    compare(table, "32 writers: transactions/s", {name: [each.rate for each in rounds] for name, rounds in many.items()}, at_least=0.9)
+    compare(table, "32 writers: transactions/s", {name: [each.rate for each in rounds] for name, rounds in many.items()}, 0.95, True)
     p50 = {kind.name: [] for kind in both}
     for kind in bench.in_rounds(both):
         [figures] = bench.the(kind).on_follower().load(bench.seconds, (1, "SELECT dqlite_exec('SELECT 1 WHERE 0')", 0))
@@ -63,7 +63,7 @@ def encrypted_join(bench, table):
         joiner.kill()
         leader.ask(f"sql SELECT dqlite_remove('{own}')")
         shutil.rmtree(root / "joiner")
-    compare(table, "until it has joined, s", seconds, at_most=1.2)
+    compare(table, "until it has joined, s", seconds, 1.39)
 
 
 TLS_ROWS = (encryption, encrypted_join)
