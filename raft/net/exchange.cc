@@ -42,9 +42,9 @@ void Exchange::on_frame(Connection& connection, const Frame& frame) {
       connection.send(encode(request_));
       return;
     case FrameType::kJoinReply:
-      return finish(decode_join_reply(frame.body));
+      return finish(decode<JoinReply>(frame.body));
     case FrameType::kRefusal: {
-      Result<Refusal> refusal = decode_refusal(frame.body);
+      Result<Refusal> refusal = decode<Refusal>(frame.body);
       return finish(refusal ? refusal->reason.in(target_) : refusal.status());
     }
     default:

@@ -6,8 +6,7 @@
 #include <cstdint>
 #include <string>
 
-#include "codec/base/status.h"
-#include "codec/bytes.h"
+#include "raft/net/fields.h"
 
 namespace dqlite::raft::net {
 
@@ -17,12 +16,18 @@ enum class FoundingWish : uint8_t {
   kForce = 3,    // as kPromise, after a user's decision to go on without the machines that do not answer
 };
 
-// A question to another new node. Body: u8 wish, u64 instance, text address, text list.
+// A question to another new node.
 struct FoundingRequest {
+  static constexpr FrameType kType = FrameType::kFoundingRequest;
+  static constexpr const char* kName = "question about founding a cluster";
   FoundingWish wish = FoundingWish::kLook;
   uint64_t instance = 0;
   std::string address;  // the sender's
   std::string list;     // the sender's machines, as net::text writes them
+  static void fields(auto& m, auto& each) {
+    each(m.wish, m.instance, m.address, m.list);
+    each.require(m.wish >= FoundingWish::kLook && m.wish <= FoundingWish::kForce && m.instance != 0);
+  }
 };
 
 enum class FoundingCode : uint8_t {
@@ -34,19 +39,21 @@ enum class FoundingCode : uint8_t {
   kFounding = 6,   // is becoming a member at this moment
 };
 
-// The answer to a FoundingRequest. Body: u8 code, u8 flags (1: asks for promises, 2: was told to found a
-// cluster), text address, text list.
+// The answer to a FoundingRequest.
 struct FoundingReply {
+  static constexpr FrameType kType = FrameType::kFoundingReply;
+  static constexpr const char* kName = "answer about founding a cluster";
   FoundingCode code = FoundingCode::kNew;
-  bool seeks = false;
-  bool is_forced = false;
+  bool seeks = false;      // asks for promises
+  bool is_forced = false;  // was told to found a cluster
   std::string address;
   std::string list;
+  static void fields(auto& m, auto& each) {
+    each(m.code);
+    each.flags(m.seeks, m.is_forced);
+    each(m.address, m.list);
+    each.require(m.code >= FoundingCode::kNew && m.code <= FoundingCode::kFounding);
+  }
 };
-
-Bytes encode(const FoundingRequest& request);
-Bytes encode(const FoundingReply& reply);
-Result<FoundingRequest> decode_founding_request(ByteView body);
-Result<FoundingReply> decode_founding_reply(ByteView body);
 
 }  // namespace dqlite::raft::net

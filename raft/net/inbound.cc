@@ -155,13 +155,13 @@ void Transport::Inbound::handle_ping(const Frame& frame) {
 }
 
 void Transport::Inbound::handle_request(const Frame& frame) {
-  Result<Request> request = decode_request(frame);
+  Result<Request> request = decode_any<Request>(frame);
   if (!request) return refuse(request.status());
   transport_.delegate_.handle_request(id_, std::move(*request));
 }
 
 void Transport::Inbound::handle_founding(const Frame& frame) {
-  Result<FoundingRequest> request = decode_founding_request(frame.body);
+  Result<FoundingRequest> request = decode<FoundingRequest>(frame.body);
   if (!request) return refuse(request.status());
   transport_.delegate_.handle_founding(id_, *request);
 }
@@ -176,7 +176,7 @@ void Transport::Inbound::handle_member_frame(const Frame& frame) {
       return;
     }
     case FrameType::kBootReport: {
-      Result<BootReport> report = decode_boot_report(frame.body);
+      Result<BootReport> report = decode<BootReport>(frame.body);
       if (!report) return refuse(report.status());
       return transport_.delegate_.handle_boot_report(hello_.node_id, *report);
     }

@@ -116,7 +116,7 @@ void PeerLink::on_connected(Connection& connection) {
 void PeerLink::on_frame(Connection&, const Frame& frame) {
   if (state_ == State::kAwaitingHello) return handle_hello_answer(frame);
   if (frame.type == FrameType::kRefusal) {
-    Result<Refusal> refusal = decode_refusal(frame.body);
+    Result<Refusal> refusal = decode<Refusal>(frame.body);
     return lose(refusal ? refusal->reason : refusal.status());
   }
   if (frame.type != FrameType::kPong) delegate_.link_frame(peer_, frame);
@@ -124,7 +124,7 @@ void PeerLink::on_frame(Connection&, const Frame& frame) {
 
 void PeerLink::handle_hello_answer(const Frame& frame) {
   if (frame.type == FrameType::kRefusal) {
-    Result<Refusal> refusal = decode_refusal(frame.body);
+    Result<Refusal> refusal = decode<Refusal>(frame.body);
     return lose(refusal ? refusal->reason.in(address_.text()) : refusal.status());
   }
   if (frame.type != FrameType::kHelloAck) {

@@ -44,13 +44,13 @@ class Probes::Probe final : private ConnectionOwner {
       case FrameType::kHelloAck:
         return hello_received(connection, decode_hello_ack(frame.body));
       case FrameType::kFoundingReply: {
-        Result<FoundingReply> reply = decode_founding_reply(frame.body);
+        Result<FoundingReply> reply = decode<FoundingReply>(frame.body);
         if (!reply) return finish(reply.status());
         answer_.reply = std::move(*reply);
         return finish(answer_);
       }
       case FrameType::kRefusal: {
-        Result<Refusal> refusal = decode_refusal(frame.body);
+        Result<Refusal> refusal = decode<Refusal>(frame.body);
         return finish(refusal ? refusal->reason.in(target_) : refusal.status());
       }
       default:

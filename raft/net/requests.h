@@ -6,7 +6,6 @@
 
 #include <variant>
 
-#include "raft/net/frame.h"
 #include "raft/net/wire.h"
 
 namespace dqlite::raft::net {
@@ -14,8 +13,18 @@ namespace dqlite::raft::net {
 using Request = std::variant<JoinRequest, ForwardRequest, MemberRequest, Inquiry>;
 using Reply = std::variant<ForwardReply, MemberReply, InquiryReply>;
 
-// kUnsupported: the frame is of another kind.
-Result<Request> decode_request(const Frame& frame);
-Result<Reply> decode_reply(const Frame& frame);
+// Decodes the alternative of `Any`, a Request or a Reply, that has the frame's type. Returns kUnsupported if there is none.
+template <typename Any, size_t kIndex = 0>
+Result<Any> decode_any(const Frame& frame) {
+  if constexpr (kIndex == std::variant_size_v<Any>) {
+    return Status(Code::kUnsupported, "an unexpected message arrived");
+  } else {
+    using M = std::variant_alternative_t<kIndex, Any>;
+    if (frame.type != M::kType) return decode_any<Any, kIndex + 1>(frame);
+    Result<M> message = decode<M>(frame.body);
+    if (!message) return message.status();
+    return Any(std::move(*message));
+  }
+}
 
 }  // namespace dqlite::raft::net

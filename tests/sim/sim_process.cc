@@ -277,11 +277,11 @@ void SimProcess::handle_frame(net::ConnectionId from, NodeId sender, const net::
   if (poisoned_ || is_shutting_down_) return;
   InvariantChecker& checker = host_.world.checker;
   if (frame.type == net::FrameType::kJoinReply) {
-    const Result<net::JoinReply> reply = net::decode_join_reply(frame.body);
+    const Result<net::JoinReply> reply = net::decode<net::JoinReply>(frame.body);
     return reply ? handle_join_reply(*reply) : checker.fail("a reply cannot be read");
   }
   if (frame.type == net::FrameType::kJoinRequest) {
-    const Result<net::JoinRequest> request = net::decode_join_request(frame.body);
+    const Result<net::JoinRequest> request = net::decode<net::JoinRequest>(frame.body);
     if (!request) return checker.fail("a request to join cannot be read");
     if (member_) return member_->handle_request(from, *request);
     net::JoinReply reply;
@@ -294,11 +294,11 @@ void SimProcess::handle_frame(net::ConnectionId from, NodeId sender, const net::
     if (!message) return checker.fail("a message cannot be read: " + message.status().message());
     if (message->from == sender) member_->step(*message);
   } else if (frame.type == net::FrameType::kBootReport) {
-    const Result<net::BootReport> report = net::decode_boot_report(frame.body);
+    const Result<net::BootReport> report = net::decode<net::BootReport>(frame.body);
     if (report) member_->handle_boot_report(sender, *report);
-  } else if (Result<net::Request> request = net::decode_request(frame)) {
+  } else if (Result<net::Request> request = net::decode_any<net::Request>(frame)) {
     member_->handle_request(from, std::move(*request));
-  } else if (Result<net::Reply> reply = net::decode_reply(frame)) {
+  } else if (Result<net::Reply> reply = net::decode_any<net::Reply>(frame)) {
     member_->handle_reply(sender, std::move(*reply));
   }
 }

@@ -80,26 +80,26 @@ std::vector<Sample> all_samples() {
   samples.push_back(
       {body_of(encode(HelloAck{hello})), [](ByteView b) { return decode_hello_ack(b).status(); }, true});
   samples.push_back({body_of(encode(Refusal{{Code::kRefused, "no"}})),
-                     [](ByteView b) { return decode_refusal(b).status(); }});
+                     [](ByteView b) { return decode<Refusal>(b).status(); }});
   samples.push_back({body_of(encode(JoinRequest{5, "a:1", "b:2"})),
-                     [](ByteView b) { return decode_join_request(b).status(); }});
+                     [](ByteView b) { return decode<JoinRequest>(b).status(); }});
   samples.push_back({body_of(encode(JoinReply{JoinCode::kMember, "", 5, {1, 2}, 1, 9, "welcome"})),
-                     [](ByteView b) { return decode_join_reply(b).status(); }});
+                     [](ByteView b) { return decode<JoinReply>(b).status(); }});
   samples.push_back({body_of(encode(ForwardRequest{5, {1, 2, 3}})),
-                     [](ByteView b) { return decode_forward_request(b).status(); }});
+                     [](ByteView b) { return decode<ForwardRequest>(b).status(); }});
   samples.push_back({body_of(encode(ForwardReply{5, {Code::kBusy, "later"}, 0})),
-                     [](ByteView b) { return decode_forward_reply(b).status(); }});
+                     [](ByteView b) { return decode<ForwardReply>(b).status(); }});
   samples.push_back(
       {body_of(encode(MemberRequest{5, {MemberAction::kSetRole, 7, "a:1", MemberRole::kSpare}})),
-       [](ByteView b) { return decode_member_request(b).status(); }});
+       [](ByteView b) { return decode<MemberRequest>(b).status(); }});
   samples.push_back({body_of(encode(MemberReply{5, {Code::kBusy, "later"}, 8, 9, "b:2", 3})),
-                     [](ByteView b) { return decode_member_reply(b).status(); }});
+                     [](ByteView b) { return decode<MemberReply>(b).status(); }});
   samples.push_back({body_of(encode(BootReport{{{5, 6, 7, true, "a:1"}, {8, 9, 0, false}}})),
-                     [](ByteView b) { return decode_boot_report(b).status(); }});
+                     [](ByteView b) { return decode<BootReport>(b).status(); }});
   samples.push_back(
-      {body_of(encode(Inquiry{5, {1, 2, 3}})), [](ByteView b) { return decode_inquiry(b).status(); }});
+      {body_of(encode(Inquiry{5, {1, 2, 3}})), [](ByteView b) { return decode<Inquiry>(b).status(); }});
   samples.push_back({body_of(encode(InquiryReply{5, {Code::kBusy, "later"}, {1, 2}})),
-                     [](ByteView b) { return decode_inquiry_reply(b).status(); }});
+                     [](ByteView b) { return decode<InquiryReply>(b).status(); }});
   for (const Message& each : all_messages()) {
     samples.push_back({body_of(encode(each)), [](ByteView b) { return decode_message(b).status(); }});
   }
@@ -205,14 +205,14 @@ TEST(Wire, greetings_and_answers_keep_each_field) {
   LONGS_EQUAL(7, ack->hello.boot_nonce);
   STRCMP_EQUAL("here:1", ack->hello.address.c_str());
   const Result<ForwardReply> reply =
-      decode_forward_reply(body_of(encode(ForwardReply{5, {Code::kBusy, "later"}, 8})));
+      decode<ForwardReply>(body_of(encode(ForwardReply{5, {Code::kBusy, "later"}, 8})));
   CHECK(reply->status.code() == Code::kBusy);
   STRCMP_EQUAL("later", reply->status.message().c_str());
   LONGS_EQUAL(8, reply->index);
 }
 
 TEST(Wire, a_request_to_change_the_members_and_its_answer_keep_each_field) {
-  const Result<MemberRequest> request = decode_member_request(
+  const Result<MemberRequest> request = decode<MemberRequest>(
       body_of(encode(MemberRequest{5, {MemberAction::kSetRole, 7, "a:1", MemberRole::kSpare}})));
   LONGS_EQUAL(5, request->request_id);
   CHECK(request->change.action == MemberAction::kSetRole);
@@ -220,7 +220,7 @@ TEST(Wire, a_request_to_change_the_members_and_its_answer_keep_each_field) {
   STRCMP_EQUAL("a:1", request->change.address.c_str());
   CHECK(request->change.role == MemberRole::kSpare);
   const Result<MemberReply> reply =
-      decode_member_reply(body_of(encode(MemberReply{5, {Code::kNotLeader, "ask"}, 8, 9, "b:2", 3})));
+      decode<MemberReply>(body_of(encode(MemberReply{5, {Code::kNotLeader, "ask"}, 8, 9, "b:2", 3})));
   LONGS_EQUAL(5, reply->request_id);
   CHECK(reply->status.code() == Code::kNotLeader);
   STRCMP_EQUAL("ask", reply->status.message().c_str());
@@ -231,11 +231,11 @@ TEST(Wire, a_request_to_change_the_members_and_its_answer_keep_each_field) {
 }
 
 TEST(Wire, an_inquiry_and_its_answer_keep_each_field) {
-  const Result<Inquiry> inquiry = decode_inquiry(body_of(encode(Inquiry{5, {1, 2, 3}})));
+  const Result<Inquiry> inquiry = decode<Inquiry>(body_of(encode(Inquiry{5, {1, 2, 3}})));
   LONGS_EQUAL(5, inquiry->id);
   CHECK(inquiry->question == Bytes({1, 2, 3}));
   const Result<InquiryReply> reply =
-      decode_inquiry_reply(body_of(encode(InquiryReply{6, {Code::kRefused, "no"}, {4, 5}})));
+      decode<InquiryReply>(body_of(encode(InquiryReply{6, {Code::kRefused, "no"}, {4, 5}})));
   LONGS_EQUAL(6, reply->id);
   CHECK(reply->status.code() == Code::kRefused);
   STRCMP_EQUAL("no", reply->status.message().c_str());
@@ -244,7 +244,7 @@ TEST(Wire, an_inquiry_and_its_answer_keep_each_field) {
 
 TEST(Wire, B7_a_report_of_starts_keeps_each_field) {
   const Result<BootReport> report =
-      decode_boot_report(body_of(encode(BootReport{{{5, 6, 7, true}, {8, 9, 0, false, "a:1"}}})));
+      decode<BootReport>(body_of(encode(BootReport{{{5, 6, 7, true}, {8, 9, 0, false, "a:1"}}})));
   LONGS_EQUAL(2, report->starts.size());
   LONGS_EQUAL(5, report->starts[0].instance);
   LONGS_EQUAL(6, report->starts[0].counter);
@@ -259,7 +259,7 @@ TEST(Wire, an_unknown_action_or_role_is_refused) {
   for (const MemberChange& change :
        {MemberChange{static_cast<MemberAction>(9), 7, "", MemberRole::kVoter},
         MemberChange{MemberAction::kSetRole, 7, "", static_cast<MemberRole>(9)}}) {
-    CHECK(!decode_member_request(body_of(encode(MemberRequest{5, change}))));
+    CHECK(!decode<MemberRequest>(body_of(encode(MemberRequest{5, change}))));
   }
 }
 
@@ -408,23 +408,23 @@ TEST(FoundingMessage, both_survive_the_way_and_nothing_shorter_or_unknown_is_rea
       body_of(encode(FoundingRequest{FoundingWish::kForce, 7, "db1:9001", "db1:9001,db2:9001"}));
   const Bytes reply =
       body_of(encode(FoundingReply{FoundingCode::kBound, true, true, "db2:9001", "db1:9001"}));
-  const Result<FoundingRequest> asked = decode_founding_request(request);
+  const Result<FoundingRequest> asked = decode<FoundingRequest>(request);
   CHECK(asked && asked->wish == FoundingWish::kForce && asked->instance == 7);
   STRCMP_EQUAL("db1:9001 db1:9001,db2:9001", (asked->address + " " + asked->list).c_str());
-  const Result<FoundingReply> said = decode_founding_reply(reply);
+  const Result<FoundingReply> said = decode<FoundingReply>(reply);
   CHECK(said && said->code == FoundingCode::kBound && said->seeks && said->is_forced);
   STRCMP_EQUAL("db2:9001 db1:9001", (said->address + " " + said->list).c_str());
   for (size_t size = 0; size < request.size(); size++)
-    CHECK(!decode_founding_request(ByteView(request).first(size)));
+    CHECK(!decode<FoundingRequest>(ByteView(request).first(size)));
   for (size_t size = 0; size < reply.size(); size++)
-    CHECK(!decode_founding_reply(ByteView(reply).first(size)));
+    CHECK(!decode<FoundingReply>(ByteView(reply).first(size)));
   for (uint8_t unknown : {0, 9}) {
     Bytes changed = request;
     changed[0] = unknown;
-    CHECK(!decode_founding_request(changed));
+    CHECK(!decode<FoundingRequest>(changed));
     changed = reply;
     changed[0] = unknown;
-    CHECK(!decode_founding_reply(changed));
+    CHECK(!decode<FoundingReply>(changed));
   }
 }
 

@@ -1,0 +1,165 @@
+// Writes and reads the bodies of frames from field lists, so that each format is stated once.
+//
+// A field list is a function `fields(message, each)`: a static member of the message, or a free function for a
+// type of another folder. It passes the fields to `each` in the order of their bytes. `each.require` states
+// what the reader must check. Pure functions; any thread may call them.
+//
+//   integer, enumeration             little-endian, in the width of its type
+//   bool                             u8, 0 or 1
+//   std::string, Bytes, SharedBytes  u32 length and the bytes; an empty SharedBytes is read as null
+//   std::vector                      u32 count and the elements
+//   StatusCode, StatusText           the two parts of a Status: u8 code, and later its message as a text
+#pragma once
+
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "codec/bytes.h"
+#include "raft/net/frame.h"
+
+namespace dqlite::raft::net {
+
+template <typename S>
+struct StatusCode {
+  explicit StatusCode(S& of) : status(of) {}
+  S& status;
+};
+
+template <typename S>
+struct StatusText {
+  explicit StatusText(S& of) : status(of) {}
+  S& status;
+};
+
+// Matches T and const T, so that one free function serves the writer and the reader.
+template <typename M, typename T>
+concept Is = std::is_same_v<std::remove_const_t<M>, T>;
+
+template <typename M, typename Each>
+auto fields(M& message, Each& each) -> decltype(M::fields(message, each)) {
+  M::fields(message, each);
+}
+
+class FieldWriter : public codec::Writer {
+ public:
+  using Writer::Writer;
+
+  void operator()(const auto&... values) { (write(values), ...); }
+  // Two flags in one byte, as the bits 1 and 2.
+  void flags(bool first, bool second) { u8(static_cast<uint8_t>((first ? 1 : 0) | (second ? 2 : 0))); }
+  void require(bool /*holds*/) {}
+
+ private:
+  void write(bool value) { u8(value ? 1 : 0); }
+  void write(uint16_t value) { u16(value); }
+  void write(uint32_t value) { u32(value); }
+  void write(uint64_t value) { u64(value); }
+  void write(const std::string& value) { text(value); }
+  void write(const Bytes& value) { blob(value); }
+  void write(const SharedBytes& value) { blob(value ? ByteView(*value) : ByteView()); }
+  void write(StatusCode<const Status> part) { write(part.status.code()); }
+  void write(StatusText<const Status> part) { text(part.status.message()); }
+  template <typename T>
+  void write(const std::vector<T>& list) {
+    u32(static_cast<uint32_t>(list.size()));
+    for (const T& element : list) write(element);
+  }
+  template <typename T>
+  void write(const T& value) {
+    if constexpr (std::is_enum_v<T>) {
+      static_assert(sizeof(T) == 1);
+      u8(static_cast<uint8_t>(value));
+    } else {
+      fields(value, *this);
+    }
+  }
+};
+
+// Allocates only for bytes that are there, never for a count or length that is merely claimed.
+class FieldReader : public codec::Reader {
+ public:
+  using Reader::Reader;
+
+  void operator()(auto&&... values) { (read(values), ...); }
+  void flags(bool& first, bool& second) {
+    const uint8_t bits = u8();
+    first = (bits & 1) != 0;
+    second = (bits & 2) != 0;
+    require(bits <= 3);
+  }
+  void require(bool holds) { is_valid_ = is_valid_ && holds; }
+  // True if all fields were there and valid, and no byte is left over.
+  [[nodiscard]] bool is_well_formed() const { return is_valid_ && finished(); }
+
+ private:
+  void read(bool& value) {
+    const uint8_t byte = u8();
+    value = byte == 1;
+    require(byte <= 1);
+  }
+  void read(uint16_t& value) { value = u16(); }
+  void read(uint32_t& value) { value = u32(); }
+  void read(uint64_t& value) { value = u64(); }
+  void read(std::string& value) { value = text(); }
+  void read(Bytes& value) {
+    const ByteView bytes = blob();
+    value.assign(bytes.begin(), bytes.end());
+  }
+  void read(SharedBytes& value) {
+    const ByteView bytes = blob();
+    if (!bytes.empty()) value = std::make_shared<const Bytes>(bytes.begin(), bytes.end());
+  }
+  // A code that only another build knows must not become an enumerator that this build does not have.
+  void read(StatusCode<Status> part) {
+    const auto code = static_cast<Code>(u8());
+    part.status = Status(code <= Code::kPoisoned ? code : Code::kUnsupported, "");
+  }
+  void read(StatusText<Status> part) {
+    std::string message = text();
+    if (!part.status) part.status = Status(part.status.code(), std::move(message));
+  }
+  template <typename T>
+  void read(std::vector<T>& list) {
+    for (uint32_t left = u32(); left > 0 && !failed(); left--) read(list.emplace_back());
+  }
+  template <typename T>
+  void read(T& value) {
+    if constexpr (std::is_enum_v<T>) {
+      value = static_cast<T>(u8());
+    } else {
+      fields(value, *this);
+    }
+  }
+
+  bool is_valid_ = true;
+};
+
+constexpr size_t kSmallBodyBytes = 128;
+
+inline Status malformed(const char* name) {
+  return {Code::kCorrupt, std::string("a malformed ") + name + " arrived"};
+}
+
+// Returns the complete frame of type `M::kType`. Trusts its caller.
+template <typename M, FrameType kType = M::kType>
+Bytes encode(const M& message) {
+  Bytes frame = begin_frame(kSmallBodyBytes);
+  FieldWriter writer(frame);
+  writer(message);
+  return seal_frame(kType, std::move(frame));
+}
+
+// Returns kCorrupt, with `M::kName` in the message, unless the body is well-formed.
+template <typename M>
+Result<M> decode(ByteView body) {
+  FieldReader reader(body);
+  M message;
+  reader(message);
+  if (!reader.is_well_formed()) return malformed(M::kName);
+  return message;
+}
+
+}  // namespace dqlite::raft::net
