@@ -156,13 +156,9 @@ void Driver::handle_link_lost(NodeId peer) {
   if (phase_ == Phase::kMember) member_->link_lost(peer);
 }
 
-void Driver::ticket_decided(uint64_t ticket, const Result<Index>& outcome) {
-  if (phase_ == Phase::kMember) member_->ticket_decided(ticket, outcome);
-}
-
 // --- proposals and questions ---
 
-Status Driver::refusal_without_cluster() const {
+Status Driver::refusal() const {
   if (phase_ == Phase::kEnded) return end_reason_;
   if (phase_ == Phase::kJoining || phase_ == Phase::kEntering) {
     return {Code::kNoQuorum,
@@ -176,68 +172,13 @@ Status Driver::refusal_without_cluster() const {
 
 void Driver::propose(Proposal proposal) {
   if (phase_ == Phase::kMember) return member_->propose(std::move(proposal));
-  parts_.applier.dropped({proposal.id, 0}, refusal_without_cluster());
-}
-
-void Driver::tell_commit() {
-  if (phase_ == Phase::kMember) member_->tell_commit();
-}
-
-void Driver::expect_entry(Index index) {
-  if (phase_ == Phase::kMember) member_->expect_entry(index);
-}
-
-void Driver::propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion) {
-  if (phase_ == Phase::kMember)
-    return member_->propose_anywhere(std::move(payload), deadline, std::move(completion));
-  completion->complete(refusal_without_cluster());
-}
-
-void Driver::change_members(const MemberChange& change, Deadline deadline,
-                            const MemberCompletion& completion) {
-  if (phase_ == Phase::kMember) return member_->change_members(change, deadline, completion);
-  completion->complete(refusal_without_cluster());
-}
-
-void Driver::inquire(NodeId member, const SharedBytes& question, Clock::duration silence,
-                     const AnswerCompletion& completion) {
-  if (phase_ == Phase::kMember) return member_->inquire(member, question, silence, completion);
-  completion->complete(refusal_without_cluster());
-}
-
-void Driver::confirm_leadership(Term term, const StatusCompletion& completion) {
-  if (phase_ == Phase::kMember) return member_->confirm_leadership(term, completion);
-  completion->complete(refusal_without_cluster());
-}
-
-void Driver::read_index(const IndexCompletion& completion) {
-  if (phase_ == Phase::kMember) return member_->read_index(completion);
-  completion->complete(refusal_without_cluster());
-}
-
-void Driver::transfer_leadership(StatusCompletion completion) {
-  if (phase_ == Phase::kMember) return member_->transfer_leadership(std::move(completion));
-  completion->complete(Status::ok());
+  parts_.applier.dropped({proposal.id, 0}, refusal());
 }
 
 void Driver::set_corruption(const std::string& reason) {
   // The doubt is kept in every phase: nobody repeats it after this node has left its cluster for one of its
   // own.
   if (member_) member_->set_corruption(reason);
-}
-
-void Driver::durable_point_moved() {
-  if (phase_ == Phase::kMember) member_->durable_point_moved();
-}
-
-void Driver::drop_log_prefix(const BytesCompletion& completion) {
-  if (phase_ == Phase::kMember) return member_->drop_prefix(completion);
-  completion->complete(refusal_without_cluster());
-}
-
-void Driver::read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion) {
-  if (phase_ == Phase::kMember) return member_->read_committed(from, max_bytes, completion);
-  completion->complete(refusal_without_cluster());
 }
 
 // --- the end ---
@@ -249,7 +190,7 @@ void Driver::poison(const Status& reason) {
 
 void Driver::disk_full(const Status& status) {
   parts_.shared.set_warning(status.message());
-  if (!status) durable_point_moved();  // the log's own tail may take the space
+  if (!status && member()) member_->durable_point_moved();  // the log's own tail may take the space
 }
 
 void Driver::shut_down() {

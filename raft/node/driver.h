@@ -68,6 +68,10 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   // moment on.
   void refresh_details();
 
+  // Returns null unless this node is a running member; `refusal` then says why.
+  [[nodiscard]] MemberRuntime* member() const { return phase_ == Phase::kMember ? member_.get() : nullptr; }
+  [[nodiscard]] Status refusal() const;
+
   // --- asked by application threads, by way of the loop ---
   void bootstrap(bool adopted, StatusCompletion completion);
   // See Node::check_unclaimed.
@@ -82,23 +86,11 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   // belongs to a cluster.
   void found_without_missing(StatusCompletion completion);
   void propose(Proposal proposal);
-  void tell_commit();
-  void expect_entry(Index index);
-  void propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion);
-  void change_members(const MemberChange& change, Deadline deadline, const MemberCompletion& completion);
-  void inquire(NodeId member, const SharedBytes& question, Clock::duration silence,
-               const AnswerCompletion& completion);
-  void confirm_leadership(Term term, const StatusCompletion& completion);
-  void read_index(const IndexCompletion& completion);
-  void transfer_leadership(StatusCompletion completion);
   void recover(bool force, const NewClusterCompletion& completion);
   void set_corruption(const std::string& reason);
   void set_weight(uint64_t weight) {
     handshake_.set_place({parts_.options.failure_domain, weight, parts_.options.url});
   }
-  void durable_point_moved();
-  void drop_log_prefix(const BytesCompletion& completion);
-  void read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion);
   void shut_down();
   // Called when every thread of the node has ended.
   void close_log() {
@@ -109,7 +101,6 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   // --- told by the other threads, by way of the loop ---
   void poison(const Status& reason);
   void disk_full(const Status& status);
-  void ticket_decided(uint64_t ticket, const Result<Index>& outcome);
 
  private:
   // kLeaving: the member is being made a cluster of one, until its identity says so.
@@ -181,13 +172,12 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void probe_lost_members();
 
   // --- becoming a cluster of one (driver_recovery.cc) ---
-  void quorum_probed(bool force, const Status& refusal, const NewClusterCompletion& completion);
+  void quorum_probed(bool force, const Status& probed, const NewClusterCompletion& completion);
   void decided(const NewClusterPlan& plan, const Result<Identity>& identity,
                const NewClusterCompletion& completion);
   void maybe_end_new_cluster();
 
   // --- the end ---
-  [[nodiscard]] Status refusal_without_cluster() const;
   void end(NodeState node_state, const Status& reason);
 
   const Parts parts_;

@@ -87,7 +87,7 @@ void Driver::found_without_missing(StatusCompletion completion) {
              ", and only of a list of machines can some be left out: open it with all of them in "
              "join=, this one included, as in join=db1:9001,db2:9001"});
   }
-  if (!founding_client_) return completion->complete(refusal_without_cluster());
+  if (!founding_client_) return completion->complete(refusal());
   founding_waiters_.push_back(std::move(completion));
   founding_client_->force();
 }

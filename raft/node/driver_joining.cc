@@ -31,7 +31,7 @@ void Driver::bootstrap(bool adopted, StatusCompletion completion) {
                                " and must not found another: wait for the join, or name "
                                "another target with dqlite_join"});
     case Phase::kLeaving:
-      return completion->complete(refusal_without_cluster());
+      return completion->complete(refusal());
     case Phase::kEnded:
       return completion->complete(end_reason_);
     case Phase::kNew:
@@ -139,7 +139,7 @@ void Driver::join(const Addresses& targets, IndexCompletion completion) {
     case Phase::kMember:
       return join_as_member(targets, completion);
     case Phase::kLeaving:
-      return completion->complete(refusal_without_cluster());
+      return completion->complete(refusal());
     case Phase::kEntering:
     case Phase::kNew:
     case Phase::kJoining:
@@ -320,7 +320,7 @@ net::JoinReply Driver::answer_without_cluster(const net::JoinRequest& request) {
         " are both new and join each other: write on one of them first, then join it from the other";
   } else if (phase_ == Phase::kLeaving) {
     reply.code = net::JoinCode::kLater;
-    reply.message = refusal_without_cluster().message();
+    reply.message = refusal().message();
   } else if (phase_ == Phase::kJoining || phase_ == Phase::kEntering) {
     reply.code = net::JoinCode::kNew;
     reply.message =

@@ -17,11 +17,11 @@ void Driver::recover(bool force, const NewClusterCompletion& completion) {
     case Phase::kJoining:
     case Phase::kEntering:
       return completion->complete(Status(
-          Code::kRefused, refusal_without_cluster().message() +
+          Code::kRefused, refusal().message() +
                               ": it holds nothing that could be recovered. If that cluster is lost, name a "
                               "member of another with dqlite_join, or empty this node's directory"));
     case Phase::kLeaving:
-      return completion->complete(Status(Code::kBusy, refusal_without_cluster().message() + " already"));
+      return completion->complete(Status(Code::kBusy, refusal().message() + " already"));
     case Phase::kMember:
       break;
   }
@@ -35,13 +35,13 @@ void Driver::recover(bool force, const NewClusterCompletion& completion) {
             "cluster is lost, move dqlite-node away: the database file is then the first state of a new one"));
   }
   member_->probe_quorum(
-      [this, force, completion](const Status& refusal) { quorum_probed(force, refusal, completion); });
+      [this, force, completion](const Status& probed) { quorum_probed(force, probed, completion); });
 }
 
-void Driver::quorum_probed(bool force, const Status& refusal, const NewClusterCompletion& completion) {
-  if (phase_ != Phase::kMember) return completion->complete(refusal ? refusal_without_cluster() : refusal);
+void Driver::quorum_probed(bool force, const Status& probed, const NewClusterCompletion& completion) {
+  if (phase_ != Phase::kMember) return completion->complete(probed ? refusal() : probed);
   const NewClusterPlan plan = member_->new_cluster_plan();
-  Status allowed = refusal;
+  Status allowed = probed;
   if (allowed && plan.kept < plan.self.id) {
     allowed = {Code::kRefused,
                "this node has not got the state of its cluster yet, so it holds nothing that could be "

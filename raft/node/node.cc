@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <type_traits>
 
 #include "codec/base/clock.h"
 #include "codec/base/syscall_filter.h"
@@ -74,7 +75,8 @@ class RealNode final : public Node {
         applier_(std::make_unique<ThreadExecutor>(), state_machine, shared_,
                  {[this] { driver_.loop().poke(); }, [this](const Status& reason) { report_fault(reason); },
                   [this](uint64_t ticket, const Result<Index>& outcome) {
-                    driver_.loop().post([this, ticket, outcome] { driver_.ticket_decided(ticket, outcome); });
+                    post_to_member(
+                        [ticket, outcome](MemberRuntime& member) { member.ticket_decided(ticket, outcome); });
                   }}),
         driver_({options_, posix_disk(), *file_, state_machine, shared_, reader_, writer_, applier_}),
         state_machine_(state_machine) {}
@@ -87,8 +89,16 @@ class RealNode final : public Node {
 
   Status start();
 
-  Status check_unclaimed(bool has_data) override;
-  Status bootstrap(bool adopted, Deadline deadline) override;
+  Status check_unclaimed(bool has_data) override {
+    return call_on_loop<Status>(&Driver::check_unclaimed, has_data)
+        ->wait(Clock::now() + kDecision)
+        .value_or(timed_out("this node had listened for members"));
+  }
+  Status bootstrap(bool adopted, Deadline deadline) override {
+    return call_on_loop<Status>(&Driver::bootstrap, adopted)
+        ->wait(deadline)
+        .value_or(timed_out("the new cluster had a leader"));
+  }
   Status join(const std::string& address, Deadline deadline) override;
   Status found_without_missing(Deadline deadline) override;
   void set_discovery_addresses(const std::string& addresses) override;
@@ -99,28 +109,57 @@ class RealNode final : public Node {
   void release_directory() override;
   void propose(Proposal proposal) override;
   void tell_commit() override {
-    driver_.loop().post([this] { driver_.tell_commit(); });
+    post_to_member([](MemberRuntime& member) { member.tell_commit(); });
   }
   void expect_entry(Index index) override {
-    if (shared_.applied.load() < index) driver_.loop().post([this, index] { driver_.expect_entry(index); });
+    if (shared_.applied.load() < index)
+      post_to_member([index](MemberRuntime& member) { member.expect_entry(index); });
   }
   Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline) override;
-  Status confirm_leadership(Term term, Deadline deadline) override;
+  Status confirm_leadership(Term term, Deadline deadline) override {
+    return call_on_loop<Status>(&MemberRuntime::confirm_leadership, term)
+        ->wait(deadline)
+        .value_or(timed_out("a majority confirmed that this node leads"));
+  }
   Result<Index> read_index(Deadline deadline) override;
-  Status read_barrier(Deadline deadline) override;
+  Status read_barrier(Deadline deadline) override {
+    const Result<Index> index = read_index(deadline);
+    return index ? wait_applied(*index, deadline) : index.status();
+  }
   std::unique_ptr<PendingAnswer> inquire(NodeId member, SharedBytes question,
-                                         Clock::duration silence) override;
-  void set_corruption(const std::string& reason) override;
+                                         Clock::duration silence) override {
+    return std::make_unique<CompletionAnswer>(
+        call_on_loop<Result<Bytes>>(&MemberRuntime::inquire, member, std::move(question), silence), shared_);
+  }
+  void set_corruption(const std::string& reason) override {
+    driver_.loop().post([this, reason] { driver_.set_corruption(reason); });
+  }
   void set_fitness(Fitness fitness) override { shared_.fitness.store(fitness); }
   void set_weight(uint64_t weight) override {
     driver_.loop().post([this, weight] { driver_.set_weight(weight); });
   }
   void fail(const Status& reason) override { report_fault(reason); }
-  void durable_point_moved() override;
-  Result<uint64_t> drop_log_prefix(Deadline deadline) override;
-  Result<std::vector<Entry>> read_committed(Index from, size_t max_bytes, Deadline deadline) override;
-  Status wait_applied(Index index, Deadline deadline) override;
-  Status wait_caught_up(Deadline deadline) override;
+  void durable_point_moved() override {
+    post_to_member([](MemberRuntime& member) { member.durable_point_moved(); });
+  }
+  Result<uint64_t> drop_log_prefix(Deadline deadline) override {
+    return call_on_loop<Result<uint64_t>>(&MemberRuntime::drop_prefix)
+        ->wait(deadline)
+        .value_or(timed_out("the log's prefix was dropped"));
+  }
+  Result<std::vector<Entry>> read_committed(Index from, size_t max_bytes, Deadline deadline) override {
+    return call_on_loop<Result<std::vector<Entry>>>(&MemberRuntime::read_committed, from, max_bytes)
+        ->wait(deadline)
+        .value_or(timed_out("the log was read"));
+  }
+  Status wait_applied(Index index, Deadline deadline) override {
+    return shared_.wait([this, index] { return shared_.applied.load() >= index; }, deadline,
+                        "entry " + std::to_string(index) + " was applied");
+  }
+  Status wait_caught_up(Deadline deadline) override {
+    return shared_.wait([this] { return is_caught_up(); }, deadline,
+                        "this node knew what was committed before its restart");
+  }
   [[nodiscard]] bool is_caught_up() const override { return shared_.caught_up.load(); }
   Status wait_leader(Deadline deadline) override;
   [[nodiscard]] NodeState node_state() const override { return shared_.node_state.load(); }
@@ -138,6 +177,30 @@ class RealNode final : public Node {
   void hand_leadership_over(Deadline deadline);
   bool wait_for_threads(Deadline deadline);
 
+  // Calls `method` of the driver or of the member on the loop thread, with `arguments` and a new completion,
+  // and returns that completion. If the loop has ended, or there is no member, the completion gets the reason.
+  template <typename T, typename Part, typename... Parameters>
+  std::shared_ptr<Completion<T>> call_on_loop(void (Part::*method)(Parameters...), auto... arguments) {
+    auto completion = std::make_shared<Completion<T>>();
+    const bool posted = driver_.loop().post([this, method, arguments..., completion] {
+      if constexpr (std::is_same_v<Part, Driver>) {
+        (driver_.*method)(arguments..., completion);
+      } else if (MemberRuntime* member = driver_.member()) {
+        (member->*method)(arguments..., completion);
+      } else {
+        completion->complete(driver_.refusal());
+      }
+    });
+    if (!posted) completion->complete(ended());
+    return completion;
+  }
+  // Runs `job` on the loop thread if this node is a running member then.
+  template <typename Job>
+  void post_to_member(Job job) {
+    driver_.loop().post([this, job = std::move(job)] {
+      if (MemberRuntime* member = driver_.member()) job(*member);
+    });
+  }
   // May be called from any thread.
   void report_fault(const Status& reason) {
     driver_.loop().post([this, reason] { driver_.poison(reason); });
@@ -264,26 +327,13 @@ Status RealNode::start_threads() {
 
 // --- the life of the cluster ---
 
-Status RealNode::check_unclaimed(bool has_data) {
-  auto completion = std::make_shared<Completion<Status>>();
-  if (!driver_.loop().post([this, has_data, completion] { driver_.check_unclaimed(has_data, completion); }))
-    return ended();
-  return completion->wait(Clock::now() + kDecision).value_or(timed_out("this node had listened for members"));
-}
-
-Status RealNode::bootstrap(bool adopted, Deadline deadline) {
-  auto completion = std::make_shared<Completion<Status>>();
-  if (!driver_.loop().post([this, adopted, completion] { driver_.bootstrap(adopted, completion); }))
-    return ended();
-  return completion->wait(deadline).value_or(timed_out("the new cluster had a leader"));
-}
-
 Status RealNode::join(const std::string& address, Deadline deadline) {
   Result<Addresses> targets = net::parse_address_list(address);
   if (!targets) return targets.status().in("join");
   if (options_.listen.empty()) {
     return {Code::kRefused, "a node that joins a cluster must be reachable: open it with listen=host:port"};
   }
+  // Not `call_on_loop`, because the error of a stopped node must not read like a failure of the join.
   auto completion = std::make_shared<Completion<Result<Index>>>();
   if (!driver_.loop().post([this, where = *targets, completion] { driver_.join(where, completion); }))
     return ended();
@@ -305,9 +355,7 @@ Status RealNode::join(const std::string& address, Deadline deadline) {
 }
 
 Status RealNode::found_without_missing(Deadline deadline) {
-  auto completion = std::make_shared<Completion<Status>>();
-  if (!driver_.loop().post([this, completion] { driver_.found_without_missing(completion); })) return ended();
-  const std::optional<Status> founded = completion->wait(deadline);
+  const std::optional<Status> founded = call_on_loop<Status>(&Driver::found_without_missing)->wait(deadline);
   if (founded) return *founded;
   const std::string warning = shared_.warning();
   return warning.empty() ? timed_out("this node belonged to a cluster") : Status(Code::kTimeout, warning);
@@ -319,10 +367,8 @@ void RealNode::set_discovery_addresses(const std::string& addresses) {
 }
 
 Result<MemberAnswer> RealNode::change_members(const MemberChange& change, Deadline deadline) {
-  auto completion = std::make_shared<Completion<Result<MemberAnswer>>>();
-  const bool posted = driver_.loop().post(
-      [this, change, deadline, completion] { driver_.change_members(change, deadline, completion); });
-  if (!posted) return ended();
+  const auto completion =
+      call_on_loop<Result<MemberAnswer>>(&MemberRuntime::change_members, change, deadline);
   // The loop ends the request at the deadline, with the reason.
   Result<MemberAnswer> answer =
       completion->wait(deadline + kGrace)
@@ -342,8 +388,7 @@ Result<MemberAnswer> RealNode::change_members(const MemberChange& change, Deadli
 // Waits beyond the deadline if it must, since the caller has to know the decision.
 Result<std::string> RealNode::recover(bool force, Deadline deadline) {
   if (!failed_) return recover_failed(force);
-  auto completion = std::make_shared<Completion<Result<NewClusterAnswer>>>();
-  if (!driver_.loop().post([this, force, completion] { driver_.recover(force, completion); })) return ended();
+  const auto completion = call_on_loop<Result<NewClusterAnswer>>(&Driver::recover, force);
   const Deadline timeout = std::max(deadline, Clock::now() + kDecision);
   Result<NewClusterAnswer> answer =
       completion->wait(timeout).value_or(Status(Code::kUnknown,
@@ -415,8 +460,7 @@ bool RealNode::wait_for_threads(Deadline deadline) {
 
 void RealNode::hand_leadership_over(Deadline deadline) {
   if (node_state() != NodeState::kLeader || Clock::now() >= deadline) return;
-  auto completion = std::make_shared<Completion<Status>>();
-  if (!driver_.loop().post([this, completion] { driver_.transfer_leadership(completion); })) return;
+  const auto completion = call_on_loop<Status>(&MemberRuntime::transfer_leadership);
   // The rest of the time is for the disk. Without a successor the others elect a leader by themselves.
   const Deadline now = Clock::now();
   (void)completion->wait(deadline > now ? now + (deadline - now) * 3 / 4 : deadline);
@@ -438,11 +482,8 @@ void RealNode::propose(Proposal proposal) {
 }
 
 Result<Index> RealNode::propose_anywhere(SharedBytes payload, Deadline deadline) {
-  auto completion = std::make_shared<Completion<Result<Index>>>();
-  const bool posted = driver_.loop().post([this, payload = std::move(payload), deadline, completion] {
-    driver_.propose_anywhere(payload, deadline, completion);
-  });
-  if (!posted) return ended();
+  const auto completion =
+      call_on_loop<Result<Index>>(&MemberRuntime::propose_anywhere, std::move(payload), deadline);
   // The loop ends the request at the deadline, with the reason.
   return completion->wait(deadline + kGrace)
       .value_or(Status(Code::kUnknown,
@@ -450,23 +491,10 @@ Result<Index> RealNode::propose_anywhere(SharedBytes payload, Deadline deadline)
                        "command may or may not take effect"));
 }
 
-Status RealNode::confirm_leadership(Term term, Deadline deadline) {
-  auto completion = std::make_shared<Completion<Status>>();
-  if (!driver_.loop().post([this, term, completion] { driver_.confirm_leadership(term, completion); }))
-    return ended();
-  return completion->wait(deadline).value_or(timed_out("a majority confirmed that this node leads"));
-}
-
-Status RealNode::read_barrier(Deadline deadline) {
-  const Result<Index> index = read_index(deadline);
-  return index ? wait_applied(*index, deadline) : index.status();
-}
-
 Result<Index> RealNode::read_index(Deadline deadline) {
   while (true) {
-    auto completion = std::make_shared<Completion<Result<Index>>>();
-    if (!driver_.loop().post([this, completion] { driver_.read_index(completion); })) return ended();
-    const std::optional<Result<Index>> confirmed = completion->wait(deadline);
+    const std::optional<Result<Index>> confirmed =
+        call_on_loop<Result<Index>>(&MemberRuntime::read_index)->wait(deadline);
     if (!confirmed) return timed_out("a leader confirmed with a majority that it still leads");
     if (*confirmed) return *confirmed;
     const Code code = confirmed->status().code();
@@ -477,51 +505,7 @@ Result<Index> RealNode::read_index(Deadline deadline) {
   }
 }
 
-std::unique_ptr<PendingAnswer> RealNode::inquire(NodeId member, SharedBytes question,
-                                                 Clock::duration silence) {
-  auto completion = std::make_shared<Completion<Result<Bytes>>>();
-  // The job holds a copy of the completion, so that the loop sees when the asker has given up.
-  const bool posted =
-      driver_.loop().post([this, member, question = std::move(question), silence, completion] {
-        driver_.inquire(member, question, silence, completion);
-      });
-  if (!posted) completion->complete(ended());
-  return std::make_unique<CompletionAnswer>(std::move(completion), shared_);
-}
-
-void RealNode::set_corruption(const std::string& reason) {
-  driver_.loop().post([this, reason] { driver_.set_corruption(reason); });
-}
-
-void RealNode::durable_point_moved() {
-  driver_.loop().post([this] { driver_.durable_point_moved(); });
-}
-
-Result<uint64_t> RealNode::drop_log_prefix(Deadline deadline) {
-  auto completion = std::make_shared<Completion<Result<uint64_t>>>();
-  if (!driver_.loop().post([this, completion] { driver_.drop_log_prefix(completion); })) return ended();
-  return completion->wait(deadline).value_or(timed_out("the log's prefix was dropped"));
-}
-
-// --- waiting and looking ---
-
-Result<std::vector<Entry>> RealNode::read_committed(Index from, size_t max_bytes, Deadline deadline) {
-  auto completion = std::make_shared<Completion<Result<std::vector<Entry>>>>();
-  if (!driver_.loop().post(
-          [this, from, max_bytes, completion] { driver_.read_committed(from, max_bytes, completion); }))
-    return ended();
-  return completion->wait(deadline).value_or(timed_out("the log was read"));
-}
-
-Status RealNode::wait_applied(Index index, Deadline deadline) {
-  return shared_.wait([this, index] { return shared_.applied.load() >= index; }, deadline,
-                      "entry " + std::to_string(index) + " was applied");
-}
-
-Status RealNode::wait_caught_up(Deadline deadline) {
-  return shared_.wait([this] { return is_caught_up(); }, deadline,
-                      "this node knew what was committed before its restart");
-}
+// --- waiting and status ---
 
 Status RealNode::wait_leader(Deadline deadline) {
   const auto is_decided = [this] {
