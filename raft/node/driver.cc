@@ -83,7 +83,7 @@ void Driver::on_iteration_end() {
   const NodeState before = parts_.shared.node_state.load();
   if (member_) member_->iterate();
   if (phase_ == Phase::kEnded) return;
-  maybe_end_new_cluster();
+  if (recovery_) recovery_->maybe_finish();
   // Whoever sees a change of the voters applied must find it in the status, too.
   const size_t voters = member_ ? member_->core().configuration().voter_count() : 0;
   const bool changed = std::exchange(voters_in_details_, voters) != voters ||
@@ -125,15 +125,15 @@ Status Driver::judge_hello(const net::Hello& hello) {
 // Drops messages while this node's membership is not durable; `handshake_` refuses the greetings of members
 // until then.
 void Driver::handle_message(Message message) {
-  if (member_ && phase_ == Phase::kMember) member_->step(message);
+  if (member()) member_->step(message);
 }
 
 void Driver::handle_heard(NodeId peer) {
-  if (member_ && phase_ == Phase::kMember) member_->heard_from(peer);
+  if (member()) member_->heard_from(peer);
 }
 
 void Driver::handle_request(net::ConnectionId from, net::Request request) {
-  if (phase_ == Phase::kMember) {
+  if (member()) {
     member_->handle_request(from, std::move(request));
   } else if (const auto* join = std::get_if<net::JoinRequest>(&request)) {
     transport_.reply(from, answer_without_cluster(*join));
@@ -141,19 +141,19 @@ void Driver::handle_request(net::ConnectionId from, net::Request request) {
 }
 
 void Driver::handle_reply(NodeId from, net::Reply reply) {
-  if (phase_ == Phase::kMember) member_->handle_reply(from, std::move(reply));
+  if (member()) member_->handle_reply(from, std::move(reply));
 }
 
 void Driver::handle_boot_report(NodeId from, const net::BootReport& report) {
-  if (phase_ == Phase::kMember) member_->handle_boot_report(from, report);
+  if (member()) member_->handle_boot_report(from, report);
 }
 
 void Driver::handle_lag_report(NodeId from, const net::LagReport& report) {
-  if (phase_ == Phase::kMember) member_->handle_lag_report(from, report);
+  if (member()) member_->handle_lag_report(from, report);
 }
 
 void Driver::handle_link_lost(NodeId peer) {
-  if (phase_ == Phase::kMember) member_->link_lost(peer);
+  if (member()) member_->link_lost(peer);
 }
 
 // --- proposals and questions ---
@@ -164,15 +164,34 @@ Status Driver::refusal() const {
     return {Code::kNoQuorum,
             "this node is joining the cluster at " + identity_.join_target + " and is not a member yet"};
   }
-  if (phase_ == Phase::kLeaving) {
-    return {Code::kNoQuorum, "this node is being made a cluster of its own by dqlite_recover('force')"};
-  }
+  if (phase_ == Phase::kMember) return ForcedRecovery::refusal();
   return {Code::kNoQuorum, "this node belongs to no cluster yet"};
 }
 
 void Driver::propose(Proposal proposal) {
-  if (phase_ == Phase::kMember) return member_->propose(std::move(proposal));
+  if (member()) return member_->propose(std::move(proposal));
   parts_.applier.dropped({proposal.id, 0}, refusal());
+}
+
+void Driver::recover(bool force, const NewClusterCompletion& completion) {
+  switch (phase_) {
+    case Phase::kEnded:
+      return completion->complete(end_reason_);
+    case Phase::kNew:
+    case Phase::kFounding:
+      return completion->complete(
+          Status(Code::kRefused,
+                 "this node belongs to no cluster yet: there is nothing to recover. A write founds "
+                 "one, and dqlite_join makes it a member of another"));
+    case Phase::kJoining:
+    case Phase::kEntering:
+      return completion->complete(Status(
+          Code::kRefused, refusal().message() +
+                              ": it holds nothing that could be recovered. If that cluster is lost, name a "
+                              "member of another with dqlite_join, or empty this node's directory"));
+    case Phase::kMember:
+      return recovery_->begin(force, completion);
+  }
 }
 
 void Driver::set_corruption(const std::string& reason) {
@@ -194,7 +213,7 @@ void Driver::disk_full(const Status& status) {
 }
 
 void Driver::shut_down() {
-  const Index commit = phase_ == Phase::kMember ? member_->commit_index() : 0;
+  const Index commit = member() ? member_->commit_index() : 0;
   end(NodeState::kStopped,
       Status(Code::kPoisoned,
              "it was ended, by dqlite_stop() or with its process, and starts again with the next one"));

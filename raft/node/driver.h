@@ -23,18 +23,11 @@
 #include "raft/net/transport.h"
 #include "raft/node.h"
 #include "raft/node/event_reporter.h"
+#include "raft/node/forced_recovery.h"
 #include "raft/node/member_runtime.h"
-#include "raft/recovery/force_new_cluster.h"
 #include "raft/state_machine.h"
 
 namespace dqlite::raft {
-
-// Result of `Driver::recover`.
-struct NewClusterAnswer {
-  bool leads = false;  // soon, as a cluster of one
-  std::string text;
-};
-using NewClusterCompletion = std::shared_ptr<Completion<Result<NewClusterAnswer>>>;
 
 using Addresses = std::vector<net::Address>;
 
@@ -69,7 +62,9 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void refresh_details();
 
   // Returns null unless this node is a running member; `refusal` then says why.
-  [[nodiscard]] MemberRuntime* member() const { return phase_ == Phase::kMember ? member_.get() : nullptr; }
+  [[nodiscard]] MemberRuntime* member() const {
+    return phase_ == Phase::kMember && !recovery_->is_leaving() ? member_.get() : nullptr;
+  }
   [[nodiscard]] Status refusal() const;
 
   // --- asked by application threads, by way of the loop ---
@@ -103,8 +98,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void disk_full(const Status& status);
 
  private:
-  // kLeaving: the member is being made a cluster of one, until its identity says so.
-  enum class Phase : uint8_t { kNew, kFounding, kJoining, kEntering, kMember, kLeaving, kEnded };
+  enum class Phase : uint8_t { kNew, kFounding, kJoining, kEntering, kMember, kEnded };
 
   // --- LoopDelegate ---
   void on_tick() override;
@@ -171,12 +165,6 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   [[nodiscard]] std::string warning_of_claims() const;
   void probe_lost_members();
 
-  // --- becoming a cluster of one (driver_recovery.cc) ---
-  void quorum_probed(bool force, const Status& probed, const NewClusterCompletion& completion);
-  void decided(const NewClusterPlan& plan, const Result<Identity>& identity,
-               const NewClusterCompletion& completion);
-  void maybe_end_new_cluster();
-
   // --- the end ---
   void end(NodeState node_state, const Status& reason);
 
@@ -192,9 +180,8 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   size_t voters_in_details_ = 0;
   // True if some cluster may count this node as a member because of an earlier request.
   bool join_may_have_effect_ = false;
-  // Index of the entry that makes this node a cluster of one, until that is committed; else 0.
-  Index alone_at_ = 0;
   std::unique_ptr<MemberRuntime> member_;
+  std::unique_ptr<ForcedRecovery> recovery_;  // set together with `member_`
   std::unique_ptr<JoinClient> join_client_;
   std::unique_ptr<JoinClient> finished_join_client_;  // its callback may still be on the stack
   std::unique_ptr<FoundingClient> founding_client_;   // while joining, if several machines were named

@@ -32,7 +32,7 @@ void Driver::answer_unclaimed() {
 std::string Driver::warning_of_claims() const {
   if (!claims_.is_claimed(life_ms_)) return {};
   if (phase_ == Phase::kNew) return claims_.refusal(address_, false);
-  return phase_ == Phase::kMember ? claims_.warning(address_) : "";
+  return member() ? claims_.warning(address_) : "";
 }
 
 // --- as a member ---
@@ -41,7 +41,7 @@ std::string Driver::warning_of_claims() const {
 // a machine that is down each attempt would take seconds. A process that hangs gets no second greeting before
 // it answers, or it would find hundreds of them when it goes on.
 void Driver::probe_lost_members() {
-  if (phase_ != Phase::kMember || --ticks_to_hello_ > 0 || member_->is_removed()) return;
+  if (!member() || --ticks_to_hello_ > 0 || member_->is_removed()) return;
   ticks_to_hello_ = kDiscoveryIntervalMs / parts_.options.tick_ms;
   lost_probes_.cancel_unreached();
   lost_probes_.tick();

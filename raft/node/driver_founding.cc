@@ -75,7 +75,7 @@ void Driver::found_with_list() {
 }
 
 void Driver::found_without_missing(StatusCompletion completion) {
-  if (phase_ == Phase::kMember) {
+  if (member()) {
     return completion->complete(
         {Code::kRefused, "this node is a member of cluster " + identity_.cluster_id.text() + " already"});
   }
@@ -122,7 +122,7 @@ net::Hello Driver::member_hello() const {
 
 // Looks for the other members while no leader is known: all of them may have moved.
 void Driver::look_for_members() {
-  if (phase_ != Phase::kMember || places_.empty() || member_->is_removed()) return;
+  if (!member() || places_.empty() || member_->is_removed()) return;
   if (parts_.shared.leader.load() != 0) {
     if (std::exchange(has_looking_warning_, false)) parts_.shared.set_warning("");
     return;
@@ -145,7 +145,7 @@ void Driver::look_for_members() {
 Status Driver::met(const Result<net::ProbeAnswer>& answer) {
   if (!answer) return answer.status();
   const net::Hello& hello = answer->hello;
-  if (phase_ != Phase::kMember || hello.node_id == identity_.node_id) return Status::ok();
+  if (!member() || hello.node_id == identity_.node_id) return Status::ok();
   if (Status judged = handshake_.judge_sighting(hello); !judged) return judged;
   Result<net::Address> address = net::parse_address(hello.address);
   if (!address) return Status::ok();

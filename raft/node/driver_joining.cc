@@ -20,6 +20,7 @@ bool is_service(const net::Address& name, const std::string& own_address) {
 void Driver::bootstrap(bool adopted, StatusCompletion completion) {
   switch (phase_) {
     case Phase::kMember:
+      if (!member()) return completion->complete(refusal());
       return member_->when_leading(std::move(completion));  // another thread was faster
     case Phase::kFounding:
       founding_waiters_.push_back(std::move(completion));
@@ -30,8 +31,6 @@ void Driver::bootstrap(bool adopted, StatusCompletion completion) {
           {Code::kRefused, "this node began to join the cluster at " + identity_.join_target +
                                " and must not found another: wait for the join, or name "
                                "another target with dqlite_join"});
-    case Phase::kLeaving:
-      return completion->complete(refusal());
     case Phase::kEnded:
       return completion->complete(end_reason_);
     case Phase::kNew:
@@ -92,6 +91,10 @@ void Driver::become_member(const MemberFiles& files) {
                                   probes_.ask(address, 0, outsider, std::nullopt, std::move(done));
                                 }};
   member_ = std::make_unique<MemberRuntime>(services, identity_, address_, files);
+  recovery_ = std::make_unique<ForcedRecovery>(
+      *member_, parts_.file, parts_.shared, loop_, parts_.reader,
+      ForcedRecovery::Events{[this](const Identity& identity) { set_identity(identity); },
+                             [this] { identity_.forces_new_cluster = false; }, services.poison});
   phase_ = Phase::kMember;
   if (founding_client_) places_ = founding_client_->list();
   founding_client_.reset();
@@ -137,9 +140,8 @@ void Driver::join(const Addresses& targets, IndexCompletion completion) {
       return completion->complete(
           Status(Code::kRefused, "this node is founding a cluster of its own just now"));
     case Phase::kMember:
+      if (!member()) return completion->complete(refusal());
       return join_as_member(targets, completion);
-    case Phase::kLeaving:
-      return completion->complete(refusal());
     case Phase::kEntering:
     case Phase::kNew:
     case Phase::kJoining:
@@ -318,7 +320,7 @@ net::JoinReply Driver::answer_without_cluster(const net::JoinRequest& request) {
     reply.message =
         "the nodes at " + request.address + " and " + address_ +
         " are both new and join each other: write on one of them first, then join it from the other";
-  } else if (phase_ == Phase::kLeaving) {
+  } else if (phase_ == Phase::kMember) {
     reply.code = net::JoinCode::kLater;
     reply.message = refusal().message();
   } else if (phase_ == Phase::kJoining || phase_ == Phase::kEntering) {

@@ -2,125 +2,29 @@
 #include "raft/node/member_runtime.h"
 
 #include "codec/base/clock.h"
-#include "tests/raft/core/cluster.h"
-#include "tests/raft/log/fault_disk.h"
-#include "tests/raft/node/manual_event_loop.h"
-#include "tests/raft/node/manual_executor.h"
-#include "tests/raft/node/test_node.h"
+#include "tests/raft/node/member_fixture.h"
 
 using namespace dqlite;
 using namespace dqlite::raft;
 
-namespace {
-
-class NoMemory final : public BootMemory {
- public:
-  [[nodiscard]] uint64_t peer_boot_counter(uint64_t) const override { return 0; }
-  Status remember_peer(uint64_t, uint64_t) override { return Status::ok(); }
-};
-
-Identity first_of_three() {
-  Identity identity;
-  identity.node_id = 1;
-  identity.instance = 1001;
-  return identity;
+TEST_GROUP_BASE(MemberRuntime, MemberFixture){
+    void lead(NodeId before, Term term){member->step({before, 1, term - 1, TimeoutNow{}});
+settle();
+member->step({3, 1, term, VoteResponse{.pre_vote = false, .granted = true}});
+settle();
 }
-
-}  // namespace
-
-TEST_GROUP(MemberRuntime) {
-  NodeOptions options;
-  test::FaultDisk disk;
-  Checkpoint file;
-  FakeStateMachine state_machine{file};
-  SharedNodeState shared;
-  ManualEventLoop loop;
-  KeepingNetwork network;
-  ManualExecutor* writer_executor = new ManualExecutor;
-  ManualExecutor* applier_executor = new ManualExecutor;
-  ManualExecutor* reader_executor = new ManualExecutor;
-  Worker reader{std::unique_ptr<SerialExecutor>(reader_executor)};
-  LogWriter writer{std::unique_ptr<SerialExecutor>(writer_executor),
-                   {[] {}, [](const Status&) {}, [](const Status&) {}}};
-  Applier applier{std::unique_ptr<SerialExecutor>(applier_executor),
-                  state_machine,
-                  shared,
-                  {[] {}, [](const Status&) {}, [](uint64_t, const Result<Index>&) {}}};
-  NoMemory no_memory;
-  HandshakePolicy handshake{no_memory, reader};
-  Status failure;
-  std::shared_ptr<Log> log;
-  std::unique_ptr<MemberRuntime> member;
-
-  void setup() override {
-    options.directory = "node";
-    WORKS(disk.make_directory("node"));
-    WORKS(reader.start("reader", [](const Status&) {}));
-    WORKS(writer.start());
-    WORKS(applier.start());
-    start_member();
-  }
-  // Starts the member, or starts it again.
-  void start_member() {
-    LogOptions small;
-    small.segment_bytes = 1 << 16;
-    small.spare_segments = 0;
-    member.reset();
-    log.reset();
-    Result<std::unique_ptr<Log>> opened = Log::open(disk, "node/log", small);
-    WORKS(opened.status());
-    log = std::move(*opened);
-    MemberFiles files;
-    files.identity = first_of_three();
-    files.log = log;
-    files.recovered = log->recovered();
-    files.recovered.start.configuration = Cluster(3).first_configuration;
-    member = std::make_unique<MemberRuntime>(
-        MemberServices{options, state_machine, shared, loop, reader, writer, applier, network, disk,
-                       handshake, [this](const Status& reason) { failure = reason; }, [] {}},
-        files.identity, "here:1", files);
-    send_hello(2);
-    send_hello(3);
-  }
-  // Lets the member hear another one, before which it does not vote.
-  void send_hello(NodeId id) {
-    handshake.set_identity(first_of_three(), "here:1");
-    net::Hello hello;
-    hello.node_id = id;
-    hello.instance = 1000 + id;
-    WORKS(handshake.judge_hello(hello));
-  }
-  void teardown() override {
-    WORKS(failure);
-  }
-  // Handles what has arrived, but writes nothing to the disk.
-  void iterate() {
-    member->iterate();
-    member->wake_threads();
-  }
-  // Handles what has arrived, and all that follows, on the disk as well.
-  void settle() {
-    do iterate();
-    while (writer_executor->run());
-    applier_executor->run();
-  }
-  void lead(NodeId before, Term term) {
-    member->step({before, 1, term - 1, TimeoutNow{}});
-    settle();
-    member->step({3, 1, term, VoteResponse{.pre_vote = false, .granted = true}});
-    settle();
-  }
-  void propose(ProposalId id) {
-    Proposal proposal;
-    proposal.id = id;
-    proposal.payload = command("own");
-    member->propose(std::move(proposal));
-  }
-  template <typename T>
-  const T* last_sent() const {
-    return network.sent.empty() ? nullptr : std::get_if<T>(&network.sent.back().body);
-  }
-};
+void propose(ProposalId id) {
+  Proposal proposal;
+  proposal.id = id;
+  proposal.payload = command("own");
+  member->propose(std::move(proposal));
+}
+template <typename T>
+const T* last_sent() const {
+  return network.sent.empty() ? nullptr : std::get_if<T>(&network.sent.back().body);
+}
+}
+;
 
 TEST(MemberRuntime, E7_a_vote_leaves_when_the_log_writer_is_done_and_not_before) {
   member->step({2, 1, 5, VoteRequest{.pre_vote = false, .transfer = false, .last = {}}});

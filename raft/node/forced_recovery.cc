@@ -1,0 +1,84 @@
+#include "raft/node/forced_recovery.h"
+
+namespace dqlite::raft {
+
+Status ForcedRecovery::refusal() {
+  return {Code::kNoQuorum, "this node is being made a cluster of its own by dqlite_recover('force')"};
+}
+
+void ForcedRecovery::begin(bool force, const NewClusterCompletion& completion) {
+  if (is_leaving_) return completion->complete(Status(Code::kBusy, refusal().message() + " already"));
+  // A removed member is older than what the cluster agreed on without it, and its users are told to let it
+  // join again.
+  if (member_.is_removed()) {
+    return completion->complete(Status(
+        Code::kRefused,
+        refusal_of_removed().message() +
+            ". It is not recovered by force, since the cluster went on without it: recover a member. If that whole "
+            "cluster is lost, move dqlite-node away: the database file is then the first state of a new one"));
+  }
+  member_.probe_quorum(
+      [this, force, completion](const Status& probed) { quorum_probed(force, probed, completion); });
+}
+
+void ForcedRecovery::quorum_probed(bool force, const Status& probed, const NewClusterCompletion& completion) {
+  if (is_leaving_ || !shared_.ended()) return completion->complete(probed ? refusal() : probed);
+  const NewClusterPlan plan = member_.new_cluster_plan();
+  Status allowed = probed;
+  if (allowed && plan.kept < plan.self.id) {
+    allowed = {Code::kRefused,
+               "this node has not got the state of its cluster yet, so it holds nothing that could be "
+               "recovered: recover another member"};
+  }
+  if (!force) {
+    const std::string text =
+        allowed ? text_of_proposal(plan)
+                : "Nothing was changed, and dqlite_recover('force') would be refused: " + allowed.message();
+    return completion->complete(NewClusterAnswer{false, text});
+  }
+  if (!allowed) return completion->complete(allowed);
+  is_leaving_ = true;
+  reader_.post([this, plan, completion] {
+    Result<Identity> identity = decide_new_cluster(file_);
+    loop_.post([this, plan, identity, completion] { decided(plan, identity, completion); });
+  });
+}
+
+void ForcedRecovery::decided(const NewClusterPlan& plan, const Result<Identity>& identity,
+                             const NewClusterCompletion& completion) {
+  if (const Status ended = shared_.ended(); !ended) return completion->complete(ended);
+  if (!identity) {
+    const Status reason = identity.status().in("making this node a cluster of one");
+    completion->complete(reason);
+    is_leaving_ = false;
+    // The decision may be on the disk despite the error. Then this node has left the old cluster.
+    if (failure_class(reason.code()) == FailureClass::kFatal) events_.poison(reason);
+    return;
+  }
+  events_.decided(*identity);
+  const std::string report = text_of_report(plan, identity->cluster_id);
+  if (!member_.can_force_new_cluster()) {
+    completion->complete(NewClusterAnswer{false, report + " " + kAtNextStart});
+    return events_.poison(
+        {Code::kPoisoned,
+         "this node was made a cluster of one by dqlite_recover('force'). " + std::string(kAtNextStart)});
+  }
+  is_leaving_ = false;
+  Result<Index> at = member_.force_new_cluster(*identity);
+  if (!at) {
+    completion->complete(at.status());
+    return events_.poison(at.status());
+  }
+  alone_at_ = *at;
+  completion->complete(NewClusterAnswer{true, report});
+}
+
+// A failure is harmless, because the next start repeats this step.
+void ForcedRecovery::maybe_finish() {
+  if (alone_at_ == 0 || member_.commit_index() < alone_at_) return;
+  alone_at_ = 0;
+  events_.finished();
+  reader_.post([this] { (void)end_new_cluster(file_); });
+}
+
+}  // namespace dqlite::raft
