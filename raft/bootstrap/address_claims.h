@@ -1,5 +1,5 @@
 // Claims of other clusters on this node's address. Members that miss a member at this address keep greeting
-// it there (Driver::probe_lost_members); a link of an older version does so once a second. A node without a
+// it there (PeerDiscovery); a link of an older version does so once a second. A node without a
 // cluster that gets such greetings is a machine that lost its disk, or one that was given a used address. If
 // it founded a cluster without a warning, there would be two where there was one.
 //

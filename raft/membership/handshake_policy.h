@@ -51,6 +51,9 @@ class HandshakePolicy {
   HandshakePolicy(BootMemory& boot_memory, Worker& reader) : boot_memory_(boot_memory), reader_(reader) {}
 
   void set_identity(const Identity& identity, const std::string& address);
+  [[nodiscard]] const Identity& identity() const { return identity_; }
+  // Address at which others reach this node; empty without network.
+  [[nodiscard]] const std::string& address() const { return address_; }
   void set_configuration(const Configuration& configuration) { configuration_ = configuration; }
 
   void set_place(const Place& place) { place_ = place; }

@@ -19,8 +19,8 @@ Driver::Driver(const Parts& parts)
       transport_(loop_.context(), *this),
       handshake_(parts.file, parts.reader),
       identity_(parts.file.identity()),
-      probes_(loop_.context()),
-      lost_probes_(loop_.context(), kLostProbeTimeoutMs),
+      discovery_(loop_.context(), transport_, handshake_, parts.shared, parts.options.tick_ms,
+                 [this] { return membership(); }),
       reporter_(parts.options.directory.substr(0, parts.options.directory.rfind('/')), kLostAfterMs) {
   loop_.context().security = parts.options.security;
   set_address("");
@@ -45,26 +45,31 @@ void Driver::on_tick() {
   transport_.tick();
   if (join_client_) join_client_->tick();
   if (founding_client_) founding_client_->tick();
-  probes_.tick();
-  life_ms_ += static_cast<uint64_t>(parts_.options.tick_ms);
-  answer_unclaimed();
-  look_for_members();
-  probe_lost_members();
-  look_around();
+  discovery_.tick();
+  post_periodic_jobs();
   if (member_) member_->tick();
 }
 
 // Gives the reader what is due once a second.
-void Driver::look_around() {
-  constexpr uint64_t kPeriodicJobIntervalMs = 900;  // with a tick's delay: two looks within two seconds
+void Driver::post_periodic_jobs() {
+  constexpr int kPeriodicJobIntervalMs = 900;  // with a tick's delay: two runs within two seconds
   const NodeOptions& options = parts_.options;
-  if (life_ms_ < look_due_ms_ || (!options.security.keyring && !options.each_second)) return;
-  look_due_ms_ = UINT64_MAX;
+  if (runs_periodic_jobs_ || (!options.security.keyring && !options.each_second)) return;
+  periodic_due_in_ms_ -= options.tick_ms;
+  if (periodic_due_in_ms_ > 0) return;
+  periodic_due_in_ms_ = kPeriodicJobIntervalMs;
+  runs_periodic_jobs_ = true;
   parts_.reader.post([this, &options] {
     if (options.security.keyring) options.security.keyring->look();
     if (options.each_second) options.each_second();
-    loop_.post([this] { look_due_ms_ = life_ms_ + kPeriodicJobIntervalMs; });
+    loop_.post([this] { runs_periodic_jobs_ = false; });
   });
+}
+
+PeerDiscovery::Membership Driver::membership() const {
+  using enum PeerDiscovery::Membership;
+  if (member()) return member_->is_removed() ? kRemoved : kMember;
+  return phase_ == Phase::kNew ? kNew : kNone;
 }
 
 void Driver::add_keys(NodeStatus& status) const {
@@ -104,7 +109,7 @@ void Driver::refresh_details() {
   status.reachability = transport_.reachability();
   if (member_) member_->fill(status);
   add_keys(status);
-  const std::string claimed = warning_of_claims();
+  const std::string claimed = discovery_.warning();
   if (!claimed.empty()) status.warning += (status.warning.empty() ? "" : "; ") + claimed;
   parts_.shared.messages_sent.store(transport_.messages_sent());
   parts_.shared.set_details(status);
@@ -114,7 +119,7 @@ void Driver::refresh_details() {
 // Sets the new address of a member that moved at once: the change of the configuration may need its vote
 // [C3].
 Status Driver::judge_hello(const net::Hello& hello) {
-  if (handshake_.is_of_another_cluster(hello)) claims_.heard(hello, life_ms_);
+  discovery_.hello_received(hello);
   Status judged = handshake_.judge_hello(hello);
   if (!judged || hello.node_id == 0) return judged;
   Result<net::Address> address = net::parse_address(hello.address);
@@ -236,14 +241,11 @@ void Driver::end(NodeState node_state, const Status& reason) {
   join_client_.reset();
   finished_join_client_.reset();
   founding_client_.reset();
-  probes_.cancel();
-  lost_probes_.cancel();
   parts_.shared.end(node_state, reason);
   if (member_) member_->fail_all(reason);
   for (const IndexCompletion& waiter : join_waiters_) waiter->complete(reason);
   for (const StatusCompletion& waiter : founding_waiters_) waiter->complete(reason);
-  for (const auto& [has_data, waiter] : claim_waiters_) waiter->complete(reason);
-  claim_waiters_.clear();
+  discovery_.stop(reason);
   join_waiters_.clear();
   founding_waiters_.clear();
 }

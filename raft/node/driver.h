@@ -15,11 +15,10 @@
 #include <memory>
 
 #include "codec/base/clock.h"
-#include "raft/bootstrap/address_claims.h"
 #include "raft/bootstrap/founding_client.h"
 #include "raft/bootstrap/join_client.h"
+#include "raft/bootstrap/peer_discovery.h"
 #include "raft/loop/uv_loop.h"
-#include "raft/net/probe.h"
 #include "raft/net/transport.h"
 #include "raft/node.h"
 #include "raft/node/event_reporter.h"
@@ -28,8 +27,6 @@
 #include "raft/state_machine.h"
 
 namespace dqlite::raft {
-
-using Addresses = std::vector<net::Address>;
 
 class Driver final : public LoopDelegate, public net::TransportDelegate {
  public:
@@ -49,12 +46,13 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
 
   [[nodiscard]] UvLoop& loop() { return loop_; }
   [[nodiscard]] net::Transport& transport() { return transport_; }
+  [[nodiscard]] PeerDiscovery& discovery() { return discovery_; }
 
   // --- before the loop runs ---
   // Address at which others reach this node; empty without network.
   void set_address(const std::string& address);
   void begin_as_member(const MemberFiles& files) { become_member(files); }
-  void resume_join(const Addresses& targets, const FoundingPromise& promise);
+  void resume_join(const net::Addresses& targets, const FoundingPromise& promise);
   // Marks a member that is about to fail, so that nobody takes it for a new node meanwhile.
   void begin_as_failed() { phase_ = Phase::kEntering; }
   // Publishes what `status` shows. Called before the loop runs, too, so that there is a status from the first
@@ -69,14 +67,13 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
 
   // --- asked by application threads, by way of the loop ---
   void bootstrap(bool adopted, StatusCompletion completion);
-  // See Node::check_unclaimed.
-  void check_unclaimed(bool has_data, StatusCompletion completion);
+  void check_unclaimed(bool has_data, StatusCompletion completion) {
+    discovery_.check_unclaimed(has_data, std::move(completion));
+  }
   // Joins the cluster of the only target, or that of any of several targets. If none of several has one, they
   // found a cluster together. Completed with the index that must be applied here before the node counts as
   // joined.
-  void join(const Addresses& targets, IndexCompletion completion);
-  // Addresses where a member looks for the others while it hears of no leader.
-  void set_discovery_addresses(const Addresses& places) { places_ = places; }
+  void join(const net::Addresses& targets, IndexCompletion completion);
   // Founds the cluster without those machines of the list that do not answer. Completed when this node
   // belongs to a cluster.
   void found_without_missing(StatusCompletion completion);
@@ -129,14 +126,15 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
     parts_.options.client_arrived(std::move(arrival));
   }
 
-  void look_around();
+  void post_periodic_jobs();
+  [[nodiscard]] PeerDiscovery::Membership membership() const;
   void add_keys(NodeStatus& status) const;
 
   // --- becoming a member ---
   void founded(const Result<MemberFiles>& files);
-  void store_targets(const Addresses& targets);
+  void store_targets(const net::Addresses& targets);
   void target_not_stored(const Status& reason);
-  void begin_asking(const Addresses& targets);
+  void begin_asking(const net::Addresses& targets);
   void retire_join_client();
   void taken_in(const net::JoinReply& reply);
   void entered(const net::JoinReply& reply, const net::Address& leader, const Result<MemberFiles>& files);
@@ -147,23 +145,15 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void set_identity(const Identity& identity);
   void publish_node_state(NodeState node_state);
   void abandon_join(const Status& reason);
-  void join_as_member(const Addresses& targets, const IndexCompletion& completion);
+  void join_as_member(const net::Addresses& targets, const IndexCompletion& completion);
   [[nodiscard]] net::JoinReply answer_without_cluster(const net::JoinRequest& request);
 
   // --- one list for all machines (driver_founding.cc) ---
-  void begin_asking_all(const Addresses& list);
+  void begin_asking_all(const net::Addresses& list);
   void look_up_target();
   void ask_member(const net::Address& member);
   void member_held_up();
   void found_with_list();
-  void look_for_members();
-  Status met(const Result<net::ProbeAnswer>& answer);
-  [[nodiscard]] net::Hello member_hello() const;
-
-  // --- the address of a lost member (driver_claims.cc) ---
-  void answer_unclaimed();
-  [[nodiscard]] std::string warning_of_claims() const;
-  void probe_lost_members();
 
   // --- the end ---
   void end(NodeState node_state, const Status& reason);
@@ -189,22 +179,10 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   bool reached_itself_ = false;  // the join under way has led to this node
   std::unique_ptr<net::Lookup> target_lookup_;
   bool target_is_one_machine_ = false;  // as that lookup has shown
-  // Search of a member for the others of its cluster.
-  net::Probes probes_;
-  Addresses places_;
-  unsigned looks_ = 0;
-  int ticks_to_look_ = 0;
-  bool has_looking_warning_ = false;
-  static constexpr uint64_t kLostProbeTimeoutMs = 10000;
-  net::Probes lost_probes_;
-  int ticks_to_hello_ = 0;
-  AddressClaims claims_;
+  PeerDiscovery discovery_;
   EventReporter reporter_;
-  // Age of the driver, counted in ticks: after a pause of the whole process, the greetings that wait are read
-  // before time passes.
-  uint64_t life_ms_ = 0;
-  uint64_t look_due_ms_ = 0;  // by `life_ms_`; the maximum while the reader looks
-  std::vector<std::pair<bool, StatusCompletion>> claim_waiters_;
+  int periodic_due_in_ms_ = 0;
+  bool runs_periodic_jobs_ = false;
   std::vector<IndexCompletion> join_waiters_;
   std::vector<StatusCompletion> founding_waiters_;
 };

@@ -8,8 +8,6 @@ namespace dqlite::raft {
 
 namespace {
 
-constexpr int kLookIntervalMs = 500;
-
 net::FoundingReply without_list(net::FoundingCode code) {
   net::FoundingReply reply;
   reply.code = code;
@@ -20,7 +18,7 @@ net::FoundingReply without_list(net::FoundingCode code) {
 
 // --- without a cluster ---
 
-void Driver::begin_asking_all(const Addresses& list) {
+void Driver::begin_asking_all(const net::Addresses& list) {
   founding_client_ = std::make_unique<FoundingClient>(
       loop_.context(), list, handshake_.make_hello(), promise_, parts_.options.roles.voters,
       FoundingClient::Events{[this](const net::Address& member) { ask_member(member); },
@@ -33,7 +31,7 @@ void Driver::begin_asking_all(const Addresses& list) {
 // answer the node could not become new again.
 void Driver::look_up_target() {
   if (target_lookup_) return;
-  target_lookup_ = std::make_unique<net::Lookup>([this](const Result<Addresses>& found) {
+  target_lookup_ = std::make_unique<net::Lookup>([this](const Result<net::Addresses>& found) {
     if (phase_ != Phase::kJoining || !join_client_ || founding_client_) return;
     target_is_one_machine_ = !found || net::is_one_machine(*found);
     join_client_->set_paused(false);
@@ -110,48 +108,6 @@ void Driver::handle_founding(net::ConnectionId from, const net::FoundingRequest&
     if (!stored) return;  // no promise: the other node asks again
     loop_.post([this, from, reply] { transport_.reply(from, reply); });
   });
-}
-
-// --- as a member ---
-
-net::Hello Driver::member_hello() const {
-  net::Hello hello = handshake_.make_hello();
-  hello.node_id = 0;  // only asks whether a node is of the same cluster
-  return hello;
-}
-
-// Looks for the other members while no leader is known: all of them may have moved.
-void Driver::look_for_members() {
-  if (!member() || places_.empty() || member_->is_removed()) return;
-  if (parts_.shared.leader.load() != 0) {
-    if (std::exchange(has_looking_warning_, false)) parts_.shared.set_warning("");
-    return;
-  }
-  if (--ticks_to_look_ > 0) return;
-  ticks_to_look_ = kLookIntervalMs / parts_.options.tick_ms;
-  looks_++;
-  for (const net::Address& place : places_) {
-    probes_.ask(place, looks_, member_hello(), std::nullopt, [this](const Result<net::ProbeAnswer>& answer) {
-      const Status same = met(answer);
-      if (same || same.code() != Code::kRefused || parts_.shared.leader.load() != 0) return;
-      has_looking_warning_ = true;
-      parts_.shared.set_warning("looking for the other members: " + same.message());
-    });
-  }
-}
-
-// Judges a node that was found at an address. Ok: it is of this cluster, and is reached at that address from
-// now on.
-Status Driver::met(const Result<net::ProbeAnswer>& answer) {
-  if (!answer) return answer.status();
-  const net::Hello& hello = answer->hello;
-  if (!member() || hello.node_id == identity_.node_id) return Status::ok();
-  if (Status judged = handshake_.judge_sighting(hello); !judged) return judged;
-  Result<net::Address> address = net::parse_address(hello.address);
-  if (!address) return Status::ok();
-  transport_.set_peer(hello.node_id, *address);
-  transport_.wake(hello.node_id);
-  return Status::ok();
 }
 
 }  // namespace dqlite::raft

@@ -86,9 +86,7 @@ void Driver::become_member(const MemberFiles& files) {
                                 [this] { store_removal(); },
                                 [this](uint64_t start) { renumber(start); },
                                 [this](const net::Address& address, net::Probes::Done done) {
-                                  net::Hello outsider = member_hello();
-                                  outsider.cluster_id = {};
-                                  probes_.ask(address, 0, outsider, std::nullopt, std::move(done));
+                                  discovery_.identify(address, std::move(done));
                                 }};
   member_ = std::make_unique<MemberRuntime>(services, identity_, address_, files);
   recovery_ = std::make_unique<ForcedRecovery>(
@@ -96,10 +94,10 @@ void Driver::become_member(const MemberFiles& files) {
       ForcedRecovery::Events{[this](const Identity& identity) { set_identity(identity); },
                              [this] { identity_.forces_new_cluster = false; }, services.poison});
   phase_ = Phase::kMember;
-  if (founding_client_) places_ = founding_client_->list();
+  if (founding_client_) discovery_.set_addresses(founding_client_->list());
   founding_client_.reset();
   parts_.shared.set_warning("");
-  claims_ = {};
+  discovery_.forget_claims();
 }
 
 // Stores the removal, so that the next process knows it from its first moment on. A failure loses nothing
@@ -131,7 +129,7 @@ void Driver::renumber(uint64_t start) {
 
 // --- joining ---
 
-void Driver::join(const Addresses& targets, IndexCompletion completion) {
+void Driver::join(const net::Addresses& targets, IndexCompletion completion) {
   switch (phase_) {
     case Phase::kEnded:
       return completion->complete(end_reason_);
@@ -150,7 +148,7 @@ void Driver::join(const Addresses& targets, IndexCompletion completion) {
   join_waiters_.push_back(std::move(completion));
   if (phase_ == Phase::kEntering || phase_ == Phase::kFounding) return;
   const bool is_asked = founding_client_ ? founding_client_->list() == targets
-                                         : join_client_ && targets == Addresses{join_client_->target()};
+                                         : join_client_ && targets == net::Addresses{join_client_->target()};
   if (phase_ == Phase::kJoining && is_asked) return;
   phase_ = Phase::kJoining;
   retire_join_client();
@@ -168,14 +166,14 @@ void Driver::retire_join_client() {
 
 // Goes on with a join that an earlier process began. It may have had an effect, since what was answered then
 // is not known.
-void Driver::resume_join(const Addresses& targets, const FoundingPromise& promise) {
+void Driver::resume_join(const net::Addresses& targets, const FoundingPromise& promise) {
   join_may_have_effect_ = true;
   promise_ = promise;
   begin_asking(targets);
 }
 
 // Stores the targets before the first request leaves [B7].
-void Driver::store_targets(const Addresses& targets) {
+void Driver::store_targets(const net::Addresses& targets) {
   parts_.reader.post([this, targets] {
     Identity identity = parts_.file.identity();
     identity.join_target = net::text(targets);
@@ -192,14 +190,14 @@ void Driver::store_targets(const Addresses& targets) {
 // Makes this node what it was before: new, or on its way into the cluster that it asked first.
 void Driver::target_not_stored(const Status& reason) {
   retire_join_client();
-  Result<Addresses> earlier = net::parse_address_list(identity_.join_target);
+  Result<net::Addresses> earlier = net::parse_address_list(identity_.join_target);
   if (!join_may_have_effect_ || !earlier) return abandon_join(reason);
   for (const IndexCompletion& waiter : join_waiters_) waiter->complete(reason);
   join_waiters_.clear();
   begin_asking(*earlier);
 }
 
-void Driver::begin_asking(const Addresses& targets) {
+void Driver::begin_asking(const net::Addresses& targets) {
   retire_join_client();
   founding_client_.reset();
   reached_itself_ = false;
@@ -290,24 +288,21 @@ void Driver::entered(const net::JoinReply& reply, const net::Address& leader,
 }
 
 // Accepts a repeated join if the target is of the same cluster.
-void Driver::join_as_member(const Addresses& targets, const IndexCompletion& completion) {
+void Driver::join_as_member(const net::Addresses& targets, const IndexCompletion& completion) {
   if (member_->is_removed()) return completion->complete(refusal_of_removed());
-  places_ = targets;
+  discovery_.set_addresses(targets);
   const net::Address& target = targets.front();
   if (targets.size() > 1 || target.text() == address_) return completion->complete(member_->commit_index());
   if (const std::optional<Status> link = member_->link_to(target.text())) {
     if (!*link) return completion->complete(Status(Code::kRefused, link->message()));
     return completion->complete(member_->commit_index());
   }
-  probes_.ask(target, 0, member_hello(), std::nullopt,
-              [this, target, completion](const Result<net::ProbeAnswer>& answer) {
-                const Status same = met(answer);
-                if (same) return completion->complete(member_->commit_index());
-                completion->complete(Status(Code::kRefused, "this node is a member of cluster " +
-                                                                identity_.cluster_id.text() +
-                                                                " already and cannot join the one at " +
-                                                                target.text() + ": " + same.message()));
-              });
+  discovery_.find_member(target, 0, [this, target, completion](const Status& same) {
+    if (same) return completion->complete(member_->commit_index());
+    completion->complete(Status(
+        Code::kRefused, "this node is a member of cluster " + identity_.cluster_id.text() +
+                            " already and cannot join the one at " + target.text() + ": " + same.message()));
+  });
 }
 
 net::JoinReply Driver::answer_without_cluster(const net::JoinRequest& request) {

@@ -300,7 +300,7 @@ Status RealNode::begin_as_what_it_is() {
     replay_to_ = files->recovered.commit;
     driver_.begin_as_member(*files);
   } else if (!identity.join_target.empty()) {
-    Result<Addresses> targets = net::parse_address_list(identity.join_target);
+    Result<net::Addresses> targets = net::parse_address_list(identity.join_target);
     if (!targets) return targets.status().in("the join that was begun");
     Result<FoundingPromise> promise = read_promise_marker(posix_disk(), options_.directory);
     if (!promise) return promise.status();
@@ -328,7 +328,7 @@ Status RealNode::start_threads() {
 // --- the life of the cluster ---
 
 Status RealNode::join(const std::string& address, Deadline deadline) {
-  Result<Addresses> targets = net::parse_address_list(address);
+  Result<net::Addresses> targets = net::parse_address_list(address);
   if (!targets) return targets.status().in("join");
   if (options_.listen.empty()) {
     return {Code::kRefused, "a node that joins a cluster must be reachable: open it with listen=host:port"};
@@ -362,8 +362,8 @@ Status RealNode::found_without_missing(Deadline deadline) {
 }
 
 void RealNode::set_discovery_addresses(const std::string& addresses) {
-  Result<Addresses> places = net::parse_address_list(addresses);
-  if (places) driver_.loop().post([this, where = *places] { driver_.set_discovery_addresses(where); });
+  Result<net::Addresses> places = net::parse_address_list(addresses);
+  if (places) driver_.loop().post([this, where = *places] { driver_.discovery().set_addresses(where); });
 }
 
 Result<MemberAnswer> RealNode::change_members(const MemberChange& change, Deadline deadline) {

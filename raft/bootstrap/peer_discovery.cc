@@ -1,0 +1,142 @@
+#include "raft/bootstrap/peer_discovery.h"
+
+namespace dqlite::raft {
+
+namespace {
+
+constexpr int kSearchIntervalMs = 500;
+constexpr int kLostHelloIntervalMs = 150;
+constexpr uint64_t kLostProbeTimeoutMs = 10000;
+// Time in which a new node hears each member that misses one at its address, even if one hello is lost or late.
+constexpr uint64_t kListenMs = 2 * kLostHelloIntervalMs;
+
+}  // namespace
+
+PeerDiscovery::PeerDiscovery(net::Context& context, net::Transport& transport, HandshakePolicy& handshake,
+                             SharedNodeState& shared, int tick_ms, std::function<Membership()> membership)
+    : transport_(transport),
+      handshake_(handshake),
+      shared_(shared),
+      tick_ms_(tick_ms),
+      membership_(std::move(membership)),
+      probes_(context),
+      lost_probes_(context, kLostProbeTimeoutMs) {}
+
+void PeerDiscovery::tick() {
+  probes_.tick();
+  age_ms_ += static_cast<uint64_t>(tick_ms_);
+  answer_unclaimed();
+  if (membership_() != Membership::kMember) return;
+  search_members();
+  probe_lost_members();
+}
+
+void PeerDiscovery::stop(const Status& reason) {
+  probes_.cancel();
+  lost_probes_.cancel();
+  for (const auto& [has_data, waiter] : std::exchange(claim_waiters_, {})) waiter->complete(reason);
+}
+
+// --- claims ---
+
+void PeerDiscovery::hello_received(const net::Hello& hello) {
+  if (handshake_.is_of_another_cluster(hello)) claims_.heard(hello, age_ms_);
+}
+
+void PeerDiscovery::check_unclaimed(bool has_data, StatusCompletion completion) {
+  claim_waiters_.emplace_back(has_data, std::move(completion));
+  answer_unclaimed();
+}
+
+void PeerDiscovery::answer_unclaimed() {
+  const std::string& address = handshake_.address();
+  const bool can_be_claimed = membership_() == Membership::kNew && !address.empty();
+  if (claim_waiters_.empty() || (can_be_claimed && age_ms_ < kListenMs)) return;
+  const bool is_claimed = can_be_claimed && claims_.is_claimed(age_ms_);
+  for (const auto& [has_data, waiter] : std::exchange(claim_waiters_, {})) {
+    waiter->complete(is_claimed ? Status(Code::kNotLeader, claims_.refusal(address, has_data))
+                                : Status::ok());
+  }
+}
+
+std::string PeerDiscovery::warning() const {
+  if (!claims_.is_claimed(age_ms_) || membership_() == Membership::kNone) return {};
+  const std::string& address = handshake_.address();
+  return membership_() == Membership::kNew ? claims_.refusal(address, false) : claims_.warning(address);
+}
+
+// --- probes ---
+
+// Returns a hello that only asks whether a node is of the same cluster.
+net::Hello PeerDiscovery::probing_hello() const {
+  net::Hello hello = handshake_.make_hello();
+  hello.node_id = 0;
+  return hello;
+}
+
+void PeerDiscovery::identify(const net::Address& address, net::Probes::Done done) {
+  net::Hello hello = probing_hello();
+  hello.cluster_id = {};
+  probes_.ask(address, 0, hello, std::nullopt, std::move(done));
+}
+
+void PeerDiscovery::find_member(const net::Address& address, unsigned choice,
+                                std::function<void(const Status&)> done) {
+  probes_.ask(address, choice, probing_hello(), std::nullopt,
+              [this, done = std::move(done)](const Result<net::ProbeAnswer>& answer) {
+                done(judge_sighting(answer));
+              });
+}
+
+Status PeerDiscovery::judge_sighting(const Result<net::ProbeAnswer>& answer) {
+  if (!answer) return answer.status();
+  const net::Hello& hello = answer->hello;
+  if (membership_() == Membership::kNone || hello.node_id == handshake_.identity().node_id)
+    return Status::ok();
+  if (Status judged = handshake_.judge_sighting(hello); !judged) return judged;
+  Result<net::Address> address = net::parse_address(hello.address);
+  if (!address) return Status::ok();
+  transport_.set_peer(hello.node_id, *address);
+  transport_.wake(hello.node_id);
+  return Status::ok();
+}
+
+void PeerDiscovery::search_members() {
+  if (addresses_.empty()) return;
+  if (shared_.leader.load() != 0) {
+    if (std::exchange(has_search_warning_, false)) shared_.set_warning("");
+    return;
+  }
+  if (--ticks_to_search_ > 0) return;
+  ticks_to_search_ = kSearchIntervalMs / tick_ms_;
+  searches_++;
+  for (const net::Address& address : addresses_) {
+    find_member(address, searches_, [this](const Status& found) {
+      if (found.code() != Code::kRefused || shared_.leader.load() != 0) return;
+      has_search_warning_ = true;
+      shared_.set_warning("looking for the other members: " + found.message());
+    });
+  }
+}
+
+// Sends hellos to lost members far more often than their links try to connect. It does not wait for a
+// connection, because each attempt at a machine that is down would take seconds. A process that hangs gets no
+// second hello before it answers; otherwise it would find hundreds of them when it continues.
+void PeerDiscovery::probe_lost_members() {
+  if (--ticks_to_hello_ > 0) return;
+  ticks_to_hello_ = kLostHelloIntervalMs / tick_ms_;
+  lost_probes_.cancel_unreached();
+  lost_probes_.tick();
+  for (const auto& [id, address] : transport_.lost_peers()) {
+    if (lost_probes_.awaits(address)) continue;
+    net::Hello hello = probing_hello();
+    hello.expected_id = id;
+    lost_probes_.ask(address, 0, hello, std::nullopt,
+                     [this, peer = id](const Result<net::ProbeAnswer>& answer) {
+                       if (answer && answer->hello.node_id == peer)
+                         transport_.wake(peer);  // the peer is back
+                     });
+  }
+}
+
+}  // namespace dqlite::raft

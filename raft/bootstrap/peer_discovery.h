@@ -1,0 +1,80 @@
+// Finds the members of this node's cluster when their links fail, and lets a new node find out that a cluster
+// misses a member at its address.
+//
+// - A member that knows no leader probes the addresses that its user gave, because all members may have moved.
+// - A member sends hellos to the address of each member that it has lost.
+// - A node that receives such a hello from another cluster records a claim (raft/bootstrap/address_claims.h).
+//
+// The driver has one for the lifetime of the node. Loop thread.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "raft/bootstrap/address_claims.h"
+#include "raft/loop/completion.h"
+#include "raft/membership/handshake_policy.h"
+#include "raft/net/address_list.h"
+#include "raft/net/probe.h"
+#include "raft/net/transport.h"
+#include "raft/pipeline/shared_node_state.h"
+
+namespace dqlite::raft {
+
+class PeerDiscovery {
+ public:
+  // kNone: the node is founding, joining or leaving a cluster, or has ended.
+  enum class Membership : uint8_t { kNew, kMember, kRemoved, kNone };
+
+  PeerDiscovery(net::Context& context, net::Transport& transport, HandshakePolicy& handshake,
+                SharedNodeState& shared, int tick_ms, std::function<Membership()> membership);
+
+  void tick();
+  // Cancels all probes, and answers all waiters with `reason`.
+  void stop(const Status& reason);
+
+  // Sets the addresses that a member probes while it knows no leader.
+  void set_addresses(net::Addresses addresses) { addresses_ = std::move(addresses); }
+  // Calls `done` with ok if the node at `address` is of this cluster. That member's link then leads there.
+  void find_member(const net::Address& address, unsigned choice, std::function<void(const Status&)> done);
+  // Asks who is at `address`, with a hello that no node refuses.
+  void identify(const net::Address& address, net::Probes::Done done);
+
+  void hello_received(const net::Hello& hello);
+  // See Node::check_unclaimed.
+  void check_unclaimed(bool has_data, StatusCompletion completion);
+  void forget_claims() { claims_ = {}; }
+  // Returns the warning about a claim on this node's address, or an empty text.
+  [[nodiscard]] std::string warning() const;
+
+ private:
+  void answer_unclaimed();
+  void search_members();
+  void probe_lost_members();
+  Status judge_sighting(const Result<net::ProbeAnswer>& answer);
+  [[nodiscard]] net::Hello probing_hello() const;
+
+  net::Transport& transport_;
+  HandshakePolicy& handshake_;
+  SharedNodeState& shared_;
+  const int tick_ms_;
+  const std::function<Membership()> membership_;
+  // Counted in ticks, so that after a pause of the whole process the queued hellos are read before time passes.
+  uint64_t age_ms_ = 0;
+
+  net::Probes probes_;
+  net::Addresses addresses_;
+  unsigned searches_ = 0;
+  int ticks_to_search_ = 0;
+  bool has_search_warning_ = false;
+
+  net::Probes lost_probes_;
+  int ticks_to_hello_ = 0;
+
+  AddressClaims claims_;
+  std::vector<std::pair<bool, StatusCompletion>> claim_waiters_;  // with `has_data`
+};
+
+}  // namespace dqlite::raft
