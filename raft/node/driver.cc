@@ -2,9 +2,6 @@
 
 #include <utility>
 
-#include "codec/base/clock.h"
-#include "raft/node.h"
-
 namespace dqlite::raft {
 
 namespace {
@@ -18,33 +15,30 @@ Driver::Driver(const Parts& parts)
       loop_(*this),
       transport_(loop_.context(), *this),
       handshake_(parts.file, parts.reader),
-      identity_(parts.file.identity()),
+      joiner_({parts.options, parts.disk, parts.file, parts.state_machine, parts.shared, loop_, parts.reader,
+               loop_.context(), transport_, handshake_},
+              {[this](const MemberFiles& files, const net::Addresses& list) { become_member(files, list); },
+               [this](StatusCompletion waiter) { member_->when_leading(std::move(waiter)); },
+               [this] { details_are_stale_ = true; }, [this](const Status& reason) { poison(reason); }}),
       discovery_(loop_.context(), transport_, handshake_, parts.shared, parts.options.tick_ms,
                  [this] { return membership(); }),
       reporter_(parts.options.directory.substr(0, parts.options.directory.rfind('/')), kLostAfterMs) {
   loop_.context().security = parts.options.security;
-  set_address("");
-  handshake_.set_place({parts.options.failure_domain, parts.options.weight, parts.options.url});
+  handshake_.set_identity(parts.file.identity(), "");
+  set_weight(parts.options.weight);
   handshake_.set_hears(
       [this](uint64_t instance, uint64_t nonce) { return transport_.hears(instance, nonce); });
   handshake_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
   parts_.shared.caught_up.store(true);  // there is no data yet; `become_member` knows better
 }
 
-void Driver::set_address(const std::string& address) {
-  address_ = address;
-  handshake_.set_identity(identity_, address_);
-}
-
 // --- events ---
 
 void Driver::on_tick() {
-  if (phase_ == Phase::kEnded) return transport_.tick();  // a failed node may still take requests of HTTP
+  if (is_ended()) return transport_.tick();  // a failed node may still take requests of HTTP
   details_are_stale_ = true;
-  finished_join_client_.reset();
   transport_.tick();
-  if (join_client_) join_client_->tick();
-  if (founding_client_) founding_client_->tick();
+  joiner_.tick();
   discovery_.tick();
   post_periodic_jobs();
   if (member_) member_->tick();
@@ -69,7 +63,7 @@ void Driver::post_periodic_jobs() {
 PeerDiscovery::Membership Driver::membership() const {
   using enum PeerDiscovery::Membership;
   if (member()) return member_->is_removed() ? kRemoved : kMember;
-  return phase_ == Phase::kNew ? kNew : kNone;
+  return joiner_.is_new() ? kNew : kNone;
 }
 
 void Driver::add_keys(NodeStatus& status) const {
@@ -79,15 +73,15 @@ void Driver::add_keys(NodeStatus& status) const {
 }
 
 void Driver::on_soon() {
-  if (phase_ != Phase::kEnded && member_) member_->soon();
+  if (!is_ended() && member_) member_->soon();
 }
 
 void Driver::on_iteration_end() {
-  if (phase_ == Phase::kEnded) return;
+  if (is_ended()) return;
   const NodeId leader_before = parts_.shared.leader.load();
   const NodeState before = parts_.shared.node_state.load();
   if (member_) member_->iterate();
-  if (phase_ == Phase::kEnded) return;
+  if (is_ended()) return;
   if (recovery_) recovery_->maybe_finish();
   // Whoever sees a change of the voters applied must find it in the status, too.
   const size_t voters = member_ ? member_->core().configuration().voter_count() : 0;
@@ -98,14 +92,14 @@ void Driver::on_iteration_end() {
 }
 
 void Driver::on_iteration_sent() {
-  if (phase_ != Phase::kEnded && member_) member_->wake_threads();
+  if (!is_ended() && member_) member_->wake_threads();
 }
 
 void Driver::refresh_details() {
   details_are_stale_ = false;
   NodeStatus status;
-  status.identity = identity_;
-  status.address = address_;
+  status.identity = identity();
+  status.address = handshake_.address();
   status.reachability = transport_.reachability();
   if (member_) member_->fill(status);
   add_keys(status);
@@ -127,7 +121,7 @@ Status Driver::judge_hello(const net::Hello& hello) {
   return judged;
 }
 
-// Drops messages while this node's membership is not durable; `handshake_` refuses the greetings of members
+// Drops messages while this node's membership is not durable; `handshake_` refuses the hellos of members
 // until then.
 void Driver::handle_message(Message message) {
   if (member()) member_->step(message);
@@ -138,11 +132,20 @@ void Driver::handle_heard(NodeId peer) {
 }
 
 void Driver::handle_request(net::ConnectionId from, net::Request request) {
-  if (member()) {
-    member_->handle_request(from, std::move(request));
-  } else if (const auto* join = std::get_if<net::JoinRequest>(&request)) {
-    transport_.reply(from, answer_without_cluster(*join));
-  }
+  if (member()) return member_->handle_request(from, std::move(request));
+  const auto* join = std::get_if<net::JoinRequest>(&request);
+  if (join == nullptr) return;
+  if (!member_ || join->instance == identity().instance)
+    return transport_.reply(from, joiner_.answer_join(*join));
+  net::JoinReply reply;
+  reply.code = net::JoinCode::kLater;
+  reply.message = refusal().message();
+  transport_.reply(from, reply);
+}
+
+void Driver::handle_founding(net::ConnectionId from, const net::FoundingRequest& request) {
+  joiner_.answer_founding(request,
+                          [this, from](const net::FoundingReply& reply) { transport_.reply(from, reply); });
 }
 
 void Driver::handle_reply(NodeId from, net::Reply reply) {
@@ -161,16 +164,45 @@ void Driver::handle_link_lost(NodeId peer) {
   if (member()) member_->link_lost(peer);
 }
 
-// --- proposals and questions ---
+// --- requests of the application ---
 
 Status Driver::refusal() const {
-  if (phase_ == Phase::kEnded) return end_reason_;
-  if (phase_ == Phase::kJoining || phase_ == Phase::kEntering) {
-    return {Code::kNoQuorum,
-            "this node is joining the cluster at " + identity_.join_target + " and is not a member yet"};
+  if (is_ended()) return end_reason_;
+  return member_ ? ForcedRecovery::refusal() : joiner_.refusal();
+}
+
+void Driver::bootstrap(bool adopted, StatusCompletion completion) {
+  if (has_no_cluster()) return joiner_.bootstrap(adopted, std::move(completion));
+  if (!member()) return completion->complete(refusal());
+  member_->when_leading(std::move(completion));  // another thread was faster
+}
+
+void Driver::found_without_missing(StatusCompletion completion) {
+  if (has_no_cluster()) return joiner_.found_without_missing(std::move(completion));
+  if (!member()) return completion->complete(refusal());
+  completion->complete(
+      {Code::kRefused, "this node is a member of cluster " + identity().cluster_id.text() + " already"});
+}
+
+// A member accepts a repeated join if the target is of the same cluster.
+void Driver::join(const net::Addresses& targets, IndexCompletion completion) {
+  if (has_no_cluster()) return joiner_.join(targets, std::move(completion));
+  if (!member()) return completion->complete(refusal());
+  if (member_->is_removed()) return completion->complete(refusal_of_removed());
+  discovery_.set_addresses(targets);
+  const net::Address& target = targets.front();
+  if (targets.size() > 1 || target.text() == handshake_.address())
+    return completion->complete(member_->commit_index());
+  if (const std::optional<Status> link = member_->link_to(target.text())) {
+    if (!*link) return completion->complete(Status(Code::kRefused, link->message()));
+    return completion->complete(member_->commit_index());
   }
-  if (phase_ == Phase::kMember) return ForcedRecovery::refusal();
-  return {Code::kNoQuorum, "this node belongs to no cluster yet"};
+  discovery_.find_member(target, 0, [this, target, completion](const Status& found) {
+    if (found) return completion->complete(member_->commit_index());
+    completion->complete(Status(
+        Code::kRefused, "this node is a member of cluster " + identity().cluster_id.text() +
+                            " already and cannot join the one at " + target.text() + ": " + found.message()));
+  });
 }
 
 void Driver::propose(Proposal proposal) {
@@ -179,36 +211,92 @@ void Driver::propose(Proposal proposal) {
 }
 
 void Driver::recover(bool force, const NewClusterCompletion& completion) {
-  switch (phase_) {
-    case Phase::kEnded:
-      return completion->complete(end_reason_);
-    case Phase::kNew:
-    case Phase::kFounding:
-      return completion->complete(
-          Status(Code::kRefused,
-                 "this node belongs to no cluster yet: there is nothing to recover. A write founds "
-                 "one, and dqlite_join makes it a member of another"));
-    case Phase::kJoining:
-    case Phase::kEntering:
-      return completion->complete(Status(
-          Code::kRefused, refusal().message() +
-                              ": it holds nothing that could be recovered. If that cluster is lost, name a "
-                              "member of another with dqlite_join, or empty this node's directory"));
-    case Phase::kMember:
-      return recovery_->begin(force, completion);
+  if (is_ended()) return completion->complete(end_reason_);
+  if (recovery_) return recovery_->begin(force, completion);
+  if (joiner_.is_joining()) {
+    return completion->complete(Status(
+        Code::kRefused, refusal().message() +
+                            ": it holds nothing that could be recovered. If that cluster is lost, name a "
+                            "member of another with dqlite_join, or empty this node's directory"));
   }
+  completion->complete(
+      Status(Code::kRefused,
+             "this node belongs to no cluster yet: there is nothing to recover. A write founds "
+             "one, and dqlite_join makes it a member of another"));
 }
 
 void Driver::set_corruption(const std::string& reason) {
-  // The doubt is kept in every phase: nobody repeats it after this node has left its cluster for one of its
-  // own.
+  // This is also kept during a forced recovery, because nobody repeats it afterwards.
   if (member_) member_->set_corruption(reason);
+}
+
+// --- the member ---
+
+void Driver::become_member(const MemberFiles& files, const net::Addresses& list) {
+  const auto set_identity = [this](const Identity& saved) {
+    update_identity([&](Identity& own) { own = saved; });
+  };
+  set_identity(files.identity);
+  const MemberServices services{parts_.options,
+                                parts_.state_machine,
+                                parts_.shared,
+                                loop_,
+                                parts_.reader,
+                                parts_.writer,
+                                parts_.applier,
+                                transport_,
+                                parts_.disk,
+                                handshake_,
+                                [this](const Status& reason) { poison(reason); },
+                                [this] { store_removal(); },
+                                [this](uint64_t start) { renumber(start); },
+                                [this](const net::Address& address, net::Probes::Done done) {
+                                  discovery_.identify(address, std::move(done));
+                                }};
+  member_ = std::make_unique<MemberRuntime>(services, files.identity, handshake_.address(), files);
+  const auto finished = [this] { update_identity([](Identity& own) { own.forces_new_cluster = false; }); };
+  recovery_ =
+      std::make_unique<ForcedRecovery>(*member_, parts_.file, parts_.shared, loop_, parts_.reader,
+                                       ForcedRecovery::Events{set_identity, finished, services.poison});
+  if (!list.empty()) discovery_.set_addresses(list);
+  discovery_.forget_claims();
+}
+
+void Driver::update_identity(const std::function<void(Identity&)>& change) {
+  Identity changed = identity();
+  change(changed);
+  handshake_.set_identity(changed, handshake_.address());
+  details_are_stale_ = true;
+}
+
+// Stores the removal, so that the next process knows it from the start. A failure is harmless, because any
+// member reports the removal again.
+void Driver::store_removal() {
+  if (identity().removed) return;
+  update_identity([](Identity& own) { own.removed = true; });
+  parts_.reader.post([this] {
+    Identity stored = parts_.file.identity();
+    stored.removed = true;
+    (void)parts_.file.save(stored);
+  });
+}
+
+// Raises the boot counter, so that the other members take this process for newer than the last one that they
+// know (raft/membership/peer_records.h). After a failure they report that process again.
+void Driver::renumber(uint64_t start) {
+  parts_.reader.post([this, start] {
+    Identity stored = parts_.file.identity();
+    if (stored.boot_counter >= start) return;
+    stored.boot_counter = start;
+    if (!parts_.file.save(stored)) return;
+    loop_.post([this, start] { update_identity([start](Identity& own) { own.boot_counter = start; }); });
+  });
 }
 
 // --- the end ---
 
 void Driver::poison(const Status& reason) {
-  if (phase_ == Phase::kEnded) return;
+  if (is_ended()) return;
   end(NodeState::kPoisoned, Status(Code::kPoisoned, reason.message()));
 }
 
@@ -227,27 +315,20 @@ void Driver::shut_down() {
 }
 
 void Driver::end(NodeState node_state, const Status& reason) {
-  if (phase_ != Phase::kEnded) {
+  if (!is_ended()) {
     refresh_details();
     parts_.applier.poison(reason);
     end_reason_ = reason;
   }
-  phase_ = Phase::kEnded;
   if (node_state == NodeState::kPoisoned && parts_.options.serves_http) {
     transport_.close_except_http();
   } else {
     transport_.close();
   }
-  join_client_.reset();
-  finished_join_client_.reset();
-  founding_client_.reset();
   parts_.shared.end(node_state, reason);
   if (member_) member_->fail_all(reason);
-  for (const IndexCompletion& waiter : join_waiters_) waiter->complete(reason);
-  for (const StatusCompletion& waiter : founding_waiters_) waiter->complete(reason);
+  joiner_.stop(reason);
   discovery_.stop(reason);
-  join_waiters_.clear();
-  founding_waiters_.clear();
 }
 
 }  // namespace dqlite::raft

@@ -1,30 +1,20 @@
-// Driver of a node: takes it from new to member to stopped, and hands every event to the part that handles
-// it.
+// Owns the loop and the transport of a node, and hands every event to the part that handles it: the Joiner
+// until the node is a member, and then the MemberRuntime.
 //
-//   new ──bootstrap──► founding ──► member
-//   new ──join──► joining ⇄ (asks again) ──taken in──► entering ──► member
-//                 joining ──all machines of its list promised──► founding ──► member
-//   member ──recover, by force──► leaving ──► member, alone
-//
-// The reader does the disk work of these steps (raft/recovery/member_files.h). Loop thread only, except for the
-// constructor and the section "before the loop runs". A fault of any part ends in `poison`: from then on
-// nothing is sent, stored or acknowledged, the state machine and all waiters are told, and the node's files
-// are left as they are.
+// Loop thread only, except for the constructor and the section "before the loop runs". A fault of any part ends
+// in `poison`: from then on nothing is sent, stored or acknowledged, the state machine and all waiters are told,
+// and the node's files are left as they are.
 #pragma once
 
 #include <memory>
 
 #include "codec/base/clock.h"
-#include "raft/bootstrap/founding_client.h"
-#include "raft/bootstrap/join_client.h"
+#include "raft/bootstrap/joiner.h"
 #include "raft/bootstrap/peer_discovery.h"
 #include "raft/loop/uv_loop.h"
-#include "raft/net/transport.h"
-#include "raft/node.h"
 #include "raft/node/event_reporter.h"
 #include "raft/node/forced_recovery.h"
 #include "raft/node/member_runtime.h"
-#include "raft/state_machine.h"
 
 namespace dqlite::raft {
 
@@ -46,36 +36,28 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
 
   [[nodiscard]] UvLoop& loop() { return loop_; }
   [[nodiscard]] net::Transport& transport() { return transport_; }
+  [[nodiscard]] Joiner& joiner() { return joiner_; }
   [[nodiscard]] PeerDiscovery& discovery() { return discovery_; }
 
   // --- before the loop runs ---
   // Address at which others reach this node; empty without network.
-  void set_address(const std::string& address);
-  void begin_as_member(const MemberFiles& files) { become_member(files); }
-  void resume_join(const net::Addresses& targets, const FoundingPromise& promise);
-  // Marks a member that is about to fail, so that nobody takes it for a new node meanwhile.
-  void begin_as_failed() { phase_ = Phase::kEntering; }
+  void set_address(const std::string& address) { handshake_.set_identity(identity(), address); }
   // Publishes what `status` shows. Called before the loop runs, too, so that there is a status from the first
   // moment on.
   void refresh_details();
 
   // Returns null unless this node is a running member; `refusal` then says why.
   [[nodiscard]] MemberRuntime* member() const {
-    return phase_ == Phase::kMember && !recovery_->is_leaving() ? member_.get() : nullptr;
+    return member_ && !is_ended() && !recovery_->is_leaving() ? member_.get() : nullptr;
   }
   [[nodiscard]] Status refusal() const;
 
-  // --- asked by application threads, by way of the loop ---
+  // --- asked by application threads, by way of the loop; see Node ---
   void bootstrap(bool adopted, StatusCompletion completion);
   void check_unclaimed(bool has_data, StatusCompletion completion) {
     discovery_.check_unclaimed(has_data, std::move(completion));
   }
-  // Joins the cluster of the only target, or that of any of several targets. If none of several has one, they
-  // found a cluster together. Completed with the index that must be applied here before the node counts as
-  // joined.
   void join(const net::Addresses& targets, IndexCompletion completion);
-  // Founds the cluster without those machines of the list that do not answer. Completed when this node
-  // belongs to a cluster.
   void found_without_missing(StatusCompletion completion);
   void propose(Proposal proposal);
   void recover(bool force, const NewClusterCompletion& completion);
@@ -95,8 +77,6 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void disk_full(const Status& status);
 
  private:
-  enum class Phase : uint8_t { kNew, kFounding, kJoining, kEntering, kMember, kEnded };
-
   // --- LoopDelegate ---
   void on_tick() override;
   void on_soon() override;
@@ -129,62 +109,30 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void post_periodic_jobs();
   [[nodiscard]] PeerDiscovery::Membership membership() const;
   void add_keys(NodeStatus& status) const;
-
-  // --- becoming a member ---
-  void founded(const Result<MemberFiles>& files);
-  void store_targets(const net::Addresses& targets);
-  void target_not_stored(const Status& reason);
-  void begin_asking(const net::Addresses& targets);
-  void retire_join_client();
-  void taken_in(const net::JoinReply& reply);
-  void entered(const net::JoinReply& reply, const net::Address& leader, const Result<MemberFiles>& files);
-  void become_member(const MemberFiles& files);
-  void join_held_up();
+  void become_member(const MemberFiles& files, const net::Addresses& list);
   void store_removal();
   void renumber(uint64_t start);
-  void set_identity(const Identity& identity);
-  void publish_node_state(NodeState node_state);
-  void abandon_join(const Status& reason);
-  void join_as_member(const net::Addresses& targets, const IndexCompletion& completion);
-  [[nodiscard]] net::JoinReply answer_without_cluster(const net::JoinRequest& request);
-
-  // --- one list for all machines (driver_founding.cc) ---
-  void begin_asking_all(const net::Addresses& list);
-  void look_up_target();
-  void ask_member(const net::Address& member);
-  void member_held_up();
-  void found_with_list();
-
-  // --- the end ---
+  void update_identity(const std::function<void(Identity&)>& change);
   void end(NodeState node_state, const Status& reason);
+  [[nodiscard]] bool is_ended() const { return !end_reason_.is_ok(); }
+  [[nodiscard]] bool has_no_cluster() const { return !member_ && !is_ended(); }
+  // The loop's copy. `Parts::file` belongs to the reader.
+  [[nodiscard]] const Identity& identity() const { return handshake_.identity(); }
 
   const Parts parts_;
   UvLoop loop_;
   net::Transport transport_;
   HandshakePolicy handshake_;
-  std::string address_;
-  Identity identity_;
-  Phase phase_ = Phase::kNew;
+  Joiner joiner_;
+  PeerDiscovery discovery_;
+  std::unique_ptr<MemberRuntime> member_;
+  std::unique_ptr<ForcedRecovery> recovery_;  // set together with `member_`
+  EventReporter reporter_;
   Status end_reason_;
   bool details_are_stale_ = true;
   size_t voters_in_details_ = 0;
-  // True if some cluster may count this node as a member because of an earlier request.
-  bool join_may_have_effect_ = false;
-  std::unique_ptr<MemberRuntime> member_;
-  std::unique_ptr<ForcedRecovery> recovery_;  // set together with `member_`
-  std::unique_ptr<JoinClient> join_client_;
-  std::unique_ptr<JoinClient> finished_join_client_;  // its callback may still be on the stack
-  std::unique_ptr<FoundingClient> founding_client_;   // while joining, if several machines were named
-  FoundingPromise promise_;
-  bool reached_itself_ = false;  // the join under way has led to this node
-  std::unique_ptr<net::Lookup> target_lookup_;
-  bool target_is_one_machine_ = false;  // as that lookup has shown
-  PeerDiscovery discovery_;
-  EventReporter reporter_;
   int periodic_due_in_ms_ = 0;
   bool runs_periodic_jobs_ = false;
-  std::vector<IndexCompletion> join_waiters_;
-  std::vector<StatusCompletion> founding_waiters_;
 };
 
 }  // namespace dqlite::raft

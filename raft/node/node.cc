@@ -294,17 +294,17 @@ Status RealNode::begin_as_what_it_is() {
     failed_ = files->failed;
     if (!failed_ && files->may_force_new_cluster) failed_plan_ = plan_for(files->identity, *files);
     if (files->log == nullptr) {
-      driver_.begin_as_failed();
+      driver_.joiner().begin_as_failed();
       return Status::ok();
     }
     replay_to_ = files->recovered.commit;
-    driver_.begin_as_member(*files);
+    driver_.joiner().become_member(*files);
   } else if (!identity.join_target.empty()) {
     Result<net::Addresses> targets = net::parse_address_list(identity.join_target);
     if (!targets) return targets.status().in("the join that was begun");
     Result<FoundingPromise> promise = read_promise_marker(posix_disk(), options_.directory);
     if (!promise) return promise.status();
-    driver_.resume_join(*targets, *promise);
+    driver_.joiner().resume_join(*targets, *promise);
   }
   return Status::ok();
 }

@@ -7,7 +7,7 @@ using namespace dqlite;
 using namespace dqlite::raft;
 
 TEST_GROUP_BASE(ForcedRecovery, MemberFixture) {
-  TemporaryDirectory directory;  // the lock is a file on the real disk
+  TemporaryDirectory directory;
   test::FaultDisk identity_disk;
   std::unique_ptr<IdentityFile> identity;
   std::unique_ptr<ForcedRecovery> recovery;
@@ -16,12 +16,7 @@ TEST_GROUP_BASE(ForcedRecovery, MemberFixture) {
 
   void setup() override {
     MemberFixture::setup();
-    const std::string& path = directory.path();
-    for (size_t slash = path.find('/', 1); slash != std::string::npos; slash = path.find('/', slash + 1))
-      WORKS(identity_disk.make_directory(path.substr(0, slash)));
-    Result<std::unique_ptr<IdentityFile>> opened = IdentityFile::open(identity_disk, path);
-    WORKS(opened.status());
-    identity = std::move(*opened);
+    identity = open_identity(identity_disk, directory.path());
     recovery = std::make_unique<ForcedRecovery>(
         *member, *identity, shared, loop, reader,
         ForcedRecovery::Events{[this](const Identity& saved) { decided = saved; },

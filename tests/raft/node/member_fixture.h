@@ -23,6 +23,15 @@ inline Identity first_of_three() {
   return identity;
 }
 
+// Opens a new identity in `path`, which must also exist on the real disk, because the lock is a file there.
+inline std::unique_ptr<IdentityFile> open_identity(test::FaultDisk& disk, const std::string& path) {
+  for (size_t slash = path.find('/', 1); slash != std::string::npos; slash = path.find('/', slash + 1))
+    WORKS(disk.make_directory(path.substr(0, slash)));
+  Result<std::unique_ptr<IdentityFile>> opened = IdentityFile::open(disk, path);
+  WORKS(opened.status());
+  return std::move(*opened);
+}
+
 class MemberFixture : public Utest {
  public:
   NodeOptions options;

@@ -1,0 +1,316 @@
+#include "raft/bootstrap/joiner.h"
+
+#include <utility>
+
+#include "raft/bootstrap/promise_marker.h"
+
+namespace dqlite::raft {
+
+namespace {
+
+// True if the name may stand for all machines: the others reach this node at another address.
+bool is_service(const net::Address& name, const std::string& own_address) {
+  sockaddr_storage ignored;
+  return name.text() != own_address && name.host != "localhost" &&
+         !net::numeric_socket_address(name, ignored);
+}
+
+}  // namespace
+
+void Joiner::tick() {
+  finished_join_client_.reset();
+  if (join_client_) join_client_->tick();
+  if (founding_client_) founding_client_->tick();
+}
+
+void Joiner::stop(const Status& reason) {
+  phase_ = Phase::kDone;
+  join_client_.reset();
+  finished_join_client_.reset();
+  founding_client_.reset();
+  answer_join_waiters(reason);
+  for (const StatusCompletion& waiter : std::exchange(founding_waiters_, {})) waiter->complete(reason);
+}
+
+Status Joiner::refusal() const {
+  if (!is_joining()) return {Code::kNoQuorum, "this node belongs to no cluster yet"};
+  return {Code::kNoQuorum,
+          "this node is joining the cluster at " + join_target() + " and is not a member yet"};
+}
+
+void Joiner::become_member(const MemberFiles& files) {
+  phase_ = Phase::kDone;
+  events_.became_member(files, founding_client_ ? founding_client_->list() : net::Addresses());
+  founding_client_.reset();
+  parts_.shared.set_warning("");
+}
+
+void Joiner::answer_join_waiters(const Result<Index>& outcome) {
+  for (const IndexCompletion& waiter : std::exchange(join_waiters_, {})) waiter->complete(outcome);
+}
+
+void Joiner::publish(NodeState node_state) {
+  parts_.shared.node_state.store(node_state);
+  parts_.shared.changed();
+  events_.status_changed();
+}
+
+// --- founding ---
+
+void Joiner::bootstrap(bool adopted, StatusCompletion completion) {
+  if (is_joining()) {
+    return completion->complete(
+        {Code::kRefused, "this node began to join the cluster at " + join_target() +
+                             " and must not found another: wait for the join, or name "
+                             "another target with dqlite_join"});
+  }
+  founding_waiters_.push_back(std::move(completion));
+  if (is_new()) found(adopted);
+}
+
+void Joiner::found_without_missing(StatusCompletion completion) {
+  if (phase_ == Phase::kJoining && !founding_client_) {
+    return completion->complete(
+        {Code::kRefused,
+         "this node was told to join the cluster at " + join_target() +
+             ", and only of a list of machines can some be left out: open it with all of them in "
+             "join=, this one included, as in join=db1:9001,db2:9001"});
+  }
+  if (!founding_client_) return completion->complete(refusal());
+  founding_waiters_.push_back(std::move(completion));
+  founding_client_->force();
+}
+
+void Joiner::found(bool adopted) {
+  phase_ = Phase::kFounding;
+  parts_.reader.post([this, adopted, address = parts_.handshake.address()] {
+    Result<MemberFiles> files =
+        found_cluster(parts_.disk, parts_.options, parts_.file, address, adopted, parts_.state_machine);
+    parts_.loop.post([this, files = std::move(files)] { founded(files); });
+  });
+}
+
+void Joiner::founded(const Result<MemberFiles>& files) {
+  if (phase_ != Phase::kFounding) return;
+  const std::vector<StatusCompletion> waiters = std::exchange(founding_waiters_, {});
+  if (!files) {
+    const Status reason = files.status().in("founding a cluster");
+    // The node is still new, unless the last step may have been taken. In that case the node fails, and the
+    // other machines stay bound by their promises to follow it.
+    if (reason.code() == Code::kPoisoned || parts_.file.identity().node_id != 0) {
+      events_.poison(reason);
+    } else {
+      phase_ = founding_client_ ? Phase::kJoining : Phase::kNew;
+      if (founding_client_) founding_client_->go_on();
+    }
+    for (const StatusCompletion& waiter : waiters) waiter->complete(reason);
+    return;
+  }
+  become_member(*files);
+  for (const StatusCompletion& waiter : waiters) events_.wait_for_leadership(waiter);
+  constexpr Index kFirstNoop = 2;  // follows the first configuration
+  answer_join_waiters(kFirstNoop);
+}
+
+void Joiner::answer_founding(const net::FoundingRequest& request,
+                             const std::function<void(const net::FoundingReply&)>& reply) {
+  net::FoundingReply answer;
+  if (phase_ != Phase::kJoining || !founding_client_) {
+    const bool has_no_list = is_new() || phase_ == Phase::kJoining;
+    answer.code = has_no_list ? net::FoundingCode::kOtherList : net::FoundingCode::kFounding;
+    return reply(answer);
+  }
+  std::optional<FoundingPromise> promise;
+  answer = founding_client_->answer(request, promise);
+  if (!promise) return reply(answer);
+  promise_ = *promise;
+  // A node that has promised must found nothing from now on, even if it is told to join somewhere else.
+  join_may_have_effect_ = true;
+  parts_.reader.post([this, reply, answer, promise = *promise] {
+    const Status stored = write_promise_marker(parts_.disk, parts_.options.directory, promise);
+    if (stored) parts_.loop.post([reply, answer] { reply(answer); });  // otherwise the other node asks again
+  });
+}
+
+// --- joining ---
+
+void Joiner::join(const net::Addresses& targets, IndexCompletion completion) {
+  if (phase_ == Phase::kFounding && !founding_client_)
+    return completion->complete(
+        Status(Code::kRefused, "this node is founding a cluster of its own just now"));
+  join_waiters_.push_back(std::move(completion));
+  if (phase_ == Phase::kEntering || phase_ == Phase::kFounding) return;
+  const bool is_asked = founding_client_ ? founding_client_->list() == targets
+                                         : join_client_ && targets == net::Addresses{join_client_->target()};
+  if (phase_ == Phase::kJoining && is_asked) return;
+  retire_join_client();
+  founding_client_.reset();
+  // The targets are durable before the first request leaves [B7].
+  save_target(net::text(targets), Phase::kJoining, [this, targets](const Status& saved) {
+    if (!saved) return target_not_saved(saved.in("storing the target of the join"));
+    begin_asking(targets);
+  });
+}
+
+// Continues a join that an earlier process began. It may have had an effect, because its answers are not known.
+void Joiner::resume_join(const net::Addresses& targets, const FoundingPromise& promise) {
+  join_may_have_effect_ = true;
+  promise_ = promise;
+  begin_asking(targets);
+}
+
+// Enters `phase` and saves `target` in the identity. Calls `done` unless the phase has changed meanwhile.
+void Joiner::save_target(const std::string& target, Phase phase, std::function<void(const Status&)> done) {
+  phase_ = phase;
+  parts_.reader.post([this, target, phase, done = std::move(done)] {
+    Identity identity = parts_.file.identity();
+    identity.join_target = target;
+    const Status saved = parts_.file.save(identity);
+    parts_.loop.post([this, phase, identity, saved, done] {
+      if (phase_ != phase) return;
+      if (saved) parts_.handshake.set_identity(identity, parts_.handshake.address());
+      done(saved);
+    });
+  });
+}
+
+// Returns to the previous state: new, or joining the cluster that this node asked before.
+void Joiner::target_not_saved(const Status& reason) {
+  retire_join_client();
+  Result<net::Addresses> earlier = net::parse_address_list(join_target());
+  if (!join_may_have_effect_ || !earlier) return abandon_join(reason);
+  answer_join_waiters(reason);
+  begin_asking(*earlier);
+}
+
+// Stops asking the target, and records whether its cluster may count this node as a member. Must not be called
+// from a callback of the client.
+void Joiner::retire_join_client() {
+  if (join_client_ && !join_client_->is_without_effect()) join_may_have_effect_ = true;
+  join_client_.reset();
+}
+
+void Joiner::begin_asking(const net::Addresses& targets) {
+  retire_join_client();
+  founding_client_.reset();
+  reached_itself_ = false;
+  target_lookup_.reset();
+  target_is_one_machine_ = false;
+  phase_ = Phase::kJoining;
+  publish(NodeState::kJoining);
+  if (targets.size() > 1) return ask_all(targets);
+  ask_member(targets.front(), "");
+}
+
+void Joiner::ask_member(const net::Address& member, std::string list) {
+  join_client_ = std::make_unique<JoinClient>(
+      parts_.context, member, parts_.handshake.make_hello(),
+      JoinClient::Events{[this](const net::JoinReply& reply) { enter(reply); }, [this] { join_held_up(); }},
+      std::move(list));
+}
+
+void Joiner::ask_all(const net::Addresses& list) {
+  founding_client_ = std::make_unique<FoundingClient>(
+      parts_.context, list, parts_.handshake.make_hello(), promise_, parts_.options.roles.voters,
+      FoundingClient::Events{
+          [this](const net::Address& member) { ask_member(member, net::text(founding_client_->places())); },
+          [this] { found(false); }, [this] { parts_.shared.set_warning(founding_client_->problem()); }});
+}
+
+// Reports why the join has not succeeded yet. The client continues to ask unless it is replaced here.
+void Joiner::join_held_up() {
+  const net::Address target = join_client_->target();
+  const bool may_be_list = is_service(target, parts_.handshake.address());
+  if (!founding_client_ && reached_itself_ && may_be_list) {
+    finished_join_client_ = std::move(join_client_);
+    return ask_all({target});
+  }
+  const Status problem = join_client_->problem();
+  parts_.shared.set_warning("joining the cluster at " + target.text() + ": " + problem.message());
+  if (founding_client_) {
+    // Another machine of the list may accept this node, so the caller of `join` gets the reason only at its
+    // deadline.
+    if (!join_client_->is_without_effect()) join_may_have_effect_ = true;
+    finished_join_client_ = std::move(join_client_);
+    return founding_client_->go_on();
+  }
+  if (failure_class(problem.code()) != FailureClass::kCaller) return;
+  if (!target_is_one_machine_ && may_be_list) return look_up_target();
+  if (!join_may_have_effect_ && join_client_->is_without_effect()) return abandon_join(problem);
+  answer_join_waiters(problem);
+}
+
+// Finds out whether the name at which this node was refused is a list. With a list no refusal is final, and a
+// node may replace a lost member. The join client pauses meanwhile, because after a request without an answer
+// the node could not become new again.
+void Joiner::look_up_target() {
+  if (target_lookup_) return;
+  target_lookup_ = std::make_unique<net::Lookup>([this](const Result<net::Addresses>& addresses) {
+    if (phase_ != Phase::kJoining || !join_client_ || founding_client_) return;
+    target_is_one_machine_ = !addresses || net::is_one_machine(*addresses);
+    join_client_->set_paused(false);
+    if (target_is_one_machine_) return join_held_up();
+    const net::Address name = join_client_->target();
+    retire_join_client();
+    ask_all({name});
+  });
+  if (!target_lookup_->begin(parts_.context.loop, join_client_->target())) target_lookup_.reset();
+  join_client_->set_paused(target_lookup_ != nullptr);
+}
+
+// Makes this node new again. No cluster can know of it, so it may found one or join another.
+void Joiner::abandon_join(const Status& reason) {
+  parts_.shared.set_warning("");
+  finished_join_client_ = std::move(join_client_);
+  save_target("", Phase::kEntering, [this, reason](const Status& saved) {
+    phase_ = saved ? Phase::kNew : Phase::kJoining;
+    publish(saved ? NodeState::kNew : NodeState::kJoining);
+    answer_join_waiters(reason);
+  });
+}
+
+void Joiner::enter(const net::JoinReply& reply) {
+  const net::Address leader = join_client_->asked();
+  phase_ = Phase::kEntering;
+  finished_join_client_ = std::move(join_client_);
+  parts_.reader.post([this, reply, leader] {
+    Result<MemberFiles> files = enter_cluster(parts_.disk, parts_.options, parts_.file, reply.cluster_id,
+                                              reply.node_id, parts_.state_machine);
+    parts_.loop.post([this, reply, leader, files = std::move(files)] { entered(reply, leader, files); });
+  });
+}
+
+void Joiner::entered(const net::JoinReply& reply, const net::Address& leader,
+                     const Result<MemberFiles>& files) {
+  if (phase_ != Phase::kEntering) return;
+  // The cluster counts this node as a member already. If the node cannot store that, it must not continue as
+  // if it were new.
+  if (!files) return events_.poison(files.status().in("entering the cluster"));
+  become_member(*files);
+  parts_.network.set_peer(reply.leader, leader);
+  parts_.network.wake(reply.leader);  // sends a hello, so that the leader's own link needs no back-off
+  answer_join_waiters(reply.commit);
+  for (const StatusCompletion& waiter : std::exchange(founding_waiters_, {})) waiter->complete(Status::ok());
+}
+
+net::JoinReply Joiner::answer_join(const net::JoinRequest& request) {
+  net::JoinReply reply;
+  reply.code = net::JoinCode::kRefused;
+  if (request.instance == parts_.handshake.identity().instance) {
+    reached_itself_ = true;
+    reply.message = request.target + " is this node itself: name a member of the cluster to join";
+  } else if (phase_ == Phase::kJoining && join_target() == request.address) {
+    reply.message =
+        "the nodes at " + request.address + " and " + parts_.handshake.address() +
+        " are both new and join each other: write on one of them first, then join it from the other";
+  } else if (is_joining()) {
+    reply.code = net::JoinCode::kNew;
+    reply.message = "no cluster at " + request.target + " yet: that node is itself joining " + join_target();
+  } else {
+    reply.code = net::JoinCode::kNew;
+    reply.message = "no cluster at " + request.target + " yet: write there first";
+  }
+  return reply;
+}
+
+}  // namespace dqlite::raft

@@ -1,0 +1,118 @@
+// Makes a node without a cluster a member: it founds a cluster, joins one, or founds one together with the
+// other machines of a list (raft/bootstrap/founding.h).
+//
+//   new ──bootstrap──► founding ──► done
+//   new ──join──► joining ──accepted by the leader──► entering ──► done
+//                 joining ──all machines of its list have promised──► founding
+//                 joining ──refused, and no request had an effect──► entering ──► new
+//
+// The driver has one for the lifetime of the node, and passes requests to it until `Events::became_member`.
+// Loop thread, or the thread that opens the node before the loop runs. The reader does the disk work
+// (raft/recovery/member_files.h).
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "raft/bootstrap/founding_client.h"
+#include "raft/bootstrap/join_client.h"
+#include "raft/loop/completion.h"
+#include "raft/loop/event_loop.h"
+#include "raft/membership/handshake_policy.h"
+#include "raft/net/address_list.h"
+#include "raft/net/network.h"
+#include "raft/pipeline/shared_node_state.h"
+#include "raft/recovery/member_files.h"
+
+namespace dqlite::raft {
+
+class Joiner {
+ public:
+  struct Parts {
+    const NodeOptions& options;
+    Disk& disk;
+    IdentityFile& file;
+    StateMachine& state_machine;
+    SharedNodeState& shared;
+    EventLoop& loop;
+    Worker& reader;
+    net::Context& context;
+    net::Network& network;
+    HandshakePolicy& handshake;  // holds the loop's copy of the identity
+  };
+  struct Events {
+    // `list`: the machines that the user named, if there were several.
+    std::function<void(const MemberFiles&, const net::Addresses& list)> became_member;
+    // The callee completes the waiter when the new member leads.
+    std::function<void(StatusCompletion)> wait_for_leadership;
+    std::function<void()> status_changed;
+    std::function<void(const Status&)> poison;
+  };
+
+  Joiner(const Parts& parts, Events events) : parts_(parts), events_(std::move(events)) {}
+
+  // --- what the directory held at the start ---
+  void become_member(const MemberFiles& files);
+  void resume_join(const net::Addresses& targets, const FoundingPromise& promise);
+  // Marks a member that is about to fail, so that nobody takes it for a new node meanwhile.
+  void begin_as_failed() { phase_ = Phase::kEntering; }
+
+  // --- requests of the application; see Node ---
+  void bootstrap(bool adopted, StatusCompletion completion);
+  // Completed with the index that must be applied here before the node counts as joined.
+  void join(const net::Addresses& targets, IndexCompletion completion);
+  void found_without_missing(StatusCompletion completion);
+
+  // --- requests of other nodes ---
+  net::JoinReply answer_join(const net::JoinRequest& request);
+  // Calls `reply` at most once. A promise is durable before that.
+  void answer_founding(const net::FoundingRequest& request,
+                       const std::function<void(const net::FoundingReply&)>& reply);
+
+  void tick();
+  // Gives up for good, and answers all waiters with `reason`.
+  void stop(const Status& reason);
+
+  [[nodiscard]] bool is_new() const { return phase_ == Phase::kNew; }
+  [[nodiscard]] bool is_joining() const { return phase_ == Phase::kJoining || phase_ == Phase::kEntering; }
+  // Returns the error for requests that only a member can serve.
+  [[nodiscard]] Status refusal() const;
+
+ private:
+  enum class Phase : uint8_t { kNew, kFounding, kJoining, kEntering, kDone };
+
+  void found(bool adopted);
+  void founded(const Result<MemberFiles>& files);
+  void save_target(const std::string& target, Phase phase, std::function<void(const Status&)> done);
+  void target_not_saved(const Status& reason);
+  void begin_asking(const net::Addresses& targets);
+  void ask_member(const net::Address& member, std::string list);
+  void ask_all(const net::Addresses& list);
+  void look_up_target();
+  void join_held_up();
+  void retire_join_client();
+  void abandon_join(const Status& reason);
+  void enter(const net::JoinReply& reply);
+  void entered(const net::JoinReply& reply, const net::Address& leader, const Result<MemberFiles>& files);
+  void answer_join_waiters(const Result<Index>& outcome);
+  void publish(NodeState node_state);
+  [[nodiscard]] const std::string& join_target() const { return parts_.handshake.identity().join_target; }
+
+  const Parts parts_;
+  const Events events_;
+  Phase phase_ = Phase::kNew;
+  // True if some cluster may count this node as a member because of an earlier request.
+  bool join_may_have_effect_ = false;
+  std::unique_ptr<JoinClient> join_client_;
+  std::unique_ptr<JoinClient> finished_join_client_;  // its callback may still be on the stack
+  std::unique_ptr<FoundingClient> founding_client_;   // while joining, if several machines were named
+  FoundingPromise promise_;
+  bool reached_itself_ = false;  // true if the current join has led to this node
+  std::unique_ptr<net::Lookup> target_lookup_;
+  bool target_is_one_machine_ = false;  // as that lookup has shown
+  std::vector<IndexCompletion> join_waiters_;
+  std::vector<StatusCompletion> founding_waiters_;
+};
+
+}  // namespace dqlite::raft
