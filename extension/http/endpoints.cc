@@ -6,7 +6,6 @@
 #include "extension/http/metrics.h"
 #include "extension/http/page.h"
 #include "extension/http/status_json.h"
-#include "extension/node/node_health.h"
 #include "extension/node/running_node.h"
 
 namespace dqlite::extension::http {
@@ -49,7 +48,7 @@ Response Endpoints::leader() {
 
 void Endpoints::refresh() {
   if (Clock::now() < status_until_ && status_.node_state == node_.consensus().node_state()) return;
-  HealthFacts facts = health_facts(node_);
+  HealthFacts facts = node_.health_facts();
   health_ = assess_health(facts);
   status_ = std::move(facts.status);
   status_until_ = Clock::now() + kRecent;

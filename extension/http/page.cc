@@ -6,7 +6,6 @@
 #include "extension/http/number_text.h"
 #include "extension/http/plot.h"
 #include "extension/node/node_condition.h"
-#include "extension/node/node_health.h"
 #include "extension/node/running_node.h"
 #include "extension/sql/cluster_table.h"
 
@@ -74,7 +73,7 @@ std::vector<std::string> troubles_of(RunningNode& node, const raft::NodeStatus& 
                          std::to_string(member.member.id) + ")");
     }
   }
-  if (const std::string writers = long_writers(node); !writers.empty())
+  if (const std::string writers = long_writers(node.databases()); !writers.empty())
     troubles.push_back("Other writers wait until this transaction ends: " + writers);
   if (const std::string problem = node.gateway().problem();
       !problem.empty() && node.gateway().limits().clients != 0)

@@ -1,7 +1,7 @@
 // Decides how a node is: whether it runs, whether it serves, whether it should lead, and what needs attention.
 //
 // This is the only place that decides. The HTTP checks, the page, the metrics, the event log and `warning` of
-// dqlite_status all show its result. It is a pure function of the facts that extension/node/node_health.h collects.
+// dqlite_status all show its result. It is a pure function of the facts that the node collects.
 #pragma once
 
 #include <string>

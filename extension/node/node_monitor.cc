@@ -7,8 +7,7 @@
 
 #include "codec/base/event_log.h"
 #include "codec/base/node_files.h"
-#include "extension/node/node_health.h"
-#include "extension/node/running_node.h"
+#include "extension/node/node_condition.h"
 
 namespace dqlite::extension {
 namespace {
@@ -32,19 +31,6 @@ std::string without_amounts(const std::string& message) {
 
 }  // namespace
 
-void NodeMonitor::check(RunningNode& node) {
-  try {
-    take_sample(node);
-    node.databases().permissions().refresh();
-    check_files(node);
-    const Health health = assess_health(health_facts(node));
-    node.consensus().set_fitness(health.fitness);
-    if (base::is_logging()) report_troubles(node, health);
-  } catch (const std::exception&) {
-    // The next look makes up for it.
-  }
-}
-
 std::vector<NodeMonitor::Sample> NodeMonitor::history() {
   std::lock_guard lock(mutex_);
   return {history_.begin(), history_.end()};
@@ -55,14 +41,14 @@ std::vector<std::string> NodeMonitor::file_faults() {
   return file_faults_;
 }
 
-void NodeMonitor::check_files(RunningNode& node) {
+void NodeMonitor::check_files(vfs::DatabaseSet& databases) {
   std::vector<std::string> faults;
   const Deadline deadline = Clock::now() + kRewriteTime;
-  for (vfs::Database* database : node.databases().databases()) {
+  for (vfs::Database* database : databases.databases()) {
     if (const Status checked = database->ensure_path(deadline); !checked) faults.push_back(checked.message());
   }
   // Otherwise only the next write to the log would find that out.
-  if (const std::string& directory = node.databases().paths().node_directory;
+  if (const std::string& directory = databases.paths().node_directory;
       base::inode_at(directory + "/identity") == 0)
     faults.push_back(directory +
                      " was removed or moved while the node runs: put it back, or end the process");
@@ -70,11 +56,11 @@ void NodeMonitor::check_files(RunningNode& node) {
   file_faults_ = std::move(faults);
 }
 
-void NodeMonitor::take_sample(RunningNode& node) {
+void NodeMonitor::take_sample(vfs::HostAccess& access, vfs::DatabaseSet& databases, bool is_caught_up) {
   if (counters_ && Clock::now() < counters_->at + kInterval) return;
-  const vfs::CommitStatistics& statistics = node.access().statistics();
+  const vfs::CommitStatistics& statistics = access.statistics();
   const vfs::CommitStatistics::Buckets buckets = statistics.buckets();
-  const Counters now{Clock::now(), node.consensus().is_caught_up(), node.databases().applied_transactions(),
+  const Counters now{Clock::now(), is_caught_up, databases.applied_transactions(),
                      std::accumulate(buckets.begin(), buckets.end(), uint64_t{0}), statistics.total_us()};
   const std::optional<Counters> before = std::exchange(counters_, now);
   if (!before) return;
@@ -91,18 +77,27 @@ void NodeMonitor::take_sample(RunningNode& node) {
   if (history_.size() > kSamples) history_.pop_front();
 }
 
-void NodeMonitor::report_troubles(RunningNode& node, const Health& health) {
+void NodeMonitor::log_warnings(vfs::DatabaseSet& databases, const Health& health) {
   std::set<std::string> troubles;
   const auto report = [&](const char* words, const char* key, const std::string& message) {
     if (message.empty()) return;
     const std::string kind = words + without_amounts(message);
     troubles.insert(kind);
     if (!troubles_.contains(kind))
-      base::log_event(base::Level::kWarning, words, {{key, message}, {"node", node.directory()}});
+      base::log_event(base::Level::kWarning, words, {{key, message}, {"node", databases.paths().directory}});
   };
-  report("a write turn is held for long", "by", long_writers(node));
+  report("a write turn is held for long", "by", long_writers(databases));
   for (const std::string& warning : health.warnings) report("the node needs attention", "why", warning);
   troubles_ = std::move(troubles);
+}
+
+std::string long_writers(vfs::DatabaseSet& databases) {
+  std::vector<std::string> writers;
+  for (vfs::Database* database : databases.databases()) {
+    const std::string holder = database->write_lock().long_holder();
+    if (!holder.empty()) writers.push_back(database->name() + ": " + holder);
+  }
+  return joined(writers);
 }
 
 }  // namespace dqlite::extension

@@ -1,8 +1,7 @@
-// Looks at a running node once a second: checks that its files are in place, tells the consensus whether it is
-// fit to lead, keeps the figures of the last minutes for its page, and tells the operator's log of troubles that
-// last.
+// The results of a node's periodic health check: faults of its files, the commit rates of the last minutes for its
+// status page, and the warnings that are in the event log already.
 //
-// One thread at a time calls `check`; any thread may call the other methods.
+// One thread at a time calls the three updating methods. Any thread may call the others.
 #pragma once
 
 #include <deque>
@@ -14,10 +13,10 @@
 
 #include "codec/base/clock.h"
 #include "extension/node/health.h"
+#include "vfs/access/host_access.h"
+#include "vfs/replica/database_set.h"
 
 namespace dqlite::extension {
-
-class RunningNode;
 
 class NodeMonitor {
  public:
@@ -29,7 +28,12 @@ class NodeMonitor {
     std::optional<double> commit_ms{};  // the mean of the COMMITs through this node, if there were any
   };
 
-  void check(RunningNode& node);
+  // Does nothing if the last sample is younger than kInterval.
+  void take_sample(vfs::HostAccess& access, vfs::DatabaseSet& databases, bool is_caught_up);
+  void check_files(vfs::DatabaseSet& databases);
+  // Logs the warnings that were absent at the last call.
+  void log_warnings(vfs::DatabaseSet& databases, const Health& health);
+
   // The oldest comes first.
   [[nodiscard]] std::vector<Sample> history();
   // Returns what the last look found wrong with the node's files.
@@ -44,15 +48,14 @@ class NodeMonitor {
     uint64_t commit_us = 0;
   };
 
-  void take_sample(RunningNode& node);
-  void check_files(RunningNode& node);
-  void report_troubles(RunningNode& node, const Health& health);
-
   std::optional<Counters> counters_;  // at the last sample
   std::set<std::string> troubles_;    // those of the last look, without their amounts
   std::mutex mutex_;                  // guards what follows
   std::deque<Sample> history_;
   std::vector<std::string> file_faults_;
 };
+
+// Returns who has held a write lock for more than a second, or an empty text.
+std::string long_writers(vfs::DatabaseSet& databases);
 
 }  // namespace dqlite::extension

@@ -9,6 +9,7 @@
 #include <tuple>
 
 #include "codec/base/clock.h"
+#include "codec/base/event_log.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
@@ -16,8 +17,10 @@
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
+#include "extension/node/node_condition.h"
 #include "extension/process/exit_handler.h"
 #include "extension/sharing/generation_file.h"
+#include "vfs/sqlite/plain_files.h"
 
 namespace dqlite::extension {
 namespace {
@@ -284,7 +287,7 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
   options.url = addresses_.url;
   options.each_second = [this] {
     if (grants_leases_ && !is_stopped()) review_.check(*this);
-    if (grants_leases_ && !is_stopped()) monitor_.check(*this);
+    if (grants_leases_ && !is_stopped()) check_health();
   };
   const raft::Identity& identity = file->identity();
   options.roles.voters = identity.voters;
@@ -347,9 +350,47 @@ void RunningNode::note_parameter_error(const vfs::OpenParameters& parameters) {
   parameter_error_ = std::move(doubt);
 }
 
-std::string RunningNode::doubt() {
-  std::lock_guard lock(mutex_);
-  return parameter_error_;
+// A part of the node reports a condition with one line here: see HealthFacts for the lists.
+HealthFacts RunningNode::health_facts() {
+  HealthFacts facts;
+  facts.status = node_->status();
+  facts.is_caught_up = node_->is_caught_up();
+  facts.is_meant_to_join = is_meant_to_join_;
+  facts.missing_voters = founding_gate_->obstacle();
+  facts.expired_certificate = security_.expiry();
+  facts.storage_faults = monitor_.file_faults();
+  facts.storage_faults.push_back(databases_->apply_waits_for());
+  facts.problems.push_back(why_unreachable(facts.status));
+  if (const std::string cause = lease_server_->refusals().cause(Clock::now()); !cause.empty())
+    facts.storage_faults.push_back(
+        "the host cannot serve other processes of its machine, so raise its limits: " + cause);
+  facts.warnings.push_back(security_.warning());
+  facts.warnings.push_back(databases_->permissions().warning());
+  {
+    std::lock_guard lock(mutex_);
+    facts.warnings.push_back(parameter_error_);
+  }
+  facts.warnings.push_back(notice_);
+  facts.warnings.push_back(vfs::plain_write_warning(*databases_));
+  facts.warnings.push_back(base::event_log_trouble());
+  for (vfs::Database* database : databases_->databases()) {
+    facts.storage_faults.push_back(database->availability().message());
+    facts.warnings.push_back(database->long_wait(Clock::now()));
+  }
+  return facts;
+}
+
+void RunningNode::check_health() {
+  try {
+    monitor_.take_sample(*access_, *databases_, node_->is_caught_up());
+    databases_->permissions().refresh();
+    monitor_.check_files(*databases_);
+    const Health health = assess_health(health_facts());
+    node_->set_fitness(health.fitness);
+    if (base::is_logging()) monitor_.log_warnings(*databases_, health);
+  } catch (const std::exception&) {
+    // The next check repeats all of this.
+  }
 }
 
 Result<vfs::OpenedNode> RunningNode::open_database(const vfs::OpenRequest& request, bool create) {

@@ -56,15 +56,15 @@ class RunningNode {
   [[nodiscard]] const NodeAddresses& addresses() const { return addresses_; }
   [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
   [[nodiscard]] int timeout_ms() const { return timeout_ms_; }
-  // What the operator should know of this start, or empty.
-  [[nodiscard]] const std::string& notice() const { return notice_; }
   // True if the URI of this start has join=.
   [[nodiscard]] bool is_meant_to_join() const { return is_meant_to_join_; }
 
   // Checks the URI of a further open, in this process or in a guest: it must fit the node that runs.
   Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
-  // The mistake in the newest URI that had one, or empty.
-  [[nodiscard]] std::string doubt();
+  // Never waits for a disk or for another member.
+  [[nodiscard]] HealthFacts health_facts();
+  // Checks the node's files, tells the consensus whether the node is fit to lead, and logs new warnings. Called once a second.
+  void check_health();
   // Opens a database of this node: adopts the content of its file if that is new [B8], and joins the cluster
   // that the URI names. Waits for the join up to the node's time-out; then it goes on in the background.
   Result<vfs::OpenedNode> open_database(const vfs::OpenRequest& request, bool create);

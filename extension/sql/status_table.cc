@@ -8,7 +8,6 @@
 
 #include "codec/base/clock.h"
 #include "extension/node/node_condition.h"
-#include "extension/node/node_health.h"
 #include "extension/process/host_watcher.h"
 #include "extension/sql/cluster_table.h"
 #include "extension/sql/connection_node.h"
@@ -163,7 +162,7 @@ void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
 void add_processes(Rows& rows, RunningNode& node) {
   rows.number_or_null("host_process", node.is_stopped() ? 0 : static_cast<uint64_t>(::getpid()));
   rows.number("guests", node.lease_server().guest_count());
-  rows.text("writer", long_writers(node));
+  rows.text("writer", long_writers(node.databases()));
 }
 
 void add_encryption(Rows& rows, const NodeSecurity& security, const raft::NodeStatus& status) {
@@ -173,7 +172,7 @@ void add_encryption(Rows& rows, const NodeSecurity& security, const raft::NodeSt
 }
 
 Result<SqlRows> describe_node(RunningNode& node, const CommandCall&) {
-  const HealthFacts facts = health_facts(node);
+  const HealthFacts facts = node.health_facts();
   return status_rows(node, facts.status, assess_health(facts));
 }
 
