@@ -16,14 +16,13 @@ namespace dqlite::extension {
 
 class ClientSession {
  public:
-  // `node`, `socket` and `service` must outlive this object. `idle_ms` is how long a client with an open
-  // transaction may send nothing.
-  ClientSession(RunningNode& node, ClientSocket& socket, Service& service, int idle_ms)
+  // All four must outlive this object.
+  ClientSession(RunningNode& node, ClientSocket& socket, Service& service, MemberNumbers& numbers)
       : node_(node),
         socket_(socket),
         service_(service),
-        idle_ms_(idle_ms),
-        cluster_(node, socket),
+        idle_ms_(node.client_limits().idle_ms),
+        cluster_(node, socket, numbers),
         database_(node, socket, service) {}
 
   // Serves the client until it or the socket is gone.

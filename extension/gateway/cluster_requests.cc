@@ -104,7 +104,7 @@ Failure ClusterRequests::add(const ClientRequest& request) {
     if (!joined) return failure_of(joined.status());
   }
   added_[request.number] = address;
-  node_.gateway().member_numbers().note(request.number, address);
+  numbers_.note(request.number, address);
   socket_.send(codec::encode_empty());
   return {};
 }
@@ -114,7 +114,7 @@ std::string ClusterRequests::address_of(uint64_t number) {
   const std::vector<raft::MemberStatus> members = node_.consensus().status().members;
   const auto has_it = [number](const raft::MemberStatus& each) { return each.member.id == number; };
   if (std::any_of(members.begin(), members.end(), has_it)) return "";
-  return node_.gateway().member_numbers().address_of(number);
+  return numbers_.address_of(number);
 }
 
 Failure ClusterRequests::change_members(raft::MemberAction action, uint64_t id, MemberRole role) {

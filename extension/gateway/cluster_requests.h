@@ -12,14 +12,16 @@
 #include "codec/base/clock.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
+#include "extension/gateway/member_numbers.h"
 #include "extension/node/running_node.h"
 
 namespace dqlite::extension {
 
 class ClusterRequests {
  public:
-  // Both must outlive this object.
-  ClusterRequests(RunningNode& node, ClientSocket& socket) : node_(node), socket_(socket) {}
+  // All three must outlive this object.
+  ClusterRequests(RunningNode& node, ClientSocket& socket, MemberNumbers& numbers)
+      : node_(node), socket_(socket), numbers_(numbers) {}
 
   // Each of these requests sends the answer if it succeeds.
   // `is_ending`: this node ends, and must not be named to clients.
@@ -47,6 +49,7 @@ class ClusterRequests {
 
   RunningNode& node_;
   ClientSocket& socket_;
+  MemberNumbers& numbers_;
   bool has_named_this_node_ = false;
   // By the number that the client gave on this connection: the member's address.
   std::map<uint64_t, std::string> added_;

@@ -50,39 +50,37 @@ bool Gateway::may_call_sqlite() {
   return has_threads;
 }
 
-void Gateway::begin(RunningNode& node) {
-  if (limits_.clients == 0) return;
-  const std::string reason = why_no_service();
-  if (reason.empty()) remove_old_dumps(node.databases().paths().node_directory);
+void Gateway::begin() {
+  if (node_.client_limits().clients == 0) return;
+  if (const std::string reason = why_no_service(); !reason.empty())
+    return node_.clients().set_problem("clients are not served: " + reason);
+  remove_old_dumps(node_.databases().paths().node_directory);
   std::lock_guard lock(mutex_);
-  if (reason.empty()) {
-    node_ = &node;
-  } else {
-    problem_ = "clients are not served: " + reason;
-  }
+  accepts_ = true;
 }
 
 void Gateway::client_arrived(raft::net::ClientArrival arrival) {
   std::lock_guard lock(mutex_);
-  if (node_ == nullptr) return refuse(arrival, problem_);
-  if (threads_ >= limits_.clients) {
-    problem_ = "a client was refused, since " + std::to_string(threads_) +
-               " were connected already: clients= in the URI of the node's first open";
-    return refuse(arrival, problem_);
+  if (!accepts_) return refuse(arrival);
+  if (threads_ >= node_.client_limits().clients) {
+    node_.clients().set_problem("a client was refused, since " + std::to_string(threads_) +
+                                " were connected already: clients= in the URI of the node's first open");
+    return refuse(arrival);
   }
   try {
-    start(*node_, arrival);
+    start(arrival);
   } catch (const std::exception& error) {
-    problem_ = std::string("a client was refused, since there is no thread for it: ") + error.what();
-    refuse(arrival, problem_);
+    node_.clients().set_problem(std::string("a client was refused, since there is no thread for it: ") +
+                                error.what());
+    refuse(arrival);
   }
 }
 
 // Requires mutex_. Throws if no thread can be started, and leaves `arrival` as it was then.
-void Gateway::start(RunningNode& node, raft::net::ClientArrival& arrival) {
+void Gateway::start(raft::net::ClientArrival& arrival) {
   const auto passed = std::make_shared<raft::net::ClientArrival>(std::move(arrival));
   try {
-    base::start_thread("dqlite-client", [this, &node, passed] { serve(node, std::move(*passed)); }).detach();
+    base::start_thread("dqlite-client", [this, passed] { serve(std::move(*passed)); }).detach();
   } catch (const std::exception&) {
     arrival = std::move(*passed);
     throw;
@@ -90,7 +88,7 @@ void Gateway::start(RunningNode& node, raft::net::ClientArrival& arrival) {
   threads_++;
 }
 
-Result<int> Gateway::connect_own(RunningNode& node) {
+Result<int> Gateway::connect_own() {
   if (const std::string reason = why_no_service(); !reason.empty()) {
     return Status(Code::kRefused, "this node leads, and runs no SQL for dqlite_exec() and dqlite_query(): " +
                                       reason + ". Run the statement here without them");
@@ -102,7 +100,7 @@ Result<int> Gateway::connect_own(RunningNode& node) {
   try {
     std::lock_guard lock(mutex_);
     raft::net::ClientArrival arrival{ends[1]};
-    start(node, arrival);
+    start(arrival);
     return ends[0];
   } catch (const std::exception& error) {
     for (const int end : ends) ::close(end);
@@ -111,30 +109,32 @@ Result<int> Gateway::connect_own(RunningNode& node) {
 }
 
 // Clients take whatever they find for the answer to their first request.
-void Gateway::refuse(raft::net::ClientArrival& arrival, const std::string& reason) {
-  if (!reason.empty()) {
+void Gateway::refuse(raft::net::ClientArrival& arrival) {
+  if (const std::string reason = node_.clients().problem(); !reason.empty()) {
     const Bytes answer = codec::encode_failure({SQLITE_BUSY, reason});
     (void)arrival.stream.send(arrival.descriptor, answer, [] { return false; });
   }
   ::close(arrival.descriptor);
 }
 
-void Gateway::serve(RunningNode& node, raft::net::ClientArrival arrival) {
+void Gateway::serve(raft::net::ClientArrival arrival) {
   try {
-    ClientSocket socket(std::move(arrival), descriptors_, service_, limits_.idle_ms);
+    ClientSocket socket(std::move(arrival), descriptors_, service_, node_.client_limits().idle_ms);
     {
       std::lock_guard lock(mutex_);
       sockets_.insert(&socket);
+      node_.clients().set_connected(sockets_.size());
     }
     struct Listed {
       ~Listed() {
         std::lock_guard lock(gateway.mutex_);
         gateway.sockets_.erase(&socket);
+        gateway.node_.clients().set_connected(gateway.sockets_.size());
       }
       Gateway& gateway;
       ClientSocket& socket;
     } listed{*this, socket};
-    if (!service_.is_over()) ClientSession(node, socket, service_, limits_.idle_ms).run();
+    if (!service_.is_over()) ClientSession(node_, socket, service_, member_numbers_).run();
   } catch (const std::exception& error) {
     base::queue_log(std::string("a client's connection was ended: ") + error.what());
   }
@@ -146,7 +146,7 @@ void Gateway::serve(RunningNode& node, raft::net::ClientArrival arrival) {
 void Gateway::end_service(Deadline deadline) {
   {
     std::lock_guard lock(mutex_);
-    node_ = nullptr;
+    accepts_ = false;
   }
   service_.end(Service::Phase::kNodeStops);
   (void)service_.wait_empty(deadline);
@@ -176,16 +176,6 @@ void Gateway::stop(Deadline deadline) {
   } else {
     changed_.wait_until(lock, deadline, ended);
   }
-}
-
-size_t Gateway::client_count() {
-  std::lock_guard lock(mutex_);
-  return sockets_.size();
-}
-
-std::string Gateway::problem() {
-  std::lock_guard lock(mutex_);
-  return problem_;
 }
 
 }  // namespace dqlite::extension

@@ -23,14 +23,10 @@ namespace dqlite::extension {
 class ClientSocket;
 class RunningNode;
 
-struct GatewayLimits {
-  int clients = 500;    // at the same time; 0: no client is served
-  int idle_ms = 10000;  // how long a transaction, a request or an answer may wait for its client
-};
-
 class Gateway {
  public:
-  explicit Gateway(const GatewayLimits& limits) : limits_(limits) {}
+  // `node` must outlive this object.
+  explicit Gateway(RunningNode& node) : node_(node) {}
   ~Gateway() { stop(Deadline::max()); }
   Gateway(const Gateway&) = delete;
   Gateway& operator=(const Gateway&) = delete;
@@ -38,14 +34,14 @@ class Gateway {
   // True if threads of the node may call SQLite. The first call asks SQLite, and is for an application thread
   // [G37].
   static bool may_call_sqlite();
-  // Begins to serve clients. `node` must outlive this object.
-  void begin(RunningNode& node);
+  // Begins to serve clients.
+  void begin();
   // Takes over a new connection. Called on the loop thread; never blocks.
   void client_arrived(raft::net::ClientArrival arrival);
   // Connects a client in this process, without network, even if no other clients are served. Returns the
   // client's end of the connection, which is non-blocking and which the caller must close. Called on
   // application threads.
-  Result<int> connect_own(RunningNode& node);
+  Result<int> connect_own();
   // Called when the process ends: no request begins any more, and running ones stop where they are
   // (service.h). Never blocks.
   void freeze() { service_.end(Service::Phase::kProcessExits); }
@@ -59,26 +55,19 @@ class Gateway {
   // Closes the clients' sockets in a forked child. Takes no lock.
   void close_after_fork() { descriptors_.close_all(); }
 
-  [[nodiscard]] const GatewayLimits& limits() const { return limits_; }
-  [[nodiscard]] MemberNumbers& member_numbers() { return member_numbers_; }
-  [[nodiscard]] size_t client_count();
-  // Why no clients are served, or why some were refused; else empty.
-  [[nodiscard]] std::string problem();
-
  private:
-  void start(RunningNode& node, raft::net::ClientArrival& arrival);
-  void serve(RunningNode& node, raft::net::ClientArrival arrival);
-  static void refuse(raft::net::ClientArrival& arrival, const std::string& reason);
+  void start(raft::net::ClientArrival& arrival);
+  void serve(raft::net::ClientArrival arrival);
+  void refuse(raft::net::ClientArrival& arrival);
   bool end_by_reset();
 
-  const GatewayLimits limits_;
+  RunningNode& node_;
   Service service_;
   MemberNumbers member_numbers_;
   base::Descriptors descriptors_;
   std::mutex mutex_;  // guards what follows
   std::condition_variable changed_;
-  RunningNode* node_ = nullptr;  // null before `begin` and after `end_service`
-  std::string problem_;
+  bool accepts_ = false;  // true between `begin` and `end_service`
   int threads_ = 0;
   std::set<ClientSocket*> sockets_;
 };

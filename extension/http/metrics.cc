@@ -33,7 +33,7 @@ void write_node(Exposition& out, RunningNode& node, const raft::NodeStatus& stat
   out.gauge("term", "The term of Raft.", status.term);
   out.counter("leader_changes", "Leaders that this node has seen since its start.", status.leader_changes);
   out.gauge("warnings", "Things that need attention: see warning in /status.", health.warnings.size());
-  out.gauge("clients", "Clients that are connected.", node.gateway().client_count());
+  out.gauge("clients", "Clients that are connected.", node.clients().connected());
   out.gauge("guests", "Other processes that use this node.", node.lease_server().guest_count());
   out.family("errors", Type::kCounter,
              "Failures that the process of the node has reported, by extended result code.");

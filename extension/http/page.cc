@@ -75,8 +75,8 @@ std::vector<std::string> troubles_of(RunningNode& node, const raft::NodeStatus& 
   }
   if (const std::string writers = long_writers(node.databases()); !writers.empty())
     troubles.push_back("Other writers wait until this transaction ends: " + writers);
-  if (const std::string problem = node.gateway().problem();
-      !problem.empty() && node.gateway().limits().clients != 0)
+  if (const std::string problem = node.clients().problem();
+      !problem.empty() && node.client_limits().clients != 0)
     troubles.push_back(problem);
   if (status.is_on_network && !node.security().settings().keyring)
     troubles.push_back("Encryption is " + node.security().description(status.listening_on));

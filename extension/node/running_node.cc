@@ -172,30 +172,29 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
     if (Status status = http_.listen(addresses_.http_port); !status) return status;
   }
   if (Status status = remember_parameters(*file, parameters); !status) return status;
-  GatewayLimits limits;
-  limits.clients = parameters.clients.value_or(limits.clients);
-  limits.idle_ms = parameters.idle_ms.value_or(limits.idle_ms);
-  gateway_ = std::make_unique<Gateway>(limits);
+  client_limits_.clients = parameters.clients.value_or(client_limits_.clients);
+  client_limits_.idle_ms = parameters.idle_ms.value_or(client_limits_.idle_ms);
+  gateway_ = std::make_unique<Gateway>(*this);
   is_meant_to_join_ = parameters.join.has_value();
   if (Status status = start_consensus(std::move(file), *remembered, parameters.join); !status) return status;
   if (Status status = remembered->save(); !status) return status;
   founding_gate_->begin(*node_);
   note_start();
-  start_lease_server(limits.idle_ms);
+  start_lease_server();
   if (Status status = open_guest_listener(); !status) return status;
   grants_leases_ = true;
   // A join that the last host had begun goes on by itself.
   if (how_ == Start::kTakeOver && parameters.join && node_->node_state() > raft::NodeState::kJoining)
     node_->set_discovery_addresses(*parameters.join);
-  if (!listen_.empty()) gateway_->begin(*this);
+  if (!listen_.empty()) gateway_->begin();
   http_.begin();
   return Status::ok();
 }
 
-void RunningNode::start_lease_server(int idle_ms) {
+void RunningNode::start_lease_server() {
   leader_dialer_ = std::make_unique<LeaderDialer>(*node_, security_.settings());
   access_ = std::make_unique<vfs::HostAccess>(*databases_);
-  access_->lease_from(*leader_dialer_, milliseconds(idle_ms));
+  access_->lease_from(*leader_dialer_, milliseconds(client_limits_.idle_ms));
   if (inherits_guests_) access_->expect_guests();
   lease_server_ = std::make_unique<vfs::LeaseServer>(*access_, lease_service_);
 }

@@ -15,6 +15,7 @@
 #include "extension/gateway/gateway.h"
 #include "extension/http/endpoints.h"
 #include "extension/http/server.h"
+#include "extension/node/client_counts.h"
 #include "extension/node/cluster_bootstrap.h"
 #include "extension/node/leader_dialer.h"
 #include "extension/node/node_addresses.h"
@@ -55,6 +56,8 @@ class RunningNode {
   [[nodiscard]] const NodeSecurity& security() const { return security_; }
   [[nodiscard]] const NodeAddresses& addresses() const { return addresses_; }
   [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
+  [[nodiscard]] const ClientLimits& client_limits() const { return client_limits_; }
+  [[nodiscard]] ClientCounts& clients() { return clients_; }
   [[nodiscard]] int timeout_ms() const { return timeout_ms_; }
   // True if the URI of this start has join=.
   [[nodiscard]] bool is_meant_to_join() const { return is_meant_to_join_; }
@@ -97,7 +100,7 @@ class RunningNode {
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file, RememberedParameters& remembered,
                          const std::optional<std::string>& join);
-  void start_lease_server(int idle_ms);
+  void start_lease_server();
   Status open_guest_listener();
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
   void stop_sharing(Deadline deadline);
@@ -120,6 +123,7 @@ class RunningNode {
   std::string listen_;
   NodeAddresses addresses_;
   NodeSecurity security_;
+  ClientLimits client_limits_;
   int timeout_ms_ = 0;
   std::string notice_;
   std::mutex mutex_;  // guards parameter_error_
@@ -127,6 +131,7 @@ class RunningNode {
   std::optional<raft::Identity> before_;  // the identity whose parameters this open has changed, if any
 
   // Members in the order in which they are created; each uses those above it.
+  ClientCounts clients_;
   NodeMonitor monitor_;
   HostReview review_;
   http::Endpoints endpoints_{*this};

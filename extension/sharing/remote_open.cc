@@ -71,7 +71,7 @@ Result<Bytes> answer_open(RunningNode& node, ByteView rest) {
 }
 
 HostSettings settings_of(RunningNode& node) {
-  const GatewayLimits& limits = node.gateway().limits();
+  const ClientLimits& limits = node.client_limits();
   return {static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
           static_cast<uint32_t>(limits.idle_ms), node.security().settings().allows_plaintext ? 1U : 0U,
           node.listen()};

@@ -18,7 +18,7 @@ Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_poi
                                       const Pause& pause) {
   RunningNode* running = own.running();
   auto session = running == nullptr ? std::make_unique<GuestSession>() : nullptr;
-  const Result<int> descriptor = running != nullptr ? running->gateway().connect_own(*running)
+  const Result<int> descriptor = running != nullptr ? running->gateway().connect_own()
                                                     : session->start(own.connection->node().directory(),
                                                                      own.connection->options().timeout_ms);
   if (!descriptor) return descriptor.status();

@@ -137,11 +137,6 @@ std::string describe(const vfs::DatabaseStatus& database) {
   return database.name + numbers;
 }
 
-void add_clients(Rows& rows, Gateway& gateway) {
-  rows.number("clients", gateway.client_count());
-  rows.text("clients_problem", gateway.problem());
-}
-
 void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
   uint64_t frames = 0;
   uint64_t bytes = 0;
@@ -221,7 +216,8 @@ SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status, const Hea
   add_identity(rows, node, status);
   add_log(rows, node, status);
   rows.text("warning", joined(health.warnings));
-  add_clients(rows, node.gateway());
+  rows.number("clients", node.clients().connected());
+  rows.text("clients_problem", node.clients().problem());
   add_databases(rows, node.databases());
   add_processes(rows, node);
   add_encryption(rows, node.security(), status);
