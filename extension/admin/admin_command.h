@@ -15,7 +15,7 @@
 
 namespace dqlite::extension {
 
-class RunningNode;
+class LocalNode;
 
 using SqlValue = std::variant<std::nullptr_t, int64_t, double, std::string>;
 using SqlRow = std::vector<SqlValue>;
@@ -60,11 +60,11 @@ struct AdminCommand {
   };
 
   const char* name;  // travels between processes, which may be of different versions
-  Result<SqlRows> (*run)(RunningNode& node, const CommandCall& call);
+  Result<SqlRows> (*run)(LocalNode& node, const CommandCall& call);
   Effect effect = Effect::kIdempotent;
 };
 
 // Runs a routine in this process. A failure for lack of a leader gets its cause, if the node knows one.
-Result<SqlRows> run_locally(const AdminCommand& command, RunningNode& node, const CommandCall& call);
+Result<SqlRows> run_locally(const AdminCommand& command, LocalNode& node, const CommandCall& call);
 
 }  // namespace dqlite::extension

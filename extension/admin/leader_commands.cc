@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "extension/client/host_connector.h"
+#include "extension/node/local_node.h"
 #include "extension/node/node_condition.h"
-#include "extension/node/running_node.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {
@@ -18,7 +18,7 @@ SqlRow route_through_members(const raft::NodeStatus& status) {
   return route;
 }
 
-Result<SqlRows> find_route(RunningNode& node, const CommandCall&) {
+Result<SqlRows> find_route(LocalNode& node, const CommandCall&) {
   const raft::NodeStatus status = node.consensus().status();
   switch (status.node_state) {
     case raft::NodeState::kLeader:
@@ -45,7 +45,7 @@ Result<SqlRows> find_route(RunningNode& node, const CommandCall&) {
       "this node was ended, by dqlite_stop() or with its process, and starts again with the next one");
 }
 
-Result<SqlRows> found_for_first_write(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> found_for_first_write(LocalNode& node, const CommandCall& call) {
   if (node.consensus().node_state() == raft::NodeState::kNew) {
     if (Status founded = node.cluster_bootstrap().found(call.deadline()); !founded) return founded;
   }
@@ -58,7 +58,7 @@ bool gets_log_of(const raft::NodeStatus& status, const std::string& address) {
   return address.empty() || std::any_of(status.members.begin(), status.members.end(), is_it);
 }
 
-Result<SqlRows> catch_up_with_leader(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> catch_up_with_leader(LocalNode& node, const CommandCall& call) {
   if (!gets_log_of(node.consensus().status(), text_at(call.arguments, 0))) return SqlRows{};
   const Deadline deadline = call.deadline();
   const Result<raft::Index> index = node.consensus().read_index(deadline);

@@ -6,7 +6,7 @@
 #include <cstdio>
 #include <list>
 
-#include "extension/node/running_node.h"
+#include "extension/node/local_node.h"
 #include "raft/core/configuration.h"
 #include "raft/net/address.h"
 #include "raft/node.h"
@@ -18,7 +18,7 @@ using raft::MemberAction;
 using raft::MemberChange;
 using raft::MemberRole;
 
-Result<SqlRows> join_cluster(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> join_cluster(LocalNode& node, const CommandCall& call) {
   const auto* address = value_at<std::string>(call.arguments, 0);
   if (address == nullptr) {
     return Status(Code::kInvalid,
@@ -28,14 +28,14 @@ Result<SqlRows> join_cluster(RunningNode& node, const CommandCall& call) {
   return one_value(node.consensus().status().leader_address);
 }
 
-Result<SqlRows> found_without_missing(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> found_without_missing(LocalNode& node, const CommandCall& call) {
   if (Status status = node.cluster_bootstrap().found_without_missing(call.deadline()); !status) return status;
   return one_value(node.consensus().status().leader_address);
 }
 
 // Returns an empty text if this node leads without network, since it has no address, and NULL on a node that
 // has stopped, since it does not hear of leaders.
-Result<SqlRows> name_leader(RunningNode& node, const CommandCall&) {
+Result<SqlRows> name_leader(LocalNode& node, const CommandCall&) {
   raft::NodeStatus status = node.consensus().status();
   const bool hears =
       status.node_state != raft::NodeState::kPoisoned && status.node_state != raft::NodeState::kStopped;
@@ -43,7 +43,7 @@ Result<SqlRows> name_leader(RunningNode& node, const CommandCall&) {
   return SqlRows{};
 }
 
-Result<SqlRows> checkpoint_cluster(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
   const auto begin = std::chrono::steady_clock::now();
   const uint64_t before = node.consensus().status().log_bytes_dropped;
   Result<vfs::CheckpointReport> report =
@@ -61,7 +61,7 @@ Result<SqlRows> checkpoint_cluster(RunningNode& node, const CommandCall& call) {
   return one_value(std::string(json.data()));
 }
 
-Result<SqlRows> recover_node(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
   const bool force = text_at(call.arguments, 0) == "force";
   Result<std::string> text = node.recover(force, call.deadline());
   if (!text) return text.status();
@@ -84,7 +84,7 @@ Status name_member(const SqlRow& arguments, const char* function, MemberChange& 
               " takes a member's id as a number or its address as text: both are in dqlite_cluster"};
 }
 
-Result<SqlRows> transfer_leadership(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> transfer_leadership(LocalNode& node, const CommandCall& call) {
   MemberChange change;
   change.action = MemberAction::kTransfer;
   if (!call.arguments.empty()) {
@@ -96,7 +96,7 @@ Result<SqlRows> transfer_leadership(RunningNode& node, const CommandCall& call) 
   return one_value(answer->leader_address);
 }
 
-Result<SqlRows> remove_member(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> remove_member(LocalNode& node, const CommandCall& call) {
   MemberChange change;
   change.action = MemberAction::kRemove;
   if (Status status = name_member(call.arguments, "dqlite_remove", change); !status) return status;
@@ -105,7 +105,7 @@ Result<SqlRows> remove_member(RunningNode& node, const CommandCall& call) {
   return one_value(static_cast<int64_t>(answer->member_count));
 }
 
-Result<SqlRows> set_role(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> set_role(LocalNode& node, const CommandCall& call) {
   MemberChange change;
   change.action = MemberAction::kSetRole;
   if (Status status = name_member(call.arguments, "dqlite_role", change); !status) return status;
@@ -125,7 +125,7 @@ Result<SqlRows> set_role(RunningNode& node, const CommandCall& call) {
 
 }  // namespace
 
-Result<raft::MemberAnswer> transfer_between_transactions(RunningNode& node, const MemberChange& change,
+Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const MemberChange& change,
                                                          int timeout_ms, Deadline deadline) {
   constexpr int kShare = 5;
   std::list<vfs::LeasedLock> locks;

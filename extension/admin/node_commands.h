@@ -18,7 +18,7 @@ extern const AdminCommand kRoleCommand;
 
 // Hands leadership over when no transaction is under way, or after a fifth of `timeout_ms` all the same: the
 // writer may be the caller itself.
-Result<raft::MemberAnswer> transfer_between_transactions(RunningNode& node, const raft::MemberChange& change,
+Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const raft::MemberChange& change,
                                                          int timeout_ms, Deadline deadline);
 
 }  // namespace dqlite::extension

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "codec/command.h"
-#include "extension/node/running_node.h"
+#include "extension/node/local_node.h"
 
 namespace dqlite::extension {
 namespace {

@@ -12,12 +12,12 @@
 
 namespace dqlite::extension {
 
-class RunningNode;
+class LocalNode;
 
 class OutcomeSearch {
  public:
   // The node has applied the entry `named.after`.
-  OutcomeSearch(RunningNode& node, const vfs::TransactionName& named, std::function<bool()> is_cancelled,
+  OutcomeSearch(LocalNode& node, const vfs::TransactionName& named, std::function<bool()> is_cancelled,
                 Deadline deadline)
       : node_(node),
         name_(named.name),
@@ -40,7 +40,7 @@ class OutcomeSearch {
   }
   [[nodiscard]] bool is_over() const { return Clock::now() >= deadline_ || is_cancelled_(); }
 
-  RunningNode& node_;
+  LocalNode& node_;
   const uint64_t name_;
   uint64_t after_;  // what the entries up to here say is in `outcome_`
   const std::function<bool()> is_cancelled_;

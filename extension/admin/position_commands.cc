@@ -7,8 +7,8 @@
 #include <cstdlib>
 
 #include "extension/admin/outcome_search.h"
+#include "extension/node/local_node.h"
 #include "extension/node/node_condition.h"
-#include "extension/node/running_node.h"
 
 namespace dqlite::extension {
 namespace {
@@ -22,7 +22,7 @@ std::optional<uint32_t> cluster_of(const raft::NodeStatus& status) {
 }
 
 // Waits until the node has applied the entry of `position`. kTimeout: it has not in time.
-Status reach(RunningNode& node, const LogPosition& position, const CommandCall& call, Deadline deadline) {
+Status reach(LocalNode& node, const LogPosition& position, const CommandCall& call, Deadline deadline) {
   for (;;) {
     // A node that joins learns its cluster, and dqlite_recover() changes it.
     const raft::NodeStatus status = node.consensus().status();
@@ -47,7 +47,7 @@ Status reach(RunningNode& node, const LogPosition& position, const CommandCall& 
   }
 }
 
-Result<SqlRows> applied_position(RunningNode& node, const CommandCall&) {
+Result<SqlRows> applied_position(LocalNode& node, const CommandCall&) {
   const raft::NodeStatus status = node.consensus().status();
   if (is_spare(status)) {
     return Status(
@@ -58,7 +58,7 @@ Result<SqlRows> applied_position(RunningNode& node, const CommandCall&) {
   return cluster ? one_value(LogPosition{*cluster, status.applied_index}.text()) : SqlRows{};
 }
 
-Result<SqlRows> wait_until_applied(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> wait_until_applied(LocalNode& node, const CommandCall& call) {
   const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
   if (!position || position->name != 0)
     return Status(Code::kInvalid, "dqlite_wait takes a text that dqlite_position() has returned, or NULL");
@@ -66,7 +66,7 @@ Result<SqlRows> wait_until_applied(RunningNode& node, const CommandCall& call) {
   return one_value(int64_t{1});
 }
 
-Result<SqlRows> tell_outcome(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> tell_outcome(LocalNode& node, const CommandCall& call) {
   const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
   if (!position || position->name == 0)
     return Status(Code::kInvalid, "dqlite_outcome takes a text that dqlite_transaction() has returned");

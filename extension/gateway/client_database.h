@@ -17,14 +17,14 @@
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/client_transaction.h"
 #include "extension/gateway/failure.h"
-#include "extension/node/running_node.h"
+#include "extension/node/local_node.h"
 
 namespace dqlite::extension {
 
 class ClientDatabase {
  public:
   // All three must outlive this object.
-  ClientDatabase(RunningNode& node, ClientSocket& socket, Service& service)
+  ClientDatabase(LocalNode& node, ClientSocket& socket, Service& service)
       : node_(&node),
         directory_(node.directory()),
         timeout_ms_(node.timeout_ms()),
@@ -80,7 +80,7 @@ class ClientDatabase {
   bool is_wanted();
   [[noreturn]] void stop_for_good();
 
-  RunningNode* node_ = nullptr;  // null in a guest
+  LocalNode* node_ = nullptr;  // null in a guest
   const std::string directory_;
   const int timeout_ms_;
   ClientSocket& socket_;

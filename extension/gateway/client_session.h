@@ -17,7 +17,7 @@ namespace dqlite::extension {
 class ClientSession {
  public:
   // All four must outlive this object.
-  ClientSession(RunningNode& node, ClientSocket& socket, Service& service, MemberNumbers& numbers)
+  ClientSession(LocalNode& node, ClientSocket& socket, Service& service, MemberNumbers& numbers)
       : node_(node),
         socket_(socket),
         service_(service),
@@ -34,7 +34,7 @@ class ClientSession {
   Failure handle(const codec::ClientRequest& request);
   Failure open(const codec::ClientRequest& request);
 
-  RunningNode& node_;
+  LocalNode& node_;
   ClientSocket& socket_;
   Service& service_;
   const int idle_ms_;

@@ -13,14 +13,14 @@
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
 #include "extension/gateway/member_numbers.h"
-#include "extension/node/running_node.h"
+#include "extension/node/local_node.h"
 
 namespace dqlite::extension {
 
 class ClusterRequests {
  public:
   // All three must outlive this object.
-  ClusterRequests(RunningNode& node, ClientSocket& socket, MemberNumbers& numbers)
+  ClusterRequests(LocalNode& node, ClientSocket& socket, MemberNumbers& numbers)
       : node_(node), socket_(socket), numbers_(numbers) {}
 
   // Each of these requests sends the answer if it succeeds.
@@ -47,7 +47,7 @@ class ClusterRequests {
   std::string address_of(uint64_t number);
   [[nodiscard]] Deadline deadline() const;
 
-  RunningNode& node_;
+  LocalNode& node_;
   ClientSocket& socket_;
   MemberNumbers& numbers_;
   bool has_named_this_node_ = false;

@@ -61,7 +61,7 @@ void remove_old_dumps(const std::string& node_directory) {
   }
 }
 
-Failure send_dump(RunningNode& node, ClientSocket& socket, std::string_view name) {
+Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) {
   static std::atomic<uint64_t> count{0};
   // As any read after a start, this waits until the node shows what it had acknowledged before.
   (void)node.databases().wait_timed_out(std::chrono::milliseconds(node.timeout_ms()));

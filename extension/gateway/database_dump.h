@@ -8,13 +8,13 @@
 
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
-#include "extension/node/running_node.h"
+#include "extension/node/local_node.h"
 
 namespace dqlite::extension {
 
 // Deletes files that a killed process left behind.
 void remove_old_dumps(const std::string& node_directory);
 
-Failure send_dump(RunningNode& node, ClientSocket& socket, std::string_view name);
+Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name);
 
 }  // namespace dqlite::extension

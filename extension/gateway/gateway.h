@@ -21,12 +21,12 @@
 namespace dqlite::extension {
 
 class ClientSocket;
-class RunningNode;
+class LocalNode;
 
 class Gateway {
  public:
   // `node` must outlive this object.
-  explicit Gateway(RunningNode& node) : node_(node) {}
+  explicit Gateway(LocalNode& node) : node_(node) {}
   ~Gateway() { stop(Deadline::max()); }
   Gateway(const Gateway&) = delete;
   Gateway& operator=(const Gateway&) = delete;
@@ -61,7 +61,7 @@ class Gateway {
   void refuse(raft::net::ClientArrival& arrival);
   bool end_by_reset();
 
-  RunningNode& node_;
+  LocalNode& node_;
   Service service_;
   MemberNumbers member_numbers_;
   base::Descriptors descriptors_;

@@ -7,14 +7,14 @@
 #include "raft/node.h"
 
 namespace dqlite::extension {
-class RunningNode;
+class LocalNode;
 }
 
 namespace dqlite::extension::http {
 
 class Endpoints {
  public:
-  explicit Endpoints(RunningNode& node) : node_(node) {}
+  explicit Endpoints(LocalNode& node) : node_(node) {}
 
   Response answer(const Request& request);
 
@@ -22,7 +22,7 @@ class Endpoints {
   Response leader();
   void refresh();
 
-  RunningNode& node_;
+  LocalNode& node_;
   // What the consensus has said last is used for a moment, so that no flood of requests reaches it.
   raft::NodeStatus status_;
   Health health_;

@@ -2,8 +2,8 @@
 
 #include "extension/http/exposition.h"
 #include "extension/http/number_text.h"
+#include "extension/node/local_node.h"
 #include "extension/node/node_condition.h"
-#include "extension/node/running_node.h"
 #include "extension/sql/cluster_table.h"
 #include "vfs/sqlite/error_codes.h"
 
@@ -16,7 +16,7 @@ std::string seconds_of_us(uint64_t us) {
   return exact_text(static_cast<double>(us) / 1e6);
 }
 
-void write_node(Exposition& out, RunningNode& node, const raft::NodeStatus& status, const Health& health) {
+void write_node(Exposition& out, LocalNode& node, const raft::NodeStatus& status, const Health& health) {
   using raft::NodeState;
   out.family("build_info", Type::kGauge, "The version of the library.");
   out.sample(1, {{"version", DQLITE_VERSION}});
@@ -66,7 +66,7 @@ void write_members(Exposition& out, const raft::NodeStatus& status) {
   }
 }
 
-void write_commits(Exposition& out, RunningNode& node) {
+void write_commits(Exposition& out, LocalNode& node) {
   const vfs::CommitStatistics& statistics = node.access().statistics();
   out.counter("commits", "Transactions that this node has committed as the leader.",
               node.databases().committer().committed_count());
@@ -91,7 +91,7 @@ void write_commits(Exposition& out, RunningNode& node) {
   out.sample(failures - unknown, {{"outcome", "other"}});
 }
 
-void write_storage(Exposition& out, RunningNode& node, const raft::NodeStatus& status) {
+void write_storage(Exposition& out, LocalNode& node, const raft::NodeStatus& status) {
   out.gauge("commit_index", "The newest entry that is known to be committed.", status.commit_index);
   out.gauge("applied_index", "The newest entry that readers here see.", status.applied_index);
   out.gauge("log_bytes", "Size of the Raft log.", status.log_bytes);
@@ -116,7 +116,7 @@ void write_storage(Exposition& out, RunningNode& node, const raft::NodeStatus& s
 
 }  // namespace
 
-Response metrics(RunningNode& node, const raft::NodeStatus& status, const Health& health,
+Response metrics(LocalNode& node, const raft::NodeStatus& status, const Health& health,
                  bool is_open_metrics) {
   Exposition out(is_open_metrics);
   write_node(out, node, status, health);

@@ -5,7 +5,6 @@
 
 namespace dqlite::extension::http {
 
-Response metrics(RunningNode& node, const raft::NodeStatus& status, const Health& health,
-                 bool is_open_metrics);
+Response metrics(LocalNode& node, const raft::NodeStatus& status, const Health& health, bool is_open_metrics);
 
 }  // namespace dqlite::extension::http

@@ -5,8 +5,8 @@
 #include "codec/base/utf8.h"
 #include "extension/http/number_text.h"
 #include "extension/http/plot.h"
+#include "extension/node/local_node.h"
 #include "extension/node/node_condition.h"
-#include "extension/node/running_node.h"
 #include "extension/sql/cluster_table.h"
 
 namespace dqlite::extension::http {
@@ -59,8 +59,7 @@ std::string link_or_text(const std::string& url) {
 }
 
 // Returns plain texts, each with what to do.
-std::vector<std::string> troubles_of(RunningNode& node, const raft::NodeStatus& status,
-                                     const Health& health) {
+std::vector<std::string> troubles_of(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
   std::vector<std::string> troubles = health.warnings;
   if (!health.is_live) return troubles;  // what it knows of the others is outdated
   for (const raft::MemberStatus& member : status.members) {
@@ -83,7 +82,7 @@ std::vector<std::string> troubles_of(RunningNode& node, const raft::NodeStatus& 
   return troubles;
 }
 
-std::string summary_html(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
+std::string summary_html(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
   const bool is_well = health.is_ready || (is_spare(status) && health.warnings.empty());
   std::string condition = health.summary;
   if (condition.front() >= 'a' && condition.front() <= 'z')
@@ -125,7 +124,7 @@ std::string members_html(const raft::NodeStatus& status) {
   return html + "</table>\n";
 }
 
-std::string commits_html(RunningNode& node) {
+std::string commits_html(LocalNode& node) {
   std::vector<std::optional<double>> rates;
   std::vector<std::optional<double>> durations;
   for (const NodeMonitor::Sample& sample : node.monitor().history()) {
@@ -137,7 +136,7 @@ std::string commits_html(RunningNode& node) {
          plot("Mean time through this node", "&nbsp;ms", durations, NodeMonitor::kSamples) + "</div>\n";
 }
 
-std::string databases_html(RunningNode& node) {
+std::string databases_html(LocalNode& node) {
   std::string html = "<h2>Databases</h2><table><tr><th>name<th>size<th>WAL<th>writers waiting\n";
   for (const vfs::DatabaseStatus& each : node.databases().status()) {
     html += "<tr><td>" + escaped(each.name) + "<td>" + size_text(uint64_t{each.page_count} * each.page_size) +
@@ -148,7 +147,7 @@ std::string databases_html(RunningNode& node) {
 
 }  // namespace
 
-Response page(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
+Response page(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
   const std::string name = escaped(status.address.empty() ? node.directory() : status.address);
   std::string html = kPageHead;
   html += "<title>" + name + ": " + state_name(status.node_state) + "</title>\n<h1>" + name + "</h1>\n";

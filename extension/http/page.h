@@ -7,6 +7,6 @@
 
 namespace dqlite::extension::http {
 
-Response page(RunningNode& node, const raft::NodeStatus& status, const Health& health);
+Response page(LocalNode& node, const raft::NodeStatus& status, const Health& health);
 
 }  // namespace dqlite::extension::http

@@ -33,7 +33,7 @@ std::string json_member(const raft::MemberStatus& member) {
 
 }  // namespace
 
-Response status_json(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
+Response status_json(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
   std::string values;
   std::string databases;
   for (const SqlRow& row : status_rows(node, status, health)) {

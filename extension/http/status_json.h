@@ -5,6 +5,6 @@
 
 namespace dqlite::extension::http {
 
-Response status_json(RunningNode& node, const raft::NodeStatus& status, const Health& health);
+Response status_json(LocalNode& node, const raft::NodeStatus& status, const Health& health);
 
 }  // namespace dqlite::extension::http

@@ -52,7 +52,7 @@ void begin_child() {
   unlock_sqlite();
   vfs::ConnectionRegistry::after_fork_in_child();
   base::end_fork_in_child();
-  for (RunningNode* node = node_registry().first(); node != nullptr; node = node->next)
+  for (LocalNode* node = node_registry().first(); node != nullptr; node = node->next)
     node->close_after_fork();
   vfs::HeldDescriptor::close_all_after_fork();
   vfs::posix_files().close_after_fork();

@@ -11,7 +11,7 @@
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
-#include "extension/node/running_node.h"
+#include "extension/node/local_node.h"
 #include "extension/process/exit_handler.h"
 #include "extension/sharing/guest_listener.h"
 #include "raft/log/directory_lock.h"
@@ -67,7 +67,7 @@ Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
   return Status::ok();
 }
 
-void HostWatcher::attach_former_host(RunningNode& node, HostWatcher* earlier) {
+void HostWatcher::attach_former_host(LocalNode& node, HostWatcher* earlier) {
   take_settings(settings_of(node), {});
   first_generation_ = dialer_.peer();
   guest_.inherit_names(node.access());
@@ -166,7 +166,7 @@ void HostWatcher::run() {
   while (!is_stopped_) {
     try {
       if (guest_.successor() == nullptr) {
-        RunningNode* node = own_node_;
+        LocalNode* node = own_node_;
         node == nullptr ? watch() : move_in(*node);
         continue;
       }
@@ -227,7 +227,7 @@ bool HostWatcher::is_next(Rank rank) {
 
 void HostWatcher::take_over() {
   is_starting_ = true;
-  const Result<RunningNode*> node = is_stopped_ ? nullptr : try_start();
+  const Result<LocalNode*> node = is_stopped_ ? nullptr : try_start();
   if (node) own_node_ = *node;
   if (own_node_ != nullptr) {
     dialer_.set_fault("");
@@ -247,7 +247,7 @@ void HostWatcher::take_over() {
   if (is_too_late && node && *node != nullptr) (*node)->stop(Clock::now() + kExitTime);
 }
 
-Result<RunningNode*> HostWatcher::try_start() {
+Result<LocalNode*> HostWatcher::try_start() {
   if (Status same = dialer_.check_directory(); !same) return same;
   std::unique_lock lock(mutex_);
   const vfs::OpenParameters parameters = own_parameters_;
@@ -260,7 +260,7 @@ Result<RunningNode*> HostWatcher::try_start() {
 }
 
 // One step on the way from the shared memory to the own node.
-void HostWatcher::move_in(RunningNode& node) {
+void HostWatcher::move_in(LocalNode& node) {
   if (!node.consensus().is_caught_up()) {
     const Deadline step = Clock::now() + kCatchUpStep;
     if (!guest_.watch_host(step)) std::this_thread::sleep_until(step);
@@ -317,7 +317,7 @@ void HostWatcher::leave(Deadline deadline) {
   while (own_node_ == nullptr && fault().empty() && is_left_to_this_process() && backoff.pause(deadline)) {
   }
   // A node without others catches up as fast as its disk allows. Only then has it all rows for the file.
-  if (RunningNode* node = own_node_; node != nullptr && node->consensus().status().members.size() == 1)
+  if (LocalNode* node = own_node_; node != nullptr && node->consensus().status().members.size() == 1)
     (void)node->consensus().wait_caught_up(deadline);
   is_stopped_ = true;
   while (is_starting_ && backoff.pause(deadline)) {

@@ -24,7 +24,7 @@
 
 namespace dqlite::extension {
 
-class RunningNode;
+class LocalNode;
 
 // Returns the error of a process with may_host=0 that finds no host.
 Status may_not_host(const std::string& directory);
@@ -32,7 +32,7 @@ Status may_not_host(const std::string& directory);
 class HostWatcher {
  public:
   // Starts the node in this process. Null: another process has the lock.
-  using StartNode = std::function<Result<RunningNode*>(const vfs::OpenParameters&)>;
+  using StartNode = std::function<Result<LocalNode*>(const vfs::OpenParameters&)>;
 
   // `directory`: a canonical path. `socket`: from GuestListener::connect_to_host, if any. `timeout_ms`: the node's, as far as it is
   // known.
@@ -42,7 +42,7 @@ class HostWatcher {
   // Makes the first open, and this process a guest. kUnknown: the host has ended meanwhile.
   Status attach(const vfs::OpenRequest& request, bool create);
   // Takes the place of `attach` in a host that resigns. `earlier`: the last attachment of the process, or null.
-  void attach_former_host(RunningNode& node, HostWatcher* earlier);
+  void attach_former_host(LocalNode& node, HostWatcher* earlier);
   // Makes this process a plain guest again. False: its connections have moved to its own node already.
   bool cancel_take_over();
   void note_resignation(ResignationCause cause);
@@ -82,8 +82,8 @@ class HostWatcher {
   void consider_volunteering();
   bool is_next(Rank rank);
   void take_over();
-  Result<RunningNode*> try_start();
-  void move_in(RunningNode& node);
+  Result<LocalNode*> try_start();
+  void move_in(LocalNode& node);
 
   const vfs::NodePaths paths_;
   const StartNode start_node_;
@@ -92,7 +92,7 @@ class HostWatcher {
   vfs::GuestNode guest_;
   uint64_t first_generation_ = 0;
   std::atomic<int> timeout_ms_;
-  std::atomic<RunningNode*> own_node_{nullptr};
+  std::atomic<LocalNode*> own_node_{nullptr};
   std::atomic<int> serving_{0};
   std::atomic<bool> is_volunteer_{false};
   std::atomic<bool> may_host_{true};

@@ -98,7 +98,7 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
   if (!is_first) return is_first.status();
   HostWatcher* watcher = find_in(watchers_, *path);
   const bool is_guest = watcher != nullptr && watcher->guest().successor() == nullptr;
-  RunningNode* node = find_in(first_, *path);
+  LocalNode* node = find_in(first_, *path);
   if (is_guest ? watcher->is_stopped() : node->has_left()) {
     return Status(Code::kRefused, "the node of " + *path +
                                       " was ended by dqlite_stop(): it starts again with the next process");
@@ -156,7 +156,7 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
   const Deadline begin = Clock::now();
   const Deadline deadline =
       begin + std::chrono::milliseconds(request.parameters.timeout_ms.value_or(remembered_ms));
-  const auto how = create ? RunningNode::Start::kCreate : RunningNode::Start::kExisting;
+  const auto how = create ? LocalNode::Start::kCreate : LocalNode::Start::kExisting;
   Status failure = holder_does_not_listen(node_directory, 0);
   Backoff backoff;
   do {
@@ -170,7 +170,7 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
       failure = may_not_host(directory);
     } else if (Clock::now() >= std::min(deadline, begin + kHoldBack) ||
                !has_guests(node_directory, Rank::kUnable)) {
-      const Result<RunningNode*> node = start(directory, request.parameters, how);
+      const Result<LocalNode*> node = start(directory, request.parameters, how);
       if (node && *node == nullptr) continue;
       failure = node.status();
       const bool may_pass = failure.code() == Code::kBusy && GuestListener::exists(node_directory);
@@ -181,11 +181,11 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
 }
 
 // Returns null if another process has the lock.
-Result<RunningNode*> NodeRegistry::start(const std::string& directory, const vfs::OpenParameters& parameters,
-                                         RunningNode::Start how) {
+Result<LocalNode*> NodeRegistry::start(const std::string& directory, const vfs::OpenParameters& parameters,
+                                       LocalNode::Start how) {
   const base::NoFork no_fork;  // until a child can find all descriptors to close
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
-  Result<std::unique_ptr<RunningNode>> started = RunningNode::open(directory, parameters, how);
+  Result<std::unique_ptr<LocalNode>> started = LocalNode::open(directory, parameters, how);
   if (!started) return started.status();
   if (*started == nullptr) return nullptr;
   base::fill_reserve();
@@ -195,7 +195,7 @@ Result<RunningNode*> NodeRegistry::start(const std::string& directory, const vfs
 std::unique_ptr<HostWatcher> NodeRegistry::new_watcher(const std::string& directory,
                                                        std::optional<vfs::HeldDescriptor> socket) {
   const auto take_over = [this, directory](const vfs::OpenParameters& parameters) {
-    return start(directory, parameters, RunningNode::Start::kTakeOver);
+    return start(directory, parameters, LocalNode::Start::kTakeOver);
   };
   const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), directory + "/dqlite-node");
   return std::make_unique<HostWatcher>(directory, std::move(socket), timeout_ms, take_over);
@@ -212,7 +212,7 @@ Status NodeRegistry::attach(const std::string& directory, vfs::HeldDescriptor so
 vfs::NodeAccess* NodeRegistry::find_access(const std::string& canonical_directory) {
   HostWatcher* watcher = find_in(watchers_, canonical_directory);
   if (watcher != nullptr && watcher->guest().successor() == nullptr) return &watcher->guest();
-  RunningNode* node = find_in(first_, canonical_directory);
+  LocalNode* node = find_in(first_, canonical_directory);
   return node == nullptr ? nullptr : &node->access();
 }
 
@@ -225,8 +225,8 @@ vfs::NodeAccess* NodeRegistry::find(const std::string& directory) {
   return path ? find_access(*path) : nullptr;
 }
 
-RunningNode* NodeRegistry::node_of(const vfs::NodeAccess& access) {
-  RunningNode* node = find_in(first_, access.directory());
+LocalNode* NodeRegistry::node_of(const vfs::NodeAccess& access) {
+  LocalNode* node = find_in(first_, access.directory());
   return node != nullptr && node->access().successor() == nullptr ? node : nullptr;
 }
 
@@ -239,11 +239,11 @@ void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
   const std::lock_guard lock(stopping_);
   if (HostWatcher* watcher = watcher_of(access)) watcher->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
-  if (RunningNode* node = node_of(access)) node->stop(deadline);
+  if (LocalNode* node = node_of(access)) node->stop(deadline);
 }
 
 // The connections are sent to the attachment first, so that the change of hosts finds them as guests.
-void NodeRegistry::resign(RunningNode& node, ResignationCause cause) {
+void NodeRegistry::resign(LocalNode& node, ResignationCause cause) {
   const std::lock_guard lock(stopping_);
   if (node.is_stopped()) return;
   base::queue_log("this process gives the node of " + node.directory() +
@@ -264,7 +264,7 @@ void NodeRegistry::resign(RunningNode& node, ResignationCause cause) {
 }
 
 void NodeRegistry::stop_all(Deadline deadline) {
-  for (RunningNode* node = first(); node != nullptr; node = node->next) node->gateway().freeze();
+  for (LocalNode* node = first(); node != nullptr; node = node->next) node->gateway().freeze();
   GuestSession::freeze_all();
   const Deadline begin = Clock::now();
   // The wait is bounded, since a signal handler may call exit() within `stop`.
@@ -273,10 +273,10 @@ void NodeRegistry::stop_all(Deadline deadline) {
   }
   for (HostWatcher* each = watchers_; each != nullptr; each = each->next) each->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
-  RunningNode* const newest = first();
+  LocalNode* const newest = first();
   int left = 0;
-  for (RunningNode* node = newest; node != nullptr; node = node->next, left++) node->gateway().freeze();
-  for (RunningNode* node = newest; node != nullptr; node = node->next, left--)
+  for (LocalNode* node = newest; node != nullptr; node = node->next, left++) node->gateway().freeze();
+  for (LocalNode* node = newest; node != nullptr; node = node->next, left--)
     node->stop(part_of_time(deadline, 1, left));
 }
 

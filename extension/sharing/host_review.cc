@@ -9,7 +9,7 @@
 
 namespace dqlite::extension {
 
-void HostReview::check(RunningNode& node) noexcept {
+void HostReview::check(LocalNode& node) noexcept {
   if (is_resigning_) return;
   try {
     const Deadline now = Clock::now();
@@ -32,7 +32,7 @@ void HostReview::check(RunningNode& node) noexcept {
 }
 
 // Uses another thread, because stopping the node waits for this one.
-void HostReview::resign(RunningNode& node, ResignationCause cause) {
+void HostReview::resign(LocalNode& node, ResignationCause cause) {
   is_resigning_ = true;
   base::start_thread("dqlite-resign", [this, &node, cause] {
     base::have_thread_data();

@@ -11,16 +11,16 @@
 
 namespace dqlite::extension {
 
-class RunningNode;
+class LocalNode;
 
 class HostReview {
  public:
-  void check(RunningNode& node) noexcept;
+  void check(LocalNode& node) noexcept;
   // Withdraws the announcement. Called when the node's threads have ended.
   void end() { announcement_.reset(); }
 
  private:
-  void resign(RunningNode& node, ResignationCause cause);
+  void resign(LocalNode& node, ResignationCause cause);
 
   std::optional<Presence> announcement_;
   std::atomic<bool> is_resigning_{false};

@@ -6,18 +6,18 @@
 
 namespace dqlite::extension {
 
-class RunningNode;
+class LocalNode;
 
 class NodeLeaseService final : public vfs::LeaseService {
  public:
-  explicit NodeLeaseService(RunningNode& node) : node_(node) {}
+  explicit NodeLeaseService(LocalNode& node) : node_(node) {}
 
   Status admit_member(const codec::sharing::Hello& hello) override;
   void hand_over(uint64_t member, Deadline deadline) override;
   Result<Bytes> call(ByteView request, const std::function<bool()>& is_gone) override;
 
  private:
-  RunningNode& node_;
+  LocalNode& node_;
 };
 
 }  // namespace dqlite::extension

@@ -8,7 +8,7 @@
 #include "extension/admin/leader_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/admin/position_commands.h"
-#include "extension/node/running_node.h"
+#include "extension/node/local_node.h"
 #include "extension/sql/cluster_table.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/status_table.h"
@@ -23,7 +23,7 @@ constexpr std::chrono::seconds kPingTime{2};
 constexpr size_t kMaxCommandRequest = 64 << 10;
 
 constexpr AdminCommand kPingCommand = {"ping",
-                                       [](RunningNode&, const CommandCall&) { return Result(SqlRows{}); }};
+                                       [](LocalNode&, const CommandCall&) { return Result(SqlRows{}); }};
 
 const AdminCommand* find_command(const std::string& name) {
   for (const AdminCommand* command :
@@ -167,7 +167,7 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, co
   return rows;
 }
 
-Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<bool()>& is_gone) {
+Result<Bytes> answer_call(LocalNode& node, ByteView rest, const std::function<bool()>& is_gone) {
   const Result<CommandRequest> request = codec::sharing::decode_fields<CommandRequest>(rest);
   if (!request) return request.status();
   const AdminCommand* command = find_command(request->name);

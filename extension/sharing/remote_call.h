@@ -23,6 +23,6 @@ constexpr uint8_t kCommandRequest = 2;
 Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, const CommandCall& call);
 
 // Answers a request, of which `rest` lacks the first byte. Called on the thread of a stand-in.
-Result<Bytes> answer_call(RunningNode& node, ByteView rest, const std::function<bool()>& is_gone);
+Result<Bytes> answer_call(LocalNode& node, ByteView rest, const std::function<bool()>& is_gone);
 
 }  // namespace dqlite::extension

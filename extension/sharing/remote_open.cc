@@ -2,7 +2,7 @@
 
 #include "codec/command.h"
 #include "codec/sharing.h"
-#include "extension/node/running_node.h"
+#include "extension/node/local_node.h"
 #include "vfs/sqlite/stock_settlement.h"
 
 namespace dqlite::extension {
@@ -23,7 +23,7 @@ struct OpenCall {
 };
 
 // Fails if the open would call SQLite on this thread, and must not [G37].
-Status check_settled(RunningNode& node, const std::string& name) {
+Status check_settled(LocalNode& node, const std::string& name) {
   if (Gateway::may_call_sqlite() || node.databases().knows(name) ||
       node.consensus().node_state() != raft::NodeState::kNew)
     return Status::ok();
@@ -51,7 +51,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   return codec::sharing::decode_fields<HostSettings>(*answer);
 }
 
-Result<Bytes> answer_open(RunningNode& node, ByteView rest) {
+Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   const Result<OpenCall> decoded = codec::sharing::decode_fields<OpenCall>(rest);
   if (!decoded || !codec::is_database_name(decoded->name))
     return Status(Code::kInvalid, "the request to open a database is malformed");
@@ -70,7 +70,7 @@ Result<Bytes> answer_open(RunningNode& node, ByteView rest) {
   return codec::sharing::encode_fields(settings_of(node));
 }
 
-HostSettings settings_of(RunningNode& node) {
+HostSettings settings_of(LocalNode& node) {
   const ClientLimits& limits = node.client_limits();
   return {static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
           static_cast<uint32_t>(limits.idle_ms), node.security().settings().allows_plaintext ? 1U : 0U,

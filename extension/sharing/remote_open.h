@@ -9,7 +9,7 @@
 
 namespace dqlite::extension {
 
-class RunningNode;
+class LocalNode;
 
 // The first byte of the request (vfs::GuestNode::call).
 constexpr uint8_t kOpenCall = 1;
@@ -24,12 +24,12 @@ struct HostSettings {
   static void fields(auto& m, auto& each) { each(m.timeout_ms, m.clients, m.idle_ms, m.plaintext, m.listen); }
 };
 
-HostSettings settings_of(RunningNode& node);
+HostSettings settings_of(LocalNode& node);
 
 // Called in the guest; may be repeated. Waits and fails as vfs::GuestNode::call does.
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
                                   Deadline deadline, const std::function<bool()>& continues);
 // Called on a stand-in's thread with what follows the first byte.
-Result<Bytes> answer_open(RunningNode& node, ByteView rest);
+Result<Bytes> answer_open(LocalNode& node, ByteView rest);
 
 }  // namespace dqlite::extension

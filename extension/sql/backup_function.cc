@@ -99,14 +99,14 @@ Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const st
   if (access->state->committed().mark.page_count == 0 && access->state->availability())
     return refuse_unwritten(connection->node().directory(), connection->name());
   // A process that has just become the host reads as a guest until its node has caught up.
-  RunningNode* running = node.running();
-  if (running == nullptr || access->node != &running->access()) {
+  LocalNode* local = node.local();
+  if (local == nullptr || access->node != &local->access()) {
     const std::string original = connection->node().directory() + "/" + connection->name();
     return run(handle, [&](const auto& pause) {
       return write_guest_backup(*access->state, original, *target, pause);
     });
   }
-  const Result<vfs::Database*> database = running->databases().open_database(connection->name(), false);
+  const Result<vfs::Database*> database = local->databases().open_database(connection->name(), false);
   if (!database) return database.status();
   return run(handle, [&](const auto& pause) {
     return vfs::write_backup(vfs::posix_files(), **database, *target, pause);

@@ -6,7 +6,7 @@
 namespace dqlite::extension {
 namespace {
 
-Result<SqlRows> list_members(RunningNode& node, const CommandCall&) {
+Result<SqlRows> list_members(LocalNode& node, const CommandCall&) {
   SqlRows all;
   for (const raft::MemberStatus& member : node.consensus().status().members)
     all.push_back(cluster_row(member));

@@ -21,7 +21,7 @@ Result<ConnectionNode> node_of_connection(sqlite3* handle) {
   return ConnectionNode{connection};
 }
 
-RunningNode* ConnectionNode::running() const {
+LocalNode* ConnectionNode::local() const {
   return node_registry().node_of(connection->node());
 }
 
@@ -30,13 +30,13 @@ HostWatcher* ConnectionNode::watcher() const {
 }
 
 bool ConnectionNode::is_stopped() const {
-  const RunningNode* node = running();
+  const LocalNode* node = local();
   return node != nullptr ? node->has_left() : watcher()->is_stopped();
 }
 
 Result<SqlRows> ConnectionNode::run(const AdminCommand& command, CommandCall call) const {
   call.timeout_ms = connection->options().timeout_ms;
-  RunningNode* node = running();
+  LocalNode* node = local();
   return node != nullptr ? run_locally(command, *node, call) : call_host(watcher()->guest(), command, call);
 }
 

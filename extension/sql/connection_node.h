@@ -7,7 +7,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "extension/admin/admin_command.h"
-#include "extension/node/running_node.h"
+#include "extension/node/local_node.h"
 #include "vfs/sqlite/connection.h"
 
 namespace dqlite::extension {
@@ -18,7 +18,7 @@ struct ConnectionNode {
   vfs::Connection* connection = nullptr;
 
   // Null in a guest, which may become the host at any moment.
-  [[nodiscard]] RunningNode* running() const;
+  [[nodiscard]] LocalNode* local() const;
   // Null if this process has never been a guest of the node.
   [[nodiscard]] HostWatcher* watcher() const;
   // True if this process has left the node, as by dqlite_stop().

@@ -12,7 +12,7 @@ namespace {
 using raft::tls::Credentials;
 using raft::tls::Security;
 
-Result<SqlRows> describe_security(RunningNode& node, const CommandCall&) {
+Result<SqlRows> describe_security(LocalNode& node, const CommandCall&) {
   const Security& security = node.security().settings();
   if (!security.keyring) return SqlRows{};
   return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
@@ -79,7 +79,7 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
 }
 
 Result<Security> security_of(const ConnectionNode& node) {
-  if (RunningNode* running = node.running()) return running->security().settings();
+  if (LocalNode* local = node.local()) return local->security().settings();
   const Result<SqlRows> rows = node.run(kSecurityCommand);
   if (!rows) return rows.status();
   if (rows->empty()) return Security{};
@@ -94,7 +94,7 @@ Result<Security> take_security(sqlite3* handle, std::string& location) {
     if (location.find('=', location.find('?')) != std::string::npos)
       return Status(Code::kInvalid, location + ": the only parameter behind an address is ?tls=");
     const Result<ConnectionNode> node = node_of_connection(handle);
-    return node && (node->running() != nullptr || !node->is_stopped()) ? security_of(*node) : Security{};
+    return node && (node->local() != nullptr || !node->is_stopped()) ? security_of(*node) : Security{};
   }
   const Result<std::string> path = vfs::key_path_of(location.substr(at + kParameter.size()));
   location.erase(at);

@@ -16,11 +16,11 @@ Result<LeaderConnection> connected(Result<RemoteNode> node) {
 
 Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_point deadline,
                                       const Pause& pause) {
-  RunningNode* running = own.running();
-  auto session = running == nullptr ? std::make_unique<GuestSession>() : nullptr;
-  const Result<int> descriptor = running != nullptr ? running->gateway().connect_own()
-                                                    : session->start(own.connection->node().directory(),
-                                                                     own.connection->options().timeout_ms);
+  LocalNode* local = own.local();
+  auto session = local == nullptr ? std::make_unique<GuestSession>() : nullptr;
+  const Result<int> descriptor = local != nullptr ? local->gateway().connect_own()
+                                                  : session->start(own.connection->node().directory(),
+                                                                   own.connection->options().timeout_ms);
   if (!descriptor) return descriptor.status();
   Result<RemoteNode> node = RemoteNode::over({*descriptor}, "this node", deadline - Clock::now(), pause);
   if (!node) return node.status();

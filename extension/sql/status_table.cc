@@ -84,7 +84,7 @@ class Rows {
   SqlRows rows_;
 };
 
-void add_identity(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
+void add_identity(Rows& rows, LocalNode& node, const raft::NodeStatus& status) {
   const raft::Identity& identity = status.identity;
   const raft::MemberStatus* self = own_member(status);
   rows.text("directory", node.directory());
@@ -102,7 +102,7 @@ void add_identity(Rows& rows, RunningNode& node, const raft::NodeStatus& status)
   rows.number("boot_counter", identity.boot_counter);
 }
 
-void add_log(Rows& rows, RunningNode& node, const raft::NodeStatus& status) {
+void add_log(Rows& rows, LocalNode& node, const raft::NodeStatus& status) {
   rows.number("commit_index", status.commit_index);
   rows.number("applied_index", status.applied_index);
   rows.number("durable_index", status.durable_index);
@@ -154,7 +154,7 @@ void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
   for (const vfs::DatabaseStatus& database : all) rows.text("database", describe(database));
 }
 
-void add_processes(Rows& rows, RunningNode& node) {
+void add_processes(Rows& rows, LocalNode& node) {
   rows.number_or_null("host_process", node.is_stopped() ? 0 : static_cast<uint64_t>(::getpid()));
   rows.number("guests", node.lease_server().guest_count());
   rows.text("writer", long_writers(node.databases()));
@@ -166,7 +166,7 @@ void add_encryption(Rows& rows, const NodeSecurity& security, const raft::NodeSt
   rows.text("tls_library", raft::tls::library_version());
 }
 
-Result<SqlRows> describe_node(RunningNode& node, const CommandCall&) {
+Result<SqlRows> describe_node(LocalNode& node, const CommandCall&) {
   const HealthFacts facts = node.health_facts();
   return status_rows(node, facts.status, assess_health(facts));
 }
@@ -203,7 +203,7 @@ Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
       watcher == nullptr ? node.run(kStatusCommand) : node.run(kStatusCommand, {.is_cancelled = has_fault});
   if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().message() : fault);
   SqlValue& process = status_value(*rows, "process");
-  if (!node.is_stopped()) process = node.running() != nullptr ? "host" : "guest";
+  if (!node.is_stopped()) process = node.local() != nullptr ? "host" : "guest";
   status_value(*rows, "host_changes") =
       static_cast<int64_t>(watcher == nullptr ? 0 : watcher->host_changes());
   return rows;
@@ -211,7 +211,7 @@ Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
 
 }  // namespace
 
-SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status, const Health& health) {
+SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
   Rows rows;
   add_identity(rows, node, status);
   add_log(rows, node, status);

@@ -14,6 +14,6 @@ extern const AdminCommand kStatusCommand;
 extern const RowTable kStatusTable;
 
 // Returns the rows that do not depend on the process that asks.
-SqlRows status_rows(RunningNode& node, const raft::NodeStatus& status, const Health& health);
+SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Health& health);
 
 }  // namespace dqlite::extension

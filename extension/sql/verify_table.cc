@@ -75,7 +75,7 @@ SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& findin
           problem};
 }
 
-Result<SqlRows> verify_copies(RunningNode& node, const CommandCall& call) {
+Result<SqlRows> verify_copies(LocalNode& node, const CommandCall& call) {
   std::vector<Asked> all = ask_all(node.consensus(), call.timeout_ms);
   if (Status status = wait_for_answers(call, all); !status) return status;
   std::vector<vfs::CopyFinding*> found;

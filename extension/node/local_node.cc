@@ -1,4 +1,4 @@
-#include "extension/node/running_node.h"
+#include "extension/node/local_node.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -101,10 +101,10 @@ void restore_parameters(const std::string& node_directory, const raft::Identity&
 
 }  // namespace
 
-Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& directory,
-                                                       const vfs::OpenParameters& parameters, Start how) {
+Result<std::unique_ptr<LocalNode>> LocalNode::open(const std::string& directory,
+                                                   const vfs::OpenParameters& parameters, Start how) {
   if (Status status = check_addresses(parameters); !status) return status;
-  std::unique_ptr<RunningNode> node(new RunningNode(directory, how));
+  std::unique_ptr<LocalNode> node(new LocalNode(directory, how));
   if (how != Start::kCreate && !is_directory(node->node_directory())) {
     return Status(Code::kNotFound,
                   directory +
@@ -116,40 +116,40 @@ Result<std::unique_ptr<RunningNode>> RunningNode::open(const std::string& direct
   if (Status status = node->security_.take_from_uri(parameters); !status) return status;
   Result<std::unique_ptr<raft::IdentityFile>> file =
       raft::IdentityFile::open(raft::posix_disk(), node->node_directory());
-  if (file.status().code() == Code::kBusy) return std::unique_ptr<RunningNode>();
+  if (file.status().code() == Code::kBusy) return std::unique_ptr<LocalNode>();
   if (!file) return file.status();
   Status status = node->start(std::move(*file), parameters);
   if (status) return node;
-  std::optional<raft::Identity> before = node->before_;
+  std::optional<raft::Identity> before = node->previous_identity_;
   std::string node_directory = node->node_directory();
   node.reset();  // unlocks the directory
   if (before) restore_parameters(node_directory, *before);
   return status;
 }
 
-RunningNode::~RunningNode() {
+LocalNode::~LocalNode() {
   http_.stop();
   guest_listener_.reset();
   if (gateway_) gateway_->stop(Deadline::max());
-  if (node_) node_->stop(Clock::now() + kUndoTime);
+  if (consensus_) consensus_->stop(Clock::now() + kUndoTime);
   if (databases_) databases_->stop_reading();  // their threads use the node, to ask and answer members
   if (databases_) databases_->checkpointer().stop();
 }
 
-std::string RunningNode::node_directory() const {
+std::string LocalNode::node_directory() const {
   return directory_ + "/dqlite-node";
 }
 
 // False if the directory was removed: what has its name then is another node's [G33].
-bool RunningNode::has_original_directory() const {
+bool LocalNode::has_original_directory() const {
   return base::inode_at(node_directory()) == inode_;
 }
 
-Deadline RunningNode::deadline() const {
+Deadline LocalNode::deadline() const {
   return Clock::now() + milliseconds(timeout_ms_);
 }
 
-Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters) {
+Status LocalNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters) {
   if (parameters.is_parameter_error_severe && file->identity().belongs_to_nothing())
     return refuse_parameter_error(parameters);
   note_parameter_error(parameters);
@@ -178,21 +178,21 @@ Status RunningNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::O
   is_meant_to_join_ = parameters.join.has_value();
   if (Status status = start_consensus(std::move(file), *remembered, parameters.join); !status) return status;
   if (Status status = remembered->save(); !status) return status;
-  founding_gate_->begin(*node_);
+  founding_gate_->begin(*consensus_);
   note_start();
   start_lease_server();
   if (Status status = open_guest_listener(); !status) return status;
   grants_leases_ = true;
   // A join that the last host had begun goes on by itself.
-  if (how_ == Start::kTakeOver && parameters.join && node_->node_state() > raft::NodeState::kJoining)
-    node_->set_discovery_addresses(*parameters.join);
+  if (how_ == Start::kTakeOver && parameters.join && consensus_->node_state() > raft::NodeState::kJoining)
+    consensus_->set_discovery_addresses(*parameters.join);
   if (!listen_.empty()) gateway_->begin();
   http_.begin();
   return Status::ok();
 }
 
-void RunningNode::start_lease_server() {
-  leader_dialer_ = std::make_unique<LeaderDialer>(*node_, security_.settings());
+void LocalNode::start_lease_server() {
+  leader_dialer_ = std::make_unique<LeaderDialer>(*consensus_, security_.settings());
   access_ = std::make_unique<vfs::HostAccess>(*databases_);
   access_->lease_from(*leader_dialer_, milliseconds(client_limits_.idle_ms));
   if (inherits_guests_) access_->expect_guests();
@@ -201,8 +201,8 @@ void RunningNode::start_lease_server() {
 
 // Nothing may be committed through this process before guests can see that their memory is an old life's. A
 // node runs without a door, as on a file system without sockets, unless it has guests already.
-Status RunningNode::open_guest_listener() {
-  Status status = prepare_generation(node_directory(), node_->status().identity.boot_counter);
+Status LocalNode::open_guest_listener() {
+  Status status = prepare_generation(node_directory(), consensus_->status().identity.boot_counter);
   Result<std::unique_ptr<GuestListener>> listener = status ? GuestListener::open(node_directory()) : status;
   if (listener && inherits_guests_)
     (*listener)->enlarge_descriptor_table();  // their reads wait from the next line to our answer
@@ -218,7 +218,7 @@ Status RunningNode::open_guest_listener() {
 }
 
 // Followers are served whatever `clients` says. One that comes too early tries again.
-void RunningNode::connection_arrived(raft::net::ClientArrival arrival) {
+void LocalNode::connection_arrived(raft::net::ClientArrival arrival) {
   const bool is_http = raft::net::is_http(arrival.first_bytes);
   if (is_http && addresses_.http_at_listen && !arrival.stream.is_encrypted()) {
     http_.take(arrival.descriptor, arrival.first_bytes);
@@ -233,8 +233,8 @@ void RunningNode::connection_arrived(raft::net::ClientArrival arrival) {
   }
 }
 
-void RunningNode::note_start() {
-  const raft::NodeStatus status = node_->status();
+void LocalNode::note_start() {
+  const raft::NodeStatus status = consensus_->status();
   base::log_event(base::Level::kInfo, "the node has started",
                   {{"version", DQLITE_VERSION},
                    {"listen", status.listening_on},
@@ -245,7 +245,7 @@ void RunningNode::note_start() {
   base::queue_log("encryption is " + security_.description(status.listening_on));
 }
 
-Status RunningNode::remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters) {
+Status LocalNode::remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters) {
   raft::Identity identity = file.identity();
   listen_ = listen_address(parameters, identity.listen);
   timeout_ms_ = parameters.timeout_ms.value_or(identity.timeout_ms);
@@ -261,13 +261,12 @@ Status RunningNode::remember_parameters(raft::IdentityFile& file, const vfs::Ope
   take(wanted.weight, parameters.weight);
   wanted.failure_domain = parameters.failure_domain.value_or(identity.failure_domain);
   if (parameters_of(wanted) == parameters_of(identity)) return Status::ok();
-  before_ = identity;
+  previous_identity_ = identity;
   return file.save(wanted);
 }
 
-Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
-                                    RememberedParameters& remembered,
-                                    const std::optional<std::string>& join) {
+Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file, RememberedParameters& remembered,
+                                  const std::optional<std::string>& join) {
   Result<OpenedDatabases> opened =
       open_databases({directory_, node_directory()}, *file, how_ != Start::kTakeOver);
   if (!opened) return opened.status();
@@ -305,23 +304,23 @@ Status RunningNode::start_consensus(std::unique_ptr<raft::IdentityFile> file,
   const raft::ClusterId cluster = file->identity().cluster_id;
   Result<std::unique_ptr<raft::Node>> node = raft::Node::open(options, std::move(file), *state_machine_);
   if (!node) return node.status();
-  node_ = std::move(*node);
-  if (const raft::ClusterId now = node_->status().identity.cluster_id; now != cluster) {
+  consensus_ = std::move(*node);
+  if (const raft::ClusterId now = consensus_->status().identity.cluster_id; now != cluster) {
     base::queue_log(
         node_directory() +
         " was copied or moved on this machine: it goes on with what it holds, as a cluster of its own with "
         "the new id " +
         now.text());
   }
-  cluster_bootstrap_ = std::make_unique<ClusterBootstrap>(*node_, *databases_, *founding_gate_, listen_);
-  replicator_.connect(*node_, *cluster_bootstrap_);
+  cluster_bootstrap_ = std::make_unique<ClusterBootstrap>(*consensus_, *databases_, *founding_gate_, listen_);
+  replicator_.connect(*consensus_, *cluster_bootstrap_);
   databases_->begin_reading();
   // An adoption was cut off after the checkpoint record was written, and before the cluster was founded.
   if (is_new && databases_->has_data()) return cluster_bootstrap_->found(deadline());
   return Status::ok();
 }
 
-Status RunningNode::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
+Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
   if (Status status = check_addresses(parameters); !status) return status;
   note_parameter_error(parameters);
   const std::string listen = listen_address(parameters, listen_);
@@ -341,7 +340,7 @@ Status RunningNode::check_parameters(const vfs::OpenParameters& parameters, vfs:
                               (key.empty() ? " without a key" : " with " + key) + end + " to change it"};
 }
 
-void RunningNode::note_parameter_error(const vfs::OpenParameters& parameters) {
+void LocalNode::note_parameter_error(const vfs::OpenParameters& parameters) {
   if (parameters.parameter_error.empty()) return;
   std::string doubt = "a URI has a mistake: " + parameters.parameter_error;
   base::queue_log(doubt);
@@ -350,10 +349,10 @@ void RunningNode::note_parameter_error(const vfs::OpenParameters& parameters) {
 }
 
 // A part of the node reports a condition with one line here: see HealthFacts for the lists.
-HealthFacts RunningNode::health_facts() {
+HealthFacts LocalNode::health_facts() {
   HealthFacts facts;
-  facts.status = node_->status();
-  facts.is_caught_up = node_->is_caught_up();
+  facts.status = consensus_->status();
+  facts.is_caught_up = consensus_->is_caught_up();
   facts.is_meant_to_join = is_meant_to_join_;
   facts.missing_voters = founding_gate_->obstacle();
   facts.expired_certificate = security_.expiry();
@@ -379,20 +378,20 @@ HealthFacts RunningNode::health_facts() {
   return facts;
 }
 
-void RunningNode::check_health() {
+void LocalNode::check_health() {
   try {
-    monitor_.take_sample(*access_, *databases_, node_->is_caught_up());
+    monitor_.take_sample(*access_, *databases_, consensus_->is_caught_up());
     databases_->permissions().refresh();
     monitor_.check_files(*databases_);
     const Health health = assess_health(health_facts());
-    node_->set_fitness(health.fitness);
+    consensus_->set_fitness(health.fitness);
     if (base::is_logging()) monitor_.log_warnings(*databases_, health);
   } catch (const std::exception&) {
     // The next check repeats all of this.
   }
 }
 
-Result<vfs::OpenedNode> RunningNode::open_database(const vfs::OpenRequest& request, bool create) {
+Result<vfs::OpenedNode> LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(timeout_ms_);
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   Status opened = request.path.name == vfs::kNodeOnly
@@ -402,9 +401,9 @@ Result<vfs::OpenedNode> RunningNode::open_database(const vfs::OpenRequest& reque
   return vfs::OpenedNode{access_.get(), timeout_ms};
 }
 
-Status RunningNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
+Status LocalNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
   bool has_foreign_data = database.id() == 0 && !database.versions().file().found().empty;
-  if (has_foreign_data && parameters.join && node_->node_state() <= raft::NodeState::kJoining) {
+  if (has_foreign_data && parameters.join && consensus_->node_state() <= raft::NodeState::kJoining) {
     return {Code::kRefused,
             "join= in the URI, but " + directory_ + "/" + database.name() +
                 " holds data of its own: move it away, and open again; or, to begin a cluster with it, open "
@@ -416,10 +415,10 @@ Status RunningNode::database_opened(vfs::Database& database, const vfs::OpenPara
   return found;
 }
 
-Status RunningNode::find_cluster(const vfs::OpenParameters& parameters) {
+Status LocalNode::find_cluster(const vfs::OpenParameters& parameters) {
   if (!parameters.join) return Status::ok();
-  if (node_->node_state() > raft::NodeState::kJoining) {
-    node_->set_discovery_addresses(*parameters.join);
+  if (consensus_->node_state() > raft::NodeState::kJoining) {
+    consensus_->set_discovery_addresses(*parameters.join);
     return Status::ok();
   }
   Status joined = cluster_bootstrap_->join(*parameters.join, deadline());
@@ -428,25 +427,25 @@ Status RunningNode::find_cluster(const vfs::OpenParameters& parameters) {
   return Status::ok();
 }
 
-Result<std::string> RunningNode::recover(bool force, Deadline deadline) {
+Result<std::string> LocalNode::recover(bool force, Deadline deadline) {
   // A failed node has what it could read of its damaged log in memory only, and the new log may have to begin
   // after the files.
-  if (force && node_->node_state() == raft::NodeState::kPoisoned) {
+  if (force && consensus_->node_state() == raft::NodeState::kPoisoned) {
     Status saved = databases_->checkpoint_locally(deadline);
     if (!saved) return saved.in("moving what was read into the database files, before anything is given up");
   }
-  Result<std::string> text = node_->recover(force, deadline);
+  Result<std::string> text = consensus_->recover(force, deadline);
   const Status opened = force && text ? founding_gate_->open() : Status::ok();
   return opened ? text : opened;
 }
 
-void RunningNode::stop(Deadline deadline) {
+void LocalNode::stop(Deadline deadline) {
   if (stopped_.exchange(true)) return;
   state_machine_->expect_stop();
   stop_sharing(deadline);
   // The list is read after the door is closed: see HostWatcher::is_left_to_this_process.
   if (has_original_directory() && has_guests(node_directory(), Rank::kUnable)) {
-    node_->leave(deadline);
+    consensus_->leave(deadline);
     databases_->failed(told_to_stop());
   } else {
     stop_as_last(deadline);
@@ -459,7 +458,7 @@ void RunningNode::stop(Deadline deadline) {
 }
 
 // The links end before the consensus does, so that nobody takes its end for the answer to a request.
-void RunningNode::stop_sharing(Deadline deadline) {
+void LocalNode::stop_sharing(Deadline deadline) {
   const Deadline linger = std::min(Clock::now() + kLinger, part_of_time(deadline, 1, 4));
   for (Backoff backoff; has_guests(node_directory()) && backoff.pause(linger);) {
   }
@@ -469,14 +468,14 @@ void RunningNode::stop_sharing(Deadline deadline) {
   lease_server_->close(Clock::now());
 }
 
-void RunningNode::stop_as_last(Deadline deadline) {
+void LocalNode::stop_as_last(Deadline deadline) {
   if (has_original_directory()) GuestListener::remove(node_directory());
   const Deadline applied = part_of_time(deadline, 1, inherits_guests_ ? 2 : 4);
   const Deadline stopped = part_of_time(deadline, 5, 8);
   // Entries that are not applied in time are in the log.
-  if (inherits_guests_) (void)node_->wait_caught_up(applied);
-  (void)node_->wait_applied(node_->status().commit_index, applied);
-  node_->stop(stopped);
+  if (inherits_guests_) (void)consensus_->wait_caught_up(applied);
+  (void)consensus_->wait_applied(consensus_->status().commit_index, applied);
+  consensus_->stop(stopped);
   databases_->failed(told_to_stop());
   Status checkpointed = databases_->checkpoint_locally(deadline);
   if (!checkpointed) base::queue_log(checkpointed.message());
@@ -484,13 +483,13 @@ void RunningNode::stop_as_last(Deadline deadline) {
 
 // The locks go when nothing of this process can write any more [G29]. A disk call may hang beyond `deadline`,
 // so another thread waits for that.
-void RunningNode::release_locks(Deadline deadline) {
+void LocalNode::release_locks(Deadline deadline) {
   const auto release = [this](Deadline end) {
-    if (!lease_server_->close(end) || !node_->leave(end)) return;
+    if (!lease_server_->close(end) || !consensus_->leave(end)) return;
     access_->note_release();
     databases_->release_files();
     const base::NoFork no_fork;  // a child closes the descriptor of the lock
-    node_->release_directory();
+    consensus_->release_directory();
     review_.end();
   };
   try {

@@ -33,7 +33,7 @@
 
 namespace dqlite::extension {
 
-class RunningNode {
+class LocalNode {
  public:
   enum class Start : uint8_t {
     kExisting,
@@ -43,15 +43,15 @@ class RunningNode {
 
   // Starts the node of `directory`, a canonical path. Null: another process has the directory's lock. After a
   // failure nothing is open, locked or stored, and the sentence says what to do.
-  static Result<std::unique_ptr<RunningNode>> open(const std::string& directory,
-                                                   const vfs::OpenParameters& parameters, Start how);
-  ~RunningNode();
+  static Result<std::unique_ptr<LocalNode>> open(const std::string& directory,
+                                                 const vfs::OpenParameters& parameters, Start how);
+  ~LocalNode();
 
   [[nodiscard]] const std::string& directory() const { return directory_; }
   [[nodiscard]] vfs::DatabaseSet& databases() { return *databases_; }
   [[nodiscard]] vfs::HostAccess& access() { return *access_; }
   [[nodiscard]] vfs::LeaseServer& lease_server() { return *lease_server_; }
-  [[nodiscard]] raft::Node& consensus() { return *node_; }
+  [[nodiscard]] raft::Node& consensus() { return *consensus_; }
   [[nodiscard]] const std::string& listen() const { return listen_; }
   [[nodiscard]] const NodeSecurity& security() const { return security_; }
   [[nodiscard]] const NodeAddresses& addresses() const { return addresses_; }
@@ -87,14 +87,14 @@ class RunningNode {
 
   // Closes the node's descriptors in a forked child. Takes no lock.
   void close_after_fork() {
-    node_->close_after_fork();
+    consensus_->close_after_fork();
     gateway_->close_after_fork();
   }
 
-  RunningNode* next = nullptr;  // the registry's list; set before the node can be found
+  LocalNode* next = nullptr;  // the registry's list; set before the node can be found
 
  private:
-  RunningNode(std::string directory, Start how) : directory_(std::move(directory)), how_(how) {}
+  LocalNode(std::string directory, Start how) : directory_(std::move(directory)), how_(how) {}
 
   Status start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters);
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
@@ -128,7 +128,8 @@ class RunningNode {
   std::string notice_;
   std::mutex mutex_;  // guards parameter_error_
   std::string parameter_error_;
-  std::optional<raft::Identity> before_;  // the identity whose parameters this open has changed, if any
+  std::optional<raft::Identity>
+      previous_identity_;  // the identity whose parameters this open has changed, if any
 
   // Members in the order in which they are created; each uses those above it.
   ClientCounts clients_;
@@ -140,8 +141,8 @@ class RunningNode {
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingGate> founding_gate_;
   std::unique_ptr<ReplicatedDatabases> state_machine_;
-  std::unique_ptr<Gateway> gateway_;  // node_ hands clients over; served once the objects below exist
-  std::unique_ptr<raft::Node> node_;
+  std::unique_ptr<Gateway> gateway_;  // consensus_ hands clients over; served once the objects below exist
+  std::unique_ptr<raft::Node> consensus_;
   std::unique_ptr<ClusterBootstrap> cluster_bootstrap_;
   std::unique_ptr<LeaderDialer> leader_dialer_;
   std::unique_ptr<vfs::HostAccess> access_;
