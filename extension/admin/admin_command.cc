@@ -1,6 +1,5 @@
 #include "extension/admin/admin_command.h"
 
-#include "extension/node/local_node.h"
 #include "extension/node/node_condition.h"
 
 namespace dqlite::extension {

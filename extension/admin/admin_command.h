@@ -12,10 +12,9 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
+#include "extension/node/local_node.h"
 
 namespace dqlite::extension {
-
-class LocalNode;
 
 using SqlValue = std::variant<std::nullptr_t, int64_t, double, std::string>;
 using SqlRow = std::vector<SqlValue>;

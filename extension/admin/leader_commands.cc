@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "extension/client/host_connector.h"
-#include "extension/node/local_node.h"
 #include "extension/node/node_condition.h"
 #include "raft/node.h"
 

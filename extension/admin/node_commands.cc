@@ -6,7 +6,6 @@
 #include <cstdio>
 #include <list>
 
-#include "extension/node/local_node.h"
 #include "raft/core/configuration.h"
 #include "raft/net/address.h"
 #include "raft/node.h"

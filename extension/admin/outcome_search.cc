@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "codec/command.h"
-#include "extension/node/local_node.h"
 
 namespace dqlite::extension {
 namespace {

@@ -8,11 +8,10 @@
 #include <utility>
 
 #include "codec/base/clock.h"
+#include "extension/node/local_node.h"
 #include "vfs/commit/outcomes.h"
 
 namespace dqlite::extension {
-
-class LocalNode;
 
 class OutcomeSearch {
  public:

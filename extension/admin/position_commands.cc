@@ -7,7 +7,6 @@
 #include <cstdlib>
 
 #include "extension/admin/outcome_search.h"
-#include "extension/node/local_node.h"
 #include "extension/node/node_condition.h"
 
 namespace dqlite::extension {

@@ -12,16 +12,13 @@
 #include <string>
 
 #include "codec/base/clock.h"
-#include "codec/base/descriptors.h"
 #include "codec/base/status.h"
+#include "extension/gateway/client_socket.h"
 #include "extension/gateway/member_numbers.h"
 #include "extension/gateway/service.h"
-#include "raft/net/client_arrival.h"
+#include "extension/node/local_node.h"
 
 namespace dqlite::extension {
-
-class ClientSocket;
-class LocalNode;
 
 class Gateway {
  public:

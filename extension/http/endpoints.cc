@@ -6,7 +6,6 @@
 #include "extension/http/metrics.h"
 #include "extension/http/page.h"
 #include "extension/http/status_json.h"
-#include "extension/node/local_node.h"
 
 namespace dqlite::extension::http {
 namespace {

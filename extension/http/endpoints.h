@@ -4,11 +4,8 @@
 #include "codec/base/clock.h"
 #include "extension/http/message.h"
 #include "extension/node/health.h"
+#include "extension/node/local_node.h"
 #include "raft/node.h"
-
-namespace dqlite::extension {
-class LocalNode;
-}
 
 namespace dqlite::extension::http {
 

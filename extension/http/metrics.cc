@@ -2,7 +2,6 @@
 
 #include "extension/http/exposition.h"
 #include "extension/http/number_text.h"
-#include "extension/node/local_node.h"
 #include "extension/node/node_condition.h"
 #include "extension/sql/cluster_table.h"
 #include "vfs/sqlite/error_codes.h"

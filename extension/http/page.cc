@@ -5,7 +5,6 @@
 #include "codec/base/utf8.h"
 #include "extension/http/number_text.h"
 #include "extension/http/plot.h"
-#include "extension/node/local_node.h"
 #include "extension/node/node_condition.h"
 #include "extension/sql/cluster_table.h"
 

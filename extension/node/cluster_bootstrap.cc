@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "codec/base/clock.h"
+#include "extension/node/backoff.h"
 #include "extension/node/node_condition.h"
-#include "extension/process/exit_handler.h"
 #include "raft/net/address_list.h"
 #include "raft/net/route.h"
 

@@ -4,23 +4,18 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <future>
-#include <system_error>
 #include <tuple>
 
-#include "codec/base/clock.h"
 #include "codec/base/event_log.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
 #include "codec/base/random.h"
-#include "codec/base/thread.h"
 #include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
 #include "extension/node/node_condition.h"
-#include "extension/process/exit_handler.h"
-#include "extension/sharing/generation_file.h"
 #include "vfs/sqlite/plain_files.h"
+#include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
@@ -31,8 +26,6 @@ using std::chrono::milliseconds;
 constexpr std::chrono::seconds kUndoTime{5};
 // A replay that takes longer makes checkpoints, whatever guests still read.
 constexpr std::chrono::seconds kLongestReplay{10};
-// A host that ends serves on for so long: its guests may be ending, too [G28].
-constexpr milliseconds kLinger{200};
 
 Status told_to_stop() {
   return {Code::kUnknown, "the node was told to end, by dqlite_stop() or by the end of the process"};
@@ -85,71 +78,39 @@ void take_parameters_of(raft::Identity& identity, const raft::Identity& other) {
   identity.weight = other.weight;
 }
 
-// Restores the parameters after a failed open: a node that cannot start with new ones must start with the
-// old ones again.
-void restore_parameters(const std::string& node_directory, const raft::Identity& before) {
-  Result<std::unique_ptr<raft::IdentityFile>> file =
-      raft::IdentityFile::open(raft::posix_disk(), node_directory);
-  Status restored = file.status();
-  if (file) {
-    raft::Identity identity = (*file)->identity();
-    take_parameters_of(identity, before);
-    restored = (*file)->save(identity);
-  }
-  if (!restored) base::queue_log(restored.in("going back to the parameters of before").message());
-}
-
 }  // namespace
 
-Result<std::unique_ptr<LocalNode>> LocalNode::open(const std::string& directory,
-                                                   const vfs::OpenParameters& parameters, Start how) {
+Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, Start how) {
   if (Status status = check_addresses(parameters); !status) return status;
-  std::unique_ptr<LocalNode> node(new LocalNode(directory, how));
-  if (how != Start::kCreate && !is_directory(node->node_directory())) {
+  if (how != Start::kCreate && !is_directory(node_directory())) {
     return Status(Code::kNotFound,
-                  directory +
+                  directory() +
                       " is not the directory of a node yet, and this open may not make it one: "
                       "open it once for reading and writing");
   }
-  if (parameters.is_parameter_error_severe && !is_directory(node->node_directory()))
+  if (parameters.is_parameter_error_severe && !is_directory(node_directory()))
     return refuse_parameter_error(parameters);
-  if (Status status = node->security_.take_from_uri(parameters); !status) return status;
+  if (Status status = security_.take_from_uri(parameters); !status) return status;
   Result<std::unique_ptr<raft::IdentityFile>> file =
-      raft::IdentityFile::open(raft::posix_disk(), node->node_directory());
-  if (file.status().code() == Code::kBusy) return std::unique_ptr<LocalNode>();
+      raft::IdentityFile::open(raft::posix_disk(), node_directory());
+  if (file.status().code() == Code::kBusy) return false;
   if (!file) return file.status();
-  Status status = node->start(std::move(*file), parameters);
-  if (status) return node;
-  std::optional<raft::Identity> before = node->previous_identity_;
-  std::string node_directory = node->node_directory();
-  node.reset();  // unlocks the directory
-  if (before) restore_parameters(node_directory, *before);
-  return status;
+  if (Status status = start_locked(std::move(*file), parameters, how); !status) return status;
+  return true;
 }
 
 LocalNode::~LocalNode() {
-  http_.stop();
-  guest_listener_.reset();
-  if (gateway_) gateway_->stop(Deadline::max());
   if (consensus_) consensus_->stop(Clock::now() + kUndoTime);
   if (databases_) databases_->stop_reading();  // their threads use the node, to ask and answer members
   if (databases_) databases_->checkpointer().stop();
 }
 
-std::string LocalNode::node_directory() const {
-  return directory_ + "/dqlite-node";
-}
-
-// False if the directory was removed: what has its name then is another node's [G33].
 bool LocalNode::has_original_directory() const {
   return base::inode_at(node_directory()) == inode_;
 }
 
-Deadline LocalNode::deadline() const {
-  return Clock::now() + milliseconds(timeout_ms_);
-}
-
-Status LocalNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters) {
+Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
+                               const vfs::OpenParameters& parameters, Start how) {
   if (parameters.is_parameter_error_severe && file->identity().belongs_to_nothing())
     return refuse_parameter_error(parameters);
   note_parameter_error(parameters);
@@ -169,25 +130,29 @@ Status LocalNode::start(std::unique_ptr<raft::IdentityFile> file, const vfs::Ope
   if (!addresses) return addresses.status();
   addresses_ = std::move(*addresses);
   if (!addresses_.http_port.empty()) {
-    if (Status status = http_.listen(addresses_.http_port); !status) return status;
+    if (Status status = hooks_.listen_for_http(addresses_.http_port); !status) return status;
   }
   if (Status status = remember_parameters(*file, parameters); !status) return status;
   client_limits_.clients = parameters.clients.value_or(client_limits_.clients);
   client_limits_.idle_ms = parameters.idle_ms.value_or(client_limits_.idle_ms);
-  gateway_ = std::make_unique<Gateway>(*this);
   is_meant_to_join_ = parameters.join.has_value();
-  if (Status status = start_consensus(std::move(file), *remembered, parameters.join); !status) return status;
+
+  Result<OpenedDatabases> opened = open_databases(paths_, *file, how != Start::kTakeOver);
+  if (!opened) return opened.status();
+  if (!opened->notice.empty()) add_notice(opened->notice);
+  databases_ = std::move(opened->databases);
+  databases_->attach(replicator_);
+  inherits_guests_ = how == Start::kTakeOver || hooks_.has_guests();
+  if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
+  founding_gate_ =
+      std::make_unique<FoundingGate>(*databases_, *remembered, file->identity().voters, parameters.join);
+  state_machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
+
+  if (Status status = start_consensus(std::move(file)); !status) return status;
   if (Status status = remembered->save(); !status) return status;
   founding_gate_->begin(*consensus_);
-  note_start();
+  log_start();
   start_lease_server();
-  if (Status status = open_guest_listener(); !status) return status;
-  grants_leases_ = true;
-  // A join that the last host had begun goes on by itself.
-  if (how_ == Start::kTakeOver && parameters.join && consensus_->node_state() > raft::NodeState::kJoining)
-    consensus_->set_discovery_addresses(*parameters.join);
-  if (!listen_.empty()) gateway_->begin();
-  http_.begin();
   return Status::ok();
 }
 
@@ -196,51 +161,17 @@ void LocalNode::start_lease_server() {
   access_ = std::make_unique<vfs::HostAccess>(*databases_);
   access_->lease_from(*leader_dialer_, milliseconds(client_limits_.idle_ms));
   if (inherits_guests_) access_->expect_guests();
-  lease_server_ = std::make_unique<vfs::LeaseServer>(*access_, lease_service_);
+  lease_server_ = std::make_unique<vfs::LeaseServer>(*access_, hooks_.lease_service);
 }
 
-// Nothing may be committed through this process before guests can see that their memory is an old life's. A
-// node runs without a door, as on a file system without sockets, unless it has guests already.
-Status LocalNode::open_guest_listener() {
-  Status status = prepare_generation(node_directory(), consensus_->status().identity.boot_counter);
-  Result<std::unique_ptr<GuestListener>> listener = status ? GuestListener::open(node_directory()) : status;
-  if (listener && inherits_guests_)
-    (*listener)->enlarge_descriptor_table();  // their reads wait from the next line to our answer
-  status = listener ? raise_generation(node_directory()) : listener.status();
-  if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now());
-  if (status) status = (*listener)->serve(*lease_server_);
-  if (status) guest_listener_ = std::move(*listener);
-  status = status.in("other processes cannot use this node");
-  if (status || inherits_guests_) return status;
-  base::queue_log(status.message());
-  if (notice_.empty()) notice_ = status.message();
-  return Status::ok();
-}
-
-// Followers are served whatever `clients` says. One that comes too early tries again.
-void LocalNode::connection_arrived(raft::net::ClientArrival arrival) {
-  const bool is_http = raft::net::is_http(arrival.first_bytes);
-  if (is_http && addresses_.http_at_listen && !arrival.stream.is_encrypted()) {
-    http_.take(arrival.descriptor, arrival.first_bytes);
-  } else if (!is_http && !is_lease_client(arrival.first_bytes)) {
-    gateway_->client_arrived(std::move(arrival));
-  } else if (!is_http && grants_leases_ && arrival.rights == raft::tls::Rights::kNode) {
-    tune_for_leases(arrival.descriptor);
-    lease_server_->admit(arrival.descriptor, std::move(arrival.first_bytes), vfs::Origin::kMember,
-                         std::move(arrival.stream));
-  } else {
-    ::close(arrival.descriptor);
-  }
-}
-
-void LocalNode::note_start() {
+void LocalNode::log_start() {
   const raft::NodeStatus status = consensus_->status();
   base::log_event(base::Level::kInfo, "the node has started",
                   {{"version", DQLITE_VERSION},
                    {"listen", status.listening_on},
                    {addresses_.is_guessed ? "guessed_address" : "address", status.address},
                    {"http", addresses_.http_port},
-                   {"node", directory_}});
+                   {"node", directory()}});
   if (security_.settings().keyring || !status.is_on_network) return;
   base::queue_log("encryption is " + security_.description(status.listening_on));
 }
@@ -265,28 +196,13 @@ Status LocalNode::remember_parameters(raft::IdentityFile& file, const vfs::OpenP
   return file.save(wanted);
 }
 
-Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file, RememberedParameters& remembered,
-                                  const std::optional<std::string>& join) {
-  Result<OpenedDatabases> opened =
-      open_databases({directory_, node_directory()}, *file, how_ != Start::kTakeOver);
-  if (!opened) return opened.status();
-  notice_ = opened->notice;
-  if (!notice_.empty()) base::queue_log(notice_);
-  databases_ = std::move(opened->databases);
-  databases_->attach(replicator_);
-  inherits_guests_ = how_ == Start::kTakeOver || has_guests(node_directory());
-  if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
-  founding_gate_ = std::make_unique<FoundingGate>(*databases_, remembered, file->identity().voters, join);
-  state_machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
+Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   raft::NodeOptions options;
   options.directory = node_directory();
   options.listen = listen_;
   options.advertise = addresses_.advertise;
   options.url = addresses_.url;
-  options.each_second = [this] {
-    if (grants_leases_ && !is_stopped()) review_.check(*this);
-    if (grants_leases_ && !is_stopped()) check_health();
-  };
+  options.each_second = hooks_.each_second;
   const raft::Identity& identity = file->identity();
   options.roles.voters = identity.voters;
   if (identity.standbys != raft::Identity::kNoLimit) options.roles.standbys = identity.standbys;
@@ -294,9 +210,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file, Reme
   options.failure_domain = identity.failure_domain;
   options.weight = identity.weight;
   options.security = security_.settings();
-  options.client_arrived = [this](raft::net::ClientArrival arrival) {
-    connection_arrived(std::move(arrival));
-  };
+  options.client_arrived = hooks_.client_arrived;
   options.serves_http =
       addresses_.http_at_listen && (!options.security.keyring || options.security.allows_plaintext);
   options.log_leaves_free = [databases = databases_.get()] { return databases->checkpoint_space(); };
@@ -326,10 +240,10 @@ Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::O
   const std::string listen = listen_address(parameters, listen_);
   if (listen == listen_ && security_.fits(parameters)) return Status::ok();
   const bool is_guest = origin == vfs::Origin::kGuest;
-  const std::string runs = " in the URI, but the node of " + directory_ + " runs in " +
+  const std::string runs = " in the URI, but the node of " + directory() + " runs in " +
                            (is_guest ? "process " + std::to_string(::getpid()) : "this process");
   const std::string end =
-      is_guest || has_guests(node_directory()) ? ": end all programs that use it," : ": end the process";
+      is_guest || hooks_.has_guests() ? ": end all programs that use it," : ": end the process";
   if (listen != listen_) {
     return {Code::kRefused, "listen=" + listen + runs +
                                 (listen_.empty() ? " without network" : " at " + listen_) + end +
@@ -338,6 +252,12 @@ Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::O
   const std::string key = security_.path();
   return {Code::kRefused, "tls=" + (parameters.tls->empty() ? "off" : *parameters.tls) + runs +
                               (key.empty() ? " without a key" : " with " + key) + end + " to change it"};
+}
+
+void LocalNode::add_notice(const std::string& notice) {
+  base::queue_log(notice);
+  std::lock_guard lock(mutex_);
+  if (notice_.empty()) notice_ = notice;
 }
 
 void LocalNode::note_parameter_error(const vfs::OpenParameters& parameters) {
@@ -367,8 +287,8 @@ HealthFacts LocalNode::health_facts() {
   {
     std::lock_guard lock(mutex_);
     facts.warnings.push_back(parameter_error_);
+    facts.warnings.push_back(notice_);
   }
-  facts.warnings.push_back(notice_);
   facts.warnings.push_back(vfs::plain_write_warning(*databases_));
   facts.warnings.push_back(base::event_log_trouble());
   for (vfs::Database* database : databases_->databases()) {
@@ -391,21 +311,18 @@ void LocalNode::check_health() {
   }
 }
 
-Result<vfs::OpenedNode> LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
+Status LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(timeout_ms_);
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
-  Status opened = request.path.name == vfs::kNodeOnly
-                      ? find_cluster(request.parameters)
-                      : vfs::open_on_node(*databases_, request, create, timeout_ms, prepare);
-  if (!opened) return opened;
-  return vfs::OpenedNode{access_.get(), timeout_ms};
+  if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
+  return vfs::open_on_node(*databases_, request, create, timeout_ms, prepare);
 }
 
 Status LocalNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
   bool has_foreign_data = database.id() == 0 && !database.versions().file().found().empty;
   if (has_foreign_data && parameters.join && consensus_->node_state() <= raft::NodeState::kJoining) {
     return {Code::kRefused,
-            "join= in the URI, but " + directory_ + "/" + database.name() +
+            "join= in the URI, but " + directory() + "/" + database.name() +
                 " holds data of its own: move it away, and open again; or, to begin a cluster with it, open "
                 "it once without join="};
   }
@@ -439,37 +356,19 @@ Result<std::string> LocalNode::recover(bool force, Deadline deadline) {
   return opened ? text : opened;
 }
 
-void LocalNode::stop(Deadline deadline) {
-  if (stopped_.exchange(true)) return;
+bool LocalNode::begin_stop() {
+  if (stopped_.exchange(true)) return false;
   state_machine_->expect_stop();
-  stop_sharing(deadline);
-  // The list is read after the door is closed: see HostWatcher::is_left_to_this_process.
-  if (has_original_directory() && has_guests(node_directory(), Rank::kUnable)) {
-    consensus_->leave(deadline);
-    databases_->failed(told_to_stop());
-  } else {
-    stop_as_last(deadline);
-  }
-  databases_->checkpointer().end();
-  http_.stop();  // its port is free before the directory is
-  release_locks(deadline);
-  // The gateway ends last, so that it can name another member to clients for as long as possible.
-  gateway_->stop(deadline);
+  return true;
 }
 
-// The links end before the consensus does, so that nobody takes its end for the answer to a request.
-void LocalNode::stop_sharing(Deadline deadline) {
-  const Deadline linger = std::min(Clock::now() + kLinger, part_of_time(deadline, 1, 4));
-  for (Backoff backoff; has_guests(node_directory()) && backoff.pause(linger);) {
-  }
-  gateway_->end_service(part_of_time(deadline, 1, 8));
-  lease_server_->leave(part_of_time(deadline, 1, 2));
-  guest_listener_.reset();
-  lease_server_->close(Clock::now());
+void LocalNode::stop_for_successor(Deadline deadline) {
+  consensus_->leave(deadline);
+  databases_->failed(told_to_stop());
+  databases_->checkpointer().end();
 }
 
 void LocalNode::stop_as_last(Deadline deadline) {
-  if (has_original_directory()) GuestListener::remove(node_directory());
   const Deadline applied = part_of_time(deadline, 1, inherits_guests_ ? 2 : 4);
   const Deadline stopped = part_of_time(deadline, 5, 8);
   // Entries that are not applied in time are in the log.
@@ -479,27 +378,28 @@ void LocalNode::stop_as_last(Deadline deadline) {
   databases_->failed(told_to_stop());
   Status checkpointed = databases_->checkpoint_locally(deadline);
   if (!checkpointed) base::queue_log(checkpointed.message());
+  databases_->checkpointer().end();
 }
 
-// The locks go when nothing of this process can write any more [G29]. A disk call may hang beyond `deadline`,
-// so another thread waits for that.
-void LocalNode::release_locks(Deadline deadline) {
-  const auto release = [this](Deadline end) {
-    if (!lease_server_->close(end) || !consensus_->leave(end)) return;
-    access_->note_release();
-    databases_->release_files();
-    const base::NoFork no_fork;  // a child closes the descriptor of the lock
-    consensus_->release_directory();
-    review_.end();
-  };
-  try {
-    std::packaged_task<void()> task([release] { release(Deadline::max()); });
-    const std::future<void> released = task.get_future();
-    base::start_thread("dqlite-leave", std::move(task)).detach();
-    released.wait_until(deadline);
-  } catch (const std::system_error&) {
-    release(deadline);  // there is no thread; if the time does not suffice, the locks go with the process
+bool LocalNode::release_locks(Deadline deadline) {
+  if (!lease_server_->close(deadline) || !consensus_->leave(deadline)) return false;
+  access_->note_release();
+  databases_->release_files();
+  const base::NoFork no_fork;  // a child closes the descriptor of the lock
+  consensus_->release_directory();
+  return true;
+}
+
+void restore_parameters(const std::string& node_directory, const raft::Identity& before) {
+  Result<std::unique_ptr<raft::IdentityFile>> file =
+      raft::IdentityFile::open(raft::posix_disk(), node_directory);
+  Status restored = file.status();
+  if (file) {
+    raft::Identity identity = (*file)->identity();
+    take_parameters_of(identity, before);
+    restored = (*file)->save(identity);
   }
+  if (!restored) base::queue_log(restored.in("going back to the parameters of before").message());
 }
 
 }  // namespace dqlite::extension

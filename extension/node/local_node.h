@@ -1,20 +1,18 @@
-// One node of this process: a directory with its databases and the consensus. They are opened, joined and
-// ended together.
+// The node of one directory in this process: its databases, its consensus, and the lease server through which other
+// processes write.
 //
-// The registry creates it at the first open of a database of the directory, and never destroys it: threads of
-// the host may use it until the process is gone. Any thread.
+// It listens for nothing but other members. extension/process/node_server.h owns it, adds HTTP, clients and guests, and
+// decides how it stops. Any thread, after `start` has returned true.
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
 
 #include "codec/base/clock.h"
-#include "extension/gateway/gateway.h"
-#include "extension/http/endpoints.h"
-#include "extension/http/server.h"
 #include "extension/node/client_counts.h"
 #include "extension/node/cluster_bootstrap.h"
 #include "extension/node/leader_dialer.h"
@@ -23,13 +21,10 @@
 #include "extension/node/node_replicator.h"
 #include "extension/node/node_security.h"
 #include "extension/node/replicated_databases.h"
-#include "extension/sharing/guest_listener.h"
-#include "extension/sharing/host_review.h"
-#include "extension/sharing/lease_service.h"
 #include "raft/node.h"
 #include "vfs/access/host_access.h"
 #include "vfs/replica/database_set.h"
-#include "vfs/sqlite/sqlite_vfs.h"
+#include "vfs/sharing/lease_server.h"
 
 namespace dqlite::extension {
 
@@ -41,82 +36,93 @@ class LocalNode {
     kTakeOver,  // by a guest, on a thread that may not call SQLite
   };
 
-  // Starts the node of `directory`, a canonical path. Null: another process has the directory's lock. After a
-  // failure nothing is open, locked or stored, and the sentence says what to do.
-  static Result<std::unique_ptr<LocalNode>> open(const std::string& directory,
-                                                 const vfs::OpenParameters& parameters, Start how);
+  // What the node needs from the layers above it. These are called until the node is destroyed.
+  struct Hooks {
+    vfs::LeaseService& lease_service;
+    // Opens the port of `http=`. Called before the parameters are stored, so that a wrong address is not.
+    std::function<Status(const std::string& address)> listen_for_http;
+    std::function<bool()> has_guests;
+    std::function<void(raft::net::ClientArrival)> client_arrived;  // see raft::NodeOptions for these two
+    std::function<void()> each_second;
+  };
+
+  // `directory` is a canonical path.
+  LocalNode(const std::string& directory, Hooks hooks)
+      : paths_{directory, directory + "/dqlite-node"}, hooks_(std::move(hooks)) {}
   ~LocalNode();
 
-  [[nodiscard]] const std::string& directory() const { return directory_; }
+  // Locks the directory, and opens the databases and the consensus. Returns false if another process has the lock.
+  Result<bool> start(const vfs::OpenParameters& parameters, Start how);
+  // Set if `start` has stored new parameters. After a failure the caller passes this to `restore_parameters`.
+  [[nodiscard]] const std::optional<raft::Identity>& previous_identity() const { return previous_identity_; }
+
+  [[nodiscard]] const std::string& directory() const { return paths_.directory; }
+  [[nodiscard]] const std::string& node_directory() const { return paths_.node_directory; }
   [[nodiscard]] vfs::DatabaseSet& databases() { return *databases_; }
   [[nodiscard]] vfs::HostAccess& access() { return *access_; }
   [[nodiscard]] vfs::LeaseServer& lease_server() { return *lease_server_; }
   [[nodiscard]] raft::Node& consensus() { return *consensus_; }
+  [[nodiscard]] ClusterBootstrap& cluster_bootstrap() { return *cluster_bootstrap_; }
+  [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
+  [[nodiscard]] ClientCounts& clients() { return clients_; }
+  [[nodiscard]] const ClientLimits& client_limits() const { return client_limits_; }
   [[nodiscard]] const std::string& listen() const { return listen_; }
   [[nodiscard]] const NodeSecurity& security() const { return security_; }
   [[nodiscard]] const NodeAddresses& addresses() const { return addresses_; }
-  [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
-  [[nodiscard]] const ClientLimits& client_limits() const { return client_limits_; }
-  [[nodiscard]] ClientCounts& clients() { return clients_; }
   [[nodiscard]] int timeout_ms() const { return timeout_ms_; }
+  // Returns the end of the node's time-out, counted from now.
+  [[nodiscard]] Deadline deadline() const { return Clock::now() + std::chrono::milliseconds(timeout_ms_); }
   // True if the URI of this start has join=.
   [[nodiscard]] bool is_meant_to_join() const { return is_meant_to_join_; }
+  // True if guests of an earlier host were there at the start.
+  [[nodiscard]] bool inherits_guests() const { return inherits_guests_; }
+  // False if the directory was removed. A directory of that name then belongs to another node [G33].
+  [[nodiscard]] bool has_original_directory() const;
 
-  // Checks the URI of a further open, in this process or in a guest: it must fit the node that runs.
+  // Checks that the URI of a further open, in this process or in a guest, fits the running node.
   Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
-  // Never waits for a disk or for another member.
-  [[nodiscard]] HealthFacts health_facts();
-  // Checks the node's files, tells the consensus whether the node is fit to lead, and logs new warnings. Called once a second.
-  void check_health();
   // Opens a database of this node: adopts the content of its file if that is new [B8], and joins the cluster
-  // that the URI names. Waits for the join up to the node's time-out; then it goes on in the background.
-  Result<vfs::OpenedNode> open_database(const vfs::OpenRequest& request, bool create);
-  [[nodiscard]] ClusterBootstrap& cluster_bootstrap() { return *cluster_bootstrap_; }
-  [[nodiscard]] Gateway& gateway() { return *gateway_; }
-
+  // that the URI names. A join that outlasts the node's time-out continues in the background.
+  Status open_database(const vfs::OpenRequest& request, bool create);
   // Makes this node a cluster of one: see raft::Node::recover.
   Result<std::string> recover(bool force, Deadline deadline);
-  // Ends the node in this process by `deadline`: lets transactions of other processes finish, ends the
-  // consensus, wakes whoever waits for it, sends clients to other members, and unlocks the directory. Unless a
-  // guest goes on with the node, it also hands leadership over, and moves committed transactions into the
-  // database files. Does nothing when called again.
-  void stop(Deadline deadline);
+
+  // Logs an event of this start. The first one stays a warning of the node.
+  void add_notice(const std::string& notice);
+  // Never waits for a disk or for another member.
+  [[nodiscard]] HealthFacts health_facts();
+  // Checks the node's files, tells the consensus whether the node is fit to lead, and logs new warnings.
+  void check_health();
+
+  // A node stops in three steps. First `begin_stop`, which returns false if it was called before.
+  bool begin_stop();
+  // Then one of these two stops the consensus, and fails all waiting calls. The last process also hands leadership
+  // over, and moves committed transactions into the database files.
+  void stop_for_successor(Deadline deadline);
+  void stop_as_last(Deadline deadline);
+  // Last, the files and the directory are unlocked when no thread of the node can write any more [G29]. Returns false,
+  // and keeps the locks, if a thread still runs at `deadline`.
+  bool release_locks(Deadline deadline);
   [[nodiscard]] bool is_stopped() const { return stopped_.load(std::memory_order_acquire); }
-  // True if this process has stopped the node, and does not go on as a guest.
+  // True if this process has stopped the node, and does not continue as a guest.
   [[nodiscard]] bool has_left() const { return is_stopped() && access_->successor() == nullptr; }
 
-  // Closes the node's descriptors in a forked child. Takes no lock.
-  void close_after_fork() {
-    consensus_->close_after_fork();
-    gateway_->close_after_fork();
-  }
-
-  LocalNode* next = nullptr;  // the registry's list; set before the node can be found
-
  private:
-  LocalNode(std::string directory, Start how) : directory_(std::move(directory)), how_(how) {}
-
-  Status start(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters);
+  Status start_locked(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters,
+                      Start how);
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
-  Status start_consensus(std::unique_ptr<raft::IdentityFile> file, RememberedParameters& remembered,
-                         const std::optional<std::string>& join);
+  Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
   void start_lease_server();
-  Status open_guest_listener();
+  void log_start();
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
-  void stop_sharing(Deadline deadline);
-  void stop_as_last(Deadline deadline);
-  void release_locks(Deadline deadline);
-  void connection_arrived(raft::net::ClientArrival arrival);
-  void note_start();
-  // Joins the cluster of `join`, or tells a member where to look for the others.
+  // Joins the cluster of `join`, or tells a member where to find the others.
   Status find_cluster(const vfs::OpenParameters& parameters);
   void note_parameter_error(const vfs::OpenParameters& parameters);
-  [[nodiscard]] bool has_original_directory() const;
-  [[nodiscard]] Deadline deadline() const;
-  [[nodiscard]] std::string node_directory() const;
 
-  const std::string directory_;
-  const Start how_;
+  const vfs::NodePaths paths_;
+  const Hooks hooks_;
+
+  // Constant after `start`.
   uint64_t inode_ = 0;  // of the node's directory
   bool inherits_guests_ = false;
   bool is_meant_to_join_ = false;
@@ -125,32 +131,29 @@ class LocalNode {
   NodeSecurity security_;
   ClientLimits client_limits_;
   int timeout_ms_ = 0;
+  std::optional<raft::Identity> previous_identity_;
+
+  std::mutex mutex_;
   std::string notice_;
-  std::mutex mutex_;  // guards parameter_error_
-  std::string parameter_error_;
-  std::optional<raft::Identity>
-      previous_identity_;  // the identity whose parameters this open has changed, if any
+  std::string parameter_error_;  // of the newest URI that had one
+  std::atomic<bool> stopped_{false};
 
   // Members in the order in which they are created; each uses those above it.
   ClientCounts clients_;
   NodeMonitor monitor_;
-  HostReview review_;
-  http::Endpoints endpoints_{*this};
-  http::Server http_{[this](const http::Request& request) { return endpoints_.answer(request); }};
   NodeReplicator replicator_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingGate> founding_gate_;
   std::unique_ptr<ReplicatedDatabases> state_machine_;
-  std::unique_ptr<Gateway> gateway_;  // consensus_ hands clients over; served once the objects below exist
   std::unique_ptr<raft::Node> consensus_;
   std::unique_ptr<ClusterBootstrap> cluster_bootstrap_;
   std::unique_ptr<LeaderDialer> leader_dialer_;
   std::unique_ptr<vfs::HostAccess> access_;
-  NodeLeaseService lease_service_{*this};
   std::unique_ptr<vfs::LeaseServer> lease_server_;
-  std::unique_ptr<GuestListener> guest_listener_;  // null: guests cannot come in
-  std::atomic<bool> grants_leases_{false};         // lease_server_ is there, for the loop thread
-  std::atomic<bool> stopped_{false};
 };
+
+// Stores the parameters of `before` again, so that a node that cannot start with new ones starts with the old ones.
+// Called after the failed LocalNode is destroyed, because that holds the directory's lock.
+void restore_parameters(const std::string& node_directory, const raft::Identity& before);
 
 }  // namespace dqlite::extension

@@ -16,12 +16,6 @@ namespace dqlite::extension {
 
 constexpr std::chrono::seconds kExitTime{2};
 
-// Returns when so many parts of the time until `end` have passed.
-inline Deadline part_of_time(Deadline end, int parts, int of) {
-  const Deadline now = Clock::now();
-  return now < end ? now + (end - now) / of * parts : now;
-}
-
 // Installs the handler, once. Called before this process starts a node or attaches to one.
 void install_exit_handler();
 

@@ -11,7 +11,6 @@
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
-#include "extension/node/local_node.h"
 #include "extension/process/exit_handler.h"
 #include "extension/sharing/guest_listener.h"
 #include "raft/log/directory_lock.h"
@@ -227,16 +226,16 @@ bool HostWatcher::is_next(Rank rank) {
 
 void HostWatcher::take_over() {
   is_starting_ = true;
-  const Result<LocalNode*> node = is_stopped_ ? nullptr : try_start();
-  if (node) own_node_ = *node;
+  const Result<NodeServer*> server = is_stopped_ ? nullptr : try_start();
+  if (server) own_node_ = *server == nullptr ? nullptr : &(*server)->node();
   if (own_node_ != nullptr) {
     dialer_.set_fault("");
     base::queue_log("this process has taken over the node of " + directory(), base::Level::kInfo);
-  } else if (!node) {
+  } else if (!server) {
     next_attempt_ = Clock::now() + kFirstRetry * (1 << failures_);
     failures_ = std::min(failures_ + 1, kMostDoublings);
     std::string reason =
-        "no process runs the node of " + directory() + ", and this one cannot: " + node.status().message();
+        "no process runs the node of " + directory() + ", and this one cannot: " + server.status().message();
     if (reason != fault()) base::queue_log(reason);
     dialer_.set_fault(std::move(reason));
   }
@@ -244,10 +243,10 @@ void HostWatcher::take_over() {
   volunteer_presence_.announce_volunteer(false);
   announce();
   const bool is_too_late = !is_starting_.exchange(false);
-  if (is_too_late && node && *node != nullptr) (*node)->stop(Clock::now() + kExitTime);
+  if (is_too_late && server && *server != nullptr) (*server)->stop(Clock::now() + kExitTime);
 }
 
-Result<LocalNode*> HostWatcher::try_start() {
+Result<NodeServer*> HostWatcher::try_start() {
   if (Status same = dialer_.check_directory(); !same) return same;
   std::unique_lock lock(mutex_);
   const vfs::OpenParameters parameters = own_parameters_;

@@ -16,6 +16,7 @@
 #include <optional>
 #include <string>
 
+#include "extension/process/node_server.h"
 #include "extension/sharing/generation_file.h"
 #include "extension/sharing/host_dialer.h"
 #include "extension/sharing/remote_open.h"
@@ -24,15 +25,13 @@
 
 namespace dqlite::extension {
 
-class LocalNode;
-
 // Returns the error of a process with may_host=0 that finds no host.
 Status may_not_host(const std::string& directory);
 
 class HostWatcher {
  public:
   // Starts the node in this process. Null: another process has the lock.
-  using StartNode = std::function<Result<LocalNode*>(const vfs::OpenParameters&)>;
+  using StartNode = std::function<Result<NodeServer*>(const vfs::OpenParameters&)>;
 
   // `directory`: a canonical path. `socket`: from GuestListener::connect_to_host, if any. `timeout_ms`: the node's, as far as it is
   // known.
@@ -82,7 +81,7 @@ class HostWatcher {
   void consider_volunteering();
   bool is_next(Rank rank);
   void take_over();
-  Result<LocalNode*> try_start();
+  Result<NodeServer*> try_start();
   void move_in(LocalNode& node);
 
   const vfs::NodePaths paths_;

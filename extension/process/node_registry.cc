@@ -98,8 +98,8 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
   if (!is_first) return is_first.status();
   HostWatcher* watcher = find_in(watchers_, *path);
   const bool is_guest = watcher != nullptr && watcher->guest().successor() == nullptr;
-  LocalNode* node = find_in(first_, *path);
-  if (is_guest ? watcher->is_stopped() : node->has_left()) {
+  NodeServer* server = find_in(first_, *path);
+  if (is_guest ? watcher->is_stopped() : server->node().has_left()) {
     return Status(Code::kRefused, "the node of " + *path +
                                       " was ended by dqlite_stop(): it starts again with the next process");
   }
@@ -108,9 +108,12 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
     return Status(Code::kRefused, "may_host=0 cannot hold: this process already runs the node of " + *path +
                                       "; give the parameter at its first open, or set DQLITE_MAY_HOST");
   }
-  Status fits =
-      *is_first ? Status::ok() : node->check_parameters(request.parameters, vfs::Origin::kOwnProcess);
-  return fits ? node->open_database(request, create) : fits;
+  LocalNode& node = server->node();
+  Status status =
+      *is_first ? Status::ok() : node.check_parameters(request.parameters, vfs::Origin::kOwnProcess);
+  if (status) status = node.open_database(request, create);
+  if (!status) return status;
+  return vfs::OpenedNode{&node.access(), request.parameters.timeout_ms.value_or(node.timeout_ms())};
 }
 
 // False: this process has the node already.
@@ -170,9 +173,9 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
       failure = may_not_host(directory);
     } else if (Clock::now() >= std::min(deadline, begin + kHoldBack) ||
                !has_guests(node_directory, Rank::kUnable)) {
-      const Result<LocalNode*> node = start(directory, request.parameters, how);
-      if (node && *node == nullptr) continue;
-      failure = node.status();
+      const Result<NodeServer*> server = start(directory, request.parameters, how);
+      if (server && *server == nullptr) continue;
+      failure = server.status();
       const bool may_pass = failure.code() == Code::kBusy && GuestListener::exists(node_directory);
       if (!may_pass || Clock::now() >= begin + kPortTimeout) return failure;
     }
@@ -181,11 +184,16 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
 }
 
 // Returns null if another process has the lock.
-Result<LocalNode*> NodeRegistry::start(const std::string& directory, const vfs::OpenParameters& parameters,
-                                       LocalNode::Start how) {
+Result<NodeServer*> NodeRegistry::start(const std::string& directory, const vfs::OpenParameters& parameters,
+                                        LocalNode::Start how) {
   const base::NoFork no_fork;  // until a child can find all descriptors to close
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
-  Result<std::unique_ptr<LocalNode>> started = LocalNode::open(directory, parameters, how);
+  const auto may_resign = [this](LocalNode& node, ResignationCause cause) {
+    HostWatcher* watcher = watcher_of(node.access());
+    return watcher == nullptr || watcher->backoff().allows(cause, Clock::now());
+  };
+  Result<std::unique_ptr<NodeServer>> started = NodeServer::open(
+      directory, parameters, how, {may_resign, std::bind_front(&NodeRegistry::resign, this)});
   if (!started) return started.status();
   if (*started == nullptr) return nullptr;
   base::fill_reserve();
@@ -212,8 +220,8 @@ Status NodeRegistry::attach(const std::string& directory, vfs::HeldDescriptor so
 vfs::NodeAccess* NodeRegistry::find_access(const std::string& canonical_directory) {
   HostWatcher* watcher = find_in(watchers_, canonical_directory);
   if (watcher != nullptr && watcher->guest().successor() == nullptr) return &watcher->guest();
-  LocalNode* node = find_in(first_, canonical_directory);
-  return node == nullptr ? nullptr : &node->access();
+  NodeServer* server = find_in(first_, canonical_directory);
+  return server == nullptr ? nullptr : &server->node().access();
 }
 
 // Called for every file that SQLite asks about through this VFS. Most paths are canonical already, and are
@@ -225,9 +233,9 @@ vfs::NodeAccess* NodeRegistry::find(const std::string& directory) {
   return path ? find_access(*path) : nullptr;
 }
 
-LocalNode* NodeRegistry::node_of(const vfs::NodeAccess& access) {
-  LocalNode* node = find_in(first_, access.directory());
-  return node != nullptr && node->access().successor() == nullptr ? node : nullptr;
+NodeServer* NodeRegistry::server_of(const vfs::NodeAccess& access) {
+  NodeServer* server = find_in(first_, access.directory());
+  return server != nullptr && server->node().access().successor() == nullptr ? server : nullptr;
 }
 
 HostWatcher* NodeRegistry::watcher_of(const vfs::NodeAccess& access) {
@@ -239,12 +247,13 @@ void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
   const std::lock_guard lock(stopping_);
   if (HostWatcher* watcher = watcher_of(access)) watcher->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
-  if (LocalNode* node = node_of(access)) node->stop(deadline);
+  if (NodeServer* server = server_of(access)) server->stop(deadline);
 }
 
 // The connections are sent to the attachment first, so that the change of hosts finds them as guests.
-void NodeRegistry::resign(LocalNode& node, ResignationCause cause) {
+void NodeRegistry::resign(NodeServer& server, ResignationCause cause) {
   const std::lock_guard lock(stopping_);
+  LocalNode& node = server.node();
   if (node.is_stopped()) return;
   base::queue_log("this process gives the node of " + node.directory() +
                   " to another one: " + describe(cause));
@@ -260,11 +269,11 @@ void NodeRegistry::resign(LocalNode& node, ResignationCause cause) {
     std::list<vfs::LeasedLock> locks;  // lets the open transactions of this process finish
     (void)node.lease_server().hold_write_locks(locks, Clock::now() + kResignationDrain);
   }
-  node.stop(Clock::now() + kExitTime);
+  server.stop(Clock::now() + kExitTime);
 }
 
 void NodeRegistry::stop_all(Deadline deadline) {
-  for (LocalNode* node = first(); node != nullptr; node = node->next) node->gateway().freeze();
+  for (NodeServer* server = first(); server != nullptr; server = server->next) server->gateway().freeze();
   GuestSession::freeze_all();
   const Deadline begin = Clock::now();
   // The wait is bounded, since a signal handler may call exit() within `stop`.
@@ -273,11 +282,12 @@ void NodeRegistry::stop_all(Deadline deadline) {
   }
   for (HostWatcher* each = watchers_; each != nullptr; each = each->next) each->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
-  LocalNode* const newest = first();
+  NodeServer* const newest = first();
   int left = 0;
-  for (LocalNode* node = newest; node != nullptr; node = node->next, left++) node->gateway().freeze();
-  for (LocalNode* node = newest; node != nullptr; node = node->next, left--)
-    node->stop(part_of_time(deadline, 1, left));
+  for (NodeServer* server = newest; server != nullptr; server = server->next, left++)
+    server->gateway().freeze();
+  for (NodeServer* server = newest; server != nullptr; server = server->next, left--)
+    server->stop(part_of_time(deadline, 1, left));
 }
 
 NodeRegistry& node_registry() {

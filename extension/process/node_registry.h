@@ -15,8 +15,8 @@
 #include <set>
 #include <string>
 
-#include "extension/node/local_node.h"
 #include "extension/process/host_watcher.h"
+#include "extension/process/node_server.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -30,31 +30,31 @@ class NodeRegistry : public vfs::NodeProvider {
   vfs::NodeAccess* find(const std::string& directory) override;
 
   // Returns null if the node does not run in this process.
-  LocalNode* node_of(const vfs::NodeAccess& access);
+  NodeServer* server_of(const vfs::NodeAccess& access);
   // Returns null if this process has never been a guest of the node.
   HostWatcher* watcher_of(const vfs::NodeAccess& access);
   // Takes this process out of the node, which ends with its last process.
   void stop(const vfs::NodeAccess& access, Deadline deadline);
-  // Stops `node` for a guest that takes over, and makes this process a guest. Throws, with nothing changed, if
+  // Stops `server` for a guest that takes over, and makes this process a guest. Throws, with nothing changed, if
   // the system refuses a thread.
-  void resign(LocalNode& node, ResignationCause cause);
+  void resign(NodeServer& server, ResignationCause cause);
   // Does what `stop` does for all nodes, when the process ends. Each gets an equal share of the time that is left.
   void stop_all(Deadline deadline);
   // The newest node, from which `next` leads to all others. Takes no lock.
-  [[nodiscard]] LocalNode* first() const { return first_.load(std::memory_order_acquire); }
+  [[nodiscard]] NodeServer* first() const { return first_.load(std::memory_order_acquire); }
 
  private:
   Result<bool> enter_once(const std::string& directory, const vfs::OpenRequest& request, bool create);
   Status enter(const std::string& directory, const vfs::OpenRequest& request, bool create);
-  Result<LocalNode*> start(const std::string& directory, const vfs::OpenParameters& parameters,
-                           LocalNode::Start how);
+  Result<NodeServer*> start(const std::string& directory, const vfs::OpenParameters& parameters,
+                            LocalNode::Start how);
   Status attach(const std::string& directory, vfs::HeldDescriptor socket, const vfs::OpenRequest& request,
                 bool create);
   std::unique_ptr<HostWatcher> new_watcher(const std::string& directory,
                                            std::optional<vfs::HeldDescriptor> socket);
   vfs::NodeAccess* find_access(const std::string& canonical_directory);
 
-  std::atomic<LocalNode*> first_{nullptr};
+  std::atomic<NodeServer*> first_{nullptr};
   std::atomic<HostWatcher*> watchers_{nullptr};
   std::mutex stopping_;            // held over `stop`, so that the process does not exit within it
   std::mutex mutex_;               // guards opening_

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "codec/base/log_queue.h"
-#include "extension/node/local_node.h"
 #include "extension/sharing/remote_call.h"
 #include "extension/sharing/remote_open.h"
 

@@ -2,11 +2,10 @@
 // guests. Called on the threads of stand-ins.
 #pragma once
 
+#include "extension/node/local_node.h"
 #include "vfs/sharing/lease_server.h"
 
 namespace dqlite::extension {
-
-class LocalNode;
 
 class NodeLeaseService final : public vfs::LeaseService {
  public:

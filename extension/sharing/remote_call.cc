@@ -8,7 +8,6 @@
 #include "extension/admin/leader_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/admin/position_commands.h"
-#include "extension/node/local_node.h"
 #include "extension/sql/cluster_table.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/status_table.h"

@@ -2,7 +2,7 @@
 
 #include "codec/command.h"
 #include "codec/sharing.h"
-#include "extension/node/local_node.h"
+#include "extension/gateway/gateway.h"
 #include "vfs/sqlite/stock_settlement.h"
 
 namespace dqlite::extension {
@@ -65,7 +65,7 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   if (!call.tls.empty()) request.parameters.tls = call.tls.front();
   Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
   if (status) status = check_settled(node, call.name);
-  if (status) status = node.open_database(request, call.create != 0).status();
+  if (status) status = node.open_database(request, call.create != 0);
   if (!status) return status;
   return codec::sharing::encode_fields(settings_of(node));
 }

@@ -4,12 +4,11 @@
 #include <functional>
 #include <string>
 
+#include "extension/node/local_node.h"
 #include "vfs/options/open_request.h"
 #include "vfs/sharing/guest_node.h"
 
 namespace dqlite::extension {
-
-class LocalNode;
 
 // The first byte of the request (vfs::GuestNode::call).
 constexpr uint8_t kOpenCall = 1;

@@ -1,6 +1,5 @@
 #include "extension/sql/connection_node.h"
 
-#include "extension/process/host_watcher.h"
 #include "extension/process/node_registry.h"
 #include "extension/sharing/remote_call.h"
 #include "vfs/sqlite/connection_registry.h"
@@ -22,7 +21,8 @@ Result<ConnectionNode> node_of_connection(sqlite3* handle) {
 }
 
 LocalNode* ConnectionNode::local() const {
-  return node_registry().node_of(connection->node());
+  NodeServer* server = node_registry().server_of(connection->node());
+  return server == nullptr ? nullptr : &server->node();
 }
 
 HostWatcher* ConnectionNode::watcher() const {

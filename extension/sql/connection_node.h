@@ -7,12 +7,10 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "extension/admin/admin_command.h"
-#include "extension/node/local_node.h"
+#include "extension/process/host_watcher.h"
 #include "vfs/sqlite/connection.h"
 
 namespace dqlite::extension {
-
-class HostWatcher;
 
 struct ConnectionNode {
   vfs::Connection* connection = nullptr;

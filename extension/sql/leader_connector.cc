@@ -4,6 +4,7 @@
 
 #include "codec/base/clock.h"
 #include "extension/admin/leader_commands.h"
+#include "extension/process/node_registry.h"
 #include "extension/sql/key_functions.h"
 
 namespace dqlite::extension {
@@ -16,11 +17,11 @@ Result<LeaderConnection> connected(Result<RemoteNode> node) {
 
 Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_point deadline,
                                       const Pause& pause) {
-  LocalNode* local = own.local();
-  auto session = local == nullptr ? std::make_unique<GuestSession>() : nullptr;
-  const Result<int> descriptor = local != nullptr ? local->gateway().connect_own()
-                                                  : session->start(own.connection->node().directory(),
-                                                                   own.connection->options().timeout_ms);
+  NodeServer* server = node_registry().server_of(own.connection->node());
+  auto session = server == nullptr ? std::make_unique<GuestSession>() : nullptr;
+  const Result<int> descriptor = server != nullptr ? server->gateway().connect_own()
+                                                   : session->start(own.connection->node().directory(),
+                                                                    own.connection->options().timeout_ms);
   if (!descriptor) return descriptor.status();
   Result<RemoteNode> node = RemoteNode::over({*descriptor}, "this node", deadline - Clock::now(), pause);
   if (!node) return node.status();

@@ -5,7 +5,6 @@
 #include <variant>
 
 #include "codec/base/clock.h"
-#include "extension/node/local_node.h"
 #include "extension/process/host_watcher.h"
 #include "extension/process/node_registry.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -23,11 +22,11 @@ Status start_node(const SqlRow& arguments) {
   const Result<vfs::OpenedNode> opened = vfs::open_node(*directory);
   if (!opened) return opened.status();
   if (HostWatcher* watcher = node_registry().watcher_of(*opened->node)) watcher->set_serving(true);
-  LocalNode* node = node_registry().node_of(*opened->node);
-  if (!founds || node == nullptr || node->is_meant_to_join() ||
-      node->consensus().node_state() != raft::NodeState::kNew)
-    return Status::ok();
-  return node->cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened->timeout_ms));
+  NodeServer* server = node_registry().server_of(*opened->node);
+  if (!founds || server == nullptr) return Status::ok();
+  LocalNode& node = server->node();
+  if (node.is_meant_to_join() || node.consensus().node_state() != raft::NodeState::kNew) return Status::ok();
+  return node.cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened->timeout_ms));
 }
 
 }  // namespace dqlite::extension
