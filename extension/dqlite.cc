@@ -11,12 +11,10 @@
 #include "extension/application_sqlite.h"
 #include "extension/process/fork_handlers.h"
 #include "extension/process/node_registry.h"
-#include "extension/sql/cluster_table.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/remote_functions.h"
 #include "extension/sql/sql_functions.h"
-#include "extension/sql/status_table.h"
-#include "extension/sql/verify_table.h"
+#include "extension/sql/tables.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/sqlite/default_vfs.h"
@@ -40,9 +38,7 @@ int register_on(sqlite3* handle, char** error_message) {
   // SQLITE_BUSY: the functions are there already, and a running statement keeps them from being replaced.
   if (rc == SQLITE_BUSY) return SQLITE_OK;
   if (rc == SQLITE_OK) rc = register_remote_functions(handle);
-  if (rc == SQLITE_OK) rc = register_table(handle, kClusterTable);
-  if (rc == SQLITE_OK) rc = register_table(handle, kStatusTable);
-  if (rc == SQLITE_OK) rc = register_table(handle, kVerifyTable);
+  if (rc == SQLITE_OK) rc = register_tables(handle);
   return rc == SQLITE_OK ? rc : failed(error_message, "the SQL functions cannot be registered", rc);
 }
 

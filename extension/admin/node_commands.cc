@@ -122,6 +122,12 @@ Result<SqlRows> set_role(LocalNode& node, const CommandCall& call) {
   return one_value(wanted);
 }
 
+Result<SqlRows> describe_security(LocalNode& node, const CommandCall&) {
+  const raft::tls::Security& security = node.security().settings();
+  if (!security.keyring) return SqlRows{};
+  return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
+}
+
 }  // namespace
 
 Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const MemberChange& change,
@@ -140,6 +146,7 @@ const AdminCommand kCheckpointCommand = {"dqlite_checkpoint", checkpoint_cluster
 const AdminCommand kRecoverCommand = {"dqlite_recover", recover_node, AdminCommand::Effect::kOnce};
 const AdminCommand kTransferCommand = {"dqlite_transfer", transfer_leadership, AdminCommand::Effect::kOnce};
 const AdminCommand kRemoveCommand = {"dqlite_remove", remove_member, AdminCommand::Effect::kOnce};
+const AdminCommand kSecurityCommand = {"security", describe_security};
 const AdminCommand kRoleCommand = {"dqlite_role", set_role, AdminCommand::Effect::kOnce};
 
 }  // namespace dqlite::extension

@@ -15,6 +15,8 @@ extern const AdminCommand kRecoverCommand;
 extern const AdminCommand kTransferCommand;
 extern const AdminCommand kRemoveCommand;
 extern const AdminCommand kRoleCommand;
+// Returns one row: the path of the node's key, and whether it allows plain text. None without encryption.
+extern const AdminCommand kSecurityCommand;
 
 // Hands leadership over when no transaction is under way, or after a fifth of `timeout_ms` all the same: the
 // writer may be the caller itself.

@@ -1,9 +1,9 @@
 #include "extension/http/metrics.h"
 
+#include "extension/admin/table_rows.h"
 #include "extension/http/exposition.h"
 #include "extension/http/number_text.h"
 #include "extension/node/node_condition.h"
-#include "extension/sql/cluster_table.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension::http {

@@ -3,10 +3,10 @@
 #include <vector>
 
 #include "codec/base/utf8.h"
+#include "extension/admin/table_rows.h"
 #include "extension/http/number_text.h"
 #include "extension/http/plot.h"
 #include "extension/node/node_condition.h"
-#include "extension/sql/cluster_table.h"
 
 namespace dqlite::extension::http {
 namespace {

@@ -1,10 +1,9 @@
 #include "extension/http/status_json.h"
 
 #include "codec/base/utf8.h"
+#include "extension/admin/table_rows.h"
 #include "extension/http/number_text.h"
 #include "extension/node/json_text.h"
-#include "extension/sql/cluster_table.h"
-#include "extension/sql/status_table.h"
 
 namespace dqlite::extension::http {
 namespace {

@@ -8,10 +8,7 @@
 #include "extension/admin/leader_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/admin/position_commands.h"
-#include "extension/sql/cluster_table.h"
-#include "extension/sql/key_functions.h"
-#include "extension/sql/status_table.h"
-#include "extension/sql/verify_table.h"
+#include "extension/admin/table_rows.h"
 
 namespace dqlite::extension {
 namespace {

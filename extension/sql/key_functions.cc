@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "codec/base/fork.h"
+#include "extension/admin/node_commands.h"
 #include "vfs/options/key_path.h"
 
 namespace dqlite::extension {
@@ -11,12 +12,6 @@ namespace {
 
 using raft::tls::Credentials;
 using raft::tls::Security;
-
-Result<SqlRows> describe_security(LocalNode& node, const CommandCall&) {
-  const Security& security = node.security().settings();
-  if (!security.keyring) return SqlRows{};
-  return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
-}
 
 // The key that was read last: reading takes longer than a handshake.
 struct LastKey {
@@ -42,8 +37,6 @@ Result<Security> read_security(const std::string& path, bool allows_plaintext) {
 }
 
 }  // namespace
-
-const AdminCommand kSecurityCommand = {"security", describe_security};
 
 Result<std::string> make_cluster_key(const SqlRow& arguments) {
   const std::string path = text_at(arguments, 0);

@@ -12,9 +12,6 @@
 
 namespace dqlite::extension {
 
-// Returns one row: the path of the node's key, and whether it allows plain text. None without encryption.
-extern const AdminCommand kSecurityCommand;
-
 // Returns the fingerprint of the new key.
 Result<std::string> make_cluster_key(const SqlRow& arguments);
 // Returns the fingerprint of the cluster key that has signed the new one.

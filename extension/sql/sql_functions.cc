@@ -17,8 +17,8 @@
 #include "extension/sql/key_functions.h"
 #include "extension/sql/position_functions.h"
 #include "extension/sql/remote_backup.h"
-#include "extension/sql/row_table.h"
 #include "extension/sql/start_function.h"
+#include "extension/sql/tables.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {

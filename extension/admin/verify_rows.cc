@@ -1,13 +1,8 @@
-#include "extension/sql/verify_table.h"
-
 #include <algorithm>
 #include <cinttypes>
 #include <cstdio>
 
-#include "codec/base/clock.h"
-#include "extension/sql/connection_node.h"
-#include "extension/sql/interrupt_probe.h"
-#include "raft/node.h"
+#include "extension/admin/table_rows.h"
 #include "vfs/replica/verification.h"
 
 namespace dqlite::extension {
@@ -94,18 +89,8 @@ Result<SqlRows> verify_copies(LocalNode& node, const CommandCall& call) {
   return rows;
 }
 
-Result<SqlRows> verified_rows(sqlite3* handle, const ConnectionNode& node) {
-  InterruptProbe probe(handle);
-  return node.run(kVerifyCommand, {.is_cancelled = [&probe] { return probe.is_interrupted(); }});
-}
-
 }  // namespace
 
 const AdminCommand kVerifyCommand = {"dqlite_verify", verify_copies};
-const RowTable kVerifyTable = {
-    "dqlite_verify",
-    "CREATE TABLE dqlite_verify(member INTEGER, address TEXT, database TEXT, log_index INTEGER, pages INTEGER, "
-    "checksum TEXT, result TEXT, problem TEXT)",
-    verified_rows, true};
 
 }  // namespace dqlite::extension

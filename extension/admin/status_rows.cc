@@ -1,67 +1,14 @@
-#include "extension/sql/status_table.h"
-
 #include <unistd.h>
 
 #include <algorithm>
 #include <cinttypes>
 #include <cstdio>
 
-#include "codec/base/clock.h"
+#include "extension/admin/table_rows.h"
 #include "extension/node/node_condition.h"
-#include "extension/process/host_watcher.h"
-#include "extension/sql/cluster_table.h"
-#include "extension/sql/connection_node.h"
-#include "raft/node.h"
 
 namespace dqlite::extension {
 namespace {
-
-// The names that a guest shows even if no host answers.
-constexpr const char* kStatusNames[] = {"directory",
-                                        "node_id",
-                                        "cluster_id",
-                                        "state",
-                                        "role",
-                                        "term",
-                                        "leader",
-                                        "leader_address",
-                                        "listen",
-                                        "listening_on",
-                                        "join_target",
-                                        "timeout_ms",
-                                        "boot_counter",
-                                        "commit_index",
-                                        "applied_index",
-                                        "durable_index",
-                                        "last_index",
-                                        "log_start",
-                                        "log_bytes",
-                                        "log_bytes_dropped",
-                                        "syncs",
-                                        "messages_sent",
-                                        "transactions",
-                                        "transactions_per_sync",
-                                        "snapshot_received",
-                                        "snapshot_size",
-                                        "is_caught_up",
-                                        "fault",
-                                        "warning",
-                                        "clients",
-                                        "clients_problem",
-                                        "wal_frames",
-                                        "wal_bytes",
-                                        "checkpoint_index",
-                                        "checkpoints",
-                                        "checkpoint_waits_for",
-                                        "apply_waits_for",
-                                        "database",
-                                        "host_process",
-                                        "guests",
-                                        "writer",
-                                        "encryption",
-                                        "key",
-                                        "tls_library",
-                                        "advertise"};
 
 class Rows {
  public:
@@ -171,44 +118,6 @@ Result<SqlRows> describe_node(LocalNode& node, const CommandCall&) {
   return status_rows(node, facts.status, assess_health(facts));
 }
 
-// Returns the value of `name`, which is added as NULL if it is missing.
-SqlValue& status_value(SqlRows& rows, const std::string& name) {
-  for (SqlRow& row : rows) {
-    if (row.size() > 1 && text_at(row, 0) == name) return row[1];
-  }
-  return rows.emplace_back(SqlRow{name, nullptr})[1];
-}
-
-// Returns what a guest knows by itself.
-SqlRows describe_without_host(const ConnectionNode& node, const std::string& fault) {
-  SqlRows rows;
-  for (const char* name : kStatusNames) status_value(rows, name);
-  status_value(rows, "directory") = node.connection->node().directory();
-  if (node.is_stopped()) {
-    status_value(rows, "state") = state_name(raft::NodeState::kStopped);
-    return rows;
-  }
-  if (const int64_t host = node.watcher()->host_pid(); host != 0) status_value(rows, "host_process") = host;
-  status_value(rows, "fault") = fault;
-  status_value(rows, "warning") = fault;
-  return rows;
-}
-
-Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
-  HostWatcher* watcher = node.watcher();
-  // A host is not waited for if the reason for its silence is known.
-  std::string fault;
-  const auto has_fault = [&] { return !(fault = watcher->fault()).empty(); };
-  Result<SqlRows> rows =
-      watcher == nullptr ? node.run(kStatusCommand) : node.run(kStatusCommand, {.is_cancelled = has_fault});
-  if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().message() : fault);
-  SqlValue& process = status_value(*rows, "process");
-  if (!node.is_stopped()) process = node.local() != nullptr ? "host" : "guest";
-  status_value(*rows, "host_changes") =
-      static_cast<int64_t>(watcher == nullptr ? 0 : watcher->host_changes());
-  return rows;
-}
-
 }  // namespace
 
 SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
@@ -226,7 +135,5 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
 }
 
 const AdminCommand kStatusCommand = {"dqlite_status", describe_node};
-const RowTable kStatusTable = {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)",
-                               rows_of_status};
 
 }  // namespace dqlite::extension

@@ -1,6 +1,4 @@
-#include "extension/sql/cluster_table.h"
-
-#include "extension/sql/connection_node.h"
+#include "extension/admin/table_rows.h"
 #include "raft/core/configuration.h"
 
 namespace dqlite::extension {
@@ -11,10 +9,6 @@ Result<SqlRows> list_members(LocalNode& node, const CommandCall&) {
   for (const raft::MemberStatus& member : node.consensus().status().members)
     all.push_back(cluster_row(member));
   return all;
-}
-
-Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
-  return node.run(kClusterCommand);
 }
 
 }  // namespace
@@ -58,11 +52,5 @@ const char* role_of(const raft::MemberStatus& status) {
 }
 
 const AdminCommand kClusterCommand = {"dqlite_cluster", list_members};
-const RowTable kClusterTable = {
-    "dqlite_cluster",
-    "CREATE TABLE dqlite_cluster(id INTEGER, address TEXT, role TEXT, is_leader INTEGER, is_self INTEGER, "
-    "match_index INTEGER, last_contact_ms INTEGER, "
-    "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT, version TEXT)",
-    rows_of_cluster};
 
 }  // namespace dqlite::extension

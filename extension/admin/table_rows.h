@@ -1,0 +1,26 @@
+// The rows of the tables dqlite_cluster, dqlite_status and dqlite_verify; docs/reference.md describes them.
+#pragma once
+
+#include "extension/admin/admin_command.h"
+
+namespace dqlite::extension {
+
+// Returns one row for each member, as this node knows it, and no row on a new node.
+extern const AdminCommand kClusterCommand;
+// Returns names and values. Every name is always there, with NULL for an unknown value; `database` has one row for each
+// database. A value of the consensus is a field of raft::NodeStatus.
+extern const AdminCommand kStatusCommand;
+// Has every member read its copies of all databases, and returns one row for each member and database.
+extern const AdminCommand kVerifyCommand;
+
+constexpr const char* kClusterColumns[] = {
+    "id",     "address", "role", "is_leader", "is_self", "match_index", "last_contact_ms", "failure_domain",
+    "weight", "problem", "key",  "url",       "version"};
+// Returns a value for each of kClusterColumns.
+SqlRow cluster_row(const raft::MemberStatus& status);
+// Returns "voter", "standby" or "spare"; for this node after its removal "removed".
+const char* role_of(const raft::MemberStatus& status);
+// Returns the rows of dqlite_status that do not depend on the process that asks.
+SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Health& health);
+
+}  // namespace dqlite::extension

@@ -1,0 +1,208 @@
+#include "extension/sql/tables.h"
+
+#include <utility>
+
+#include "extension/admin/table_rows.h"
+#include "extension/node/node_condition.h"
+#include "extension/sql/connection_node.h"
+#include "extension/sql/interrupt_probe.h"
+#include "extension/sql/read_only_table.h"
+#include "vfs/sqlite/error_codes.h"
+
+namespace dqlite::extension {
+namespace {
+
+struct RowTable {
+  const char* name;
+  const char* declaration;  // CREATE TABLE x(...), as sqlite3_declare_vtab() expects it
+  // Computes the rows. kBusy: sqlite3_interrupt() was called.
+  Result<SqlRows> (*rows)(sqlite3* handle, const ConnectionNode& node);
+  // True if the rows take long, or come from other members. SQLite then reads the table only once in a join,
+  // and refuses it in views and triggers.
+  bool is_costly = false;
+};
+
+// The names that a guest shows even if no host answers.
+constexpr const char* kStatusNames[] = {"directory",
+                                        "node_id",
+                                        "cluster_id",
+                                        "state",
+                                        "role",
+                                        "term",
+                                        "leader",
+                                        "leader_address",
+                                        "listen",
+                                        "listening_on",
+                                        "join_target",
+                                        "timeout_ms",
+                                        "boot_counter",
+                                        "commit_index",
+                                        "applied_index",
+                                        "durable_index",
+                                        "last_index",
+                                        "log_start",
+                                        "log_bytes",
+                                        "log_bytes_dropped",
+                                        "syncs",
+                                        "messages_sent",
+                                        "transactions",
+                                        "transactions_per_sync",
+                                        "snapshot_received",
+                                        "snapshot_size",
+                                        "is_caught_up",
+                                        "fault",
+                                        "warning",
+                                        "clients",
+                                        "clients_problem",
+                                        "wal_frames",
+                                        "wal_bytes",
+                                        "checkpoint_index",
+                                        "checkpoints",
+                                        "checkpoint_waits_for",
+                                        "apply_waits_for",
+                                        "database",
+                                        "host_process",
+                                        "guests",
+                                        "writer",
+                                        "encryption",
+                                        "key",
+                                        "tls_library",
+                                        "advertise"};
+
+Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
+  return node.run(kClusterCommand);
+}
+
+// Returns the value of `name`, which is added as NULL if it is missing.
+SqlValue& status_value(SqlRows& rows, const std::string& name) {
+  for (SqlRow& row : rows) {
+    if (row.size() > 1 && text_at(row, 0) == name) return row[1];
+  }
+  return rows.emplace_back(SqlRow{name, nullptr})[1];
+}
+
+// Returns what a guest knows by itself.
+SqlRows describe_without_host(const ConnectionNode& node, const std::string& fault) {
+  SqlRows rows;
+  for (const char* name : kStatusNames) status_value(rows, name);
+  status_value(rows, "directory") = node.connection->node().directory();
+  if (node.is_stopped()) {
+    status_value(rows, "state") = state_name(raft::NodeState::kStopped);
+    return rows;
+  }
+  if (const int64_t host = node.watcher()->host_pid(); host != 0) status_value(rows, "host_process") = host;
+  status_value(rows, "fault") = fault;
+  status_value(rows, "warning") = fault;
+  return rows;
+}
+
+Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
+  HostWatcher* watcher = node.watcher();
+  // A host is not waited for if the reason for its silence is known.
+  std::string fault;
+  const auto has_fault = [&] { return !(fault = watcher->fault()).empty(); };
+  Result<SqlRows> rows =
+      watcher == nullptr ? node.run(kStatusCommand) : node.run(kStatusCommand, {.is_cancelled = has_fault});
+  if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().message() : fault);
+  SqlValue& process = status_value(*rows, "process");
+  if (!node.is_stopped()) process = node.local() != nullptr ? "host" : "guest";
+  status_value(*rows, "host_changes") =
+      static_cast<int64_t>(watcher == nullptr ? 0 : watcher->host_changes());
+  return rows;
+}
+
+Result<SqlRows> verified_rows(sqlite3* handle, const ConnectionNode& node) {
+  InterruptProbe probe(handle);
+  return node.run(kVerifyCommand, {.is_cancelled = [&probe] { return probe.is_interrupted(); }});
+}
+
+constexpr RowTable kTables[] = {
+    {"dqlite_cluster",
+     "CREATE TABLE dqlite_cluster(id INTEGER, address TEXT, role TEXT, is_leader INTEGER, is_self INTEGER, "
+     "match_index INTEGER, last_contact_ms INTEGER, "
+     "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT, version TEXT)",
+     rows_of_cluster},
+    {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)", rows_of_status},
+    {"dqlite_verify",
+     "CREATE TABLE dqlite_verify(member INTEGER, address TEXT, database TEXT, log_index INTEGER, pages INTEGER, "
+     "checksum TEXT, result TEXT, problem TEXT)",
+     verified_rows, true},
+};
+
+struct Table : ReadOnlyTable {
+  Table(sqlite3* connection, void* registered)
+      : ReadOnlyTable(connection), definition(*static_cast<const RowTable*>(registered)) {}
+
+  int declare() const {
+    if (int rc = sqlite3_declare_vtab(handle, definition.declaration); rc != SQLITE_OK) return rc;
+    if (definition.is_costly) sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
+    return SQLITE_OK;
+  }
+
+  // There are few rows and no index, so every query reads all of them.
+  int best_index(sqlite3_index_info* info) const {
+    info->estimatedCost = definition.is_costly ? 1e12 : 100;
+    info->estimatedRows = 30;
+    return SQLITE_OK;
+  }
+
+  const RowTable& definition;
+};
+
+struct Cursor : sqlite3_vtab_cursor {
+  int filter(int, sqlite3_value**) {
+    auto& table = *static_cast<Table*>(pVtab);
+    vfs::pass_on_log_lines();
+    const Result<ConnectionNode> node = node_of_connection(table.handle);
+    Result<SqlRows> computed = node ? table.definition.rows(table.handle, *node) : node.status();
+    if (!computed) {
+      const Status& status = computed.status();
+      return table.fail(status.code() == Code::kBusy ? SQLITE_INTERRUPT : result_code(status),
+                        status.message());
+    }
+    rows = std::move(*computed);
+    position = 0;
+    return SQLITE_OK;
+  }
+
+  int next() {
+    position++;
+    return SQLITE_OK;
+  }
+
+  [[nodiscard]] bool is_at_end() const { return position >= rows.size(); }
+
+  int column(sqlite3_context* context, int number) const {
+    return_column(context, rows[position], static_cast<size_t>(number));
+    return SQLITE_OK;
+  }
+
+  [[nodiscard]] sqlite3_int64 row_id() const { return static_cast<sqlite3_int64>(position) + 1; }
+
+  SqlRows rows;
+  size_t position = 0;
+};
+
+}  // namespace
+
+void return_column(sqlite3_context* context, const SqlRow& row, size_t column) {
+  if (const auto* integer = value_at<int64_t>(row, column)) {
+    sqlite3_result_int64(context, *integer);
+  } else if (const auto* real = value_at<double>(row, column)) {
+    sqlite3_result_double(context, *real);
+  } else if (const auto* text = value_at<std::string>(row, column)) {
+    sqlite3_result_text(context, text->data(), static_cast<int>(text->size()), SQLITE_TRANSIENT);
+  }
+}
+
+int register_tables(sqlite3* handle) {
+  static const sqlite3_module module = ReadOnlyModule<Table, Cursor>::make();
+  for (const RowTable& table : kTables) {
+    const int rc =
+        sqlite3_create_module_v2(handle, table.name, &module, const_cast<RowTable*>(&table), nullptr);
+    if (rc != SQLITE_OK) return rc;
+  }
+  return SQLITE_OK;
+}
+
+}  // namespace dqlite::extension
