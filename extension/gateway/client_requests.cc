@@ -8,7 +8,6 @@
 #include "extension/gateway/client_database.h"
 #include "extension/gateway/result_stream.h"
 #include "extension/gateway/sql_text.h"
-#include "extension/sql/remote_failure.h"
 #include "vfs/sqlite/connection_registry.h"
 
 namespace dqlite::extension {

@@ -6,12 +6,13 @@
 #include <cstdlib>
 #include <iterator>
 
-#include "extension/sql/query_table.h"
-
 namespace dqlite::extension {
 namespace {
 
 using raft::tls::Rights;
+
+// Each client has a thread and one connection.
+thread_local const sqlite3* client_connection = nullptr;
 
 enum class Caller : uint8_t { kWriter, kNode, kNobody };
 
@@ -99,12 +100,17 @@ int disable_function(sqlite3* handle, const char* name) {
 // The authorizer is not enough: SQLite does not ask it about the DEFAULT of a temporary table, nor about a table
 // that is read only through USING.
 int limit_rights(sqlite3* handle, ClientRights& client) {
+  client_connection = handle;
   sqlite3_set_authorizer(handle, judge_action, &client);
   for (const LimitedFunction& function : kLimitedFunctions) {
     if (may_call(function, client.rights)) continue;
     if (int rc = disable_function(handle, function.name); rc != SQLITE_OK) return rc;
   }
-  return disable_query_table(handle);
+  return SQLITE_OK;
+}
+
+bool is_client_connection(const sqlite3* handle) {
+  return handle == client_connection;
 }
 
 }  // namespace dqlite::extension

@@ -19,7 +19,9 @@ struct ClientRights {
   int busy_timeout_ms = 0;  // how long the client waits for the write turn
 };
 
-// `client` must live as long as the handle. Returns an SQLite result code.
+// Called on the thread that uses `handle`. `client` must live as long as the handle. Returns an SQLite result code.
 [[nodiscard]] int limit_rights(sqlite3* handle, ClientRights& client);
+// True if this thread has limited the rights of `handle`. dqlite_query() refuses such a connection.
+bool is_client_connection(const sqlite3* handle);
 
 }  // namespace dqlite::extension

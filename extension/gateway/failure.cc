@@ -1,6 +1,5 @@
 #include "extension/gateway/failure.h"
 
-#include "extension/sql/connection_node.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
@@ -26,6 +25,37 @@ bool is_of_this_vfs(int code) {
 }
 
 }  // namespace
+
+int result_code(const Status& status) {
+  switch (status.code()) {
+    case Code::kOk:
+      return SQLITE_OK;
+    case Code::kNotLeader:
+      return vfs::kNotLeader;
+    case Code::kNoQuorum:
+      return vfs::kNoQuorum;
+    case Code::kUnknown:
+      return vfs::kLeadershipLost;
+    case Code::kNotCommitted:
+      return vfs::kNotCommitted;
+    case Code::kFull:
+      return SQLITE_FULL;
+    case Code::kCorrupt:
+    case Code::kIo:
+    case Code::kUnsupported:
+    case Code::kPoisoned:
+      return vfs::kNodeFailed;
+    case Code::kInvalid:
+    case Code::kRefused:
+    case Code::kNotFound:
+    case Code::kBusy:
+    case Code::kTimeout:
+      break;
+  }
+  // Mistakes of the caller and time-outs remain. They are not SQLITE_BUSY, for which shells and drivers show
+  // a text of their own instead of the sentence.
+  return SQLITE_ERROR;
+}
 
 codec::ClientFailure failure_of(sqlite3* handle) {
   const int code = sqlite3_extended_errcode(handle);

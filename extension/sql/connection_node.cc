@@ -3,7 +3,6 @@
 #include "extension/process/node_registry.h"
 #include "extension/sharing/remote_call.h"
 #include "vfs/sqlite/connection_registry.h"
-#include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 
@@ -38,37 +37,6 @@ Result<SqlRows> ConnectionNode::run(const AdminCommand& command, CommandCall cal
   call.timeout_ms = connection->options().timeout_ms;
   LocalNode* node = local();
   return node != nullptr ? run_locally(command, *node, call) : call_host(watcher()->guest(), command, call);
-}
-
-int result_code(const Status& status) {
-  switch (status.code()) {
-    case Code::kOk:
-      return SQLITE_OK;
-    case Code::kNotLeader:
-      return vfs::kNotLeader;
-    case Code::kNoQuorum:
-      return vfs::kNoQuorum;
-    case Code::kUnknown:
-      return vfs::kLeadershipLost;
-    case Code::kNotCommitted:
-      return vfs::kNotCommitted;
-    case Code::kFull:
-      return SQLITE_FULL;
-    case Code::kCorrupt:
-    case Code::kIo:
-    case Code::kUnsupported:
-    case Code::kPoisoned:
-      return vfs::kNodeFailed;
-    case Code::kInvalid:
-    case Code::kRefused:
-    case Code::kNotFound:
-    case Code::kBusy:
-    case Code::kTimeout:
-      break;
-  }
-  // Mistakes of the caller and time-outs remain. They are not SQLITE_BUSY, for which shells and drivers show
-  // a text of their own instead of the sentence.
-  return SQLITE_ERROR;
 }
 
 }  // namespace dqlite::extension

@@ -34,7 +34,4 @@ struct ConnectionNode {
 // before fork().
 Result<ConnectionNode> node_of_connection(sqlite3* handle);
 
-// Returns the SQLite result code for a function or table that failed.
-int result_code(const Status& status);
-
 }  // namespace dqlite::extension

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "extension/gateway/client_rights.h"
 #include "extension/node/json_text.h"
 #include "extension/sql/leader_database.h"
 #include "extension/sql/read_only_table.h"
@@ -136,11 +137,12 @@ int QueryCursor::take_rows(const std::optional<RemoteFailure>& failure, ByteView
 }
 
 int QueryCursor::filter(int count, sqlite3_value** values) {
+  auto& table = *static_cast<QueryTable*>(pVtab);
+  if (is_client_connection(table.handle)) return table.fail(SQLITE_AUTH, "not authorized");
   std::optional<std::string> location;
   if (sqlite3_value_type(values[0]) != SQLITE_NULL) {
     location = reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
   }
-  auto& table = *static_cast<QueryTable*>(pVtab);
   const unsigned char* sql = sqlite3_value_text(values[1]);
   if (sql == nullptr) return table.fail(SQLITE_ERROR, "the statement for dqlite_query() is NULL");
   codec::ClientRequest request{.type = codec::RequestType::kQuerySql, .schema = 1};
@@ -176,18 +178,7 @@ int QueryCursor::column(sqlite3_context* context, int number) const {
   return SQLITE_OK;
 }
 
-struct RefusingCursor : QueryCursor {
-  int filter(int, sqlite3_value**) {
-    return static_cast<QueryTable*>(pVtab)->fail(SQLITE_AUTH, "not authorized");
-  }
-};
-
 }  // namespace
-
-int disable_query_table(sqlite3* handle) {
-  static const sqlite3_module module = ReadOnlyModule<QueryTable, RefusingCursor>::make();
-  return sqlite3_create_module_v2(handle, "dqlite_query", &module, nullptr, nullptr);
-}
 
 int register_query_table(sqlite3* handle) {
   static const sqlite3_module module = ReadOnlyModule<QueryTable, QueryCursor>::make();

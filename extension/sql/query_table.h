@@ -10,7 +10,5 @@
 namespace dqlite::extension {
 
 int register_query_table(sqlite3* handle);
-// Makes every use of the table fail with SQLITE_AUTH.
-int disable_query_table(sqlite3* handle);
 
 }  // namespace dqlite::extension

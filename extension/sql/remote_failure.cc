@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "extension/gateway/failure.h"
+
 namespace dqlite::extension {
 namespace {
 

@@ -7,9 +7,6 @@
 
 namespace dqlite::extension {
 
-// The refusal of several statements where one is expected, in the words of Canonical's dqlite. None was run.
-inline constexpr const char* kStatementTail = "nonempty statement tail";
-
 struct RemoteFailure {
   int code = SQLITE_ERROR;
   std::string message;

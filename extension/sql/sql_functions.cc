@@ -7,6 +7,7 @@
 
 #include "codec/base/clock.h"
 #include "extension/admin/node_commands.h"
+#include "extension/gateway/failure.h"
 #include "extension/process/exit_handler.h"
 #include "extension/process/host_watcher.h"
 #include "extension/process/node_registry.h"

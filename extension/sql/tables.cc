@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "extension/admin/table_rows.h"
+#include "extension/gateway/failure.h"
 #include "extension/node/node_condition.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
