@@ -7,15 +7,14 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <condition_variable>
 #include <cstring>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <system_error>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "codec/base/socket_stream.h"
 #include "codec/base/thread.h"
 #include "raft/net/address.h"
@@ -30,9 +29,9 @@ constexpr milliseconds kHeadStart{250};  // how long each address is tried alone
 
 // The result of a name lookup. It runs on a thread of its own, since a lookup that hangs cannot be cancelled.
 struct Lookup {
-  std::mutex mutex;
-  std::condition_variable changed;
-  std::optional<Result<Addresses>> found;
+  Mutex mutex;
+  Condition changed;
+  std::optional<Result<Addresses>> found DQLITE_GUARDED_BY(mutex);
 };
 
 Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point deadline, const Pause& pause) {
@@ -41,7 +40,7 @@ Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point dead
   try {
     base::start_thread("dqlite-resolve", [lookup, host] {
       Result<Addresses> found = raft::net::resolve_blocking(host);
-      std::lock_guard lock(lookup->mutex);
+      const MutexLock lock(lookup->mutex);
       lookup->found = std::move(found);
       lookup->changed.notify_all();
     }).detach();
@@ -51,9 +50,10 @@ Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point dead
   while (true) {
     const Clock::time_point now = Clock::now();
     {
-      std::unique_lock lock(lookup->mutex);
-      lookup->changed.wait_until(lock, std::min(deadline, now + kPauseInterval),
-                                 [&] { return lookup->found.has_value(); });
+      const MutexLock lock(lookup->mutex);
+      while (!lookup->found &&
+             lookup->changed.wait_until(lookup->mutex, std::min(deadline, now + kPauseInterval))) {
+      }
       if (lookup->found) return std::move(*lookup->found);
     }
     if (now >= deadline)

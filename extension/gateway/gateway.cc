@@ -55,12 +55,12 @@ void Gateway::begin() {
   if (const std::string reason = why_no_service(); !reason.empty())
     return node_.clients().set_problem("clients are not served: " + reason);
   remove_old_dumps(node_.databases().paths().node_directory);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   accepts_ = true;
 }
 
 void Gateway::client_arrived(raft::net::ClientArrival arrival) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!accepts_) return refuse(arrival);
   if (threads_ >= node_.client_limits().clients) {
     node_.clients().set_problem("a client was refused, since " + std::to_string(threads_) +
@@ -76,7 +76,7 @@ void Gateway::client_arrived(raft::net::ClientArrival arrival) {
   }
 }
 
-// Requires mutex_. Throws if no thread can be started, and leaves `arrival` as it was then.
+// Throws if no thread can be started, and leaves `arrival` as it was then.
 void Gateway::start(raft::net::ClientArrival& arrival) {
   const auto passed = std::make_shared<raft::net::ClientArrival>(std::move(arrival));
   try {
@@ -98,7 +98,7 @@ Result<int> Gateway::connect_own() {
     return Status(Code::kBusy, std::string("no socket is to be had: ") + std::strerror(errno));
   }
   try {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     raft::net::ClientArrival arrival{ends[1]};
     start(arrival);
     return ends[0];
@@ -121,13 +121,13 @@ void Gateway::serve(raft::net::ClientArrival arrival) {
   try {
     ClientSocket socket(std::move(arrival), descriptors_, service_, node_.client_limits().idle_ms);
     {
-      std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       sockets_.insert(&socket);
       node_.clients().set_connected(sockets_.size());
     }
     struct Listed {
       ~Listed() {
-        std::lock_guard lock(gateway.mutex_);
+        const MutexLock lock(gateway.mutex_);
         gateway.sockets_.erase(&socket);
         gateway.node_.clients().set_connected(gateway.sockets_.size());
       }
@@ -138,14 +138,14 @@ void Gateway::serve(raft::net::ClientArrival arrival) {
   } catch (const std::exception& error) {
     base::queue_log(std::string("a client's connection was ended: ") + error.what());
   }
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   threads_--;
   changed_.notify_all();
 }
 
 void Gateway::end_service(Deadline deadline) {
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     accepts_ = false;
   }
   service_.end(Service::Phase::kNodeStops);
@@ -154,7 +154,7 @@ void Gateway::end_service(Deadline deadline) {
 
 // False: a client may still lack an answer.
 bool Gateway::end_by_reset() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   bool has_all = true;
   for (ClientSocket* socket : sockets_) has_all &= socket->end_by_reset();
   return has_all;
@@ -168,13 +168,9 @@ void Gateway::stop(Deadline deadline) {
   }
   // When the process ends, requests are answered to the last; its end closes the sockets.
   if (service_.phase() == Service::Phase::kProcessExits) return;
-  std::unique_lock lock(mutex_);
+  const MutexLock lock(mutex_);
   for (ClientSocket* socket : sockets_) socket->hang_up();
-  const auto ended = [this] { return threads_ == 0; };
-  if (deadline == Deadline::max()) {
-    changed_.wait(lock, ended);
-  } else {
-    changed_.wait_until(lock, deadline, ended);
+  while (threads_ != 0 && changed_.wait_until(mutex_, deadline)) {
   }
 }
 

@@ -6,12 +6,11 @@
 // single thread. Like all threads of the node they block every signal.
 #pragma once
 
-#include <condition_variable>
-#include <mutex>
 #include <set>
 #include <string>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/member_numbers.h"
@@ -53,7 +52,7 @@ class Gateway {
   void close_after_fork() { descriptors_.close_all(); }
 
  private:
-  void start(raft::net::ClientArrival& arrival);
+  void start(raft::net::ClientArrival& arrival) DQLITE_REQUIRES(mutex_);
   void serve(raft::net::ClientArrival arrival);
   void refuse(raft::net::ClientArrival& arrival);
   bool end_by_reset();
@@ -62,11 +61,11 @@ class Gateway {
   Service service_;
   MemberNumbers member_numbers_;
   base::Descriptors descriptors_;
-  std::mutex mutex_;  // guards what follows
-  std::condition_variable changed_;
-  bool accepts_ = false;  // true between `begin` and `end_service`
-  int threads_ = 0;
-  std::set<ClientSocket*> sockets_;
+  Mutex mutex_;
+  Condition changed_;
+  bool accepts_ DQLITE_GUARDED_BY(mutex_) = false;  // true between `begin` and `end_service`
+  int threads_ DQLITE_GUARDED_BY(mutex_) = 0;
+  std::set<ClientSocket*> sockets_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::extension

@@ -6,27 +6,28 @@
 
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <string>
+
+#include "codec/base/mutex.h"
 
 namespace dqlite::extension {
 
 class MemberNumbers {
  public:
   void note(uint64_t number, const std::string& address) {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     addresses_[number] = address;
   }
   // Returns an empty text if no client gave this number.
   std::string address_of(uint64_t number) {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const auto found = addresses_.find(number);
     return found == addresses_.end() ? "" : found->second;
   }
 
  private:
-  std::mutex mutex_;
-  std::map<uint64_t, std::string> addresses_;
+  Mutex mutex_;
+  std::map<uint64_t, std::string> addresses_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::extension

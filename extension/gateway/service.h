@@ -8,10 +8,9 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
-#include <mutex>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 
 namespace dqlite::extension {
 
@@ -50,10 +49,10 @@ class Service {
   void count_answer(int change);
 
   std::atomic<Phase> phase_{Phase::kServing};
-  std::mutex mutex_;  // guards what follows
-  std::condition_variable emptied_;
-  int inside_ = 0;
-  int answers_ = 0;
+  Mutex mutex_;
+  Condition emptied_;
+  int inside_ DQLITE_GUARDED_BY(mutex_) = 0;
+  int answers_ DQLITE_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace dqlite::extension

@@ -63,7 +63,7 @@ Status Server::listen(const std::string& address) {
 }
 
 void Server::begin() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   phase_ = Phase::kServing;
   try {
     if (listener_) start_thread();
@@ -78,7 +78,7 @@ void Server::take(int socket, ByteView first_bytes) noexcept {
     vfs::HeldDescriptor held(socket);
     std::list<Exchange> arrival;
     arrival.emplace_back(std::move(held), std::string(first_bytes.begin(), first_bytes.end()));
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (phase_ != Phase::kServing) return;
     if (!thread_.joinable()) start_thread();
     arrivals_.splice(arrivals_.end(), arrival);
@@ -90,13 +90,13 @@ void Server::take(int socket, ByteView first_bytes) noexcept {
 }
 
 void Server::stop() {
-  std::unique_lock lock(mutex_);
+  const MutexLock lock(mutex_);
   phase_ = Phase::kStopped;
-  std::thread thread = std::move(thread_);
-  if (thread.joinable()) wake();
-  lock.unlock();
-  if (thread.joinable()) thread.join();
-  lock.lock();
+  if (std::thread thread = std::move(thread_); thread.joinable()) {
+    wake();
+    const MutexUnlock unlock(mutex_);
+    thread.join();
+  }
   arrivals_.clear();
   exchanges_.clear();
   listener_.reset();
@@ -104,7 +104,7 @@ void Server::stop() {
   wake_receiver_.reset();
 }
 
-// Needs the mutex. Throws if the system refuses something.
+// Throws if the system refuses something.
 void Server::start_thread() {
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | kSocketFlags, 0, ends) != 0)
@@ -135,7 +135,7 @@ void Server::run() {
 bool Server::take_arrivals() {
   std::list<Exchange> arrivals;
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (phase_ == Phase::kStopped) return false;
     arrivals.swap(arrivals_);
   }

@@ -7,11 +7,11 @@
 #pragma once
 
 #include <list>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <thread>
 
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "codec/bytes.h"
 #include "extension/http/exchange.h"
@@ -39,7 +39,7 @@ class Server {
  private:
   enum class Phase : uint8_t { kNew, kServing, kStopped };
 
-  void start_thread();
+  void start_thread() DQLITE_REQUIRES(mutex_);
   void wake();
   void run();
   bool take_arrivals();
@@ -56,10 +56,10 @@ class Server {
   std::list<Exchange> exchanges_;  // the oldest comes first
   Deadline accepts_from_;          // a pause, after the process has run out of descriptors
 
-  std::mutex mutex_;  // guards what follows
-  Phase phase_ = Phase::kNew;
-  std::list<Exchange> arrivals_;
-  std::thread thread_;
+  Mutex mutex_;
+  Phase phase_ DQLITE_GUARDED_BY(mutex_) = Phase::kNew;
+  std::list<Exchange> arrivals_ DQLITE_GUARDED_BY(mutex_);
+  std::thread thread_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::extension::http

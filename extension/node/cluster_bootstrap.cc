@@ -32,7 +32,7 @@ Status ClusterBootstrap::found(Deadline deadline) {
 }
 
 Status ClusterBootstrap::found_by_force(Deadline deadline) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   // A checkpoint record in a new node is left of an adoption that was cut off before the cluster was founded.
   bool adopted = node_.node_state() == NodeState::kNew && !empty_founded_ && has_records();
   if (!adopted && node_.node_state() == NodeState::kNew && joining_ == 0) {
@@ -47,7 +47,7 @@ Status ClusterBootstrap::found_by_force(Deadline deadline) {
 }
 
 Status ClusterBootstrap::adopt(vfs::Database& database, Deadline deadline) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (database.id() != 0) return Status::ok();  // another thread has adopted it meanwhile
   const std::string& name = database.name();
   NodeState node_state = node_.node_state();
@@ -90,7 +90,7 @@ Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
   if (Status status = begin_join(targets->size()); !status) return status;
   Status joined = node_.join(address, deadline);
   if (joined) joined = await_leader(deadline);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   joining_--;
   return joined;
 }
@@ -119,7 +119,7 @@ Status ClusterBootstrap::found_without_missing(Deadline deadline) {
 }
 
 Status ClusterBootstrap::begin_join(size_t addresses) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (node_.node_state() == NodeState::kNew && databases_.has_data()) {
     return {Code::kRefused, "the databases in " + databases_.paths().directory +
                                 " hold data of their own, which a join would lose: "

@@ -6,10 +6,10 @@
 // meanwhile. Nothing else takes the mutex. Called on application threads.
 #pragma once
 
-#include <mutex>
 #include <string>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "extension/node/founding_gate.h"
 #include "raft/node.h"
 #include "vfs/replica/database_set.h"
@@ -48,9 +48,10 @@ class ClusterBootstrap {
   vfs::DatabaseSet& databases_;
   FoundingGate& gate_;
   const std::string listen_;
-  std::mutex mutex_;            // serialises decisions; guards what follows
-  bool empty_founded_ = false;  // an empty cluster was begun, and may complete after a time-out
-  int joining_ = 0;             // joins in progress
+  Mutex mutex_;  // serializes the decisions
+  bool empty_founded_ DQLITE_GUARDED_BY(mutex_) =
+      false;  // an empty cluster was begun, and may complete after a time-out
+  int joining_ DQLITE_GUARDED_BY(mutex_) = 0;  // joins in progress
 };
 
 }  // namespace dqlite::extension

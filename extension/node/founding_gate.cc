@@ -33,7 +33,7 @@ FoundingGate::FoundingGate(vfs::DatabaseSet& databases, RememberedParameters& re
 }
 
 void FoundingGate::begin(const raft::Node& node) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   node_ = &node;
   reconsider();
 }
@@ -44,7 +44,7 @@ Status FoundingGate::expect_join(size_t addresses) {
 }
 
 Status FoundingGate::expect(size_t machines) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (machines == machines_) return Status::ok();
   if (Status stored = store(machines); !stored) return stored;
   machines_ = machines;
@@ -60,19 +60,19 @@ Status FoundingGate::store(size_t machines) {
 }
 
 void FoundingGate::leadership_gained(raft::Term term) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   held_term_ = term;
   reconsider();
 }
 
 void FoundingGate::leadership_lost() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   held_term_ = 0;
   databases_.leadership_lost();
 }
 
 void FoundingGate::members_changed() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   reconsider();
 }
 
@@ -99,7 +99,7 @@ void FoundingGate::reconsider() {
 }
 
 bool FoundingGate::is_closed() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return required_voters() > 1 && node_->status().identity.node_id == kFounderId;
 }
 

@@ -13,10 +13,10 @@
 #pragma once
 
 #include <atomic>
-#include <mutex>
 #include <optional>
 #include <string>
 
+#include "codec/base/mutex.h"
 #include "extension/node/remembered_parameters.h"
 #include "raft/node.h"
 #include "vfs/replica/database_set.h"
@@ -49,14 +49,14 @@ class FoundingGate {
 
  private:
   Status expect(size_t machines);
-  Status store(size_t machines);
-  void reconsider();
+  Status store(size_t machines) DQLITE_REQUIRES(mutex_);
+  void reconsider() DQLITE_REQUIRES(mutex_);
   [[nodiscard]] size_t required_voters() const;
 
   vfs::DatabaseSet& databases_;
   const size_t voters_;
-  std::mutex mutex_;  // serialises changes of what follows; taken before DatabaseSet::applying
-  const raft::Node* node_ = nullptr;
+  Mutex mutex_;  // serializes changes of the atomics, too; taken before DatabaseSet::applying
+  const raft::Node* node_ DQLITE_GUARDED_BY(mutex_) = nullptr;
   std::atomic<size_t> machines_{0};       // 0: the gate is open for good
   std::atomic<raft::Term> held_term_{0};  // a term of this leader that the databases do not know yet
 };

@@ -5,10 +5,9 @@
 #include <sys/socket.h>
 
 #include <algorithm>
-#include <condition_variable>
-#include <mutex>
 #include <optional>
 
+#include "codec/base/mutex.h"
 #include "codec/base/thread.h"
 #include "extension/client/secure_connector.h"
 #include "extension/node/node_condition.h"
@@ -42,10 +41,10 @@ Result<LeaseSocket> connect_for_leases(const std::string& address,
 
 // The attempt for the leader of one term. That for an older one is ignored when it ends.
 struct LeaderDialer::Attempts {
-  std::mutex mutex;
-  std::condition_variable ended;
-  uint64_t term = 0;  // 0: none is under way, or waits to be taken
-  std::optional<Result<LeaseSocket>> result;
+  Mutex mutex;
+  Condition ended;
+  uint64_t term DQLITE_GUARDED_BY(mutex) = 0;  // 0: none is under way, or waits to be taken
+  std::optional<Result<LeaseSocket>> result DQLITE_GUARDED_BY(mutex);
 };
 
 bool is_lease_client(ByteView first_bytes) {
@@ -86,20 +85,22 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   if (status.node_state == raft::NodeState::kStopped || status.node_state == raft::NodeState::kPoisoned)
     return Status(Code::kPoisoned, "this node has stopped");
   if (term == 0 || status.leader_address.empty()) return Status(Code::kNoQuorum, silence());
-  std::unique_lock lock(attempts_->mutex);
+  const MutexLock lock(attempts_->mutex);
   if (attempts_->term != term) {
     base::start_thread("dqlite-dial", [attempts = attempts_, term, address = status.leader_address,
                                        security = security_] {
       Result<LeaseSocket> socket = connect_for_leases(address, security);
-      std::lock_guard ended(attempts->mutex);
+      const MutexLock ended(attempts->mutex);
       if (attempts->term == term) attempts->result.emplace(std::move(socket));
       attempts->ended.notify_all();
     }).detach();
     attempts_->term = term;
     attempts_->result.reset();
   }
-  attempts_->ended.wait_until(lock, std::min(deadline, Clock::now() + kLeaderCheckInterval),
-                              [&] { return attempts_->result || attempts_->term != term; });
+  const Deadline until = std::min(deadline, Clock::now() + kLeaderCheckInterval);
+  while (!attempts_->result && attempts_->term == term &&
+         attempts_->ended.wait_until(attempts_->mutex, until)) {
+  }
   std::optional<Result<LeaseSocket>>& result = attempts_->result;
   if (!result || attempts_->term != term) return Status(Code::kTimeout, silence());
   Result<LeaseSocket> socket = std::move(*result);

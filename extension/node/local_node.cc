@@ -256,7 +256,7 @@ Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::O
 
 void LocalNode::add_notice(const std::string& notice) {
   base::queue_log(notice);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (notice_.empty()) notice_ = notice;
 }
 
@@ -264,7 +264,7 @@ void LocalNode::note_parameter_error(const vfs::OpenParameters& parameters) {
   if (parameters.parameter_error.empty()) return;
   std::string doubt = "a URI has a mistake: " + parameters.parameter_error;
   base::queue_log(doubt);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   parameter_error_ = std::move(doubt);
 }
 
@@ -285,7 +285,7 @@ HealthFacts LocalNode::health_facts() {
   facts.warnings.push_back(security_.warning());
   facts.warnings.push_back(databases_->permissions().warning());
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     facts.warnings.push_back(parameter_error_);
     facts.warnings.push_back(notice_);
   }

@@ -8,11 +8,11 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "extension/node/client_counts.h"
 #include "extension/node/cluster_bootstrap.h"
 #include "extension/node/leader_dialer.h"
@@ -133,9 +133,9 @@ class LocalNode {
   int timeout_ms_ = 0;
   std::optional<raft::Identity> previous_identity_;
 
-  std::mutex mutex_;
-  std::string notice_;
-  std::string parameter_error_;  // of the newest URI that had one
+  Mutex mutex_;
+  std::string notice_ DQLITE_GUARDED_BY(mutex_);
+  std::string parameter_error_ DQLITE_GUARDED_BY(mutex_);  // of the newest URI that had one
   std::atomic<bool> stopped_{false};
 
   // Members in the order in which they are created; each uses those above it.

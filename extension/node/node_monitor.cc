@@ -32,12 +32,12 @@ std::string without_amounts(const std::string& message) {
 }  // namespace
 
 std::vector<NodeMonitor::Sample> NodeMonitor::history() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return {history_.begin(), history_.end()};
 }
 
 std::vector<std::string> NodeMonitor::file_faults() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return file_faults_;
 }
 
@@ -52,7 +52,7 @@ void NodeMonitor::check_files(vfs::DatabaseSet& databases) {
       base::inode_at(directory + "/identity") == 0)
     faults.push_back(directory +
                      " was removed or moved while the node runs: put it back, or end the process");
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   file_faults_ = std::move(faults);
 }
 
@@ -72,7 +72,7 @@ void NodeMonitor::take_sample(vfs::HostAccess& access, vfs::DatabaseSet& databas
     sample.commit_ms = static_cast<double>(now.commit_us - before->commit_us) / 1000 /
                        static_cast<double>(now.commits - before->commits);
   }
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   history_.push_back(sample);
   if (history_.size() > kSamples) history_.pop_front();
 }

@@ -5,13 +5,13 @@
 #pragma once
 
 #include <deque>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "extension/node/health.h"
 #include "vfs/access/host_access.h"
 #include "vfs/replica/database_set.h"
@@ -50,9 +50,9 @@ class NodeMonitor {
 
   std::optional<Counters> counters_;  // at the last sample
   std::set<std::string> troubles_;    // those of the last look, without their amounts
-  std::mutex mutex_;                  // guards what follows
-  std::deque<Sample> history_;
-  std::vector<std::string> file_faults_;
+  Mutex mutex_;
+  std::deque<Sample> history_ DQLITE_GUARDED_BY(mutex_);
+  std::vector<std::string> file_faults_ DQLITE_GUARDED_BY(mutex_);
 };
 
 // Returns who has held a write lock for more than a second, or an empty text.

@@ -187,13 +187,13 @@ Result<Bytes> NodeReplicator::ask_leader(const Bytes& question, Deadline deadlin
 }
 
 bool NodeReplicator::was_silent(raft::NodeId id) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = silent_until_.find(id);
   return found != silent_until_.end() && Clock::now() < found->second;
 }
 
 void NodeReplicator::note_silence(raft::NodeId id) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   silent_until_[id] = Clock::now() + kSilenceRemembered;
 }
 

@@ -6,9 +6,9 @@
 
 #include <atomic>
 #include <map>
-#include <mutex>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "extension/node/cluster_bootstrap.h"
 #include "raft/node.h"
 #include "vfs/commit/replicator.h"
@@ -54,8 +54,8 @@ class NodeReplicator : public vfs::Replicator {
   ClusterBootstrap* cluster_bootstrap_ = nullptr;  // written before node_
   std::atomic<raft::Node*> node_{nullptr};
   std::atomic<bool> has_state_{false};
-  std::mutex mutex_;  // guards silent_until_
-  std::map<raft::NodeId, Deadline> silent_until_;
+  Mutex mutex_;
+  std::map<raft::NodeId, Deadline> silent_until_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::extension

@@ -67,11 +67,12 @@ Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
 }
 
 void HostWatcher::attach_former_host(LocalNode& node, HostWatcher* earlier) {
+  const MutexLock lock(mutex_);
   take_settings(settings_of(node), {});
   first_generation_ = dialer_.peer();
   guest_.inherit_names(node.access());
   if (earlier != nullptr) {
-    const std::lock_guard lock(earlier->mutex_);
+    const MutexLock earlier_lock(earlier->mutex_);
     own_parameters_.join = earlier->own_parameters_.join;
     backoff_ = earlier->backoff_;
     first_generation_ = earlier->first_generation_;
@@ -104,13 +105,12 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
   const Result<HostSettings> host = open_at_host(guest_, request, create, deadline, continues);
   if (!host) return host.status();
   const vfs::OpenParameters& parameters = request.parameters;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   take_settings(*host, parameters);
   accepted_.emplace(request.path.name, parameters);
   return Status::ok();
 }
 
-// Called with the mutex held, or before another thread knows this object.
 void HostWatcher::take_settings(const HostSettings& host, const vfs::OpenParameters& parameters) {
   timeout_ms_ = static_cast<int>(host.timeout_ms);
   listen_ = host.listen.empty() && parameters.listen ? listen_address(parameters, "") : host.listen;
@@ -126,7 +126,7 @@ void HostWatcher::take_settings(const HostSettings& host, const vfs::OpenParamet
 
 bool HostWatcher::was_accepted(const vfs::OpenRequest& request) {
   const vfs::OpenParameters& asked = request.parameters;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto [first, end] = accepted_.equal_range(request.path.name);
   return std::any_of(first, end, [&](const auto& entry) {
     const vfs::OpenParameters& known = entry.second;
@@ -148,7 +148,7 @@ void HostWatcher::set_serving(bool is_serving) {
 }
 
 Rank HostWatcher::announce() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Rank rank = Clock::now() < attached_at_ + kYouth ? Rank::kYoung : Rank::kOrdinary;
   if (::getpriority(PRIO_PROCESS, static_cast<id_t>(::getpid())) > 0) rank = Rank::kNice;
   if (serving_ > 0) rank = Rank::kServing;
@@ -202,10 +202,13 @@ void HostWatcher::consider_volunteering() {
   const ResignationCause cause = announced_resignation(paths_.node_directory);
   if (cause == ResignationCause::kNone && !is_volunteer_) return;
   if (!raft::DirectoryLock::holder(paths_.node_directory)) return;
-  std::unique_lock lock(mutex_);
-  const bool is_willing = may_host_ && !is_leaving_ && backoff_.allows(cause, Clock::now());
-  const std::string listen = listen_;
-  lock.unlock();
+  bool is_willing = false;
+  std::string listen;
+  {
+    const MutexLock lock(mutex_);
+    is_willing = may_host_ && !is_leaving_ && backoff_.allows(cause, Clock::now());
+    listen = listen_;
+  }
   is_volunteer_ =
       is_willing && (is_volunteer_ ? cause != ResignationCause::kNone : might_do_better(cause, listen));
   announce();
@@ -248,10 +251,10 @@ void HostWatcher::take_over() {
 
 Result<NodeServer*> HostWatcher::try_start() {
   if (Status same = dialer_.check_directory(); !same) return same;
-  std::unique_lock lock(mutex_);
+  const MutexLock lock(mutex_);
   const vfs::OpenParameters parameters = own_parameters_;
-  lock.unlock();
   try {
+    const MutexUnlock unlock(mutex_);
     return start_node_(parameters);
   } catch (const std::exception& error) {
     return Status(Code::kFull, std::string("the system refused memory or a thread: ") + error.what());
@@ -265,37 +268,37 @@ void HostWatcher::move_in(LocalNode& node) {
     if (!guest_.watch_host(step)) std::this_thread::sleep_until(step);
     return;
   }
-  std::unique_lock lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto accepted = accepted_;
-  lock.unlock();
   for (const auto& [name, parameters] : accepted) {
+    const MutexUnlock unlock(mutex_);
     // A database that nobody has written to is in no log. Connections report a failure when they move.
     (void)node.databases().open_database(name, true);
     // An access maps the new life, which pins the file for reads that are open in the old one [G8].
     (void)guest_.access(name, timeout_ms_);
   }
-  lock.lock();
   if (own_node_ == &node) guest_.supersede(node.access());
 }
 
 // --- resigning ---
 
 bool HostWatcher::cancel_take_over() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (guest_.successor() != nullptr) return false;
   own_node_ = nullptr;
   return true;
 }
 
 void HostWatcher::note_resignation(ResignationCause cause) {
-  std::unique_lock lock(mutex_);
-  backoff_.note_resignation(cause, Clock::now());
-  lock.unlock();
+  {
+    const MutexLock lock(mutex_);
+    backoff_.note_resignation(cause, Clock::now());
+  }
   announce();
 }
 
 ResignationBackoff HostWatcher::backoff() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return backoff_;
 }
 

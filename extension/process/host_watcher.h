@@ -12,10 +12,10 @@
 #include <atomic>
 #include <functional>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 
+#include "codec/base/mutex.h"
 #include "extension/process/node_server.h"
 #include "extension/sharing/generation_file.h"
 #include "extension/sharing/host_dialer.h"
@@ -71,7 +71,7 @@ class HostWatcher {
   Status ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
                   const std::function<bool()>& continues);
   bool was_accepted(const vfs::OpenRequest& request);
-  void take_settings(const HostSettings& host, const vfs::OpenParameters& parameters);
+  void take_settings(const HostSettings& host, const vfs::OpenParameters& parameters) DQLITE_REQUIRES(mutex_);
   Rank announce();
   [[nodiscard]] bool is_left_to_this_process();
 
@@ -105,12 +105,14 @@ class HostWatcher {
   int failures_ = 0;  // since there was a host
   Presence volunteer_presence_;
 
-  std::mutex mutex_;  // guards what follows
-  Presence presence_;
-  ResignationBackoff backoff_;
-  std::string listen_;
-  vfs::OpenParameters own_parameters_;                        // those that the directory does not remember
-  std::multimap<std::string, vfs::OpenParameters> accepted_;  // by name of the database
+  Mutex mutex_;
+  Presence presence_ DQLITE_GUARDED_BY(mutex_);
+  ResignationBackoff backoff_ DQLITE_GUARDED_BY(mutex_);
+  std::string listen_ DQLITE_GUARDED_BY(mutex_);
+  vfs::OpenParameters own_parameters_
+      DQLITE_GUARDED_BY(mutex_);  // those that the directory does not remember
+  std::multimap<std::string, vfs::OpenParameters> accepted_
+      DQLITE_GUARDED_BY(mutex_);  // by name of the database
 };
 
 }  // namespace dqlite::extension

@@ -120,14 +120,14 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
 Result<bool> NodeRegistry::enter_once(const std::string& directory, const vfs::OpenRequest& request,
                                       bool create) {
   {
-    std::unique_lock lock(mutex_);
-    opened_.wait(lock, [&] { return !opening_.contains(directory); });
+    const MutexLock lock(mutex_);
+    while (opening_.contains(directory)) opened_.wait(mutex_);
     if (find_access(directory) != nullptr) return false;
     opening_.insert(directory);
   }
   struct Opening {
     ~Opening() {
-      std::lock_guard lock(registry.mutex_);
+      const MutexLock lock(registry.mutex_);
       registry.opening_.erase(directory);
       registry.opened_.notify_all();
     }
@@ -244,7 +244,7 @@ HostWatcher* NodeRegistry::watcher_of(const vfs::NodeAccess& access) {
 
 void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
   const Deadline begin = Clock::now();
-  const std::lock_guard lock(stopping_);
+  const MutexLock lock(stopping_);
   if (HostWatcher* watcher = watcher_of(access)) watcher->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
   if (NodeServer* server = server_of(access)) server->stop(deadline);
@@ -252,7 +252,7 @@ void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
 
 // The connections are sent to the attachment first, so that the change of hosts finds them as guests.
 void NodeRegistry::resign(NodeServer& server, ResignationCause cause) {
-  const std::lock_guard lock(stopping_);
+  const MutexLock lock(stopping_);
   LocalNode& node = server.node();
   if (node.is_stopped()) return;
   base::queue_log("this process gives the node of " + node.directory() +
@@ -277,9 +277,14 @@ void NodeRegistry::stop_all(Deadline deadline) {
   GuestSession::freeze_all();
   const Deadline begin = Clock::now();
   // The wait is bounded, since a signal handler may call exit() within `stop`.
-  std::unique_lock lock(stopping_, std::defer_lock);
-  for (Backoff backoff; !lock.try_lock() && backoff.pause(deadline + kLastTakeOver);) {
+  for (Backoff backoff; !stopping_.try_lock();) {
+    if (!backoff.pause(deadline + kLastTakeOver)) return stop_each(begin, deadline);
   }
+  const MutexLock lock(stopping_, std::adopt_lock);
+  stop_each(begin, deadline);
+}
+
+void NodeRegistry::stop_each(Deadline begin, Deadline deadline) {
   for (HostWatcher* each = watchers_; each != nullptr; each = each->next) each->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
   NodeServer* const newest = first();

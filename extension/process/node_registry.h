@@ -8,13 +8,12 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
 
+#include "codec/base/mutex.h"
 #include "extension/process/host_watcher.h"
 #include "extension/process/node_server.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -52,14 +51,17 @@ class NodeRegistry : public vfs::NodeProvider {
                 bool create);
   std::unique_ptr<HostWatcher> new_watcher(const std::string& directory,
                                            std::optional<vfs::HeldDescriptor> socket);
+  void stop_each(Deadline begin, Deadline deadline);
   vfs::NodeAccess* find_access(const std::string& canonical_directory);
 
   std::atomic<NodeServer*> first_{nullptr};
   std::atomic<HostWatcher*> watchers_{nullptr};
-  std::mutex stopping_;            // held over `stop`, so that the process does not exit within it
-  std::mutex mutex_;               // guards opening_
-  std::set<std::string> opening_;  // directories whose node is being started or attached to
-  std::condition_variable opened_;
+  Mutex
+      stopping_;  // serializes `stop`, `resign` and `stop_all`, so that the process does not exit within one
+  Mutex mutex_;
+  std::set<std::string> opening_
+      DQLITE_GUARDED_BY(mutex_);  // directories whose node is being started or attached to
+  Condition opened_;
 };
 
 // The registry of this process.

@@ -103,7 +103,7 @@ GenerationView::~GenerationView() {
 }
 
 Status GenerationView::refresh() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   struct stat file {};
   if (::stat(path_.c_str(), &file) != 0 || file.st_ino == inode_ || file.st_size < kGenerationBytes)
     return Status::ok();

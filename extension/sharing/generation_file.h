@@ -11,11 +11,11 @@
 
 #include <atomic>
 #include <chrono>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "extension/sharing/resignation.h"
 #include "vfs/link/held_descriptor.h"
@@ -64,9 +64,9 @@ class GenerationView {
   const std::string path_;
   const std::atomic<uint64_t> none_{0};
   std::atomic<const std::atomic<uint64_t>*> number_{&none_};
-  std::mutex mutex_;  // guards what follows
-  uint64_t inode_ = 0;
-  std::vector<void*> mapped_;  // threads may still look at the older ones
+  Mutex mutex_;
+  uint64_t inode_ DQLITE_GUARDED_BY(mutex_) = 0;
+  std::vector<void*> mapped_ DQLITE_GUARDED_BY(mutex_);  // threads may still look at the older ones
 };
 
 // One entry of a process in the list. Each announcement replaces the one before. One thread at a time.

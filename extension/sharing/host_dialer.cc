@@ -46,12 +46,12 @@ Status HostDialer::check_directory() const {
 }
 
 Result<vfs::HeldDescriptor> HostDialer::connect_to_host() {
-  std::unique_lock lock(mutex_);
-  std::optional<vfs::HeldDescriptor> first = std::move(first_);
-  first_.reset();
-  lock.unlock();
-  return first ? Result<vfs::HeldDescriptor>(std::move(*first))
-               : GuestListener::connect_to_host(paths_.node_directory);
+  if (const MutexLock lock(mutex_); first_) {
+    vfs::HeldDescriptor first = std::move(*first_);
+    first_.reset();
+    return first;
+  }
+  return GuestListener::connect_to_host(paths_.node_directory);
 }
 
 Result<std::unique_ptr<vfs::Link>> HostDialer::dial(Deadline) {
@@ -83,12 +83,12 @@ std::string HostDialer::silence() {
 }
 
 std::string HostDialer::fault() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return fault_;
 }
 
 void HostDialer::set_fault(std::string fault) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   fault_ = std::move(fault);
 }
 

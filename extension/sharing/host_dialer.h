@@ -5,10 +5,10 @@
 
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 
+#include "codec/base/mutex.h"
 #include "extension/sharing/generation_file.h"
 #include "vfs/link/link_pool.h"
 #include "vfs/replica/database_set.h"
@@ -39,9 +39,9 @@ class HostDialer final : public vfs::Dialer {
   const uint64_t directory_inode_;
   GenerationView generation_;
   std::atomic<pid_t> listener_{0};  // GuestListener::process_of at the last attempt; -1: nobody listened
-  std::mutex mutex_;                // guards what follows
-  std::optional<vfs::HeldDescriptor> first_;
-  std::string fault_;
+  Mutex mutex_;
+  std::optional<vfs::HeldDescriptor> first_ DQLITE_GUARDED_BY(mutex_);
+  std::string fault_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::extension

@@ -5,9 +5,9 @@
 #include <atomic>
 #include <cerrno>
 #include <csignal>
-#include <mutex>
 
 #include "codec/base/fork.h"
+#include "codec/base/mutex.h"
 
 namespace dqlite::extension {
 namespace {
@@ -15,9 +15,9 @@ namespace {
 constexpr int kEndingSignals[] = {SIGINT, SIGTERM};
 
 std::atomic<unsigned> signal_count{0};
-std::atomic<pid_t> watching_process{0};       // a forked child inherits the handler, but no watcher
-base::ProcessLocal<std::mutex> signal_mutex;  // guards changes of what follows
-int signal_watchers = 0;
+std::atomic<pid_t> watching_process{0};  // a forked child inherits the handler, but no watcher
+base::ProcessLocal<Mutex> signal_mutex;  // serializes changes of the signal actions
+int signal_watchers DQLITE_GUARDED_BY(signal_mutex.get()) = 0;
 struct sigaction program_actions[NSIG];  // constant while `note_signal` is the handler
 
 void note_signal(int number) {
@@ -38,7 +38,7 @@ struct sigaction present_action(int number) {
 }  // namespace
 
 EndingSignals::EndingSignals() : count_before_(signal_count) {
-  std::lock_guard lock(signal_mutex.get());
+  const MutexLock lock(signal_mutex.get());
   if (watching_process.exchange(::getpid()) != ::getpid()) signal_watchers = 0;
   signal_watchers++;
   for (const int number : kEndingSignals) {
@@ -55,7 +55,7 @@ EndingSignals::EndingSignals() : count_before_(signal_count) {
 }
 
 EndingSignals::~EndingSignals() {
-  std::lock_guard lock(signal_mutex.get());
+  const MutexLock lock(signal_mutex.get());
   if (--signal_watchers != 0) return;
   for (const int number : kEndingSignals) {
     if (present_action(number).sa_handler == note_signal)

@@ -1,9 +1,9 @@
 #include "extension/sql/key_functions.h"
 
-#include <mutex>
 #include <string_view>
 
 #include "codec/base/fork.h"
+#include "codec/base/mutex.h"
 #include "extension/admin/node_commands.h"
 #include "vfs/options/key_path.h"
 
@@ -15,23 +15,25 @@ using raft::tls::Security;
 
 // The key that was read last: reading takes longer than a handshake.
 struct LastKey {
-  std::mutex mutex;
-  std::shared_ptr<raft::tls::Keyring> keyring;
+  Mutex mutex;
+  std::shared_ptr<raft::tls::Keyring> keyring DQLITE_GUARDED_BY(mutex);
 };
 constinit base::ProcessLocal<LastKey> last_key;
 
 Result<Security> read_security(const std::string& path, bool allows_plaintext) {
   if (path.empty()) return Security{};
   LastKey& last = last_key.get();
-  std::unique_lock lock(last.mutex);
-  const std::shared_ptr<raft::tls::Keyring> known = last.keyring;
-  lock.unlock();
+  std::shared_ptr<raft::tls::Keyring> known;
+  {
+    const MutexLock lock(last.mutex);
+    known = last.keyring;
+  }
   if (known != nullptr && known->path() == path && known->is_up_to_date())
     return Security{known, allows_plaintext};
   Result<std::shared_ptr<raft::tls::Keyring>> keyring =
       raft::tls::Keyring::open(path, Credentials::Use::kClient);
   if (!keyring) return keyring.status();
-  lock.lock();
+  const MutexLock lock(last.mutex);
   last.keyring = *keyring;
   return Security{std::move(*keyring), allows_plaintext};
 }
