@@ -6,7 +6,6 @@
 
 #include "extension/node/unwritten_database.h"
 #include "extension/sharing/guest_backup.h"
-#include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/remote_backup.h"
 #include "vfs/database/backup.h"
@@ -51,38 +50,26 @@ Status wait_to_read(const ConnectionNode& node, const vfs::DatabaseAccess& datab
   (void)database.state->wait_timed_out();
   if (Status there = database.state->has_state(); !there) return there;
   if (!node.connection->options().linearizable) return Status::ok();
-  return database.node->read_barrier(node.deadline()).in("read=linearizable");
-}
-
-// Runs `write`, and ends it when the connection is interrupted.
-Result<BackupOutcome> run(sqlite3* handle,
-                          const std::function<Result<uint64_t>(const std::function<Status()>&)>& write) {
-  InterruptProbe probe(handle);
-  BackupOutcome outcome;
-  const Result<uint64_t> written = write([&]() -> Status {
-    if (!probe.is_interrupted()) return Status::ok();
-    outcome.was_interrupted = true;
-    return interrupted();
-  });
-  if (outcome.was_interrupted) return outcome;
-  if (!written) return written.status();
-  outcome.value = *written;
-  return outcome;
+  const std::chrono::milliseconds timeout(node.connection->options().timeout_ms);
+  return database.node->read_barrier(Clock::now() + timeout).in("read=linearizable");
 }
 
 }  // namespace
 
-Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, std::string location) {
+Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
+                                const Pause& pause) {
   const Result<std::string> target = check_target(path);
   if (!target) return target.status();
-  const Result<raft::tls::Security> security = take_security(handle, location);
+  std::string database = location;
+  const Result<raft::tls::Security> security = take_security(handle, database);
   if (!security) return security.status();
-  if (!is_remote_database(location))
+  if (!is_remote_database(database))
     return Status(Code::kInvalid, "name the database behind the address, as in 'db1.example:9001/app.db'");
-  return run(handle, [&](const auto& pause) { return fetch_backup(location, *security, *target, pause); });
+  return fetch_backup(database, *security, *target, pause);
 }
 
-Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const std::string& schema) {
+Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::string& schema,
+                         const Pause& pause) {
   vfs::Connection* connection = vfs::connection_of(handle, schema.c_str());
   if (connection == nullptr) {
     return Status(Code::kRefused, "'" + schema +
@@ -102,15 +89,11 @@ Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const st
   LocalNode* local = node.local();
   if (local == nullptr || access->node != &local->access()) {
     const std::string original = connection->node().directory() + "/" + connection->name();
-    return run(handle, [&](const auto& pause) {
-      return write_guest_backup(*access->state, original, *target, pause);
-    });
+    return write_guest_backup(*access->state, original, *target, pause);
   }
   const Result<vfs::Database*> database = local->databases().open_database(connection->name(), false);
   if (!database) return database.status();
-  return run(handle, [&](const auto& pause) {
-    return vfs::write_backup(vfs::posix_files(), **database, *target, pause);
-  });
+  return vfs::write_backup(vfs::posix_files(), **database, *target, pause);
 }
 
 }  // namespace dqlite::extension

@@ -5,19 +5,18 @@
 
 #include <string>
 
+#include "extension/client/host_connector.h"
 #include "extension/sql/connection_node.h"
 
 namespace dqlite::extension {
 
-struct BackupOutcome {
-  // log index of the state that was written; for a remote database the size of the file in bytes
-  uint64_t value = 0;
-  bool was_interrupted = false;  // sqlite3_interrupt() ended the backup; no file is left
-};
-
-// `location` names a database as 'host:port/name', which `?tls=` may follow. Its node may run in any process and
-// belong to any cluster.
-Result<BackupOutcome> back_up_remote(sqlite3* handle, const std::string& path, std::string location);
-Result<BackupOutcome> back_up(sqlite3* handle, const std::string& path, const std::string& schema);
+// Returns the log index of the state that was written. `pause` is called regularly; its failure cancels the backup, and no
+// file is left.
+Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::string& schema,
+                         const Pause& pause);
+// Returns the size of the file in bytes. `location` names a database as 'host:port/name', which `?tls=` may follow. Its node
+// may run in any process and belong to any cluster.
+Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
+                                const Pause& pause);
 
 }  // namespace dqlite::extension

@@ -23,11 +23,6 @@ struct ConnectionNode {
   [[nodiscard]] bool is_stopped() const;
   // Runs `command` in whichever process has the node, with the connection's time-out.
   Result<SqlRows> run(const AdminCommand& command, CommandCall call = {}) const;
-
-  // The cluster must answer by then: the connection's time-out, counted from this call.
-  [[nodiscard]] Deadline deadline() const {
-    return Clock::now() + std::chrono::milliseconds(connection->options().timeout_ms);
-  }
 };
 
 // Returns kRefused, with what to do, if the connection has no replicated database, or a transaction from

@@ -3,6 +3,7 @@
 #include <poll.h>
 
 #include <new>
+#include <span>
 #include <string>
 
 #include "codec/base/clock.h"
@@ -16,11 +17,13 @@
 #include "extension/sql/ending_signals.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
+#include "extension/sql/leader_database.h"
 #include "extension/sql/position_functions.h"
 #include "extension/sql/remote_backup.h"
-#include "extension/sql/start_function.h"
+#include "extension/sql/sql_value.h"
 #include "extension/sql/tables.h"
 #include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
@@ -28,50 +31,50 @@ namespace {
 // How soon dqlite_serve() notices an interrupt.
 constexpr int kServeStepMs = 100;
 
-struct Arguments {
-  sqlite3_value** values = nullptr;
-  int count = 0;
-
-  [[nodiscard]] int type(int i) const { return sqlite3_value_type(values[i]); }
-  [[nodiscard]] std::string text(int i) const {
-    return reinterpret_cast<const char*>(sqlite3_value_text(values[i]));
-  }
-};
+using Arguments = std::span<sqlite3_value*>;
 
 void return_text(sqlite3_context* context, const std::string& text) {
   sqlite3_result_text(context, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
 }
 
-// Implements one SQL function: acts on the node, and sets the function's value in `context`.
-using Action = Status (*)(sqlite3_context* context, ConnectionNode& node, Arguments arguments);
-
-void fail(sqlite3_context* context, const Status& status) {
-  int code = result_code(status);
-  vfs::report_error(sqlite3_context_db_handle(context), code, status.message());
-  sqlite3_result_error(context, status.message().c_str(), -1);
+void fail(sqlite3_context* context, int code, const std::string& message) {
+  vfs::report_error(sqlite3_context_db_handle(context), code, message);
+  sqlite3_result_error(context, message.c_str(), -1);
   sqlite3_result_error_code(context, code);
 }
 
-template <Action action>
-void with_node(sqlite3_context* context, int count, sqlite3_value** values) {
+// Makes an SQL function of `body`, which sets the function's value in `context`.
+template <Status (*body)(sqlite3_context* context, Arguments arguments)>
+void guarded(sqlite3_context* context, int count, sqlite3_value** values) {
   try {
-    vfs::pass_on_log_lines();
-    Result<ConnectionNode> node = node_of_connection(sqlite3_context_db_handle(context));
-    Status status = node ? action(context, *node, {values, count}) : node.status();
-    if (!status) fail(context, status);
+    const Status status = body(context, {values, static_cast<size_t>(count)});
+    if (!status) fail(context, result_code(status), status.message());
   } catch (const std::bad_alloc&) {
     sqlite3_result_error_nomem(context);
+  } catch (const std::exception& error) {
+    sqlite3_result_error(context, error.what(), -1);  // the system has refused a thread
   }
 }
 
-// A blob counts as NULL, since no routine takes one.
+template <Status (*action)(sqlite3_context*, ConnectionNode&, Arguments)>
+Status on_node(sqlite3_context* context, Arguments arguments) {
+  vfs::pass_on_log_lines();
+  Result<ConnectionNode> node = node_of_connection(sqlite3_context_db_handle(context));
+  return node ? action(context, *node, arguments) : node.status();
+}
+
+template <auto action>
+constexpr auto kWithNode = guarded<on_node<action>>;
+
+// A blob counts as NULL, because no admin command takes one.
 SqlRow row_of_arguments(Arguments arguments) {
-  SqlRow row(static_cast<size_t>(arguments.count));
-  for (int i = 0; i < arguments.count; i++) {
-    SqlValue& value = row[static_cast<size_t>(i)];
-    if (arguments.type(i) == SQLITE_INTEGER) value = int64_t{sqlite3_value_int64(arguments.values[i])};
-    if (arguments.type(i) == SQLITE_FLOAT) value = sqlite3_value_double(arguments.values[i]);
-    if (arguments.type(i) == SQLITE_TEXT) value = arguments.text(i);
+  SqlRow row;
+  for (sqlite3_value* argument : arguments) {
+    SqlValue& value = row.emplace_back();
+    const int type = sqlite3_value_type(argument);
+    if (type == SQLITE_INTEGER) value = int64_t{sqlite3_value_int64(argument)};
+    if (type == SQLITE_FLOAT) value = sqlite3_value_double(argument);
+    if (type == SQLITE_TEXT) value = reinterpret_cast<const char*>(sqlite3_value_text(argument));
   }
   return row;
 }
@@ -86,7 +89,7 @@ Status run_command(sqlite3_context* context, ConnectionNode& node, Arguments arg
   return return_first_value(context, node.run(command, {row_of_arguments(arguments)}));
 }
 
-Status leader(sqlite3_context* context, ConnectionNode& node, Arguments) {
+Status leader_address(sqlite3_context* context, ConnectionNode& node, Arguments) {
   return node.is_stopped() ? Status::ok() : return_first_value(context, node.run(kLeaderCommand));
 }
 
@@ -106,59 +109,51 @@ Status return_interrupt(sqlite3_context* context) {
 template <Result<SqlRows> (*function)(const ConnectionNode&, const CommandCall&)>
 Status interruptible(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
   InterruptProbe probe(sqlite3_context_db_handle(context));
-  const bool is_blob = arguments.count != 0 && arguments.type(0) == SQLITE_BLOB;
+  const bool is_blob = !arguments.empty() && sqlite3_value_type(arguments[0]) == SQLITE_BLOB;
   const Result<SqlRows> rows =
       function(node, {.arguments = is_blob ? SqlRow{int64_t{0}} : row_of_arguments(arguments),
                       .is_cancelled = [&probe] { return probe.is_interrupted(); }});
   return !rows && probe.is_interrupted() ? return_interrupt(context) : return_first_value(context, rows);
 }
 
-Status return_backup(sqlite3_context* context, const Result<BackupOutcome>& outcome) {
-  if (!outcome) return outcome.status();
-  if (outcome->was_interrupted) return return_interrupt(context);
-  sqlite3_result_int64(context, static_cast<sqlite3_int64>(outcome->value));
-  return Status::ok();
+// Runs a function of backup_function.h, and cancels it when the connection is interrupted.
+Status run_backup(sqlite3_context* context, const SqlRow& row, decltype(back_up)* write) {
+  sqlite3* handle = sqlite3_context_db_handle(context);
+  InterruptProbe probe(handle);
+  bool was_interrupted = false;
+  const Result<uint64_t> written = write(handle, text_at(row, 0), text_at(row, 1), [&] {
+    was_interrupted = was_interrupted || probe.is_interrupted();
+    return was_interrupted ? interrupted() : Status::ok();
+  });
+  if (was_interrupted) return return_interrupt(context);
+  if (written) sqlite3_result_int64(context, static_cast<sqlite3_int64>(*written));
+  return written.status();
 }
 
-Status backup(sqlite3_context* context, ConnectionNode&, Arguments arguments) {
-  if (arguments.type(0) != SQLITE_TEXT || (arguments.count > 1 && arguments.type(1) != SQLITE_TEXT)) {
-    return {
-        Code::kInvalid,
-        "dqlite_backup takes the path of a file that is not there yet and, if it is not main, the name of the "
-        "database, as in dqlite_backup('/backup/app.db', 'main')"};
-  }
-  const std::string schema = arguments.count > 1 ? arguments.text(1) : "main";
-  return return_backup(context, back_up(sqlite3_context_db_handle(context), arguments.text(0), schema));
+// The second argument is a schema of this connection, or the address of a database in another process, for which
+// this process needs no node.
+Status backup(sqlite3_context* context, Arguments arguments) {
+  vfs::pass_on_log_lines();
+  sqlite3* handle = sqlite3_context_db_handle(context);
+  SqlRow row = row_of_arguments(arguments);
+  if (row.size() == 1) row.emplace_back("main");
+  const auto* database = value_at<std::string>(row, 1);
+  const bool has_texts = value_at<std::string>(row, 0) != nullptr && database != nullptr;
+  if (has_texts && is_remote_database(*database) && sqlite3_db_filename(handle, database->c_str()) == nullptr)
+    return run_backup(context, row, back_up_remote);
+  if (const Result<ConnectionNode> node = node_of_connection(handle); !node) return node.status();
+  if (has_texts) return run_backup(context, row, back_up);
+  return {
+      Code::kInvalid,
+      "dqlite_backup takes the path of a file that is not there yet and, if it is not main, the name of the "
+      "database, as in dqlite_backup('/backup/app.db', 'main')"};
 }
 
-// Handles both kinds of a second argument: a schema of this connection, or the address of a database in
-// another process, for which this process needs no node.
-void backup_of_any(sqlite3_context* context, int count, sqlite3_value** values) {
-  const Arguments arguments{values, count};
-  if (arguments.type(0) != SQLITE_TEXT || arguments.type(1) != SQLITE_TEXT) {
-    return with_node<backup>(context, count, values);
-  }
-  try {
-    sqlite3* handle = sqlite3_context_db_handle(context);
-    const std::string database = arguments.text(1);
-    const bool is_schema = sqlite3_db_filename(handle, database.c_str()) != nullptr;
-    if (is_schema || !is_remote_database(database)) return with_node<backup>(context, count, values);
-    vfs::pass_on_log_lines();
-    Status status = return_backup(context, back_up_remote(handle, arguments.text(0), database));
-    if (!status) fail(context, status);
-  } catch (const std::bad_alloc&) {
-    sqlite3_result_error_nomem(context);
-  }
-}
-
-// Needs no node: the key is made before the first one.
-void cluster_key(sqlite3_context* context, int count, sqlite3_value** values) {
-  try {
-    const Result<std::string> fingerprint = make_cluster_key(row_of_arguments({values, count}));
-    fingerprint ? return_text(context, *fingerprint) : fail(context, fingerprint.status());
-  } catch (const std::bad_alloc&) {
-    sqlite3_result_error_nomem(context);
-  }
+// Needs no node, because the key is made before the first node.
+Status cluster_key(sqlite3_context* context, Arguments arguments) {
+  const Result<std::string> fingerprint = make_cluster_key(row_of_arguments(arguments));
+  if (fingerprint) return_text(context, *fingerprint);
+  return fingerprint.status();
 }
 
 Status client_key(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
@@ -167,15 +162,51 @@ Status client_key(sqlite3_context* context, ConnectionNode& node, Arguments argu
   return fingerprint.status();
 }
 
-void start(sqlite3_context* context, int count, sqlite3_value** values) {
-  try {
-    if (const Status started = start_node(row_of_arguments({values, count})); !started)
-      fail(context, started);
-  } catch (const std::bad_alloc&) {
-    sqlite3_result_error_nomem(context);
-  } catch (const std::exception& error) {
-    sqlite3_result_error(context, error.what(), -1);  // the system has refused a thread
+// Runs the node of a directory without opening a database, with the parameters of the environment or the remembered
+// ones. If another process runs the node, this one becomes its guest and is the first to take over.
+Status start(sqlite3_context*, Arguments arguments) {
+  const SqlRow row = row_of_arguments(arguments);
+  const bool founds = text_at(row, 1) == "found";
+  if (text_at(row, 0).empty() || (row.size() > 1 && !founds)) {
+    return {
+        Code::kInvalid,
+        "dqlite_start takes the directory of a node and optionally 'found', as in dqlite_start('/var/lib/app')"};
   }
+  const Result<vfs::OpenedNode> opened = vfs::open_node(text_at(row, 0));
+  if (!opened) return opened.status();
+  if (HostWatcher* watcher = node_registry().watcher_of(*opened->node)) watcher->set_serving(true);
+  NodeServer* server = node_registry().server_of(*opened->node);
+  if (!founds || server == nullptr) return Status::ok();
+  LocalNode& node = server->node();
+  if (node.is_meant_to_join() || node.consensus().node_state() != raft::NodeState::kNew) return Status::ok();
+  return node.cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened->timeout_ms));
+}
+
+Status exec_on_leader(sqlite3_context* context, Arguments arguments) {
+  if (arguments.empty() || sqlite3_value_type(arguments[0]) != SQLITE_TEXT) {
+    return {Code::kInvalid,
+            "dqlite_exec takes a statement as text and its parameters, as in "
+            "dqlite_exec('INSERT INTO t VALUES(?)', 1)"};
+  }
+  codec::ClientRequest request{.type = codec::RequestType::kExecSql, .schema = 1};
+  request.text = reinterpret_cast<const char*>(sqlite3_value_text(arguments[0]));
+  Result<std::vector<codec::Value>> parameters =
+      statement_parameters(static_cast<int>(arguments.size()), arguments.data(), 1);
+  if (!parameters) return parameters.status();
+  request.parameters = std::move(*parameters);
+
+  LeaderDatabase leader(sqlite3_context_db_handle(context));
+  ByteView answer;
+  std::optional<RemoteFailure> failure =
+      leader.run(std::nullopt, request, codec::ResponseType::kResult, answer);
+  if (!failure) {
+    const Result<codec::ClientResult> result = codec::decode_result(answer);
+    if (!result) return {Code::kInvalid, result.status().message()};
+    failure = leader.finish();
+    if (!failure) sqlite3_result_int64(context, static_cast<sqlite3_int64>(result->changes));
+  }
+  if (failure) fail(context, failure->code, failure->message);
+  return Status::ok();
 }
 
 Status stop(sqlite3_context*, ConnectionNode& node, Arguments) {
@@ -220,14 +251,11 @@ void version(sqlite3_context* context, int, sqlite3_value**) {
   sqlite3_result_text(context, DQLITE_VERSION, -1, SQLITE_STATIC);
 }
 
-void last_error(sqlite3_context* context, int, sqlite3_value**) {
-  try {
-    vfs::pass_on_log_lines();
-    std::string message = vfs::last_error(sqlite3_context_db_handle(context));
-    if (!message.empty()) return_text(context, message);
-  } catch (const std::bad_alloc&) {
-    sqlite3_result_error_nomem(context);
-  }
+Status last_error(sqlite3_context* context, Arguments) {
+  vfs::pass_on_log_lines();
+  const std::string message = vfs::last_error(sqlite3_context_db_handle(context));
+  if (!message.empty()) return_text(context, message);
+  return Status::ok();
 }
 
 // Called when the connection closes: the next one at the same address must not find its errors.
@@ -244,29 +272,30 @@ struct Function {
 
 constexpr Function kFunctions[] = {
     {"dqlite_version", 0, SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, version},
-    {"dqlite_join", 1, SQLITE_DIRECTONLY, with_node<run_command<kJoinCommand>>},
-    {"dqlite_found", 0, SQLITE_DIRECTONLY, with_node<run_command<kFoundCommand>>},
-    {"dqlite_leader", 0, 0, with_node<leader>},
-    {"dqlite_checkpoint", 0, SQLITE_DIRECTONLY, with_node<checkpoint>},
-    {"dqlite_backup", 1, SQLITE_DIRECTONLY, with_node<backup>},
-    {"dqlite_backup", 2, SQLITE_DIRECTONLY, backup_of_any},
-    {"dqlite_transfer", 0, SQLITE_DIRECTONLY, with_node<run_command<kTransferCommand>>},
-    {"dqlite_transfer", 1, SQLITE_DIRECTONLY, with_node<run_command<kTransferCommand>>},
-    {"dqlite_remove", 1, SQLITE_DIRECTONLY, with_node<run_command<kRemoveCommand>>},
-    {"dqlite_role", 2, SQLITE_DIRECTONLY, with_node<run_command<kRoleCommand>>},
-    {"dqlite_recover", 0, SQLITE_DIRECTONLY, with_node<run_command<kRecoverCommand>>},
-    {"dqlite_recover", 1, SQLITE_DIRECTONLY, with_node<run_command<kRecoverCommand>>},
-    {"dqlite_key", 1, SQLITE_DIRECTONLY, cluster_key},
-    {"dqlite_client_key", 2, SQLITE_DIRECTONLY, with_node<client_key>},
-    {"dqlite_client_key", 3, SQLITE_DIRECTONLY, with_node<client_key>},
-    {"dqlite_position", 0, SQLITE_DIRECTONLY, with_node<interruptible<position_of_connection>>},
-    {"dqlite_wait", 1, SQLITE_DIRECTONLY, with_node<interruptible<wait_for_position>>},
-    {"dqlite_transaction", 0, SQLITE_DIRECTONLY, with_node<interruptible<name_of_transaction>>},
-    {"dqlite_outcome", 1, SQLITE_DIRECTONLY, with_node<interruptible<outcome_of_transaction>>},
-    {"dqlite_start", 1, SQLITE_DIRECTONLY, start},
-    {"dqlite_start", 2, SQLITE_DIRECTONLY, start},
-    {"dqlite_serve", 0, SQLITE_DIRECTONLY, with_node<serve_node>},
-    {"dqlite_stop", 0, SQLITE_DIRECTONLY, with_node<stop>},
+    {"dqlite_join", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kJoinCommand>>},
+    {"dqlite_found", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kFoundCommand>>},
+    {"dqlite_leader", 0, 0, kWithNode<leader_address>},
+    {"dqlite_checkpoint", 0, SQLITE_DIRECTONLY, kWithNode<checkpoint>},
+    {"dqlite_backup", 1, SQLITE_DIRECTONLY, guarded<backup>},
+    {"dqlite_backup", 2, SQLITE_DIRECTONLY, guarded<backup>},
+    {"dqlite_transfer", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},
+    {"dqlite_transfer", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},
+    {"dqlite_remove", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kRemoveCommand>>},
+    {"dqlite_role", 2, SQLITE_DIRECTONLY, kWithNode<run_command<kRoleCommand>>},
+    {"dqlite_recover", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kRecoverCommand>>},
+    {"dqlite_recover", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kRecoverCommand>>},
+    {"dqlite_key", 1, SQLITE_DIRECTONLY, guarded<cluster_key>},
+    {"dqlite_client_key", 2, SQLITE_DIRECTONLY, kWithNode<client_key>},
+    {"dqlite_client_key", 3, SQLITE_DIRECTONLY, kWithNode<client_key>},
+    {"dqlite_position", 0, SQLITE_DIRECTONLY, kWithNode<interruptible<position_of_connection>>},
+    {"dqlite_wait", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<wait_for_position>>},
+    {"dqlite_transaction", 0, SQLITE_DIRECTONLY, kWithNode<interruptible<name_of_transaction>>},
+    {"dqlite_outcome", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<outcome_of_transaction>>},
+    {"dqlite_start", 1, SQLITE_DIRECTONLY, guarded<start>},
+    {"dqlite_start", 2, SQLITE_DIRECTONLY, guarded<start>},
+    {"dqlite_exec", -1, SQLITE_DIRECTONLY, guarded<exec_on_leader>},
+    {"dqlite_serve", 0, SQLITE_DIRECTONLY, kWithNode<serve_node>},
+    {"dqlite_stop", 0, SQLITE_DIRECTONLY, kWithNode<stop>},
 };
 
 }  // namespace
@@ -278,8 +307,8 @@ int register_functions(sqlite3* handle) {
                                         nullptr, nullptr);
     if (rc != SQLITE_OK) return rc;
   }
-  return sqlite3_create_function_v2(handle, "dqlite_last_error", 0, SQLITE_UTF8, handle, last_error, nullptr,
-                                    nullptr, forget_connection);
+  return sqlite3_create_function_v2(handle, "dqlite_last_error", 0, SQLITE_UTF8, handle, guarded<last_error>,
+                                    nullptr, nullptr, forget_connection);
 }
 
 }  // namespace dqlite::extension
