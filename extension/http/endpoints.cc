@@ -3,9 +3,7 @@
 #include <utility>
 
 #include "extension/http/checks.h"
-#include "extension/http/metrics.h"
-#include "extension/http/page.h"
-#include "extension/http/status_json.h"
+#include "extension/http/reports.h"
 
 namespace dqlite::extension::http {
 namespace {

@@ -1,8 +1,7 @@
-#include "extension/http/metrics.h"
-
 #include "extension/admin/table_rows.h"
 #include "extension/http/exposition.h"
 #include "extension/http/number_text.h"
+#include "extension/http/reports.h"
 #include "extension/node/node_condition.h"
 #include "vfs/sqlite/error_codes.h"
 

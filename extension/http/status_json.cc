@@ -1,8 +1,7 @@
-#include "extension/http/status_json.h"
-
 #include "codec/base/utf8.h"
 #include "extension/admin/table_rows.h"
 #include "extension/http/number_text.h"
+#include "extension/http/reports.h"
 #include "extension/node/json_text.h"
 
 namespace dqlite::extension::http {

@@ -1,6 +1,7 @@
 #include "extension/sql/leader_database.h"
 
 #include <algorithm>
+#include <iterator>
 #include <numeric>
 #include <thread>
 
@@ -32,6 +33,36 @@ size_t size_of(const ClientRequest& request) {
 
 bool is_temporary(const Status& status) {
   return failure_class(status.code()) == FailureClass::kTemporary;
+}
+
+struct Hint {
+  const char* beginning;  // how the leader's sentence begins
+  const char* rest;
+};
+
+constexpr const char* kMissing =
+    ". The statement ran on a connection of its own in the leader's process, and what an application registers on its "
+    "connections is not known there: register it with sqlite3_auto_extension() in the process of every node, or load an "
+    "extension there that does so";
+
+constexpr Hint kHints[] = {
+    {"no such function: ", kMissing},
+    {"unknown function: ", kMissing},
+    {"no such collation sequence: ", kMissing},
+    {"no such module: ", kMissing},
+    {"no such tokenizer: ", kMissing},
+    {"not authorized",
+     ": what is sent to the leader has the databases of its node, and nothing else of its process"},
+    {"rows yielded when none expected", ": dqlite_exec() returns no rows, and dqlite_query(NULL, sql) does"},
+    {kStatementTail, ": dqlite_query() runs one statement, and dqlite_exec() several; nothing was run"},
+};
+
+// Returns `message`, the error text from the leader. If a reader on this node would not understand it, the
+// text goes on with what it means on the leader and what to do.
+std::string explained(const std::string& message) {
+  const auto* hint = std::find_if(std::begin(kHints), std::end(kHints),
+                                  [&](const Hint& each) { return message.starts_with(each.beginning); });
+  return hint == std::end(kHints) ? message : message + hint->rest;
 }
 
 }  // namespace

@@ -14,9 +14,14 @@
 #include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/leader_connector.h"
-#include "extension/sql/remote_failure.h"
 
 namespace dqlite::extension {
+
+// The failure of SQL that was sent to the leader, with the result code that SQLite returns here.
+struct RemoteFailure {
+  int code = SQLITE_ERROR;
+  std::string message;
+};
 
 class LeaderDatabase {
  public:

@@ -19,6 +19,7 @@
 #include <string>
 
 #include "vfs/os/sqlite_api.h"
+#include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 
@@ -26,7 +27,12 @@ struct ReadOnlyTable : sqlite3_vtab {
   explicit ReadOnlyTable(sqlite3* connection) : sqlite3_vtab{}, handle(connection) {}
 
   // Makes `message` the text of the SQL error and of dqlite_last_error(). Returns `code`.
-  int fail(int code, const std::string& message);
+  int fail(int code, const std::string& message) {
+    vfs::report_error(handle, code, message);
+    sqlite3_free(zErrMsg);
+    zErrMsg = sqlite3_mprintf("%s", message.c_str());
+    return code;
+  }
 
   sqlite3* handle;
 };

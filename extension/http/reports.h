@@ -1,0 +1,17 @@
+// The three reports on a node that HTTP serves. Called on the server's thread.
+#pragma once
+
+#include "extension/http/message.h"
+#include "extension/node/local_node.h"
+
+namespace dqlite::extension::http {
+
+// Returns the status page: the leader, the progress of the members, warnings, and the commits of the last minutes. It needs no
+// script and no other file. Every text that is not a literal of this code is escaped.
+Response page(LocalNode& node, const raft::NodeStatus& status, const Health& health);
+// Returns the rows of dqlite_status and dqlite_cluster as JSON.
+Response status_json(LocalNode& node, const raft::NodeStatus& status, const Health& health);
+// Returns the metrics for Prometheus, each with its description.
+Response metrics(LocalNode& node, const raft::NodeStatus& status, const Health& health, bool is_open_metrics);
+
+}  // namespace dqlite::extension::http
