@@ -108,24 +108,19 @@ int connection_opened(sqlite3* handle, char** error_message, const sqlite3_api_r
 }
 
 int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api) {
-  if (const std::string obstacle = obstacle_in(*api); !obstacle.empty()) {
-    if (error_message != nullptr) *error_message = api->mprintf("%s", obstacle.c_str());
+  const auto refuse = [&](const std::string& message) {
+    if (error_message != nullptr) *error_message = api->mprintf("%s", message.c_str());
     return SQLITE_ERROR;
-  }
+  };
+  if (const std::string obstacle = obstacle_in(*api); !obstacle.empty()) return refuse(obstacle);
   if (sqlite3_api != nullptr && sqlite3_api->vfs_find != api->vfs_find) {
-    if (error_message != nullptr) {
-      *error_message = api->mprintf(
-          "this process has two copies of SQLite, and dqlite was loaded into the other one: use one driver "
-          "for all replicated databases");
-    }
-    return SQLITE_ERROR;
+    return refuse(
+        "this process has two copies of SQLite, and dqlite was loaded into the other one: use one driver "
+        "for all replicated databases");
   }
   vfs::set_sqlite_api(api);
-  if (const std::string reason = vfs::why_no_tables(); !reason.empty()) {
-    if (error_message != nullptr)
-      *error_message = api->mprintf("dqlite needs virtual tables, and %s", reason.c_str());
-    return SQLITE_ERROR;
-  }
+  if (const std::string reason = vfs::why_no_tables(); !reason.empty())
+    return refuse("dqlite needs virtual tables, and " + reason);
   install_fork_handlers();
   if (int rc = vfs::register_vfs(node_registry()); rc != SQLITE_OK) {
     return failed(error_message, "the VFS cannot be registered", rc);

@@ -32,6 +32,13 @@ inline std::string text_at(const SqlRow& row, size_t column) {
   return text == nullptr ? "" : *text;
 }
 
+inline SqlValue text_or_null(const std::string& text) {
+  return text.empty() ? SqlValue() : text;
+}
+// Returns NULL unless `is_known`.
+inline SqlValue number_if(bool is_known, uint64_t number) {
+  return is_known ? static_cast<int64_t>(number) : SqlValue();
+}
 inline SqlRows one_value(SqlValue value) {
   return {SqlRow{std::move(value)}};
 }

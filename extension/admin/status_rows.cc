@@ -10,25 +10,12 @@
 namespace dqlite::extension {
 namespace {
 
-class Rows {
- public:
+struct Rows {
+  void add(const char* name, SqlValue value) { all.push_back({std::string(name), std::move(value)}); }
   void number(const char* name, uint64_t value) { add(name, static_cast<int64_t>(value)); }
-  void real(const char* name, double value) { add(name, value); }
-  // A value of 0 stands for unknown, or none.
-  void number_or_null(const char* name, uint64_t value) {
-    if (value != 0) return number(name, value);
-    add(name, nullptr);
-  }
-  void text(const char* name, std::string value) {
-    if (value.empty()) return add(name, nullptr);
-    add(name, std::move(value));
-  }
-  SqlRows take() { return std::move(rows_); }
+  void text(const char* name, const std::string& value) { add(name, text_or_null(value)); }
 
- private:
-  void add(const char* name, SqlValue value) { rows_.push_back({std::string(name), std::move(value)}); }
-
-  SqlRows rows_;
+  SqlRows all;
 };
 
 void add_identity(Rows& rows, LocalNode& node, const raft::NodeStatus& status) {
@@ -40,7 +27,7 @@ void add_identity(Rows& rows, LocalNode& node, const raft::NodeStatus& status) {
   rows.text("state", state_name(status.node_state));
   rows.text("role", self == nullptr ? "" : role_of(*self));
   rows.number("term", status.term);
-  rows.number_or_null("leader", status.leader);
+  rows.add("leader", number_if(status.leader != 0, status.leader));
   rows.text("leader_address", status.leader_address);
   rows.text("listen", node.listen());
   rows.text("listening_on", status.listening_on);
@@ -61,15 +48,11 @@ void add_log(Rows& rows, LocalNode& node, const raft::NodeStatus& status) {
   rows.number("messages_sent", status.messages_sent);
   const uint64_t transactions = node.databases().committer().committed_count();
   rows.number("transactions", transactions);
-  rows.real("transactions_per_sync", status.sync_count == 0 ? 0
-                                                            : static_cast<double>(transactions) /
-                                                                  static_cast<double>(status.sync_count));
-  if (status.snapshot_size == 0) {
-    rows.text("snapshot_received", "");
-  } else {
-    rows.number("snapshot_received", status.snapshot_received);
-  }
-  rows.number_or_null("snapshot_size", status.snapshot_size);
+  rows.add("transactions_per_sync", status.sync_count == 0 ? 0
+                                                           : static_cast<double>(transactions) /
+                                                                 static_cast<double>(status.sync_count));
+  rows.add("snapshot_received", number_if(status.snapshot_size != 0, status.snapshot_received));
+  rows.add("snapshot_size", number_if(status.snapshot_size != 0, status.snapshot_size));
   rows.number("is_caught_up", node.consensus().is_caught_up() ? 1 : 0);
   rows.text("fault", status.fault);
 }
@@ -102,7 +85,7 @@ void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
 }
 
 void add_processes(Rows& rows, LocalNode& node) {
-  rows.number_or_null("host_process", node.is_stopped() ? 0 : static_cast<uint64_t>(::getpid()));
+  rows.add("host_process", number_if(!node.is_stopped(), ::getpid()));
   rows.number("guests", node.lease_server().guest_count());
   rows.text("writer", long_writers(node.databases()));
 }
@@ -131,7 +114,7 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   add_processes(rows, node);
   add_encryption(rows, node.security(), status);
   rows.text("advertise", status.address);
-  return rows.take();
+  return std::move(rows.all);
 }
 
 const AdminCommand kStatusCommand = {"dqlite_status", describe_node};

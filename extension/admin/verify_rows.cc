@@ -58,8 +58,6 @@ SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& findin
   const char* result = "no answer";
   if (finding.status) result = "ok";
   if (finding.status.code() == Code::kCorrupt) result = "differs";
-  SqlValue problem;
-  if (!finding.status) problem = finding.status.message();
   return {static_cast<int64_t>(member.id),
           member.address,
           finding.name,
@@ -67,7 +65,7 @@ SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& findin
           static_cast<int64_t>(finding.pages),
           checksum_text(finding.expected),
           std::string(result),
-          problem};
+          finding.status ? SqlValue() : finding.status.message()};
 }
 
 Result<SqlRows> verify_copies(LocalNode& node, const CommandCall& call) {

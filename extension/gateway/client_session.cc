@@ -129,9 +129,9 @@ Failure ClientSession::handle(const ClientRequest& request) {
     case RequestType::kAssign:
       return cluster_.assign(request);
     case RequestType::kRemove:
-      return cluster_.remove(request);
+      return cluster_.change_members(raft::MemberAction::kRemove, request.number);
     case RequestType::kTransfer:
-      return cluster_.transfer(request);
+      return cluster_.change_members(raft::MemberAction::kTransfer, request.number);
   }
   return ClientFailure{kUnknownRequest, "unrecognized request type"};
 }

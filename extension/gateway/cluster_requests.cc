@@ -39,10 +39,6 @@ ClientFailure unknown_format(uint64_t format) {
 
 }  // namespace
 
-Deadline ClusterRequests::deadline() const {
-  return Clock::now() + std::chrono::milliseconds(node_.timeout_ms());
-}
-
 Failure ClusterRequests::leader(bool is_legacy, bool is_ending) {
   const raft::NodeStatus status = node_.consensus().status();
   const bool is_this = status.leader == status.identity.node_id;
@@ -88,7 +84,7 @@ Failure ClusterRequests::add(const ClientRequest& request) {
   const std::string address(request.text);
   const raft::NodeStatus status = node_.consensus().status();
   if (status.node_state == raft::NodeState::kNew || status.node_state == raft::NodeState::kJoining) {
-    if (Status joined = node_.cluster_bootstrap().join(address, deadline()); !joined)
+    if (Status joined = node_.cluster_bootstrap().join(address, node_.deadline()); !joined)
       return failure_of(joined);
     socket_.send(codec::encode_empty());
     return {};
@@ -123,7 +119,7 @@ Failure ClusterRequests::change_members(raft::MemberAction action, uint64_t id, 
   change.role = role;
   change.address = address_of(id);
   if (change.address.empty()) change.id = id;
-  const Deadline end = std::max(deadline(), Clock::now() + kLongestChange);
+  const Deadline end = std::max(node_.deadline(), Clock::now() + kLongestChange);
   const Result<raft::MemberAnswer> answer =
       action == raft::MemberAction::kTransfer
           ? transfer_between_transactions(node_, change, node_.timeout_ms(), end)
@@ -140,14 +136,6 @@ Failure ClusterRequests::assign(const ClientRequest& request) {
   if (role >= std::size(kRoles))
     return ClientFailure{kUnknownRequest, "unrecognized role " + std::to_string(role)};
   return change_members(raft::MemberAction::kSetRole, request.number, kRoles[role]);
-}
-
-Failure ClusterRequests::remove(const ClientRequest& request) {
-  return change_members(raft::MemberAction::kRemove, request.number);
-}
-
-Failure ClusterRequests::transfer(const ClientRequest& request) {
-  return change_members(raft::MemberAction::kTransfer, request.number);
 }
 
 }  // namespace dqlite::extension

@@ -36,16 +36,13 @@ class ClusterRequests {
   // with its own address.
   Failure add(const codec::ClientRequest& request);
   Failure assign(const codec::ClientRequest& request);
-  Failure remove(const codec::ClientRequest& request);
-  Failure transfer(const codec::ClientRequest& request);
-
- private:
   Failure change_members(raft::MemberAction action, uint64_t id,
                          raft::MemberRole role = raft::MemberRole::kVoter);
+
+ private:
   // Returns the address of the member to which a client gave this number; empty if it is an id
   // of the cluster.
   std::string address_of(uint64_t number);
-  [[nodiscard]] Deadline deadline() const;
 
   LocalNode& node_;
   ClientSocket& socket_;

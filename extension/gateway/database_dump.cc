@@ -10,6 +10,7 @@
 
 #include "extension/node/unwritten_database.h"
 #include "vfs/database/backup.h"
+#include "vfs/link/held_descriptor.h"
 
 namespace dqlite::extension {
 namespace {
@@ -25,20 +26,6 @@ vfs::Database* find_database(vfs::DatabaseSet& databases, std::string_view name)
   }
   return nullptr;
 }
-
-class Descriptor {
- public:
-  explicit Descriptor(int descriptor) : descriptor_(descriptor) {}
-  ~Descriptor() {
-    if (descriptor_ >= 0) ::close(descriptor_);
-  }
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  [[nodiscard]] int get() const { return descriptor_; }
-
- private:
-  int descriptor_;
-};
 
 bool send_file(ClientSocket& socket, int descriptor, uint64_t size) {
   Bytes part(kDumpPart);
@@ -80,10 +67,11 @@ Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) 
         return {Code::kBusy, "interrupted"};
       });
   if (!written) return failure_of(written.status());
-  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  std::optional<vfs::HeldDescriptor> file;
+  if (const int opened = ::open(path.c_str(), O_RDONLY | O_CLOEXEC); opened >= 0) file.emplace(opened);
   ::unlink(path.c_str());
   struct stat found {};
-  if (file.get() < 0 || ::fstat(file.get(), &found) != 0) {
+  if (!file || ::fstat(file->number(), &found) != 0) {
     return codec::ClientFailure{SQLITE_IOERR, "the copy of the database cannot be read"};
   }
   const auto size = static_cast<uint64_t>(found.st_size);
@@ -91,7 +79,7 @@ Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) 
     return codec::ClientFailure{SQLITE_TOOBIG, "the protocol has no room for a file of more than 32 GB"};
   }
   socket.send(codec::encode_dump_head(name, size));
-  if (!send_file(socket, file.get(), size)) socket.give_up();
+  if (!send_file(socket, file->number(), size)) socket.give_up();
   socket.send(codec::encode_dump_tail(name));
   return {};
 }

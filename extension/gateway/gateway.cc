@@ -88,24 +88,30 @@ void Gateway::start(raft::net::ClientArrival& arrival) {
   threads_++;
 }
 
-Result<int> Gateway::connect_own() {
-  if (const std::string reason = why_no_service(); !reason.empty()) {
-    return Status(Code::kRefused, "this node leads, and runs no SQL for dqlite_exec() and dqlite_query(): " +
-                                      reason + ". Run the statement here without them");
-  }
+Result<int> connect_in_process(const std::function<void(int)>& start_thread) {
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) != 0) {
     return Status(Code::kBusy, std::string("no socket is to be had: ") + std::strerror(errno));
   }
   try {
-    const MutexLock lock(mutex_);
-    raft::net::ClientArrival arrival{ends[1]};
-    start(arrival);
+    start_thread(ends[1]);
     return ends[0];
   } catch (const std::exception& error) {
     for (const int end : ends) ::close(end);
     return Status(Code::kBusy, std::string("there is no thread for it: ") + error.what());
   }
+}
+
+Result<int> Gateway::connect_own() {
+  if (const std::string reason = why_no_service(); !reason.empty()) {
+    return Status(Code::kRefused, "this node leads, and runs no SQL for dqlite_exec() and dqlite_query(): " +
+                                      reason + ". Run the statement here without them");
+  }
+  return connect_in_process([this](int descriptor) {
+    const MutexLock lock(mutex_);
+    raft::net::ClientArrival arrival{descriptor};
+    start(arrival);
+  });
 }
 
 // Clients take whatever they find for the answer to their first request.

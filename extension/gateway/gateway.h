@@ -68,4 +68,7 @@ class Gateway {
   std::set<ClientSocket*> sockets_ DQLITE_GUARDED_BY(mutex_);
 };
 
+// Makes a pair of sockets, and returns the client's. `start_thread` takes the other one, unless it throws.
+Result<int> connect_in_process(const std::function<void(int)>& start_thread);
+
 }  // namespace dqlite::extension

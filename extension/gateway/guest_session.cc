@@ -57,20 +57,11 @@ Result<int> GuestSession::start(const std::string& directory, int timeout_ms) {
     return Status(Code::kRefused, "this process runs no SQL for dqlite_exec() and dqlite_query(): " + reason +
                                       ". Run the statement here without them");
   }
-  int ends[2];
-  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) != 0) {
-    return Status(Code::kBusy, std::string("no socket is to be had: ") + std::strerror(errno));
-  }
-  try {
+  return connect_in_process([&](int descriptor) {
     process_ = ::getpid();
-    thread_ = base::start_thread("dqlite-client", [end = ends[1], directory, timeout_ms] {
-      serve_own_process(end, directory, timeout_ms);
-    });
-    return ends[0];
-  } catch (const std::exception& error) {
-    for (const int end : ends) ::close(end);
-    return Status(Code::kBusy, std::string("there is no thread for it: ") + error.what());
-  }
+    thread_ =
+        base::start_thread("dqlite-client", [=] { serve_own_process(descriptor, directory, timeout_ms); });
+  });
 }
 
 }  // namespace dqlite::extension

@@ -4,7 +4,6 @@
 #include <functional>
 
 #include "codec/command.h"
-#include "extension/node/backoff.h"
 #include "raft/node.h"
 #include "raft/recovery/force_new_cluster.h"
 #include "raft/recovery/offline_log.h"
@@ -138,12 +137,6 @@ Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::Identi
   databases = vfs::DatabaseSet::open(vfs::posix_files(), paths);
   if (!databases) return databases.status();
   return OpenedDatabases{std::move(*databases), *taken};
-}
-
-void wait_until_fetched(vfs::Database& database, Deadline deadline) {
-  if (!database.versions().file().was_lost()) return;
-  for (Backoff backoff; !database.availability() && backoff.pause(deadline);) {
-  }
 }
 
 }  // namespace dqlite::extension

@@ -34,7 +34,4 @@ struct OpenedDatabases {
 Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::IdentityFile& identity,
                                        bool may_call_sqlite);
 
-// Waits until `deadline` at most for the copy that replaces a lost file. Any thread.
-void wait_until_fetched(vfs::Database& database, Deadline deadline);
-
 }  // namespace dqlite::extension

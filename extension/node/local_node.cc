@@ -63,19 +63,10 @@ Status settle_copy_of_new(raft::IdentityFile& file) {
   return file.accept_location();
 }
 
-auto parameters_of(const raft::Identity& identity) {
+// Returns references to the fields that come from the URI.
+auto parameters_of(auto& identity) {
   return std::tie(identity.listen, identity.timeout_ms, identity.voters, identity.standbys, identity.grace_ms,
                   identity.failure_domain, identity.weight);
-}
-
-void take_parameters_of(raft::Identity& identity, const raft::Identity& other) {
-  identity.listen = other.listen;
-  identity.timeout_ms = other.timeout_ms;
-  identity.voters = other.voters;
-  identity.standbys = other.standbys;
-  identity.grace_ms = other.grace_ms;
-  identity.failure_domain = other.failure_domain;
-  identity.weight = other.weight;
 }
 
 }  // namespace
@@ -328,7 +319,10 @@ Status LocalNode::database_opened(vfs::Database& database, const vfs::OpenParame
   }
   if (has_foreign_data) return cluster_bootstrap_->adopt(database, deadline());
   Status found = find_cluster(parameters);
-  wait_until_fetched(database, deadline());
+  if (!database.versions().file().was_lost()) return found;
+  const Deadline end = deadline();  // for the copy that replaces the lost file
+  for (Backoff backoff; !database.availability() && backoff.pause(end);) {
+  }
   return found;
 }
 
@@ -396,7 +390,7 @@ void restore_parameters(const std::string& node_directory, const raft::Identity&
   Status restored = file.status();
   if (file) {
     raft::Identity identity = (*file)->identity();
-    take_parameters_of(identity, before);
+    parameters_of(identity) = parameters_of(before);
     restored = (*file)->save(identity);
   }
   if (!restored) base::queue_log(restored.in("going back to the parameters of before").message());

@@ -17,19 +17,14 @@ Status not_open_yet() {
   return {Code::kNoQuorum, "the node is still reading its log"};
 }
 
-// Returns the ids of the other members, those with the latest contact first.
-std::vector<raft::NodeId> others_by_contact(const raft::NodeStatus& status) {
-  std::vector<std::pair<uint64_t, raft::NodeId>> others;
-  for (const raft::MemberStatus& member : status.members) {
-    if (member.is_self) continue;
+// Returns the other members, those with the latest contact first.
+std::vector<raft::MemberStatus> others_by_contact(std::vector<raft::MemberStatus> members) {
+  std::erase_if(members, [](const raft::MemberStatus& each) { return each.is_self; });
+  std::ranges::sort(members, {}, [](const raft::MemberStatus& each) {
     // No contact is -1, which becomes the largest number.
-    others.emplace_back(static_cast<uint64_t>(member.last_contact_ms), member.member.id);
-  }
-  std::sort(others.begin(), others.end());
-  std::vector<raft::NodeId> ids;
-  ids.reserve(others.size());
-  for (const auto& [contact, id] : others) ids.push_back(id);
-  return ids;
+    return std::pair(static_cast<uint64_t>(each.last_contact_ms), each.member.id);
+  });
+  return members;
 }
 
 }  // namespace
@@ -161,7 +156,8 @@ Result<Bytes> NodeReplicator::ask_others(const Bytes& question, Deadline deadlin
   raft::Node* opened = node();
   if (opened == nullptr) return not_open_yet();
   const auto shared = std::make_shared<const Bytes>(question);
-  for (const raft::NodeId id : others_by_contact(opened->status())) {
+  for (const raft::MemberStatus& other : others_by_contact(opened->status().members)) {
+    const raft::NodeId id = other.member.id;
     if (was_silent(id)) {
       failure = {Code::kTimeout, "member " + std::to_string(id) + " did not answer a moment ago"};
       continue;

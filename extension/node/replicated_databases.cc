@@ -44,14 +44,6 @@ Status ReplicatedDatabases::apply(const raft::Entry& entry, std::optional<raft::
   return Status::ok();
 }
 
-void ReplicatedDatabases::leadership_gained(raft::Term term) {
-  gate_.leadership_gained(term);
-}
-
-void ReplicatedDatabases::leadership_lost() {
-  gate_.leadership_lost();
-}
-
 void ReplicatedDatabases::proposal_dropped(raft::ProposalId id, const Status& reason) {
   databases_.proposal_dropped(id, reason);
 }

@@ -23,8 +23,8 @@ class ReplicatedDatabases : public raft::StateMachine {
   void expect_stop() { expects_stop_ = true; }
 
   Status apply(const raft::Entry& entry, std::optional<raft::ProposalId> own) override;
-  void leadership_gained(raft::Term term) override;
-  void leadership_lost() override;
+  void leadership_gained(raft::Term term) override { gate_.leadership_gained(term); }
+  void leadership_lost() override { gate_.leadership_lost(); }
   void proposal_dropped(raft::ProposalId id, const Status& reason) override;
   void poisoned(const Status& reason) override;
   raft::EntryId durable_point() override;

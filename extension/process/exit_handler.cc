@@ -17,16 +17,12 @@ constexpr std::chrono::milliseconds kLastLinesTime{250};
 
 std::atomic<pid_t> owner{0};  // the process that has the nodes: a child inherits the exit handler
 
-void stop_all_nodes() {
-  if (::getpid() != owner) return;
-  vfs::end_log();
-  node_registry().stop_all(Clock::now() + kExitTime);
-  base::flush_events(Clock::now() + kLastLinesTime, true);
-}
-
 void at_exit() {
   try {
-    stop_all_nodes();
+    if (::getpid() != owner) return;
+    vfs::end_log();
+    node_registry().stop_all(Clock::now() + kExitTime);
+    base::flush_events(Clock::now() + kLastLinesTime, true);
   } catch (...) {
     // Memory has run out: the process ends as if it was killed, and loses nothing.
   }
