@@ -8,7 +8,6 @@
 
 #include "raft/core/configuration.h"
 #include "raft/net/address.h"
-#include "raft/node.h"
 
 namespace dqlite::extension {
 namespace {

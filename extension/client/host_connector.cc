@@ -2,7 +2,6 @@
 
 #include <netinet/in.h>
 #include <poll.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -11,9 +10,7 @@
 #include <memory>
 #include <optional>
 #include <system_error>
-#include <vector>
 
-#include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "codec/base/socket_stream.h"
 #include "codec/base/thread.h"

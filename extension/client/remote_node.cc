@@ -2,13 +2,10 @@
 
 #include <poll.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <utility>
-
-#include "codec/base/clock.h"
 
 namespace dqlite::extension {
 namespace {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <memory>
 #include <optional>
-#include <utility>
 
 #include "extension/gateway/client_database.h"
 #include "extension/gateway/result_stream.h"

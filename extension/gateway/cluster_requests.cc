@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <charconv>
 
-#include "codec/base/clock.h"
 #include "codec/checksum.h"
 #include "extension/admin/node_commands.h"
 #include "extension/client/remote_node.h"

@@ -6,10 +6,8 @@
 // that added it, and the cluster's on all others.
 #pragma once
 
-#include <atomic>
 #include <map>
 
-#include "codec/base/clock.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
 #include "extension/gateway/member_numbers.h"

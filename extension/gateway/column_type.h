@@ -8,7 +8,6 @@
 #pragma once
 
 #include <string_view>
-#include <vector>
 
 #include "codec/tuple.h"
 #include "vfs/os/sqlite_api.h"

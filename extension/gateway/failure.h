@@ -2,7 +2,6 @@
 #pragma once
 
 #include <optional>
-#include <string>
 
 #include "codec/client_response.h"
 #include "extension/gateway/driver_codes.h"

@@ -9,7 +9,6 @@
 #include <exception>
 #include <memory>
 
-#include "codec/base/clock.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/thread.h"
 #include "extension/gateway/client_session.h"

@@ -7,7 +7,6 @@
 #pragma once
 
 #include <set>
-#include <string>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"

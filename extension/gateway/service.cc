@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "codec/base/clock.h"
-
 namespace dqlite::extension {
 
 bool Service::enter() {

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <initializer_list>
-#include <string_view>
 
 #include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/connection_registry.h"

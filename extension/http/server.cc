@@ -1,7 +1,6 @@
 #include "extension/http/server.h"
 
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>

@@ -19,7 +19,6 @@
 #include <memory>
 #include <string>
 
-#include "codec/base/clock.h"
 #include "raft/log/identity.h"
 #include "vfs/replica/database_set.h"
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "codec/base/clock.h"
 #include "extension/node/backoff.h"
 #include "extension/node/node_condition.h"
 #include "raft/net/address_list.h"

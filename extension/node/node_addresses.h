@@ -3,7 +3,6 @@
 // Called at the start of a node. Blocks as the resolver does.
 #pragma once
 
-#include <optional>
 #include <string>
 
 #include "codec/base/status.h"

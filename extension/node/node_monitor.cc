@@ -1,7 +1,6 @@
 #include "extension/node/node_monitor.h"
 
 #include <algorithm>
-#include <exception>
 #include <numeric>
 #include <utility>
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "codec/base/clock.h"
 #include "codec/command.h"
 #include "extension/node/node_condition.h"
 

@@ -10,8 +10,6 @@
 
 #include <chrono>
 
-#include "codec/base/clock.h"
-
 namespace dqlite::extension {
 
 constexpr std::chrono::seconds kExitTime{2};

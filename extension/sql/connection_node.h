@@ -4,7 +4,6 @@
 // that was attached. Called on application threads, inside a call of SQLite.
 #pragma once
 
-#include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "extension/admin/admin_command.h"
 #include "extension/process/host_watcher.h"

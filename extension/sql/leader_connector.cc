@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "codec/base/clock.h"
 #include "extension/admin/leader_commands.h"
 #include "extension/process/node_registry.h"
 #include "extension/sql/key_functions.h"

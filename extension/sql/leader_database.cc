@@ -5,7 +5,6 @@
 #include <numeric>
 #include <thread>
 
-#include "codec/base/clock.h"
 #include "extension/admin/leader_commands.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
