@@ -62,21 +62,22 @@ target_compile_definitions(raft PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
 dqlite_module(vfs vfs codec)
 target_include_directories(vfs PUBLIC ${SQLITE_INCLUDE_DIRS})
 
+# The loadable library and test_extension link the same objects. Only the library replaces `new` and pthread_create, and only
+# without a sanitizer.
 file(GLOB_RECURSE extension_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/*.cc)
-list(FILTER extension_sources EXCLUDE REGEX "/extension/launcher/[^/]*$")
-if(DQLITE_SANITIZE)
-  list(FILTER extension_sources EXCLUDE REGEX "/(operator_new|small_footprint)\\.cc$")
-endif()
-add_library(dqlite MODULE ${extension_sources})
-target_include_directories(dqlite PRIVATE ${CMAKE_SOURCE_DIR})
-target_compile_definitions(dqlite PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
-target_link_libraries(dqlite PRIVATE vfs raft)
+list(FILTER extension_sources EXCLUDE REGEX "/extension/(launcher/[^/]*|operator_new\\.cc|small_footprint\\.cc)$")
+add_library(extension OBJECT ${extension_sources})
+target_compile_definitions(extension PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
+target_link_libraries(extension PUBLIC vfs raft)
+add_library(dqlite MODULE)
+target_link_libraries(dqlite PRIVATE extension)
 dqlite_runs_on_old_glibc(dqlite)
 set_target_properties(dqlite PROPERTIES PREFIX "" SUFFIX ".so" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 target_link_options(dqlite PRIVATE
   -Wl,--version-script=${CMAKE_SOURCE_DIR}/extension/exports.map -Wl,--no-undefined -Wl,-z,nodelete
   -Wl,--gc-sections)
 if(NOT DQLITE_SANITIZE)
+  target_sources(dqlite PRIVATE extension/operator_new.cc extension/small_footprint.cc)
   # gcc's reference to __cxa_pure_virtual is weak, and would be left to the host.
   target_link_options(dqlite PRIVATE -static-libstdc++ -static-libgcc -Wl,--undefined=__cxa_pure_virtual)
   target_link_options(dqlite PRIVATE -Wl,--wrap=pthread_create)  # see extension/small_footprint.cc

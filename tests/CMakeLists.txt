@@ -47,12 +47,10 @@ target_compile_definitions(test_raft PRIVATE DQLITE_TRANSCRIPTS="${CMAKE_CURRENT
   DQLITE_RELEASED="${CMAKE_CURRENT_SOURCE_DIR}/released")
 dqlite_tests(vfs vfs PkgConfig::SQLITE)
 set_tests_properties(raft vfs PROPERTIES COST 2)  # the longest ones begin first
-# The extension is tested as a whole in real processes (tests/process). These parts of it can be tested alone.
-dqlite_tests(extension vfs raft)
-foreach(part node/health node/node_condition http/checks application_sqlite gateway/client_socket gateway/column_type gateway/driver_codes client/host_connector
-    gateway/service gateway/sql_text sharing/resignation)
-  target_sources(test_extension PRIVATE ${CMAKE_SOURCE_DIR}/extension/${part}.cc)
-endforeach()
+dqlite_tests(extension extension PkgConfig::SQLITE)
+if(DQLITE_SANITIZE STREQUAL "thread")
+  target_sources(test_extension PRIVATE raft/node/thread_sanitizer.cc)
+endif()
 
 # tests/sim: the simulation of whole nodes. Its two programs share everything but tests and main functions.
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)
