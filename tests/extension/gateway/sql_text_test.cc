@@ -20,6 +20,7 @@ int complete(const char* sql) {
 }  // namespace
 
 TEST_GROUP(SqlText) {
+  const sqlite3_api_routines* const before = sqlite3_api;
   sqlite3_api_routines api{};
 
   void setup() override {
@@ -27,7 +28,7 @@ TEST_GROUP(SqlText) {
     dqlite::vfs::set_sqlite_api(&api);
   }
   void teardown() override {
-    dqlite::vfs::set_sqlite_api(nullptr);
+    dqlite::vfs::set_sqlite_api(before);
   }
 };
 

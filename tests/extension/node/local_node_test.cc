@@ -1,0 +1,134 @@
+// A real node without network, and without the servers around it.
+#include "extension/node/local_node.h"
+
+#include <filesystem>
+
+#include "tests/extension/fixture.h"
+
+using namespace dqlite;
+using namespace dqlite::extension;
+using namespace dqlite::extension::test;
+
+namespace {
+
+struct NoLeaseService : vfs::LeaseService {
+  Status admit_member(const codec::sharing::Hello&) override { return Status::ok(); }
+  Result<Bytes> call(ByteView, const std::function<bool()>&) override { return Bytes(); }
+};
+
+std::string warnings_of(LocalNode& node) {
+  std::string all;
+  for (const std::string& warning : assess_health(node.health_facts()).warnings) all += warning + "\n";
+  return all;
+}
+
+}  // namespace
+
+TEST_GROUP(LocalNode) {
+  TemporaryDirectory directory{TemporaryDirectory::Place::kMemory};
+  NoLeaseService service;
+  vfs::OpenParameters parameters;
+  Status http_outcome;
+  bool has_guests = false;
+
+  std::unique_ptr<LocalNode> make() {
+    return std::make_unique<LocalNode>(directory.path(),
+                                       LocalNode::Hooks{service,
+                                                        [this](const std::string&) { return http_outcome; },
+                                                        [this] { return has_guests; },
+                                                        {},
+                                                        {}});
+  }
+  std::unique_ptr<LocalNode> started() {
+    std::unique_ptr<LocalNode> node = make();
+    const Result<bool> has_lock = node->start(parameters, LocalNode::Start::kCreate);
+    CHECK_SUCCEEDS(has_lock);
+    CHECK(*has_lock);
+    return node;
+  }
+  bool can_take_lock() {
+    const Result<bool> has_lock = make()->start({}, LocalNode::Start::kExisting);
+    CHECK_SUCCEEDS(has_lock);
+    return *has_lock;
+  }
+};
+
+TEST(LocalNode, only_an_open_that_may_create_makes_a_node) {
+  CHECK(make()->start({}, LocalNode::Start::kExisting).status().code() == Code::kNotFound);
+  CHECK(std::filesystem::is_empty(directory.path()));
+  CHECK(started()->consensus().node_state() == raft::NodeState::kNew);
+  CHECK(can_take_lock());
+}
+
+TEST(LocalNode, a_severe_parameter_error_creates_no_node) {
+  parameters.parameter_error = "jion=";
+  parameters.is_parameter_error_severe = true;
+  CHECK(make()->start(parameters, LocalNode::Start::kCreate).status().code() == Code::kInvalid);
+  CHECK(std::filesystem::is_empty(directory.path()));
+}
+
+TEST(LocalNode, the_directory_stays_locked_until_the_last_step_of_stopping) {
+  const std::unique_ptr<LocalNode> node = started();
+  CHECK_SUCCEEDS(node->cluster_bootstrap().found(test_deadline()));
+  CHECK_FALSE(can_take_lock());
+  CHECK(node->begin_stop());
+  CHECK_FALSE(node->begin_stop());
+  CHECK(node->has_left());
+  node->stop_as_last(test_deadline());
+  CHECK_FALSE(assess_health(node->health_facts()).is_live);
+  CHECK_FALSE(can_take_lock());
+  CHECK(node->release_locks(test_deadline()));
+  CHECK(can_take_lock());
+}
+
+TEST(LocalNode, parameters_are_remembered_and_can_be_restored) {
+  parameters.timeout_ms = 1234;
+  started();
+  parameters.timeout_ms = 4321;
+  const raft::Identity before = started()->previous_identity().value_or(raft::Identity());
+  parameters.timeout_ms.reset();
+  LONGS_EQUAL(4321, started()->timeout_ms());
+  CHECK_FALSE(started()->previous_identity().has_value());
+  restore_parameters(directory.path() + "/dqlite-node", before);
+  LONGS_EQUAL(1234, started()->timeout_ms());
+}
+
+TEST(LocalNode, nothing_is_stored_if_the_http_port_cannot_be_opened) {
+  parameters.http = "127.0.0.1:8008";  // only the hook gets this address
+  parameters.timeout_ms = 1234;
+  http_outcome = {Code::kBusy, "in use"};
+  CHECK(make()->start(parameters, LocalNode::Start::kCreate).status().code() == Code::kBusy);
+  parameters = {};
+  const std::unique_ptr<LocalNode> node = started();
+  CHECK(node->timeout_ms() != 1234);
+  CHECK(node->addresses().http_port.empty());
+}
+
+TEST(LocalNode, a_further_open_must_fit_the_running_node) {
+  const std::unique_ptr<LocalNode> node = started();
+  CHECK_FALSE(node->inherits_guests());
+  CHECK_SUCCEEDS(node->check_parameters({}, vfs::Origin::kOwnProcess));
+  parameters.listen = "127.0.0.1:9001";
+  CHECK_HAS("end the process", node->check_parameters(parameters, vfs::Origin::kOwnProcess).message());
+  has_guests = true;
+  CHECK_HAS("end all programs", node->check_parameters(parameters, vfs::Origin::kOwnProcess).message());
+}
+
+TEST(LocalNode, the_first_notice_and_the_newest_parameter_error_are_warnings) {
+  const std::unique_ptr<LocalNode> node = started();
+  for (const std::string number : {"1", "2"}) {
+    node->add_notice("notice " + number);
+    parameters.parameter_error = "error " + number;
+    CHECK_SUCCEEDS(node->check_parameters(parameters, vfs::Origin::kGuest));
+  }
+  CHECK_HAS("error 2\nnotice 1\n", warnings_of(*node));
+}
+
+TEST(LocalNode, the_health_check_notices_that_the_directory_was_moved) {
+  const std::unique_ptr<LocalNode> node = started();
+  CHECK(node->has_original_directory());
+  std::filesystem::rename(node->node_directory(), directory.path() + "/moved");
+  CHECK_FALSE(node->has_original_directory());
+  node->check_health();
+  CHECK_HAS("was removed or moved", warnings_of(*node));
+}
