@@ -3,7 +3,7 @@
 namespace dqlite::extension {
 namespace {
 
-// SQLite 3.35 is of 2021. The newest routine that the extension calls is sqlite3_txn_state (3.34).
+// SQLite 3.35 is of 2021. The newest function that the extension calls is sqlite3_txn_state (3.34).
 constexpr int kOldestSqlite = 3035000;
 
 struct Option {
@@ -23,7 +23,7 @@ std::string obstacle_in(const sqlite3_api_routines& api) {
   if (api.libversion_number() < kOldestSqlite) {
     return std::string("dqlite needs SQLite 3.35 or later, and this program has ") + api.libversion();
   }
-  // SQLITE_OMIT_COMPILEOPTION_DIAGS removes this routine; nothing is known then.
+  // SQLITE_OMIT_COMPILEOPTION_DIAGS removes this function; nothing is known then.
   if (api.compileoption_used == nullptr) return {};
   for (const Option& option : kUnusable) {
     if (api.compileoption_used(option.name) == 0) continue;

@@ -1,7 +1,7 @@
-// Checks whether the SQLite of the host process can carry this extension: it may be too old, or
+// Checks whether the SQLite of the application can carry this extension: it may be too old, or
 // lack a part of it.
 //
-// Called once, at load, before any other routine of SQLite: a routine that was left out of a build is a null
+// Called once, at load, before any other function of SQLite, because a function that was left out of a build is a null
 // pointer in its table.
 #pragma once
 
@@ -11,7 +11,7 @@
 
 namespace dqlite::extension {
 
-// Returns an empty text if it can, else a sentence that says what is in the way and what to do.
+// Returns an empty text if it can, otherwise a message with the cause and the remedy.
 std::string obstacle_in(const sqlite3_api_routines& api);
 
 }  // namespace dqlite::extension

@@ -1,7 +1,7 @@
 // The entry point of the shared library, and what happens on every connection that is opened after the load.
 //
 // Loading starts no thread and opens no file: the first open with vfs=dqlite does. The library stays until
-// the process ends, since nodes outlive the connection that loaded it. Loading it again, also by SQL's
+// the process exits, since nodes outlive the connection that loaded it. Loading it again, also by SQL's
 // load_extension(), only reads the environment anew (vfs/options/environment.h).
 #include <unistd.h>
 
@@ -54,7 +54,7 @@ const char* plain_file_of(sqlite3* handle) {
   return name == nullptr || *name == 0 || vfs::connection_of(handle, "main") != nullptr ? nullptr : name;
 }
 
-// Removes the empty file, too, which the host's VFS has made by now.
+// Removes the empty file, too, which the application's VFS has made by now.
 int refuse_mistaken_uri(sqlite3* handle, char** error_message) {
   const char* name = plain_file_of(handle);
   if (name == nullptr || !vfs::is_mistaken_uri(name)) return SQLITE_OK;
@@ -147,7 +147,7 @@ int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api)
 extern "C" __attribute__((visibility("default"))) int sqlite3_dqlite_init(sqlite3* handle,
                                                                           char** error_message,
                                                                           const sqlite3_api_routines* api) {
-  if (api == nullptr) return SQLITE_ERROR;  // SQLITE_OMIT_LOAD_EXTENSION: there is no routine for a message
+  if (api == nullptr) return SQLITE_ERROR;  // SQLITE_OMIT_LOAD_EXTENSION: there is no function for a message
   try {
     return dqlite::extension::load(handle, error_message, api);
   } catch (const std::bad_alloc&) {

@@ -1,7 +1,7 @@
-// The `new` and `delete` of the library. The host has its own. Sanitizers bring theirs, so their builds
+// The `new` and `delete` of the library. The application has its own. Sanitizers bring theirs, so their builds
 // lack this file.
 //
-// Large blocks do not come from the C library, whose heaps the host shares: see codec/base/large_blocks.h.
+// Large blocks do not come from the C library, whose heaps the application shares: see codec/base/large_blocks.h.
 #include <cstdlib>
 #include <new>
 

@@ -1,7 +1,7 @@
 // The part of an SQL function or table that needs the running node: a function from values to rows.
 //
-// A routine runs in the process that has the node: on the application's thread there, or for a guest on the
-// thread of its stand-in (sharing/remote_call.h). So it never calls SQLite.
+// An admin command runs in the process that has the node: on the application's thread there, or for a guest on the
+// thread of its link handler (sharing/remote_call.h). So it never calls SQLite.
 #pragma once
 
 #include <cstdint>
@@ -46,9 +46,9 @@ inline SqlRows one_value(SqlValue value) {
 struct CommandCall {
   SqlRow arguments{};
   int timeout_ms = 0;  // the connection's
-  // True when nobody wants the rows any more. The routine may then end with `interrupted()`.
+  // True when nobody wants the rows any more. The command may then return `interrupted()`.
   std::function<bool()> is_cancelled = [] { return false; };
-  // Lets the application's busy handler wait for a moment, if set. False: it has no patience left.
+  // Lets the application's busy handler wait for a moment, if set. Returns false if the handler gives up.
   std::function<bool()> busy_handler{};
 
   // The cluster must answer by then.
@@ -61,7 +61,7 @@ inline Status interrupted() {
 
 struct AdminCommand {
   enum class Effect : uint8_t {
-    kIdempotent,  // a second run does no harm, so the next host is asked if one ends meanwhile
+    kIdempotent,  // a second run does no harm, so the next host is asked if the host stops meanwhile
     kOnce,
   };
 
@@ -70,7 +70,7 @@ struct AdminCommand {
   Effect effect = Effect::kIdempotent;
 };
 
-// Runs a routine in this process. A failure for lack of a leader gets its cause, if the node knows one.
+// Runs a command in this process. A failure for lack of a leader gets its cause, if the node knows one.
 Result<SqlRows> run_locally(const AdminCommand& command, LocalNode& node, const CommandCall& call);
 
 }  // namespace dqlite::extension

@@ -1,4 +1,4 @@
-// The routines with which dqlite_exec() and dqlite_query() use the node of their connection.
+// The admin commands with which dqlite_exec() and dqlite_query() use the node of their connection.
 #pragma once
 
 #include "extension/admin/admin_command.h"

@@ -1,4 +1,4 @@
-// The routines behind the SQL functions that act on a node or its cluster. Each checks its arguments, and
+// The admin commands behind the SQL functions that act on a node or its cluster. Each checks its arguments, and
 // returns the function's value as its only one, or no row for NULL.
 #pragma once
 

@@ -11,7 +11,7 @@ constexpr size_t kSearchedBytes = 1 << 20;  // of the log at a time
 constexpr size_t kLongestNameEntry = 16;    // longer commands are not decoded
 // Limit for one question to the cluster, after which an interrupt is noticed.
 constexpr std::chrono::seconds kQuestionTime{1};
-// Time for the closing that follows a bar. None follows if the transaction was under way, or the leader changed.
+// Time for the abort record that follows a fence. None follows if the transaction was under way, or the leader changed.
 constexpr std::chrono::milliseconds kAbortRecordTime{250};
 
 // Tells `outcomes` of an entry as the applier would, but of no other name: so it forgets nothing.
@@ -72,7 +72,7 @@ void OutcomeSearch::take(const vfs::Outcomes::Finding& found) {
   index_ = found.index;
 }
 
-// A closing in memory counts only if nothing is missing before it.
+// An abort record in memory counts only if nothing is missing before it.
 Status OutcomeSearch::search() {
   vfs::Outcomes& memory = node_.databases().outcomes();
   vfs::Outcomes::Finding found = memory.look_up(name_, after_);

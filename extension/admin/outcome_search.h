@@ -1,7 +1,7 @@
 // Finds out whether a named transaction is committed, and sees to it that the answer stays true.
 //
 // What the node does not remember (vfs/commit/outcomes.h) is read from its log. If neither has the transaction
-// or its closing, the name is barred, and the leader's next entries decide. Runs on the thread of a routine.
+// or its abort record, the name is fenced, and the leader's next entries decide. Runs on the thread of an admin command.
 #pragma once
 
 #include <functional>

@@ -1,4 +1,4 @@
-// The routines behind dqlite_position(), dqlite_wait(), dqlite_transaction() and dqlite_outcome(), and the
+// The admin commands behind dqlite_position(), dqlite_wait(), dqlite_transaction() and dqlite_outcome(), and the
 // texts that these give to applications.
 //
 //   position   p-3fa85f64-1c2                    cluster, log index

@@ -1,7 +1,7 @@
 // Opens a TCP connection to host:port. If the host has several addresses, the first one that accepts wins.
 //
 // A name may stand for an IPv4 and an IPv6 address, or for a machine that is gone. So the next address is
-// tried when one refuses, or has not answered for a moment; the earlier attempt goes on beside it (RFC 8305).
+// tried when one refuses, or has not answered for a moment; the earlier attempt continues in parallel (RFC 8305).
 // The time-out includes the lookup of the name, which may hang. Called on application threads.
 #pragma once
 

@@ -21,7 +21,8 @@ using std::chrono::steady_clock;
 
 constexpr int kProgressSteps = 5000;  // instructions of SQLite's virtual machine: about 0.1 ms
 constexpr milliseconds kUntilKnown{1};
-constexpr milliseconds kBusySlice{100};  // how long a client that has gone may stay in line
+constexpr milliseconds kBusySlice{
+    100};  // how long a client that has disconnected may stay in the queue for the write lock
 
 // Returns the URI with which an application would open the database.
 std::string uri_of(const std::string& directory, std::string_view name) {
@@ -39,7 +40,7 @@ std::string uri_of(const std::string& directory, std::string_view name) {
   return uri + "?vfs=dqlite";
 }
 
-// Blocks this thread until the process ends: signals are blocked, too.
+// Blocks this thread until the process exits, because it blocks all signals.
 [[noreturn]] void pause_for_good() {
   while (true) ::pause();
 }
@@ -102,8 +103,7 @@ Failure ClientDatabase::set_up() {
   return {};
 }
 
-// The busy handler. Like SQLite's own it sleeps in the VFS, which waits for the write turn there. But a
-// client that has gone leaves the line.
+// The busy handler. Like SQLite's own it sleeps in the VFS, which waits for the write lock there. But a client that has disconnected leaves the queue.
 int ClientDatabase::wait_for_write_lock(int attempt) {
   const steady_clock::time_point now = steady_clock::now();
   if (attempt == 0) busy_deadline_ = now + milliseconds(rights_.busy_timeout_ms);
@@ -114,8 +114,8 @@ int ClientDatabase::wait_for_write_lock(int attempt) {
 }
 
 // The progress handler. SQLite also calls it after the commit of a statement, and would report an
-// interrupt in place of the outcome (vdbe.c, vdbe_return). A client that has seen a row of INSERT ... RETURNING
-// takes the INSERT for done, so that must go on, too.
+// interrupt instead of the outcome (vdbe.c, vdbe_return). A client that has seen a row of INSERT ... RETURNING
+// takes the INSERT for done, so the INSERT must complete, too.
 bool ClientDatabase::may_continue() {
   return is_committing_ || returns_rows_ || is_wanted();
 }
@@ -128,7 +128,7 @@ bool ClientDatabase::is_wanted() {
   return interest == ClientSocket::Interest::kAnswer;
 }
 
-// Called when the process ends: this thread stays where it is, inside SQLite, and what it has begun
+// Called when the process exits. This thread stays where it is, inside SQLite, and what it has begun
 // never takes effect.
 void ClientDatabase::stop_for_good() {
   socket_.send(codec::encode_failure(for_client(not_leader())));

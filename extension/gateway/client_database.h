@@ -2,11 +2,11 @@
 // prepared statements.
 //
 // Used by the client's own thread. A statement runs until it is done or interrupted, or the client is
-// gone. A client waits for the write turn up to the node's time-out, as any connection does. SQL runs on
+// gone. A client waits for the write lock up to the node's time-out, as any connection does. SQL runs on
 // the leader only.
 //
-// A driver may repeat a request that failed (driver_codes.h). So a request that may have taken effect, be it
-// in one of several statements, never fails with a code that makes the driver repeat it.
+// A driver may retry a request that failed (driver_codes.h). So a request that may have taken effect, be it
+// in one of several statements, never fails with a code that makes the driver retry it.
 #pragma once
 
 #include <chrono>
@@ -30,7 +30,7 @@ class ClientDatabase {
         timeout_ms_(node.timeout_ms()),
         socket_(socket),
         service_(service) {}
-  // For a guest, whose statements go on even if its node loses leadership (guest_session.h).
+  // For a guest, whose statements continue even if its node loses leadership (guest_session.h).
   ClientDatabase(std::string directory, int timeout_ms, ClientSocket& socket, Service& service)
       : directory_(std::move(directory)), timeout_ms_(timeout_ms), socket_(socket), service_(service) {}
   // Rolls an open transaction back.
@@ -40,10 +40,10 @@ class ClientDatabase {
 
   // Carries the request out, and sends the answer if that succeeds.
   Failure handle(const codec::ClientRequest& request);
-  // Called for a client that is a driver. Drivers repeat a request that fails with kOutcomeUnknown, so this
+  // Called for a client that is a driver. Drivers retry a request that fails with kOutcomeUnknown, so this
   // client never gets that code.
   void serve_driver() { is_driver_ = true; }
-  // Rolls the open transaction back, since the client does not go on with it. The client's next statements
+  // Rolls the open transaction back, because the client has been idle. The client's next statements
   // fail with `reason`.
   void roll_back(const codec::ClientFailure& reason);
 

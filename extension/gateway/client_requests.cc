@@ -169,7 +169,7 @@ Failure ClientDatabase::exec(const ClientRequest& request) {
   return send_result(changes_before);
 }
 
-// Each statement takes as many of the parameters as it has places for.
+// Each statement takes as many of the parameters as it has placeholders for.
 Failure ClientDatabase::exec_sql(const ClientRequest& request) {
   if (Failure failure = check(request)) return failure;
   if (Failure failure = transaction_.begin_request(handle_, request.text.data())) return failure;

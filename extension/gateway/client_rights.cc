@@ -21,7 +21,7 @@ struct LimitedFunction {
   Caller least;
 };
 
-// Nobody may call those that write files, reach other machines, end the node, or never return.
+// Nobody may call those that write files, reach other machines, stop the node, or never return.
 constexpr LimitedFunction kLimitedFunctions[] = {
     {"dqlite_checkpoint", Caller::kWriter}, {"dqlite_join", Caller::kNode},
     {"dqlite_found", Caller::kNode},        {"dqlite_remove", Caller::kNode},

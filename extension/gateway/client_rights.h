@@ -1,7 +1,7 @@
 // Limits what the SQL of a client may do.
 //
-// A client may use all databases of the node, and nothing else of the host: no other files, no settings that
-// all connections of the process share, and nothing that ends the node. A refused statement fails with
+// A client may use all databases of the node, and nothing else of the application: no other files, no settings that
+// all connections of the process share, and nothing that stops the node. A refused statement fails with
 // SQLITE_AUTH, "not authorized". With a client's key it may not change the members either, and with a key for
 // reading nothing at all.
 //
@@ -16,7 +16,7 @@ namespace dqlite::extension {
 
 struct ClientRights {
   raft::tls::Rights rights = raft::tls::Rights::kReader;
-  int busy_timeout_ms = 0;  // how long the client waits for the write turn
+  int busy_timeout_ms = 0;  // how long the client waits for the write lock
 };
 
 // Called on the thread that uses `handle`. `client` must live as long as the handle. Returns an SQLite result code.

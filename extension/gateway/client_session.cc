@@ -56,7 +56,7 @@ void ClientSession::answer() {
   try {
     const Result<ClientRequest> request = codec::decode_request(socket_.header(), socket_.body());
     failure = request ? handle(*request) : ClientFailure{kUnknownRequest, request.status().message()};
-  } catch (const std::bad_alloc&) {  // without an answer a driver may repeat what was done
+  } catch (const std::bad_alloc&) {  // without an answer a driver may retry what was done
     failure = ClientFailure{SQLITE_NOMEM, "out of memory"};
   }
   if (!failure) return;
@@ -68,7 +68,7 @@ void ClientSession::answer() {
   if (!was_interrupted) socket_.send(codec::encode_failure(*failure));
 }
 
-// Delays the answer "not leader" until this node knows the new leader: clients that get it look for the
+// Delays the answer "not leader" until this node knows the new leader: clients that get it search for the
 // leader at once, and Go's driver only once. This takes milliseconds if leadership was handed over, and an
 // election if it was lost.
 void ClientSession::wait_for_next_leader() {
@@ -84,7 +84,7 @@ void ClientSession::wait_for_next_leader() {
   }
 }
 
-// A client that was told by this node that it leads has come to the right place, but Go's driver reports a
+// A client that was told by this node that it leads has come to the right node, but Go's driver reports a
 // refused OPEN to the program. So OPEN appears to succeed, and the first statement is refused instead, which
 // the driver takes to the new leader.
 Failure ClientSession::open(const ClientRequest& request) {

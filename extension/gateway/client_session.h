@@ -1,11 +1,11 @@
 // The session of one client: takes its requests one after the other, and answers each.
 //
 // A session has a thread of its own, as an application's connection has. So a long statement, a COMMIT that
-// waits for a majority and a client that waits for the write turn delay nobody else, and whoever has the
-// write turn can always go on. A transaction that is idle for too long is rolled back; the client's next
+// waits for a majority and a client that waits for the write lock delay nobody else, and the holder of the write lock can always continue
+//. A transaction that is idle for too long is rolled back; the client's next
 // request fails with the reason.
 //
-// When the node ends, a running COMMIT completes, other statements are interrupted, and every further request
+// When the node stops, a running COMMIT completes, other statements are interrupted, and every further request
 // is answered with "not leader" as soon as another member leads.
 #pragma once
 

@@ -17,7 +17,7 @@ constexpr size_t kBufferSize = 16 << 10;
 constexpr size_t kKeptBody = 1 << 20;
 constexpr int kProtocolMs = 10000;  // how long the client's first word may take
 
-// A negative patience has no end.
+// A negative time-out never expires.
 Deadline deadline_after(int timeout_ms) {
   return timeout_ms < 0 ? Deadline::max() : Clock::now() + std::chrono::milliseconds(timeout_ms);
 }
@@ -49,7 +49,7 @@ ClientSocket::~ClientSocket() {
   ::close(descriptor_);
 }
 
-// An encrypted socket never blocks in the read, so that it notices when the client's key is withdrawn.
+// An encrypted socket never blocks in the read, so that it notices when the client's key is no longer trusted.
 ClientSocket::Arrival ClientSocket::fill(int timeout_ms) {
   const bool blocks = timeout_ms < 0 && !stream_.is_encrypted();
   const Deadline deadline = deadline_after(timeout_ms);

@@ -2,7 +2,7 @@
 //
 // Used by the client's own thread, which blocks here; only `end_by_reset` and `hang_up` are called by others.
 // Memory is allocated for bytes that have arrived, not for the length that a request claims. A client that
-// stalls within a request, or does not read its answer, is given up after a while. No call raises SIGPIPE.
+// stalls within a request, or does not read its answer, is disconnected after a time-out. No call raises SIGPIPE.
 #pragma once
 
 #include <atomic>
@@ -47,7 +47,7 @@ class ClientSocket {
   void give_up() { is_stuck_ = true; }
 
   // What is to become of the request that is being worked on: the client still wants the answer, it
-  // interrupts, it is gone, or the node ends. Never blocks.
+  // interrupts, it is gone, or the node stops. Never blocks.
   enum class Interest : uint8_t { kAnswer, kInterrupt, kGone, kNodeStops };
   Interest poll_interest();
 
@@ -75,7 +75,7 @@ class ClientSocket {
   Bytes buffer_;
   size_t begin_ = 0;
   size_t end_ = 0;
-  bool is_stuck_ = false;             // the client does not read an answer, or was given up
+  bool is_stuck_ = false;             // the client does not read an answer, or was disconnected
   std::atomic<bool> is_idle_{false};  // all requests that have arrived are answered
   std::atomic<bool> resets_{false};
   codec::MessageHeader header_;

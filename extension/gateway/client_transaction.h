@@ -2,7 +2,7 @@
 // for too long, or by SQLite, as after a full disk or a lost leader.
 //
 // Statements that the client still sends for it would then commit one by one, and stay although its COMMIT
-// fails. So an empty transaction takes the place of the lost one, and all statements fail with the reason
+// fails. So an empty transaction replaces the lost one, and all statements fail with the reason
 // until the client ends the transaction. Used by the client's own thread, within a request.
 #pragma once
 

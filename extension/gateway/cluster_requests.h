@@ -22,7 +22,7 @@ class ClusterRequests {
       : node_(node), socket_(socket), numbers_(numbers) {}
 
   // Each of these requests sends the answer if it succeeds.
-  // `is_ending`: this node ends, and must not be named to clients.
+  // `is_ending`: this node stops, and must not be named to clients.
   Failure leader(bool is_legacy, bool is_ending);
   // Returns true if this client was told that this node leads.
   [[nodiscard]] bool has_named_this_node() const { return has_named_this_node_; }

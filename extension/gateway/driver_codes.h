@@ -18,8 +18,8 @@ constexpr uint64_t kNotFoundFailure = SQLITE_NOTFOUND;
 bool is_retried(uint64_t code);
 // Returns the failure of a request of which one statement has taken effect before another one failed.
 codec::ClientFailure after_effect(const codec::ClientFailure& failure);
-// Replaces a code with which the driver would repeat the request, unless the request certainly had no effect.
-// Not called for dqlite_exec() of another node, which never repeats a request in doubt.
+// Replaces a code with which the driver would retry the request, unless the request certainly had no effect.
+// Not called for dqlite_exec() of another node, which never retries a request whose outcome is unknown.
 codec::ClientFailure for_driver(codec::ClientFailure failure);
 
 }  // namespace dqlite::extension

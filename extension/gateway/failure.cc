@@ -53,7 +53,7 @@ int result_code(const Status& status) {
       break;
   }
   // Mistakes of the caller and time-outs remain. They are not SQLITE_BUSY, for which shells and drivers show
-  // a text of their own instead of the sentence.
+  // a text of their own instead of the message.
   return SQLITE_ERROR;
 }
 
@@ -69,6 +69,7 @@ codec::ClientFailure failure_of(const Status& status) {
   return {code_for_clients(result_code(status)), status.message()};
 }
 
+// This text must never change: LeaderDatabase::may_be_retried compares it, also on nodes of other versions.
 codec::ClientFailure not_leader() {
   return {kNotLeaderFailure, "not leader"};
 }

@@ -171,7 +171,7 @@ void Gateway::stop(Deadline deadline) {
   const Deadline acknowledged_by = std::min(deadline, Clock::now() + kLongestAcknowledgement);
   for (Backoff backoff; !end_by_reset() && backoff.pause(acknowledged_by);) {
   }
-  // When the process ends, requests are answered to the last; its end closes the sockets.
+  // When the process exits, requests are answered to the last, and the exit closes the sockets.
   if (service_.phase() == Service::Phase::kProcessExits) return;
   const MutexLock lock(mutex_);
   for (ClientSocket* socket : sockets_) socket->hang_up();

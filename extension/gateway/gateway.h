@@ -37,10 +37,10 @@ class Gateway {
   // client's end of the connection, which is non-blocking and which the caller must close. Called on
   // application threads.
   Result<int> connect_own();
-  // Called when the process ends: no request begins any more, and running ones stop where they are
+  // Called when the process exits: no request begins any more, and running ones stop where they are
   // (service.h). Never blocks.
   void freeze() { service_.end(Service::Phase::kProcessExits); }
-  // Called when the node ends: takes no new clients, interrupts running requests, and waits until they have
+  // Called when the node stops: takes no new clients, interrupts running requests, and waits until they have
   // ended or the deadline has passed. The connected clients are told to use another member once there is a
   // new leader. Not for a client's own thread.
   void end_service(Deadline deadline);

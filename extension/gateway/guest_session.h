@@ -1,7 +1,7 @@
 // Runs the SQL of one dqlite_exec() or dqlite_query() in a guest whose node leads.
 //
 // The guest serves itself, as the host's gateway would: on a thread and a connection of its own, with the
-// rights of a client. So the statement needs no network, and goes on when the host changes. Used on one
+// rights of a client. So the statement needs no network, and continues when the host changes. Used on one
 // application thread at a time.
 #pragma once
 

@@ -1,7 +1,7 @@
 // Numbers that clients gave to members which they added. Clients of Canonical's dqlite choose a member's id
 // themselves, while here the cluster does.
 //
-// A number is valid on every connection to this node, until its process ends. Any thread.
+// A number is valid on every connection to this node, until its process exits. Any thread.
 #pragma once
 
 #include <cstdint>

@@ -37,7 +37,7 @@ bool ResultStream::flush() {
   return true;
 }
 
-// Only the last message may have no row: clients read one from each of the others without looking.
+// Only the last message may have no row: clients read one from each of the others without checking.
 int ResultStream::run(int first_step) {
   int rc = first_step;
   bool is_last = false;

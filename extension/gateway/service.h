@@ -3,8 +3,8 @@
 //
 // kNodeStops: requests that run are ended and answered, and later ones are refused, so that clients send them
 // to another member.
-// kProcessExits: a statement that runs must not even fail. SQLite would report the error to the host's log
-// function, and what that uses may be gone, since the host's main function has returned.
+// kProcessExits: a statement that runs must not even fail. SQLite would report the error to the application's log
+// function, and what that uses may be gone, since the application's main function has returned.
 #pragma once
 
 #include <atomic>

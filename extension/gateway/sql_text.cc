@@ -19,7 +19,7 @@ bool mentions(const std::string& sql, std::initializer_list<std::string_view> wo
   });
 }
 
-// Returns the place of the next semicolon from `at` on that is outside literals, names and comments.
+// Returns the offset of the next semicolon from `at` on that is outside literals, names and comments.
 size_t next_semicolon(std::string_view sql, size_t at) {
   while (at < sql.size() && sql[at] != ';') {
     const char c = sql[at];

@@ -30,7 +30,7 @@ Response Endpoints::answer(const Request& request) {
   return {404, "there are /, /leader, /primary, /replica, /health, /ready, /status and /metrics\n"};
 }
 
-// A leader that is cut off goes on believing that it leads, for an election time-out. So it asks the others.
+// A leader that is cut off still believes that it leads, for an election time-out. So it asks the others.
 Response Endpoints::leader() {
   const raft::Term term = node_.databases().write_term();
   if (!health_.is_ready || term == 0 || node_.consensus().node_state() != raft::NodeState::kLeader)

@@ -1,4 +1,4 @@
-// Writes numbers with a point, whatever the locale of the host is.
+// Writes numbers with a point, whatever the locale of the application is.
 #pragma once
 
 #include <array>

@@ -23,7 +23,7 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr int kSocketFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
-constexpr milliseconds kLongestWait{1000};  // the program may close the bell [G43]
+constexpr milliseconds kLongestWait{1000};  // the program may close the wake-up socket [G43]
 constexpr milliseconds kShortagePause{50};
 constexpr milliseconds kHttpPortTimeout{300};  // the node's previous process may be ending
 constexpr int kAcceptsAtOnce = 16;
@@ -159,7 +159,7 @@ void Server::serve_ready() {
   ::poll(watched.data(), watched.size(), static_cast<int>(wait_ms));
 
   char wakeups[256];
-  // Without its bell the thread looks for arrivals after each wait.
+  // Without the wake-up socket the thread checks for arrivals after each wait.
   if (watched[0].revents != 0 && wake_receiver_->is_ours() &&
       ::recv(wake_receiver_->number(), wakeups, sizeof(wakeups), 0) == 0)
     std::this_thread::sleep_for(kShortagePause);

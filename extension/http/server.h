@@ -3,7 +3,7 @@
 //
 // The thread starts with the first connection or with that port, and never calls SQLite. It keeps a bounded
 // number of connections, and drops the oldest for a new one. So no flood of requests costs more than that thread,
-// and the consensus goes on.
+// and the consensus is not delayed.
 #pragma once
 
 #include <list>

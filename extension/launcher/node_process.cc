@@ -100,7 +100,7 @@ void open_database(void* library, const std::string& database, bool founds, int 
   ::kill(::getpid(), SIGTERM);
 }
 
-// Ends this process when `program` has ended. Without pidfd_open(), before Linux 5.3, it looks from time to time.
+// Stops this process when `program` has exited. Without pidfd_open(), before Linux 5.3, it polls.
 void end_with(pid_t program) {
   constexpr int kPollMs = 200;
   pollfd end{static_cast<int>(::syscall(SYS_pidfd_open, program, 0)), POLLIN, 0};
@@ -123,7 +123,7 @@ bool wait_for_open(int opened, const std::filesystem::path& database) {
   return (end.revents & POLLIN) != 0;
 }
 
-// `program`: the process with which the node ends, or 0. `opened`: a descriptor that gets a byte when the node runs, or -1.
+// `program`: the process with which the node stops, or 0. `opened`: a descriptor that gets a byte when the node runs, or -1.
 Status serve(const std::string& database, const std::string& extension, pid_t program, int opened) {
   void* library = ::dlopen("libsqlite3.so.0", RTLD_NOW);
   if (library == nullptr) return {Code::kRefused, "SQLite is not installed here (Debian: libsqlite3-0)"};
@@ -155,7 +155,7 @@ Status run_node_beside(const std::string& database, const std::string& extension
   const pid_t between = ::fork();
   if (between == 0) {
     if (const pid_t node = ::fork(); node != 0) ::_exit(node < 0 ? 1 : 0);
-    ::setsid();                                         // Ctrl-C is for the program, which may go on
+    ::setsid();                                         // Ctrl-C is for the program, which may continue
     give_up_descriptors({held, opened[0], opened[1]});  // with a reader, a late write raises no SIGPIPE
     if (const Status ended = serve(database, extension, program, opened[1]); !ended)
       std::cerr << "dqlite-run: " + ended.message() + "\n";

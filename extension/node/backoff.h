@@ -1,4 +1,4 @@
-// Pauses between looks at a lock or a door, whose changes the kernel does not report. They grow, so that a
+// Pauses between checks of a lock or a socket, whose changes the kernel does not report. They grow, so that a
 // hundred waiting processes leave the processor to the one that starts the node [G38].
 #pragma once
 

@@ -109,7 +109,7 @@ Status ClusterBootstrap::await_leader(Deadline deadline) {
 
 Status ClusterBootstrap::found_without_missing(Deadline deadline) {
   if (gate_.is_closed()) return gate_.open();
-  // The founding goes on after a time-out, and must not end at a closed gate then.
+  // The founding continues after a time-out, and must not end at a closed gate then.
   if (Status opened = node_.node_state() == NodeState::kJoining ? gate_.open() : Status::ok(); !opened)
     return opened;
   const Status founded = node_.node_state() == NodeState::kNew ? found_by_force(deadline)

@@ -34,7 +34,7 @@ class FoundingGate {
   // Called on a new node before it founds a cluster by itself, and before it joins `addresses` addresses.
   Status expect_founding() { return expect(1); }
   Status expect_join(size_t addresses);
-  // Opens the gate for good, since a user asked for that.
+  // Opens the gate permanently, because a user asked for that.
   Status open() { return expect(0); }
 
   // Events of the consensus, in their order.
@@ -57,7 +57,7 @@ class FoundingGate {
   const size_t voters_;
   Mutex mutex_;  // serializes changes of the atomics, too; taken before DatabaseSet::applying
   const raft::Node* node_ DQLITE_GUARDED_BY(mutex_) = nullptr;
-  std::atomic<size_t> machines_{0};       // 0: the gate is open for good
+  std::atomic<size_t> machines_{0};       // 0: the gate is open permanently
   std::atomic<raft::Term> held_term_{0};  // a term of this leader that the databases do not know yet
 };
 

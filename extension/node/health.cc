@@ -18,7 +18,7 @@ constexpr int64_t kSilentAfterMs = 2000;
 // then.
 constexpr uint64_t kLongestDelayMs = 3000;
 
-// Adds the sentences that are not empty, and not in `list` yet.
+// Adds the messages that are not empty, and not in `list` yet.
 void add_messages(Messages& list, const Messages& messages) {
   for (const std::string& message : messages) {
     const auto holds_it = [&](const std::string& known) { return known.find(message) != std::string::npos; };

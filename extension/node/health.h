@@ -11,12 +11,12 @@
 
 namespace dqlite::extension {
 
-// Each sentence says what is wrong and what to do. Empty sentences are ignored.
+// Each message says what is wrong and what to do. Empty messages are ignored.
 struct HealthFacts {
   raft::NodeStatus status;
   bool is_caught_up = false;      // see raft::Node::is_caught_up
   bool is_meant_to_join = false;  // the URI has join=
-  // Says that this node's certificate has expired. Open connections go on, but no new one can be made.
+  // Says that this node's certificate has expired. Open connections continue, but no new one can be made.
   std::string expired_certificate;
   // Says that this node leads a new cluster, and commits nothing until more members vote.
   std::string missing_voters;

@@ -1,4 +1,4 @@
-// Connects a follower to the leader, from which it borrows the write turn.
+// Connects a follower to the leader, from which it leases the write lock.
 //
 // The caller may be inside a lock call of SQLite, and a name server or a lost packet may take seconds. So a
 // thread, `dqlite-dial`, connects, and the next call finds what it got. Any thread.

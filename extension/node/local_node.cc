@@ -21,7 +21,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// Time limit for ending what a failed open has started.
+// Time limit for stopping what a failed open has started.
 constexpr std::chrono::seconds kUndoTime{5};
 // A replay that takes longer makes checkpoints, whatever guests still read.
 constexpr std::chrono::seconds kLongestReplay{10};
@@ -333,7 +333,7 @@ Status LocalNode::find_cluster(const vfs::OpenParameters& parameters) {
   }
   Status joined = cluster_bootstrap_->join(*parameters.join, deadline());
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
-  base::queue_log(joined.message());  // the join goes on in the background
+  base::queue_log(joined.message());  // the join continues in the background
   return Status::ok();
 }
 

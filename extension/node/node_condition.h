@@ -13,14 +13,14 @@ const char* state_name(raft::NodeState node_state);
 // Returns null on a node that is no member.
 const raft::MemberStatus* own_member(const raft::NodeStatus& status);
 bool is_spare(const raft::NodeStatus& status);
-// Says in a sentence what the node is to its cluster.
+// Returns a message that says what the node is to its cluster.
 std::string condition_of(const raft::NodeStatus& status);
 // Says that the other members cannot connect to this node, and what to do; empty if nothing shows that.
 std::string why_unreachable(const raft::NodeStatus& status);
 // Adds to a failure for lack of a leader that a member runs and refuses this node or cannot reach it: starting
 // more machines would not help then. Returns any other outcome as it is.
 Status with_refusal(Status outcome, const raft::Node& node);
-// Returns the sentences as one text.
+// Returns the messages as one text.
 std::string joined(const std::vector<std::string>& messages);
 
 }  // namespace dqlite::extension

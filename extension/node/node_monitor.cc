@@ -14,7 +14,7 @@ namespace {
 // A deleted database file that is written anew within this time is no fault. The reader thread waits meanwhile.
 constexpr std::chrono::milliseconds kRewriteTime{200};
 
-// A trouble that goes on stays the same, although its sentence counts seconds or megabytes.
+// Returns the message without its seconds and megabytes, so that a lasting warning is logged only once.
 std::string without_amounts(const std::string& message) {
   std::string kept;
   for (size_t at = 0; at < message.size();) {

@@ -36,7 +36,7 @@ class NodeMonitor {
 
   // The oldest comes first.
   [[nodiscard]] std::vector<Sample> history();
-  // Returns what the last look found wrong with the node's files.
+  // Returns what the last check found wrong with the node's files.
   [[nodiscard]] std::vector<std::string> file_faults();
 
  private:
@@ -49,7 +49,7 @@ class NodeMonitor {
   };
 
   std::optional<Counters> counters_;  // at the last sample
-  std::set<std::string> troubles_;    // those of the last look, without their amounts
+  std::set<std::string> troubles_;    // those of the last check, without their amounts
   Mutex mutex_;
   std::deque<Sample> history_ DQLITE_GUARDED_BY(mutex_);
   std::vector<std::string> file_faults_ DQLITE_GUARDED_BY(mutex_);

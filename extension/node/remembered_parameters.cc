@@ -23,7 +23,7 @@ bool read_lines(std::string_view text, std::map<std::string, std::string>& value
 
 }  // namespace
 
-// A file that was emptied or cut off counts as malformed: the node would go on without its encryption.
+// A file that was emptied or cut off counts as malformed, because the node would otherwise start without its encryption.
 Result<RememberedParameters> RememberedParameters::read(const std::string& node_directory) {
   RememberedParameters parameters;
   parameters.node_directory_ = node_directory;

@@ -19,7 +19,7 @@ class ReplicatedDatabases : public raft::StateMachine {
  public:
   ReplicatedDatabases(vfs::DatabaseSet& databases, FoundingGate& gate) : databases_(databases), gate_(gate) {}
 
-  // Says that the node is being ended on purpose, so that the log does not call that an error.
+  // Says that the node is being stopped on purpose, so that the event log does not call that an error.
   void expect_stop() { expects_stop_ = true; }
 
   Status apply(const raft::Entry& entry, std::optional<raft::ProposalId> own) override;

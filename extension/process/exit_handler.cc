@@ -24,7 +24,7 @@ void at_exit() {
     node_registry().stop_all(Clock::now() + kExitTime);
     base::flush_events(Clock::now() + kLastLinesTime, true);
   } catch (...) {
-    // Memory has run out: the process ends as if it was killed, and loses nothing.
+    // Memory has run out: the process exits as if it was killed, and loses nothing.
   }
 }
 

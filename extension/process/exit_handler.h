@@ -2,10 +2,10 @@
 //
 // exit() leaves the node to a guest. The last process hands leadership over and moves committed transactions
 // into the database files, within kExitTime; a last guest may first take 5 s to take over. It waits for no
-// reader, write turn or thread beyond that, so it may be called inside a statement, and while other threads
+// reader, write lock or thread beyond that, so it may be called inside a statement, and while other threads
 // run.
 //
-// A process that is killed, or ends by _exit(), needs none of this.
+// A process that is killed, or exits by _exit(), needs none of this.
 #pragma once
 
 #include <chrono>

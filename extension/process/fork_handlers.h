@@ -1,7 +1,7 @@
 // What happens around fork() [B6, G17, G19].
 //
 // The child closes the descriptors of its parent's nodes at once, or it would keep their locks, ports, snapshots
-// and write turns alive. It starts no thread and waits for nothing, since it may only want to exec. From then on
+// and write locks alive. It starts no thread and waits for nothing, since it may only want to exec. From then on
 // it is a process without nodes. Its first open, or the first use of a connection that it has inherited
 // (vfs/sqlite/connection_fork.cc), makes it a guest, or the host if there is none.
 #pragma once

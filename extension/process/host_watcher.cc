@@ -18,10 +18,10 @@
 namespace dqlite::extension {
 namespace {
 
-// How often a guest renews its rank, and looks at the lock: a child of a dead host may keep a socket open.
+// How often a guest renews its rank, and checks the lock, because a child of a dead host may keep a socket open.
 constexpr std::chrono::seconds kWatchStep{1};
 constexpr std::chrono::milliseconds kCatchUpStep{10};
-// How often a new host looks whether the reads that it began as a guest have ended.
+// How often a new host checks whether the reads that it began as a guest have ended.
 constexpr std::chrono::milliseconds kOpenReadStep{100};
 constexpr std::chrono::seconds kYouth{2};
 // The host answers an open by itself when the time is over. This is for a busy machine.
@@ -274,7 +274,7 @@ void HostWatcher::move_in(LocalNode& node) {
     const MutexUnlock unlock(mutex_);
     // A database that nobody has written to is in no log. Connections report a failure when they move.
     (void)node.databases().open_database(name, true);
-    // An access maps the new life, which pins the file for reads that are open in the old one [G8].
+    // An access maps the new host generation, which pins the file for reads that are open in the old one [G8].
     (void)guest_.access(name, timeout_ms_);
   }
   if (own_node_ == &node) guest_.supersede(node.access());
@@ -304,7 +304,7 @@ ResignationBackoff HostWatcher::backoff() {
 
 // --- leaving ---
 
-// A guest strikes itself from the list and then knocks; a host closes its door and its links, and then reads
+// A guest removes itself from the list and then connects; a host closes its listener and its links, and then reads
 // the list. So one of them knows that it is the last.
 bool HostWatcher::is_left_to_this_process() {
   const std::string& where = paths_.node_directory;
@@ -324,7 +324,7 @@ void HostWatcher::leave(Deadline deadline) {
   is_stopped_ = true;
   while (is_starting_ && backoff.pause(deadline)) {
   }
-  is_starting_ = false;  // a node that starts after this is ended by the watching thread
+  is_starting_ = false;  // a node that starts after this is stopped by the watching thread
   guest_.stop();
 }
 

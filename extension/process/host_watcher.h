@@ -4,9 +4,9 @@
 // in this process, unless a guest of a better Rank does. The process is then its own guest until the node has
 // caught up, so that its reads neither pause nor go back; the thread ends with the last older read.
 //
-// A host that resigns gets a new attachment, unless it is still a guest of its own node.
+// A host that resigns gets a new HostWatcher, unless it is still a guest of its own node.
 //
-// The registry never destroys an attachment once `attach` has succeeded. Any thread.
+// The registry never destroys a HostWatcher once `attach` has succeeded. Any thread.
 #pragma once
 
 #include <atomic>
@@ -38,9 +38,9 @@ class HostWatcher {
   HostWatcher(const std::string& directory, std::optional<vfs::HeldDescriptor> socket, int timeout_ms,
               StartNode start_node);
 
-  // Makes the first open, and this process a guest. kUnknown: the host has ended meanwhile.
+  // Makes the first open, and this process a guest. kUnknown: the host has stopped meanwhile.
   Status attach(const vfs::OpenRequest& request, bool create);
-  // Takes the place of `attach` in a host that resigns. `earlier`: the last attachment of the process, or null.
+  // Replaces `attach` in a host that resigns. `earlier`: the last watcher of the process, or null.
   void attach_former_host(LocalNode& node, HostWatcher* earlier);
   // Makes this process a plain guest again. False: its connections have moved to its own node already.
   bool cancel_take_over();
@@ -49,7 +49,7 @@ class HostWatcher {
   // Makes any open. One that asks for nothing new needs no host.
   Result<vfs::OpenedNode> open(const vfs::OpenRequest& request, bool create);
   // Takes this process out of the node. The last guest of a node without a host first takes over, so that the
-  // caller can end the node in order [G28].
+  // caller can stop the node in order [G28].
   void leave(Deadline deadline);
 
   [[nodiscard]] const std::string& directory() const { return paths_.directory; }
@@ -64,7 +64,7 @@ class HostWatcher {
   // Makes this process the first to take over. Each call with true is followed by one with false.
   void set_serving(bool is_serving);
 
-  HostWatcher* next = nullptr;  // the registry's list; set before the attachment can be found
+  HostWatcher* next = nullptr;  // the registry's list; set before the watcher can be found
 
  private:
   [[nodiscard]] Deadline open_deadline(const vfs::OpenParameters& parameters) const;

@@ -149,8 +149,8 @@ Result<bool> NodeRegistry::enter_once(const std::string& directory, const vfs::O
   return entered;
 }
 
-// Takes the lock or goes through the door, whichever is possible first [G1]. Neither is while another process
-// starts or ends the node.
+// Takes the lock or connects to the host, whichever is possible first [G1]. Neither is while another process
+// starts or stops the node.
 Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest& request, bool create) {
   prepare_process();
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
@@ -250,7 +250,7 @@ void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
   if (NodeServer* server = server_of(access)) server->stop(deadline);
 }
 
-// The connections are sent to the attachment first, so that the change of hosts finds them as guests.
+// The connections are sent to the watcher first, so that the change of hosts finds them as guests.
 void NodeRegistry::resign(NodeServer& server, ResignationCause cause) {
   const MutexLock lock(stopping_);
   LocalNode& node = server.node();

@@ -1,10 +1,10 @@
 // All nodes of this process, one for each directory. The first open of a database starts the node of its
-// directory, or attaches to the process that runs it. Either lasts until the process ends. A process
+// directory, or attaches to the process that runs it. Either lasts until the process exits. A process
 // that has changed between host and guest has several of them, and the newest ones count.
 //
 // The VFS asks for the node of a database (vfs::NodeProvider), SQL functions for that of a connection, and
 // the handlers of exit() and fork() for all of them. Any thread. Nodes and registry are
-// leaked on purpose: threads of the host may still use them while static objects are destroyed [B6].
+// leaked on purpose: threads of the application may still use them while static objects are destroyed [B6].
 #pragma once
 
 #include <atomic>
@@ -32,12 +32,12 @@ class NodeRegistry : public vfs::NodeProvider {
   NodeServer* server_of(const vfs::NodeAccess& access);
   // Returns null if this process has never been a guest of the node.
   HostWatcher* watcher_of(const vfs::NodeAccess& access);
-  // Takes this process out of the node, which ends with its last process.
+  // Takes this process out of the node, which stops with its last process.
   void stop(const vfs::NodeAccess& access, Deadline deadline);
   // Stops `server` for a guest that takes over, and makes this process a guest. Throws, with nothing changed, if
   // the system refuses a thread.
   void resign(NodeServer& server, ResignationCause cause);
-  // Does what `stop` does for all nodes, when the process ends. Each gets an equal share of the time that is left.
+  // Does what `stop` does for all nodes, when the process exits. Each gets an equal share of the time that is left.
   void stop_all(Deadline deadline);
   // The newest node, from which `next` leads to all others. Takes no lock.
   [[nodiscard]] NodeServer* first() const { return first_.load(std::memory_order_acquire); }

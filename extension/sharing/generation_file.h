@@ -1,6 +1,6 @@
 // The file `dqlite-node/life`, by which the processes of a node know of each other without a message.
 //
-// Its 8 bytes number the lives of the hosts. Guests map them, and compare them before each snapshot, so that
+// Its 8 bytes are the host generation, which each new host increments. Guests map them, and compare them before each snapshot, so that
 // none misses a commit of a new host. They mean nothing after a reboot, and are never synced.
 //
 // Each guest also read-locks the byte of its Rank. The kernel keeps that list right, whoever is killed and
@@ -28,7 +28,7 @@ enum class Rank : uint8_t {
   kOrdinary,
   kYoung,   // may be gone in a moment
   kNice,    // would slow the whole cluster down [G36], or has resigned lately
-  kUnable,  // has tried in vain, or must not be the host
+  kUnable,  // has failed to start the node, or must not be the host
   kAbsent,
 };
 
@@ -66,7 +66,7 @@ class GenerationView {
   std::atomic<const std::atomic<uint64_t>*> number_{&none_};
   Mutex mutex_;
   uint64_t inode_ DQLITE_GUARDED_BY(mutex_) = 0;
-  std::vector<void*> mapped_ DQLITE_GUARDED_BY(mutex_);  // threads may still look at the older ones
+  std::vector<void*> mapped_ DQLITE_GUARDED_BY(mutex_);  // threads may still read the older ones
 };
 
 // One entry of a process in the list. Each announcement replaces the one before. One thread at a time.

@@ -21,7 +21,7 @@ namespace dqlite::extension {
 namespace {
 
 constexpr int kGuestSocketFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
-// How often the thread looks whether the program has closed the socket [G43].
+// How often the thread checks whether the program has closed the socket [G43].
 constexpr int kSocketCheckMs = 1000;
 constexpr int kShortagePauseMs = 50;
 
@@ -67,7 +67,7 @@ int above_select(int descriptor) {
 }
 
 bool accept_guest(int listener, vfs::LeaseServer& lease_server) {
-  const base::NoFork no_fork;  // a child with this socket would hide the end of the host from the guest
+  const base::NoFork no_fork;  // a child with this socket would hide the exit of the host from the guest
   const int guest = ::accept4(listener, nullptr, nullptr, kGuestSocketFlags);
   if (guest < 0) return false;
   const bool is_own = GuestListener::process_of(guest) == ::getpid();

@@ -1,9 +1,9 @@
-// The Unix socket `dqlite-node/door`, where guests come in.
+// The Unix socket `dqlite-node/door`, where guests connect.
 //
 // Only the holder of the directory's lock binds and removes it [G2]. It stays until the node's last process
-// ends in order, so a door that nobody answers says that the database files may lack rows.
+// stops cleanly, so a socket on which nobody listens means that the database files may lack rows.
 //
-// A thread, `dqlite-door`, accepts. The methods are for the threads that start and end the node.
+// A thread, `dqlite-door`, accepts. The methods are for the threads that start and stop the node.
 #pragma once
 
 #include <sys/types.h>
@@ -20,7 +20,7 @@ namespace dqlite::extension {
 
 class GuestListener {
  public:
-  // Replaces the door of an earlier host. Guests can connect only after `serve`: a link belongs to the life
+  // Replaces the socket of an earlier host. Guests can connect only after `serve`, because a link belongs to the host generation
   // in which it was made.
   static Result<std::unique_ptr<GuestListener>> open(const std::string& node_directory);
   static bool exists(const std::string& node_directory);

@@ -60,7 +60,7 @@ Result<std::unique_ptr<vfs::Link>> HostDialer::dial(Deadline) {
   if (socket.status().code() == Code::kFull) return socket.status();
   listener_ = socket ? GuestListener::process_of(socket->number()) : -1;
   if (!socket) return Status(Code::kBusy, silence());
-  // A host raises its life before it listens.
+  // A host raises the host generation before it listens.
   if (Status mapped = generation_.refresh(); !mapped) return mapped;
   const codec::sharing::Hello hello{.who = "process " + std::to_string(::getpid())};
   return std::make_unique<vfs::Link>(std::move(*socket), hello);

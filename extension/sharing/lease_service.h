@@ -1,5 +1,5 @@
 // What a node does for other processes beside reads and writes: admits followers, and answers the calls of
-// guests. Called on the threads of stand-ins.
+// guests. Called on the threads of link handlers.
 #pragma once
 
 #include "extension/node/local_node.h"

@@ -13,7 +13,7 @@
 namespace dqlite::extension {
 namespace {
 
-// How long a host that works on a routine may take to answer another request.
+// How long a host that works on a command may take to answer another request.
 constexpr std::chrono::seconds kPingTime{2};
 // A request must fit into the socket's buffer, or a stopped host would block its sender.
 constexpr size_t kMaxCommandRequest = 64 << 10;
@@ -50,7 +50,7 @@ struct CommandRequest {
 
 struct CommandAnswer {
   uint32_t is_leaving = 0;
-  uint32_t code = 0;  // the routine's own failure, kept apart from those of the link
+  uint32_t code = 0;  // the command's own failure, kept apart from those of the link
   std::string message{};
   std::vector<SentRow> rows{};
   static void fields(auto& m, auto& each) { each(m.is_leaving, m.code, m.message, m.rows); }
@@ -86,7 +86,7 @@ Bytes request_for(const AdminCommand& command, const CommandCall& call) {
       {kCommandRequest});
 }
 
-// Decides how long a guest waits. Routines have time limits of their own, or none, so after each time-out of
+// Decides how long a guest waits. Commands have time limits of their own, or none, so after each time-out of
 // the connection it only makes sure that the host still answers.
 class HostWait {
  public:
@@ -172,7 +172,7 @@ Result<Bytes> answer_call(LocalNode& node, ByteView rest, const std::function<bo
                                       DQLITE_VERSION + ", which lacks " + request->name +
                                       ": end the programs with the older version first");
   }
-  // A host that was stopped finds requests that their senders have given up long ago.
+  // A host that was stopped finds requests that their senders have cancelled long ago.
   const auto is_over = [&] { return node.lease_server().is_leaving() || is_gone(); };
   if (is_over()) return codec::sharing::encode_fields(CommandAnswer{.is_leaving = 1});
   const Result<SqlRows> rows = run_locally(

@@ -1,7 +1,7 @@
-// Carries a routine (extension/admin/admin_command.h) from a guest to its host, and the rows back.
+// Carries an admin command (extension/admin/admin_command.h) from a guest to its host, and the rows back.
 //
 //   request: u8 kCommandRequest | text name | u32 time-out in ms | row
-//   answer:  u32 1 if the next host is to be asked | u32 Code | text sentence | list of rows
+//   answer:  u32 1 if the next host is to be asked | u32 Code | text message | list of rows
 //
 // A row is a list of values: u32 type | u64 integer, or bits of a real | text. Texts and lists are those of
 // codec/sharing.h.
@@ -18,11 +18,11 @@ namespace dqlite::extension {
 constexpr uint8_t kCommandRequest = 2;
 
 // Has the host run `command`, however long that takes, provided that the host answers at all. Called on
-// application threads. kTimeout: there is no host, or it is stopped. kUnknown: the routine may have had its
+// application threads. kTimeout: there is no host, or it is stopped. kUnknown: the command may have had its
 // effect.
 Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, const CommandCall& call);
 
-// Answers a request, of which `rest` lacks the first byte. Called on the thread of a stand-in.
+// Answers a request, of which `rest` lacks the first byte. Called on the thread of a link handler.
 Result<Bytes> answer_call(LocalNode& node, ByteView rest, const std::function<bool()>& is_gone);
 
 }  // namespace dqlite::extension

@@ -25,10 +25,10 @@ struct HostSettings {
 
 HostSettings settings_of(LocalNode& node);
 
-// Called in the guest; may be repeated. Waits and fails as vfs::GuestNode::call does.
+// Called in the guest; may be retried. Waits and fails as vfs::GuestNode::call does.
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
                                   Deadline deadline, const std::function<bool()>& continues);
-// Called on a stand-in's thread with what follows the first byte.
+// Called on a link handler's thread with what follows the first byte.
 Result<Bytes> answer_open(LocalNode& node, ByteView rest);
 
 }  // namespace dqlite::extension

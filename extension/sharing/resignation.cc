@@ -71,7 +71,7 @@ bool might_do_better(ResignationCause cause, const std::string& listen) {
 void ResignationBackoff::note_resignation(ResignationCause cause, Deadline now) {
   constexpr auto kLongestPause = kFirstPause * (1 << kMostDoublings);
   Pause& pause = pauses_[static_cast<size_t>(cause)];
-  if (now > pause.end + kLongestPause) pause.doublings = 0;  // the last trouble was another one
+  if (now > pause.end + kLongestPause) pause.doublings = 0;  // the last resignation was for an earlier fault
   pause.end = now + kFirstPause * (1 << pause.doublings);
   pause.doublings = std::min(pause.doublings + 1, kMostDoublings);
 }

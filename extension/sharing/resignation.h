@@ -1,6 +1,6 @@
-// Decides when a host gives the node to a guest although its process goes on, and which guest may take it.
+// Decides when a host gives the node to a guest although its process continues, and which guest may take it.
 //
-// 1. The host announces the cause in the life file.
+// 1. The host announces the cause in the generation file.
 // 2. A guest that might do better volunteers there, and gets the best rank.
 // 3. The host sees the volunteer, stops its node as at an orderly exit, and becomes a guest.
 //
@@ -30,11 +30,11 @@ ResignationCause resignation_cause(const raft::NodeStatus& status, bool refuses_
 // Returns the cause as a part of a message.
 const char* describe(ResignationCause cause);
 
-// True if this process might not have the host's trouble. For a network trouble it must be able to bind
+// True if this process might not have the host's fault. For a network fault it must be able to bind
 // `listen` while the host listens there, which shows that it is in another network namespace.
 bool might_do_better(ResignationCause cause, const std::string& listen);
 
-// Keeps processes that all have the same trouble from passing the node around without a pause. A process that
+// Keeps processes that all have the same fault from passing the node around without a pause. A process that
 // has resigned neither volunteers nor resigns for that cause for a time, which doubles with each resignation.
 class ResignationBackoff {
  public:

@@ -35,7 +35,7 @@ bool is_temporary(const Status& status) {
 }
 
 struct Hint {
-  const char* beginning;  // how the leader's sentence begins
+  const char* beginning;  // how the leader's message begins
   const char* rest;
 };
 
@@ -57,7 +57,7 @@ constexpr Hint kHints[] = {
 };
 
 // Returns `message`, the error text from the leader. If a reader on this node would not understand it, the
-// text goes on with what it means on the leader and what to do.
+// text continues with what it means on the leader and what to do.
 std::string explained(const std::string& message) {
   const auto* hint = std::find_if(std::begin(kHints), std::end(kHints),
                                   [&](const Hint& each) { return message.starts_with(each.beginning); });
@@ -151,7 +151,7 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   session_ = std::move(leader->session);
   Status opened =
       node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
-  // A statement there may wait for the write turn, and then for a majority.
+  // A statement there may wait for the write lock, and then for a majority.
   node_->set_timeout(target_.timeout * 3);
   return opened;
 }
@@ -194,8 +194,7 @@ std::optional<RemoteFailure> LeaderDatabase::next(ResponseType expected, ByteVie
 }
 
 // Returns true only if the request certainly had no effect. The first of several statements may have
-// had theirs, unless the sentence is exactly that of a node that does not lead: it says so before
-// any of them runs.
+// had theirs, unless the message is exactly "not leader", which a node sends before any of them runs. The text has to be compared, because the protocol has one code for both cases, and older nodes will not send another.
 bool LeaderDatabase::may_be_retried(const Status& status) const {
   const uint64_t code = node_ ? node_->failure_code() : 0;
   if (code == kNotLeaderFailure) {
@@ -216,6 +215,7 @@ RemoteFailure LeaderDatabase::failure_of(const Status& status) {
   if (is_lost && !(code == 0 && was_asked_)) return {vfs::kNoQuorum, status.message()};
   if (code == 0) return {result_code(status), status.message()};
   std::string message = explained(status.message());
+  // The protocol has no code for kStatementTail either.
   if (was_asked_ && has_several_statements(sql_) && status.message() != kStatementTail) {
     const bool was_open = may_leave_transaction(sql_) && roll_back().value_or(false);
     message += was_open ? " (what the text had done since its BEGIN was undone)"

@@ -1,7 +1,7 @@
 // The SQL functions of the extension; docs/reference.md describes them.
 //
 // Functions that change the cluster are SQLITE_DIRECTONLY, so that a hostile schema cannot call them. A
-// failure is an SQL error whose text is the sentence, which dqlite_last_error() keeps. SQLite calls the
+// failure is an SQL error whose message dqlite_last_error() keeps. SQLite calls the
 // functions on application threads; they let no exception out.
 #pragma once
 
