@@ -39,8 +39,8 @@ include(packaging/static/libraries.cmake)  # the targets uv, lz4 and openssl
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
 pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.35)  # only tests link it
 
-# dqlite_module(NAME FOLDER [LIBRARY...]): a module as a static library. It may include only the modules that it links.
-# For the folders inside a module tests/lib/layers.py checks this.
+# dqlite_module(NAME FOLDER [LIBRARY...]): a module as a static library. It may include only the modules that it links, which
+# tests/lib/layers.py checks.
 function(dqlite_module name folder)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${folder}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/${folder}/base/")

@@ -1,34 +1,60 @@
 #!/usr/bin/env python3
-"""Checks that the folders of a module include each other in one direction only.
+"""Checks that includes lead in one direction only, between the modules and inside each of them.
 
-A folder may include itself and the folders before it in its line. Which modules may include each other is stated by
-the link lines in CMakeLists.txt.
+A folder may include itself, the folders before it in its module, and the modules that its module uses. Admin commands run
+on threads that must not call SQLite, so extension/admin must not include SQLite's API, not even through another header.
 """
 
+import functools
 import pathlib
 import re
 import sys
 
-LAYERS = (
-    ("codec/base", "codec"),
-    ("vfs/os", "vfs/pages", "vfs/file", "vfs/database", "vfs/commit", "vfs/replica", "vfs/link", "vfs/access", "vfs/sharing", "vfs/sqlite"),
-)
+FOLDERS = {
+    "codec": ("codec/base", "codec"),
+    "raft": ("raft/core", "raft/log", "raft/tls", "raft/net", "raft", "raft/loop", "raft/recovery", "raft/pipeline",
+             "raft/membership", "raft/bootstrap", "raft/node"),
+    "vfs": ("vfs/os", "vfs/pages", "vfs/file", "vfs/lock", "vfs/database", "vfs/commit", "vfs/replica", "vfs/link", "vfs/access",
+            "vfs/sharing", "vfs/options", "vfs/sqlite"),
+    "extension": ("extension/client", "extension/node", "extension/admin", "extension/gateway", "extension/http", "extension/sharing",
+                  "extension/process", "extension/sql", "extension", "extension/launcher"),
+}
+USES = {"codec": (), "raft": ("codec",), "vfs": ("codec",), "extension": ("codec", "raft", "vfs")}
 
 
-def upward(folders: tuple[str, ...]) -> list[str]:
-    """Returns the includes that lead from a folder to a later one."""
-    found = []
-    for level, folder in enumerate(folders):
-        for path in sorted(pathlib.Path(folder).glob("*.*")):
-            for name in re.findall(r'^#include "(.+)/[^/]+"$', path.read_text(), re.MULTILINE):
-                if name in folders[level + 1:]:
-                    found.append(f"{path} includes {name}, which is above {folder}")
+def allowed_for(folder: str) -> set[str]:
+    """Returns the folders that files in `folder` may include."""
+    module = folder.split("/")[0]
+    own = FOLDERS[module][:FOLDERS[module].index(folder) + 1]
+    return {*own, *(part for used in USES[module] for part in FOLDERS[used])}
+
+
+def includes(path: pathlib.Path) -> list[str]:
+    return re.findall(r'^\s*#\s*include\s+["<]([^">]+)[">]', path.read_text(), re.MULTILINE)
+
+
+@functools.cache
+def reaches_sqlite(name: str) -> bool:
+    """Returns True if `name` is a header of SQLite, or a file of this tree that includes one at any depth."""
+    path = pathlib.Path(name)
+    return name in ("sqlite3.h", "sqlite3ext.h") or path.is_file() and any(map(reaches_sqlite, includes(path)))
+
+
+def violations(path: pathlib.Path) -> list[str]:
+    folder = str(path.parent)
+    if folder not in FOLDERS[path.parts[0]]:
+        return [f"{path}: {folder} is missing from the order of {__file__}"]
+    own = [name for name in includes(path) if re.match(r"(\.\.?|codec|raft|vfs|extension|tests)/", name)]
+    found = [f"{path} must not include {name}" for name in own if name.rpartition("/")[0] not in allowed_for(folder)]
+    if folder == "extension/admin":
+        found += [f"{path} must not include SQLite's API, but {name} does" for name in includes(path) if reaches_sqlite(name)]
     return found
 
 
 def main() -> None:
-    found = [line for folders in LAYERS for line in upward(folders)]
-    print("\n".join(found) or "no include leads upwards")
+    sources = (path for module in FOLDERS for path in sorted(pathlib.Path(module).rglob("*")) if path.suffix in (".h", ".cc", ".c"))
+    found = [line for path in sources for line in violations(path)]
+    print("\n".join(found) or "all includes lead in one direction")
     sys.exit(bool(found))
 
 
