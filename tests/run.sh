@@ -155,7 +155,7 @@ build_address() {
 }
 
 build_thread() {
-  configure build-thread -DDQLITE_SANITIZE=thread "${SANITIZER_FLAGS[@]}" && build build-thread test_vfs test_raft
+  configure build-thread -DDQLITE_SANITIZE=thread "${SANITIZER_FLAGS[@]}" && build build-thread "${thread_modules[@]/#/test_}"
 }
 
 # begin WORK COMMAND...: runs the command in the background, for `finish`.
@@ -207,7 +207,9 @@ address_tests() {
 }
 
 thread_tests() {
-  finish thread-ahead && DQLITE_SKIP=$slow_for_thread TSAN_OPTIONS=halt_on_error=1 unit_tests build-thread -R '^(vfs|raft)$'
+  local names
+  names=$(IFS='|' && echo "${thread_modules[*]}")
+  finish thread-ahead && DQLITE_SKIP=$slow_for_thread TSAN_OPTIONS=halt_on_error=1 unit_tests build-thread -R "^($names)\$"
 }
 
 # The long run builds the releases, too, for clusters of two versions and to compare their costs.
@@ -251,7 +253,8 @@ export DQLITE_SEEDS=600
 # many times, or have nothing to do with threads.
 slow_for_address="LargeCheckpoint SimSeeds.every_seed_is_safe_and_then_live_and_everything_happens"
 slow_for_thread="LargeCheckpoint MachineCrash Differential"
-[ "$length" = long ] && slow_for_address='' slow_for_thread=''
+thread_modules=(vfs raft)
+[ "$length" = long ] && slow_for_address='' slow_for_thread='' thread_modules+=(extension)
 
 step build   quick "build with gcc, warnings are errors"                       build_with build "$WARNINGS"
 step counts  quick "syncs, messages, instructions of a commit"                 count_costs
@@ -272,7 +275,7 @@ beside thread full thread_tests
 step clients full  "Go's driver, dqlite's shell and its benchmark as clients"     tests/clients/run --rounds $rounds
 step languages full "nodes in PHP, Go, Ruby, Perl, Node.js and Bun"            tests/languages/run --jobs 2
 step packages full "the wheel, the npm package and the .deb, installed"        tests/packages/run
-step thread  full  "vfs and raft under the thread sanitizer"                   finish thread-beside
+step thread  full  "thread sanitizer: ${thread_modules[*]}"                     finish thread-beside
 step servers full  "gunicorn, PHP-FPM, Puma and Node.js under load and faults" tests/servers/run
 step deploy  full  "HAProxy, nginx and Prometheus while the leader is killed"  tests/deploy/run
 step address full  "build with clang; unit tests, address and undefined sanitizers" address_tests
