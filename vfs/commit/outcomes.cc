@@ -19,7 +19,7 @@ void Outcomes::applying(uint64_t index, uint64_t term) {
 }
 
 void Outcomes::remember(const Named& named) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   remembered_.push_back(named);
   if (remembered_.size() <= kRemembered) return;
   horizon_ = std::max(horizon_, remembered_.front().index);
@@ -28,12 +28,12 @@ void Outcomes::remember(const Named& named) {
 
 void Outcomes::skipped_to(uint64_t index) {
   has_begun_ = true;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   horizon_ = index;
 }
 
 Outcomes::Finding Outcomes::look_up(uint64_t name, uint64_t after) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   Finding found{.is_complete = after >= horizon_};
   for (auto named = remembered_.rbegin(); named != remembered_.rend() && named->index > after; ++named) {
     if (named->name == name && named->outcome > found.outcome)

@@ -16,8 +16,8 @@
 
 #include <cstdint>
 #include <deque>
-#include <mutex>
 
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 
 namespace dqlite::vfs {
@@ -84,9 +84,9 @@ class Outcomes {
   Named announced_;  // these three belong to the applier thread
   uint64_t announced_term_ = 0;
   bool has_begun_ = false;
-  std::mutex mutex_;  // guards what follows
-  std::deque<Named> remembered_;
-  uint64_t horizon_ = UINT64_MAX;  // all names above this index are known
+  Mutex mutex_;
+  std::deque<Named> remembered_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t horizon_ DQLITE_GUARDED_BY(mutex_) = UINT64_MAX;  // all names above this index are known
 };
 
 }  // namespace dqlite::vfs

@@ -3,7 +3,6 @@
 #include <thread>
 
 #include "codec/base/log_queue.h"
-#include "codec/base/mutex.h"
 
 namespace dqlite::vfs {
 
@@ -39,28 +38,28 @@ void TransactionStage::note_open() {
     if (!retention_point || set.before.index < retention_point->index) retention_point = set.before;
     size_bytes += set.bytes;
   }
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   retention_point_ = retention_point;
   size_bytes_ = size_bytes;
 }
 
 uint64_t TransactionStage::size_bytes() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return size_bytes_;
 }
 
 void TransactionStage::set_waiting_for(const std::string& reason) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   waiting_for_ = reason;
 }
 
 std::string TransactionStage::waiting_for() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return waiting_for_;
 }
 
 std::optional<LogPoint> TransactionStage::retention_point() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return retention_point_;
 }
 

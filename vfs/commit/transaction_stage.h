@@ -24,7 +24,6 @@
 
 #include <functional>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -117,10 +116,10 @@ class TransactionStage {
   const TransactionLimits& limits_;
   const std::function<bool()> goes_on_;
   std::map<uint64_t, Set> sets_;  // open ones, by id
-  mutable std::mutex mutex_;      // guards what follows
-  std::optional<LogPoint> retention_point_;
-  uint64_t size_bytes_ = 0;
-  std::string waiting_for_;
+  mutable Mutex mutex_;
+  std::optional<LogPoint> retention_point_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t size_bytes_ DQLITE_GUARDED_BY(mutex_) = 0;
+  std::string waiting_for_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::vfs

@@ -21,7 +21,7 @@ Status StateScan::begin() {
     return {Code::kBusy, "the copy of " + database_.name() + " is being replaced by a newer one: try again"};
   }
   is_keeper_ = true;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   DatabaseView view = database_.committed_changes(changes_);
   mark_ = view.mark;
   id_ = view.database;
@@ -79,7 +79,7 @@ Status StateScan::visit_queued(const std::function<Status()>& pause) {
   while (true) {
     QueuedPage next;
     {
-      std::lock_guard lock(mutex_);
+      MutexLock lock(mutex_);
       if (!failure_ || queue_.empty()) return failure_;
       next = std::move(queue_.front());
       queue_.pop_front();
@@ -100,12 +100,12 @@ Status StateScan::visit(uint32_t page_number, ByteView page, const Status& fault
 }
 
 bool StateScan::needs(uint32_t page_number) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return begun_ && failure_ && page_number < taken_.size() && !taken_[page_number];
 }
 
 bool StateScan::take(uint32_t page_number) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (!failure_ || taken_[page_number]) return false;
   taken_[page_number] = true;
   return true;
@@ -113,7 +113,7 @@ bool StateScan::take(uint32_t page_number) {
 
 // Runs on the checkpoint thread, which must neither wait for a visit nor fail for lack of memory.
 void StateScan::keep(uint32_t page_number, ByteView page, const Status& fault) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (!failure_ || taken_[page_number]) return;
   try {
     if ((queue_.size() + 1) * page.size() > kQueueLimit) {
@@ -130,7 +130,7 @@ void StateScan::keep(uint32_t page_number, ByteView page, const Status& fault) {
 }
 
 void StateScan::lose() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   failure_ = {Code::kBusy,
               "the copy of " + database_.name() + " was replaced by a newer one meanwhile: try again"};
 }

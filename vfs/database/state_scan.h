@@ -12,9 +12,9 @@
 
 #include <deque>
 #include <functional>
-#include <mutex>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "vfs/database/database.h"
 
 namespace dqlite::vfs {
@@ -76,11 +76,12 @@ class StateScan final : private PageKeeper {
   uint64_t visited_ = 0;
   uint64_t checksum_ = 0;
 
-  std::mutex mutex_;  // guards what follows; taken before the database's mutex
-  bool begun_ = false;
-  std::vector<bool> taken_;  // by page number: needs no visit from the file any more
-  std::deque<QueuedPage> queue_;
-  Status failure_;
+  Mutex mutex_;  // taken before the database's mutex
+  bool begun_ DQLITE_GUARDED_BY(mutex_) = false;
+  std::vector<bool> taken_
+      DQLITE_GUARDED_BY(mutex_);  // by page number: needs no visit from the file any more
+  std::deque<QueuedPage> queue_ DQLITE_GUARDED_BY(mutex_);
+  Status failure_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::vfs

@@ -145,7 +145,7 @@ struct DatabaseFile::State {
   std::vector<std::shared_ptr<DataFile>> former_files;
 
   // What reads need; a checkpoint changes it in two steps. Guarded by `reads`, under which no disk call is
-  // made.
+  // made. The one thread that changes them reads them without it, so they cannot be annotated.
   mutable std::shared_mutex reads;
   uint32_t page_size = 0;
   uint32_t page_count = 0;

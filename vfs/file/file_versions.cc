@@ -10,7 +10,7 @@ FileVersions::FileVersions(std::unique_ptr<DatabaseFile> file)
 }
 
 PinnedVersion FileVersions::current() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return current_;
 }
 
@@ -22,7 +22,7 @@ std::optional<PageImage> FileVersions::find_kept(const FileVersion& version, uin
   return std::nullopt;
 }
 
-bool FileVersions::is_lost(const FileVersion& version) {
+bool FileVersions::is_lost(const FileVersion& version) const {
   for (const FileVersion* v = &version; v != nullptr; v = v->next_.get()) {
     if (v->lost_) return true;
   }
@@ -35,12 +35,12 @@ Status FileVersions::read(const FileVersion& version, uint32_t page_number, std:
   std::atomic_thread_fence(std::memory_order_acquire);
   if (!version.is_replaced_.load(std::memory_order_relaxed)) return status;
   // A page is kept before it is overwritten, so a page that is not kept after the read was read untouched.
-  std::unique_lock lock(mutex_);
-  if (const std::optional<PageImage> kept = find_kept(version, page_number)) {
-    lock.unlock();
-    return kept->read(out);
-  }
-  if (is_lost(version)) {
+  mutex_.lock();
+  const std::optional<PageImage> kept = find_kept(version, page_number);
+  const bool is_gone = !kept && is_lost(version);
+  mutex_.unlock();
+  if (kept) return kept->read(out);
+  if (is_gone) {
     return {Code::kBusy, "the copy of " + file_->path() +
                              " that this read transaction began on was replaced by a "
                              "newer one: end the transaction and read again"};
@@ -69,7 +69,7 @@ Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, s
 }
 
 bool FileVersions::were_in_place(const FileVersion& version, uint32_t first_page, size_t count) const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   bool is_kept = false;
   for (size_t i = 0; i < count && !is_kept; i++) {
     is_kept = find_kept(version, static_cast<uint32_t>(first_page + i)).has_value();
@@ -99,7 +99,7 @@ Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vec
                                     bool is_present_pinned) {
   std::shared_ptr<const FileVersion> before;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     merge_unpinned();
     if (!is_present_pinned && !older_.empty()) before = older_.back().lock();
   }
@@ -120,7 +120,7 @@ Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vec
     if (!page.is_spilled()) in_memory += page.size();
     old_pages.emplace(page.number, std::move(page));
   }
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   current_->forget_kept();
   kept_total_->fetch_add(in_memory);
   current_->kept_in_memory_ = in_memory;
@@ -129,12 +129,12 @@ Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vec
 }
 
 void FileVersions::give_to_keepers(const CheckpointRecord& next, const std::vector<PageImage>& pages) {
-  std::lock_guard lock(keeping_);
+  MutexLock lock(keeping_);
   if (keepers_.empty()) return;
   const CheckpointRecord& present = file_->record();
   Bytes page(present.page_size);
   // A page that cannot be read ends its keeper's work, not the checkpoint.
-  (void)for_each_replaced(present, next, pages, [&](uint32_t number) {
+  (void)for_each_replaced(present, next, pages, [&](uint32_t number) DQLITE_REQUIRES(keeping_) {
     std::optional<Status> read;
     for (PageKeeper* keeper : keepers_) {
       if (!keeper->needs(number)) continue;
@@ -146,15 +146,15 @@ void FileVersions::give_to_keepers(const CheckpointRecord& next, const std::vect
 }
 
 bool FileVersions::add_keeper(PageKeeper& keeper) {
-  std::lock_guard keeping(keeping_);
-  std::lock_guard lock(mutex_);
+  MutexLock keeping(keeping_);
+  MutexLock lock(mutex_);
   if (current_->lost_) return false;
   keepers_.push_back(&keeper);
   return true;
 }
 
 void FileVersions::remove_keeper(PageKeeper& keeper) {
-  std::lock_guard keeping(keeping_);
+  MutexLock keeping(keeping_);
   std::erase(keepers_, &keeper);
 }
 
@@ -168,9 +168,9 @@ Result<CheckpointCost> FileVersions::advance(const CheckpointRecord& next,
   }
   give_to_keepers(next, pages);
   // Set only when the copy begins: before, the checkpoint may have to wait for other programs, or fail.
-  const auto before_copy = [this] { current_->is_replaced_ = true; };
+  const auto before_copy = [this] { current()->is_replaced_ = true; };
   Result<CheckpointCost> cost = file_->checkpoint(next, pages, deadline, before_copy);
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   // Kept pages stay if the file may have changed: they are right in any case.
   if (!cost && is_untouched()) current_->forget_kept();
   return cost;
@@ -203,13 +203,13 @@ Result<CheckpointCost> FileVersions::replace_pages(const CheckpointRecord& next,
 
 Result<CheckpointCost> FileVersions::lose_present(const Replace& replace) {
   Result<CheckpointCost> cost = replace([this] {
-    std::lock_guard keeping(keeping_);
+    MutexLock keeping(keeping_);
     for (PageKeeper* keeper : keepers_) keeper->lose();
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     current_->is_replaced_ = true;
     current_->lost_ = true;
   });
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (!cost && is_untouched()) current_->lost_ = false;
   return cost;
 }
@@ -262,13 +262,13 @@ void FileVersions::merge_unpinned() {
 void FileVersions::prepare_next(const CheckpointRecord& next) {
   auto version = std::make_shared<FileVersion>(kept_total_);
   version->record_ = next;  // so that the name needs no memory later
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   older_.reserve(older_.size() + 1);
   prepared_ = std::move(version);
 }
 
 void FileVersions::record_changed() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   // A version never changes once it can be pinned: readers look at its record without a lock.
   std::shared_ptr<FileVersion> version = std::move(prepared_);
   if (version == nullptr) version = std::make_shared<FileVersion>(kept_total_);

@@ -22,11 +22,11 @@
 #include <chrono>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <unordered_map>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "vfs/file/database_file.h"
 
 namespace dqlite::vfs {
@@ -55,7 +55,7 @@ class FileVersion {
 
   Total kept_total_;  // bytes of memory kept by all versions of one file
   CheckpointRecord record_;
-  std::atomic<bool> is_replaced_{false};  // the file has left this version, or is about to
+  mutable std::atomic<bool> is_replaced_{false};  // the file has left this version, or is about to
   std::shared_ptr<FileVersion> next_;
   std::unordered_map<uint32_t, PageImage> kept_;  // old content of pages that `next_` overwrote
   uint64_t kept_in_memory_ = 0;                   // the part that is in memory
@@ -133,17 +133,16 @@ class FileVersions {
  private:
   // Returns the old content of a page, from `version` or the next later one that has it. Nothing: it was not
   // overwritten.
-  [[nodiscard]] std::optional<PageImage> find_kept(const FileVersion& version, uint32_t page_number) const;
-
+  [[nodiscard]] std::optional<PageImage> find_kept(const FileVersion& version, uint32_t page_number) const
+      DQLITE_REQUIRES(mutex_);
   // True if the file was replaced as a whole since `version`.
-  [[nodiscard]] static bool is_lost(const FileVersion& version);
-  // True if none of these pages had been overwritten when they were read just before. Takes the mutex, which
-  // the two functions above need.
+  [[nodiscard]] bool is_lost(const FileVersion& version) const DQLITE_REQUIRES(mutex_);
+  // True if none of these pages had been overwritten when they were read just before.
   [[nodiscard]] bool were_in_place(const FileVersion& version, uint32_t first_page, size_t count) const;
 
   // Merges versions that nobody has pinned into the one before: that keeps a page only once, however often it
-  // was overwritten since. Call with the mutex held.
-  void merge_unpinned();
+  // was overwritten since.
+  void merge_unpinned() DQLITE_REQUIRES(mutex_);
   // Keeps, with the current version, the old content of the pages that `next` overwrites or truncates.
   Status keep_old_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages,
                         bool is_present_pinned);
@@ -161,13 +160,14 @@ class FileVersions {
 
   std::unique_ptr<DatabaseFile> file_;
   FileVersion::Total kept_total_ = std::make_shared<std::atomic<uint64_t>>(0);
-  mutable std::mutex mutex_;  // guards the chain: current_, and next_, kept_ and lost_ of each version
-  std::shared_ptr<FileVersion> current_;
-  std::shared_ptr<FileVersion> prepared_;  // allocated for the next `record_changed`
+  mutable Mutex mutex_;  // also guards next_, kept_ and lost_ of each version
+  std::shared_ptr<FileVersion> current_ DQLITE_GUARDED_BY(mutex_);
+  std::shared_ptr<FileVersion> prepared_
+      DQLITE_GUARDED_BY(mutex_);  // allocated for the next `record_changed`
   // Versions before current_, ascending, as far as somebody has pinned them or one before them.
-  std::vector<std::weak_ptr<FileVersion>> older_;
-  std::mutex keeping_;  // guards keepers_, also while they are called; taken before mutex_
-  std::vector<PageKeeper*> keepers_;
+  std::vector<std::weak_ptr<FileVersion>> older_ DQLITE_GUARDED_BY(mutex_);
+  Mutex keeping_;  // held while keepers are called; taken before mutex_
+  std::vector<PageKeeper*> keepers_ DQLITE_GUARDED_BY(keeping_);
 };
 
 }  // namespace dqlite::vfs

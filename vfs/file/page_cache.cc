@@ -29,7 +29,7 @@ SharedBytes PageCache::find(uint64_t file, uint32_t page_number, uint64_t hash) 
   const Key key{file, page_number};
   const size_t number = place_of(key);
   Shard& shard = shards_[number % kShards];
-  std::lock_guard lock(shard.mutex);
+  MutexLock lock(shard.mutex);
   if (shard.places.empty()) return nullptr;
   const Place& place = shard.places[number / kShards];
   return place.held == key && place.hash == hash ? place.page : nullptr;
@@ -46,7 +46,7 @@ void PageCache::missed(uint64_t file, uint32_t page_number, uint64_t hash, ByteV
   const Key key{file, page_number};
   const size_t number = place_of(key);
   Shard& shard = shards_[number % kShards];
-  std::lock_guard lock(shard.mutex);
+  MutexLock lock(shard.mutex);
   try {
     shard.places.resize(kPlaces / kShards);
   } catch (const std::bad_alloc&) {
@@ -75,7 +75,7 @@ void PageCache::missed(uint64_t file, uint32_t page_number, uint64_t hash, ByteV
 
 void PageCache::forget(uint64_t file) {
   for (Shard& shard : shards_) {
-    std::lock_guard lock(shard.mutex);
+    MutexLock lock(shard.mutex);
     for (Place& place : shard.places) {
       if (place.held.file != file) continue;
       size_bytes_ -= place.size_bytes();

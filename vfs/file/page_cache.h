@@ -9,10 +9,10 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
-#include <mutex>
 #include <span>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "codec/bytes.h"
 
 namespace dqlite::vfs {
@@ -54,8 +54,8 @@ class PageCache {
   };
   // Every kShards-th place. They are made at the first miss, since a short process reads few pages.
   struct alignas(64) Shard {
-    std::mutex mutex;
-    std::vector<Place> places;
+    Mutex mutex;
+    std::vector<Place> places DQLITE_GUARDED_BY(mutex);
   };
 
   // Neighbours in a file have different slots.

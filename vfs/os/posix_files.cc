@@ -8,7 +8,6 @@
 #include <csignal>
 #include <cstdio>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string_view>
 #include <system_error>
@@ -16,6 +15,7 @@
 #include "codec/base/descriptors.h"
 #include "codec/base/file_access.h"
 #include "codec/base/fork.h"
+#include "codec/base/mutex.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "codec/base/syscall_filter.h"
@@ -391,7 +391,7 @@ class PosixFiles : public Files {
 
   std::shared_ptr<PosixFile> find(const struct stat& info) {
     Inodes& inodes = inodes_.get();
-    std::lock_guard<std::mutex> guard(inodes.mutex);
+    MutexLock guard(inodes.mutex);
     auto known = inodes.databases.find(Key(info.st_dev, info.st_ino));
     return known == inodes.databases.end() ? nullptr : known->second;
   }
@@ -400,7 +400,7 @@ class PosixFiles : public Files {
   // unused.
   std::shared_ptr<DataFile> remember(const struct stat& info, std::shared_ptr<PosixFile> opened) {
     Inodes& inodes = inodes_.get();
-    std::lock_guard<std::mutex> guard(inodes.mutex);
+    MutexLock guard(inodes.mutex);
     auto [known, is_new] = inodes.databases.emplace(Key(info.st_dev, info.st_ino), opened);
     if (!is_new) inodes.unused.push_back(std::move(opened));
     return known->second;
@@ -408,14 +408,14 @@ class PosixFiles : public Files {
 
   void keep_for_ever(std::shared_ptr<PosixFile> opened) {
     Inodes& inodes = inodes_.get();
-    std::lock_guard<std::mutex> guard(inodes.mutex);
+    MutexLock guard(inodes.mutex);
     inodes.unused.push_back(std::move(opened));
   }
 
   struct Inodes {
-    std::mutex mutex;  // guards the others; no system call is made under it
-    std::map<Key, std::shared_ptr<PosixFile>> databases;
-    std::vector<std::shared_ptr<PosixFile>> unused;
+    Mutex mutex;  // no system call is made under it
+    std::map<Key, std::shared_ptr<PosixFile>> databases DQLITE_GUARDED_BY(mutex);
+    std::vector<std::shared_ptr<PosixFile>> unused DQLITE_GUARDED_BY(mutex);
   };
   base::ProcessLocal<Inodes> inodes_;  // a forked child needs descriptors of its own, for locks of its own
 };

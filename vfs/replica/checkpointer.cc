@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <new>
+#include <utility>
 
 #include "codec/base/clock.h"
 #include "codec/base/large_blocks.h"
@@ -51,7 +52,7 @@ Checkpointer::~Checkpointer() {
 }
 
 void Checkpointer::end() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   stopping_ = true;
   wake_.notify_all();
   done_.notify_all();
@@ -63,7 +64,7 @@ void Checkpointer::stop() {
 }
 
 void Checkpointer::request(uint64_t index) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   requested_ = std::max(requested_, index);
   wake_.notify_all();
 }
@@ -72,7 +73,7 @@ void Checkpointer::frames_published(uint64_t frames, uint64_t bytes) {
   bool first = frames > 0 && !armed_;
   bool due = CheckpointSchedule::are_many({frames, bytes}) && !due_known_;
   if (!first && !due) return;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (first) arm(steady_clock::now());
   if (due) due_known_ = true;
   wake_.notify_all();
@@ -85,19 +86,19 @@ void Checkpointer::arm(Time now) {
 }
 
 void Checkpointer::file_lost() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   is_file_lost_ = true;
   wake_.notify_all();
 }
 
 void Checkpointer::leadership_gained() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   proposed_ = false;
   wake_.notify_all();
 }
 
 void Checkpointer::wait_for_guests(Time door_opens) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   door_opens_ = door_opens;
   wake_.notify_all();
 }
@@ -115,7 +116,7 @@ Checkpointer::Time Checkpointer::next_wake(Time now) const {
 
 void Checkpointer::propose_if_due(Time now) {
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (!armed_ || databases_.write_term() == 0) return;
     if (proposed_ && now < proposed_at_ + kProposalLife) return;
   }
@@ -123,7 +124,7 @@ void Checkpointer::propose_if_due(Time now) {
   const uint64_t newest = databases_.applied_point().index;
   const Result<uint64_t> free = databases_.files().free_bytes(databases_.paths().directory);
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (free) schedule_.set_free_bytes(*free);
     schedule_.look(newest, now);
     if (!schedule_.is_due(pending, now)) {
@@ -178,83 +179,91 @@ void Checkpointer::run() {
       return work();
     } catch (const std::bad_alloc&) {
       // The request is still there, and is tried again.
-      std::unique_lock lock(mutex_);
+      MutexLock lock(mutex_);
       retry_at_ = steady_clock::now() + kRetryInterval;
-      if (wake_.wait_for(lock, kRetryInterval, [this] { return stopping_; })) return;
+      for (const Time until = retry_at_; !stopping_ && wake_.wait_until(mutex_, until);) {
+      }
     }
   }
 }
 
 void Checkpointer::work() {
   Time last_attempt{};
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (!stopping_) {
-    if (is_file_lost_) {
-      is_file_lost_ = false;
-      lock.unlock();
+    if (std::exchange(is_file_lost_, false)) {
+      const MutexUnlock unlock(mutex_);
       for (Database* database : databases_.databases()) database->bring_back();
-      lock.lock();
       continue;
     }
-    Time now = steady_clock::now();
+    const Time now = steady_clock::now();
     if (requested_ > report_.index && now >= next_attempt()) {
-      uint64_t requested = requested_;
-      // Frames that are published from here on are reported again.
-      armed_ = false;
-      due_known_ = false;
-      begun_++;
-      lock.unlock();
-      Result<CheckpointReport> result = attempt(requested);
-      PendingFrames left = pending_frames(databases_);
-      lock.lock();
-      ended_ = begun_;
-      last_attempt = now = steady_clock::now();
-      if (left.frames > 0) arm(now);
-      if (CheckpointSchedule::are_many(left)) due_known_ = true;
-      if (result) {
-        if (!reached_) {
-          // The durable index was below the request, or readers were in the way: both attempts together carry
-          // it out.
-          result->pages += report_.pages;
-          result->bytes += report_.bytes;
-          result->duration_us += report_.duration_us;
-        }
-        report_ = *result;
-        reached_ = report_.index >= requested;
-        if (reached_) completed_++;
-        waiting_for_.clear();
-        proposed_ = false;
-        retry_at_ = now + kDurableWait;
-      } else {
-        // The verifier finds out whether the copy is rotten, and where. It is asked once for each failure.
-        const bool is_corrupt = result.status().code() == Code::kCorrupt;
-        if (is_corrupt && waiting_for_ != result.status().message()) databases_.verifier().suspect();
-        waiting_for_ = result.status().message();
-        base::queue_log(waiting_for_);
-        retry_at_ = now + kRetryInterval;
-      }
-      done_.notify_all();
+      serve_request();
+      last_attempt = steady_clock::now();
       continue;
     }
-    lock.unlock();
-    propose_if_due(now);
-    if (now >= last_attempt + kMemoryIsKept) base::give_back_kept_blocks();
-    lock.lock();
-    if (stopping_) return;
-    if (is_file_lost_) continue;
+    {
+      const MutexUnlock unlock(mutex_);
+      propose_if_due(now);
+      if (now >= last_attempt + kMemoryIsKept) base::give_back_kept_blocks();
+    }
+    if (stopping_ || is_file_lost_) continue;
     Time wake = next_wake(now);
     if (base::kept_block_bytes() > 0) wake = std::min(wake, now + kMemoryIsKept);
     if (wake == Time::max()) {
-      wake_.wait(lock);
+      wake_.wait(mutex_);
     } else {
-      wake_.wait_until(lock, wake);
+      wake_.wait_until(mutex_, wake);
     }
   }
 }
 
+void Checkpointer::serve_request() {
+  const uint64_t requested = requested_;
+  // Frames that are published from here on are reported again.
+  armed_ = false;
+  due_known_ = false;
+  begun_++;
+  Result<CheckpointReport> result = CheckpointReport{};
+  PendingFrames left;
+  {
+    const MutexUnlock unlock(mutex_);
+    result = attempt(requested);
+    left = pending_frames(databases_);
+  }
+  ended_ = begun_;
+  const Time now = steady_clock::now();
+  if (left.frames > 0) arm(now);
+  if (CheckpointSchedule::are_many(left)) due_known_ = true;
+  if (result) {
+    if (!reached_) {
+      // The durable index was below the request, or readers were in the way: both attempts together carry
+      // it out.
+      result->pages += report_.pages;
+      result->bytes += report_.bytes;
+      result->duration_us += report_.duration_us;
+    }
+    report_ = *result;
+    reached_ = report_.index >= requested;
+    if (reached_) completed_++;
+    waiting_for_.clear();
+    proposed_ = false;
+    retry_at_ = now + kDurableWait;
+  } else {
+    // The verifier finds out whether the copy is rotten, and where. It is asked once for each failure.
+    const bool is_corrupt = result.status().code() == Code::kCorrupt;
+    if (is_corrupt && waiting_for_ != result.status().message()) databases_.verifier().suspect();
+    waiting_for_ = result.status().message();
+    base::queue_log(waiting_for_);
+    retry_at_ = now + kRetryInterval;
+  }
+  done_.notify_all();
+}
+
 Result<CheckpointReport> Checkpointer::wait(uint64_t index, Deadline deadline) {
-  std::unique_lock lock(mutex_);
-  done_.wait_until(lock, deadline, [&] { return report_.index >= index || stopping_; });
+  MutexLock lock(mutex_);
+  while (report_.index < index && !stopping_ && done_.wait_until(mutex_, deadline)) {
+  }
   if (report_.index >= index) return report_;
   if (stopping_)
     return Status(Code::kBusy, "the checkpoint is not carried out on this node: it is being ended");
@@ -263,27 +272,28 @@ Result<CheckpointReport> Checkpointer::wait(uint64_t index, Deadline deadline) {
 }
 
 void Checkpointer::try_all(uint64_t index, Deadline deadline) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   requested_ = std::max(requested_, index);
   retry_at_ = {};
   const uint64_t next = begun_ + 1;
   wake_.notify_all();
-  done_.wait_until(lock, deadline, [&] { return ended_ >= next || report_.index >= index || stopping_; });
+  while (ended_ < next && report_.index < index && !stopping_ && done_.wait_until(mutex_, deadline)) {
+  }
 }
 
 std::string Checkpointer::waiting_for() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return waiting_for_;
 }
 
 void Checkpointer::set_quiet(Time::duration quiet) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   schedule_.set_quiet(quiet);
   wake_.notify_all();
 }
 
 uint64_t Checkpointer::completed() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return completed_;
 }
 

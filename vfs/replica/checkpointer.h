@@ -7,13 +7,12 @@
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
 #include <string>
 #include <thread>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/replica/checkpoint_schedule.h"
@@ -69,35 +68,37 @@ class Checkpointer {
  private:
   void run();
   void work();  // returns when it is stopped, throws when memory runs out
+  // Makes one attempt at the requested checkpoint, and records its outcome. Releases the mutex meanwhile.
+  void serve_request() DQLITE_REQUIRES(mutex_);
   // Tries a checkpoint of every database once. Returns the index that all have reached.
   Result<CheckpointReport> attempt(uint64_t requested);
-  void arm(Time now);  // call with mutex_ held
+  void arm(Time now) DQLITE_REQUIRES(mutex_);
   void propose_if_due(Time now);
-  [[nodiscard]] Time next_attempt() const;       // call with mutex_ held
-  [[nodiscard]] Time next_wake(Time now) const;  // call with mutex_ held
+  [[nodiscard]] Time next_attempt() const DQLITE_REQUIRES(mutex_);
+  [[nodiscard]] Time next_wake(Time now) const DQLITE_REQUIRES(mutex_);
 
   DatabaseSet& databases_;
   Replicator& replicator_;
   // Read without the mutex for speed, changed under it.
   std::atomic<bool> armed_{false};      // frames wait for a checkpoint, and the thread knows
   std::atomic<bool> due_known_{false};  // there are many of them, and the thread knows
-  std::mutex mutex_;                    // guards everything below
-  std::condition_variable wake_;
-  std::condition_variable done_;
-  uint64_t requested_ = 0;
-  CheckpointReport report_;
-  bool reached_ = true;  // report_ covers what was requested then
-  std::string waiting_for_;
-  uint64_t completed_ = 0;
-  bool is_file_lost_ = false;
-  uint64_t begun_ = 0;  // attempts
-  uint64_t ended_ = 0;
-  Time retry_at_{};
-  Time door_opens_{};
-  CheckpointSchedule schedule_;
-  Time proposed_at_{};
-  bool proposed_ = false;  // a checkpoint was proposed, and is not carried out yet
-  bool stopping_ = false;
+  Mutex mutex_;
+  Condition wake_;
+  Condition done_;
+  uint64_t requested_ DQLITE_GUARDED_BY(mutex_) = 0;
+  CheckpointReport report_ DQLITE_GUARDED_BY(mutex_);
+  bool reached_ DQLITE_GUARDED_BY(mutex_) = true;  // report_ covers what was requested then
+  std::string waiting_for_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t completed_ DQLITE_GUARDED_BY(mutex_) = 0;
+  bool is_file_lost_ DQLITE_GUARDED_BY(mutex_) = false;
+  uint64_t begun_ DQLITE_GUARDED_BY(mutex_) = 0;  // attempts
+  uint64_t ended_ DQLITE_GUARDED_BY(mutex_) = 0;
+  Time retry_at_ DQLITE_GUARDED_BY(mutex_){};
+  Time door_opens_ DQLITE_GUARDED_BY(mutex_){};
+  CheckpointSchedule schedule_ DQLITE_GUARDED_BY(mutex_);
+  Time proposed_at_ DQLITE_GUARDED_BY(mutex_){};
+  bool proposed_ DQLITE_GUARDED_BY(mutex_) = false;  // a checkpoint was proposed, and is not carried out yet
+  bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

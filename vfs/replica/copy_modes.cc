@@ -64,7 +64,7 @@ void CopyModes::announce_original(const std::string& name, Replicator& replicato
   const std::optional<mode_t> mode = mode_at(directory_ + "/" + name);
   if (!mode) return;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     originals_.insert(name);
   }
   if (restricted_mode(ACCESSPERMS, *mode) != ACCESSPERMS) (void)exchange_modes(replicator, name, *mode);
@@ -72,7 +72,7 @@ void CopyModes::announce_original(const std::string& name, Replicator& replicato
 
 void CopyModes::restrict_copy(const std::string& name, Replicator* replicator) {
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (originals_.erase(name) != 0) return;
   }
   const std::string path = directory_ + "/" + name;

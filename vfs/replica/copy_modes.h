@@ -9,10 +9,10 @@
 // Answer: u32 mode. Any thread.
 #pragma once
 
-#include <mutex>
 #include <set>
 #include <string>
 
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "codec/bytes.h"
 #include "vfs/commit/replicator.h"
@@ -34,8 +34,8 @@ class CopyModes {
 
  private:
   const std::string directory_;
-  std::mutex mutex_;                 // guards originals_
-  std::set<std::string> originals_;  // announced, and not created yet
+  Mutex mutex_;
+  std::set<std::string> originals_ DQLITE_GUARDED_BY(mutex_);  // announced, and not created yet
 };
 
 }  // namespace dqlite::vfs

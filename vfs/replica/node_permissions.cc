@@ -30,13 +30,13 @@ bool is_denied(const std::string& path, int wanted) {
 }  // namespace
 
 void NodePermissions::remember(const std::string& name) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   names_.insert(name);
 }
 
 void NodePermissions::follow(const std::string& name, bool is_new) {
   const std::string path = directory_ + "/" + name;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   names_.insert(name);
   if (is_new && of_databases_ && base::writers_of(path) != of_databases_)
     give_writers(path, *of_databases_, S_IRGRP | S_IROTH);
@@ -52,7 +52,7 @@ void NodePermissions::restore(const std::string& name) const {
 }
 
 void NodePermissions::refresh() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   std::optional<base::Writers> common;
   for (const std::string& name : names_) {
     if (const std::optional<base::Writers> writers = base::writers_of(directory_ + "/" + name))
@@ -70,7 +70,7 @@ void NodePermissions::apply(const base::Writers& writers) {
   if (applied_ != writers) base::grant_directory(node_directory_, writers);
   applied_ = writers;
   const std::optional<base::Writers> found = base::writers_of(node_directory_);
-  std::lock_guard lock(warning_mutex_);
+  MutexLock lock(warning_mutex_);
   warning_.clear();
   if (!found || writers.includes(*found)) return;
   warning_ = node_directory_ +
@@ -79,7 +79,7 @@ void NodePermissions::apply(const base::Writers& writers) {
 }
 
 std::string NodePermissions::warning() {
-  std::lock_guard lock(warning_mutex_);
+  MutexLock lock(warning_mutex_);
   return warning_;
 }
 

@@ -6,12 +6,12 @@
 // thread; calls block on the disk.
 #pragma once
 
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
 
 #include "codec/base/file_access.h"
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 
 namespace dqlite::vfs {
@@ -33,16 +33,16 @@ class NodePermissions {
   [[nodiscard]] std::string warning();
 
  private:
-  void apply(const base::Writers& writers);
+  void apply(const base::Writers& writers) DQLITE_REQUIRES(mutex_);
 
   const std::string directory_;
   const std::string node_directory_;
-  std::mutex mutex_;  // guards the next three; held over disk calls
-  std::set<std::string> names_;
-  std::optional<base::Writers> of_databases_;
-  std::optional<base::Writers> applied_;
-  std::mutex warning_mutex_;  // guards warning_
-  std::string warning_;
+  Mutex mutex_;  // held over disk calls
+  std::set<std::string> names_ DQLITE_GUARDED_BY(mutex_);
+  std::optional<base::Writers> of_databases_ DQLITE_GUARDED_BY(mutex_);
+  std::optional<base::Writers> applied_ DQLITE_GUARDED_BY(mutex_);
+  Mutex warning_mutex_;
+  std::string warning_ DQLITE_GUARDED_BY(warning_mutex_);
 };
 
 // Returns kRefused, with the remedy, if this process may not write the database, and kBusy if it may not use

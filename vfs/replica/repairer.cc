@@ -33,7 +33,7 @@ void Repairer::begin(Database& database, uint32_t page_number, const Status& fau
 }
 
 bool Repairer::add(const Page& page) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (stopping_ || !pages_.insert(page).second) return false;
   pages_found_++;
   start_thread();
@@ -44,7 +44,7 @@ bool Repairer::add(const Page& page) {
 }
 
 uint64_t Repairer::pages_found() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return pages_found_;
 }
 
@@ -68,7 +68,7 @@ void Repairer::resync(Database& database, const Status& reason) {
 }
 
 bool Repairer::add_difference(Database& database, const Status& reason) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (stopping_) return false;
   const auto [known, is_new] = differences_.try_emplace(&database, Difference{reason, Deadline::max()});
   known->second.reports++;
@@ -103,7 +103,7 @@ void Repairer::report_corruption() {
 
 void Repairer::stop() {
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     stopping_ = true;
     wake_.notify_all();
   }
@@ -122,12 +122,14 @@ void Repairer::run() {
 }
 
 bool Repairer::wait_for_work() {
-  std::unique_lock lock(mutex_);
-  const auto is_called = [this] { return stopping_ || has_news_; };
-  if (!has_corrupt_copy_) {
-    wake_.wait(lock, is_called);
-  } else {
-    wake_.wait_for(lock, kRetryInterval, is_called);
+  MutexLock lock(mutex_);
+  const Deadline retry_at = Clock::now() + kRetryInterval;
+  while (!stopping_ && !has_news_) {
+    if (!has_corrupt_copy_) {
+      wake_.wait(mutex_);
+    } else if (!wake_.wait_until(mutex_, retry_at)) {
+      break;
+    }
   }
   has_news_ = false;
   return !stopping_;
@@ -139,20 +141,20 @@ void Repairer::repair_all() {
     page = repair_batch(*page);
     resync_all();
   }
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (!stopping_ && has_corrupt_copy_) report_corruption();
 }
 
 void Repairer::resync_all() {
   std::map<Database*, Difference> differences;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     differences = differences_;
   }
   for (auto& [database, difference] : differences) {
     if (std::chrono::steady_clock::now() < difference.retry_at) continue;
     const bool is_renewed = resync_copy(*database, difference);
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     Difference& known = differences_.at(database);
     if (!is_renewed) {
       known.leads_since = difference.leads_since;
@@ -171,7 +173,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   // A snapshot may have replaced the copy meanwhile.
   if (database.availability()) return true;
   const auto goes_on = [this] {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     return !stopping_;
   };
   const Status resynced = Resync(databases_, database, goes_on).run();
@@ -196,14 +198,14 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
 }
 
 std::optional<Repairer::Page> Repairer::next_after(const std::optional<Page>& page) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const auto next = page ? pages_.upper_bound(*page) : pages_.begin();
   if (stopping_ || next == pages_.end()) return std::nullopt;
   return *next;
 }
 
 void Repairer::forget(const Page& page) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   pages_.erase(page);
 }
 

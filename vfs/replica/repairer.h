@@ -14,15 +14,14 @@
 #pragma once
 
 #include <chrono>
-#include <condition_variable>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "vfs/replica/verification.h"
 
 namespace dqlite::vfs {
@@ -81,21 +80,21 @@ class Repairer {
   void resync_overwritten(Database& database, const Status& reason);
   void forget(const Page& page);
   bool add_difference(Database& database, const Status& reason);
-  void start_thread();  // call with mutex_ held
+  void start_thread() DQLITE_REQUIRES(mutex_);
   void resync_all();
   bool resync_copy(Database& database, Difference& difference);
-  void report_corruption();  // call with mutex_ held
+  void report_corruption() DQLITE_REQUIRES(mutex_);
 
   DatabaseSet& databases_;
-  std::mutex mutex_;  // guards what follows; taken last, but for the replicator's own
-  std::condition_variable wake_;
-  std::set<Page> pages_;
-  uint64_t pages_found_ = 0;
-  std::map<Database*, Difference> differences_;
-  bool has_corrupt_copy_ = false;  // as the replicator knows, or is about to learn
-  bool has_news_ = false;
-  bool stopping_ = false;
-  std::thread thread_;
+  Mutex mutex_;  // taken last, but for the replicator's own
+  Condition wake_;
+  std::set<Page> pages_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t pages_found_ DQLITE_GUARDED_BY(mutex_) = 0;
+  std::map<Database*, Difference> differences_ DQLITE_GUARDED_BY(mutex_);
+  bool has_corrupt_copy_ DQLITE_GUARDED_BY(mutex_) = false;  // as the replicator knows, or is about to learn
+  bool has_news_ DQLITE_GUARDED_BY(mutex_) = false;
+  bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;
+  std::thread thread_;  // started under the mutex, and joined once `stopping_` prevents that
 };
 
 }  // namespace dqlite::vfs

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <mutex>
 
 #include "codec/checksum.h"
 #include "vfs/pages/frame_list.h"

@@ -16,7 +16,6 @@
 
 #include <functional>
 #include <map>
-#include <mutex>
 #include <vector>
 
 #include "vfs/replica/verification.h"

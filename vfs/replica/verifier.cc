@@ -52,12 +52,12 @@ void give(const Verifier::Answer& answer, const Find& find) noexcept {
 }  // namespace
 
 void Verifier::begin_answering() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   answers_ = true;
 }
 
 Status Verifier::refusal() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return answers_ ? Status::ok()
                   : Status(Code::kNoQuorum, "it is still reading its log: ask again in a moment");
 }
@@ -66,34 +66,32 @@ void Verifier::ask(ByteView bytes, Answer answer) {
   if (Status reason = refusal(); !reason) return answer(reason);
   Result<Question> question = decode_question(bytes);
   if (!question) return answer(question.status());
-  if (std::holds_alternative<VerifyAll>(*question)) {
-    return add_work([&] { waiting_.push_back(answer); }, answer);
-  }
-  add_work([&] { short_questions_.push_back({std::move(*question), answer}); }, answer);
+  MutexLock lock(mutex_);
+  if (stopping_) return;
+  if (Status woken = wake(); !woken) return answer(woken);
+  if (std::holds_alternative<VerifyAll>(*question)) return waiting_.push_back(std::move(answer));
+  short_questions_.push_back({std::move(*question), std::move(answer)});
 }
 
 void Verifier::suspect() {
-  const auto add = [this] {
-    is_suspicious_ = is_suspicious_ || !is_reading_ || std::this_thread::get_id() != thread_.get_id();
-  };
-  add_work(add, [](const Result<Bytes>&) {});
+  MutexLock lock(mutex_);
+  if (stopping_ || !wake()) return;
+  is_suspicious_ = is_suspicious_ || !is_reading_ || std::this_thread::get_id() != thread_.get_id();
 }
 
-void Verifier::add_work(const std::function<void()>& add, const Answer& answer) {
-  std::lock_guard lock(mutex_);
-  if (stopping_) return;
+Status Verifier::wake() {
   try {
     if (!thread_.joinable()) thread_ = base::start_thread("dqlite-verify", [this] { run(); });
   } catch (const std::system_error& error) {
-    return answer(Status(Code::kIo, std::string("no thread to be had: ") + error.what()));
+    return {Code::kIo, std::string("no thread to be had: ") + error.what()};
   }
-  add();
   wake_.notify_all();
+  return Status::ok();
 }
 
 void Verifier::stop() {
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     stopping_ = true;
     wake_.notify_all();
   }
@@ -105,11 +103,11 @@ bool Verifier::is_reading_due() const {
 }
 
 // May return without work.
-void Verifier::wait_for_work(std::unique_lock<std::mutex>& lock) {
+void Verifier::wait_for_work() {
   if (stopping_ || is_reading_due() || !short_questions_.empty()) return;
-  if (!is_suspicious_ && exports_.empty()) return wake_.wait(lock);
+  if (!is_suspicious_ && exports_.empty()) return wake_.wait(mutex_);
   const steady_clock::time_point tidy_at = steady_clock::now() + StateExports::kIdleTime;
-  wake_.wait_until(lock, is_suspicious_ ? std::min(calm_until_, tidy_at) : tidy_at);
+  wake_.wait_until(mutex_, is_suspicious_ ? std::min(calm_until_, tidy_at) : tidy_at);
 }
 
 void Verifier::run() {
@@ -119,8 +117,8 @@ void Verifier::run() {
     std::vector<Answer> askers;
     bool reads = false;
     {
-      std::unique_lock lock(mutex_);
-      wait_for_work(lock);
+      MutexLock lock(mutex_);
+      wait_for_work();
       if (stopping_) return;
       reads = is_reading_due();
       is_reading_ = reads;
@@ -135,7 +133,7 @@ void Verifier::run() {
       give([&](Result<Bytes> read) { answer = std::move(read); }, [this] { return read_all(); });
       for (const Answer& asker : askers) give(asker, [&] { return answer; });
     }
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     is_reading_ = false;
     const auto end = steady_clock::now();
     if (reads) calm_until_ = end + std::min<steady_clock::duration>(kCalmFactor * (end - begin), kCalm);
@@ -160,7 +158,7 @@ Result<Bytes> Verifier::read_all() {
 void Verifier::answer_short() {
   std::vector<ShortQuestion> questions;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     questions.swap(short_questions_);
   }
   for (const ShortQuestion& each : questions) {
@@ -186,11 +184,12 @@ Result<Database*> Verifier::find_database(uint64_t id) {
 }
 
 Status Verifier::rest() {
-  const auto worked = steady_clock::now() - rested_at_;
+  const auto now = steady_clock::now();
+  const auto until = now + std::min<steady_clock::duration>(now - rested_at_, kLongestRest);
   {
-    std::unique_lock lock(mutex_);
-    wake_.wait_for(lock, std::min<steady_clock::duration>(worked, kLongestRest),
-                   [this] { return stopping_; });
+    MutexLock lock(mutex_);
+    while (!stopping_ && wake_.wait_until(mutex_, until)) {
+    }
     if (stopping_) return {Code::kBusy, "the node is being ended"};
   }
   answer_short();

@@ -12,12 +12,11 @@
 // `ask` and `suspect` are called on any thread.
 #pragma once
 
-#include <condition_variable>
 #include <functional>
-#include <mutex>
 #include <thread>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "vfs/replica/state_export.h"
 #include "vfs/replica/verification.h"
 
@@ -58,11 +57,12 @@ class Verifier {
     Answer answer;
   };
 
-  void add_work(const std::function<void()>& add, const Answer& answer);
+  // Starts the thread if it does not run yet, and wakes it.
+  Status wake() DQLITE_REQUIRES(mutex_);
   [[nodiscard]] Status refusal();
   void run();
-  [[nodiscard]] bool is_reading_due() const;  // call with mutex_ held
-  void wait_for_work(std::unique_lock<std::mutex>& lock);
+  [[nodiscard]] bool is_reading_due() const DQLITE_REQUIRES(mutex_);
+  void wait_for_work() DQLITE_REQUIRES(mutex_);
   Result<Bytes> read_all();
   void answer_short();
   Result<Bytes> find_answer(const Question& question);
@@ -70,15 +70,16 @@ class Verifier {
   Status rest();
 
   DatabaseSet& databases_;
-  std::mutex mutex_;  // guards what follows, except for what only the thread uses
-  std::condition_variable wake_;
-  std::vector<Answer> waiting_;
-  std::vector<ShortQuestion> short_questions_;
-  bool answers_ = false;
-  bool is_suspicious_ = false;
-  bool is_reading_ = false;
-  std::chrono::steady_clock::time_point calm_until_;  // no reading that nobody asked for before this time
-  bool stopping_ = false;
+  Mutex mutex_;
+  Condition wake_;
+  std::vector<Answer> waiting_ DQLITE_GUARDED_BY(mutex_);
+  std::vector<ShortQuestion> short_questions_ DQLITE_GUARDED_BY(mutex_);
+  bool answers_ DQLITE_GUARDED_BY(mutex_) = false;
+  bool is_suspicious_ DQLITE_GUARDED_BY(mutex_) = false;
+  bool is_reading_ DQLITE_GUARDED_BY(mutex_) = false;
+  std::chrono::steady_clock::time_point calm_until_
+      DQLITE_GUARDED_BY(mutex_);  // no reading that nobody asked for before this time
+  bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;
   std::thread thread_;
   std::chrono::steady_clock::time_point rested_at_;  // used by the thread only, as are the exports
   StateExports exports_;

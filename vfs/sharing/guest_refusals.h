@@ -2,10 +2,10 @@
 #pragma once
 
 #include <chrono>
-#include <mutex>
 #include <string>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 
 namespace dqlite::vfs {
 
@@ -17,33 +17,35 @@ class GuestRefusals {
   static constexpr std::chrono::seconds kLasting{1};
 
   void note_refusal(const std::string& cause, Deadline now) {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (!is_current(now)) first_ = now;
     last_ = now;
     cause_ = cause;
   }
   void note_success() {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     cause_.clear();
   }
 
   // Returns the cause of the last refusal; empty if it has expired or a guest was served since.
   [[nodiscard]] std::string cause(Deadline now) {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     return is_current(now) ? cause_ : "";
   }
   [[nodiscard]] bool are_lasting(Deadline now) {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     return is_current(now) && last_ >= first_ + kLasting;
   }
 
  private:
-  [[nodiscard]] bool is_current(Deadline now) const { return !cause_.empty() && now < last_ + kExpiry; }
+  [[nodiscard]] bool is_current(Deadline now) const DQLITE_REQUIRES(mutex_) {
+    return !cause_.empty() && now < last_ + kExpiry;
+  }
 
-  std::mutex mutex_;  // guards what follows
-  std::string cause_;
-  Deadline first_;
-  Deadline last_;
+  Mutex mutex_;
+  std::string cause_ DQLITE_GUARDED_BY(mutex_);
+  Deadline first_ DQLITE_GUARDED_BY(mutex_);
+  Deadline last_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::vfs

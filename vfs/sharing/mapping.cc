@@ -59,7 +59,7 @@ Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_p
 }
 
 Mapping::Slot Mapping::take_slot(const std::shared_ptr<Mapping>& mapping) {
-  std::lock_guard lock(mapping->mutex_);
+  MutexLock lock(mapping->mutex_);
   std::vector<bool>& is_taken = mapping->is_taken_;
   const auto free =
       static_cast<size_t>(std::find(is_taken.begin(), is_taken.end(), false) - is_taken.begin());
@@ -73,7 +73,7 @@ Mapping::Slot Mapping::take_slot(const std::shared_ptr<Mapping>& mapping) {
 
 void Mapping::FreeSlot::operator()(ReaderSlot* slot) const {
   slot->active = false;
-  std::lock_guard lock(mapping->mutex_);
+  MutexLock lock(mapping->mutex_);
   mapping->is_taken_[static_cast<size_t>(slot - mapping->slots_.as<ReaderSlots>().slots.data())] = false;
 }
 
@@ -237,9 +237,9 @@ Status Mapping::read_file(const ReaderSlot& slot, uint32_t page_number, std::spa
   if (hash && read_checked(page_number, *hash, out)) return Status::ok();
   Status asked = ask_file(slot.file_version, page_number, out, timeout_ms);
   if (asked || !hash) return asked;
-  std::unique_lock lock(mutex_);
+  mutex_.lock();
   const std::shared_ptr<Slot> pin = pin_;
-  lock.unlock();
+  mutex_.unlock();
   const bool is_kept = pin != nullptr && pin->get_deleter().mapping->ask_file((*pin)->file_version,
                                                                               page_number, out, timeout_ms);
   return is_kept && codec::page_hash(page_number, out) == *hash ? Status::ok() : asked;
@@ -249,13 +249,13 @@ void Mapping::pin_file_in(const std::shared_ptr<Mapping>& next) {
   auto pin = std::make_shared<Slot>(take_slot(next));
   for (PublishedState state = next->state(); !next->hold(**pin, state, state.backfill);)
     state = next->state();
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   pin_.swap(pin);
 }
 
 bool Mapping::discard() {
   std::shared_ptr<Slot> pin;  // freed after the mutex is released
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const auto slots = std::span(slots_.as<ReaderSlots>().slots).first(is_taken_.size());
   if (std::any_of(slots.begin(), slots.end(), [](const ReaderSlot& slot) { return slot.active.load(); }))
     return false;

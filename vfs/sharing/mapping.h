@@ -5,10 +5,10 @@
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "vfs/link/link_pool.h"
 #include "vfs/os/files.h"
 #include "vfs/sharing/read_link.h"
@@ -94,9 +94,9 @@ class Mapping {
   uint64_t number_ = 0;  // at the host
   std::string name_;
   std::shared_ptr<DataFile> file_;
-  std::mutex mutex_;  // guards what follows
-  std::vector<bool> is_taken_;
-  std::shared_ptr<Slot> pin_;  // in the next mapping
+  Mutex mutex_;
+  std::vector<bool> is_taken_ DQLITE_GUARDED_BY(mutex_);
+  std::shared_ptr<Slot> pin_ DQLITE_GUARDED_BY(mutex_);  // in the next mapping
 };
 
 }  // namespace dqlite::vfs

@@ -66,7 +66,7 @@ Result<std::shared_ptr<Publisher>> Publisher::start(Database& database, const st
   auto publisher =
       std::make_shared<Publisher>(database, std::move(region->descriptor), std::move(region->memory));
   publisher->published_.writable.write_predictor.learn_from(database.write_predictor());
-  std::lock_guard lock(publisher->file_mutex_);
+  MutexLock lock(publisher->file_mutex_);
   database.observe(publisher);
   const DatabaseView view = database.committed();
   publisher->file_page_count_ = std::max(view.file_page_count, view.mark.page_count);
@@ -83,7 +83,7 @@ void Publisher::note_file_page(uint32_t page_number, uint64_t written_at) {
 }
 
 void Publisher::file_changed(const std::vector<PageImage>& pages, const CommitMark& target) noexcept {
-  std::lock_guard lock(file_mutex_);
+  MutexLock lock(file_mutex_);
   for (const PageImage& page : pages) note_file_page(page.number, target.sequence);
   for (; file_page_count_ > target.page_count; file_page_count_--)
     note_file_page(file_page_count_, target.sequence);
@@ -91,7 +91,7 @@ void Publisher::file_changed(const std::vector<PageImage>& pages, const CommitMa
 }
 
 void Publisher::add_version(const PinnedVersion& file) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (!versions_.empty()) versions_.rbegin()->second.replaced_at = Clock::now();
   versions_[++state_.file_version].file = file;
   file_ = file.get();
@@ -143,7 +143,7 @@ bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is
   published_.states[state_.number % Published::kStates] = state_;
   published_.number = state_.number;
   if (is_decision) SharedMemory::wake(published_.writable.is_awaited);
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   changes_unread_ = guests_.empty() ? changes_unread_ + 1 : 0;
   return changes_unread_ < kMostChangesUnread;
 }
@@ -151,18 +151,18 @@ bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is
 void Publisher::retire() noexcept {
   published_.is_retired = 1;
   SharedMemory::wake(published_.writable.is_awaited);
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   versions_.clear();
 }
 
 void Publisher::add_guest(const void* key, std::string who, SharedMemory slots) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   guests_.push_back({key, std::move(who), std::move(slots)});
 }
 
 void Publisher::remove_guest(const void* key) {
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     guests_.remove_if([key](const Guest& guest) { return guest.key == key; });
   }
   database_.release_unread();
@@ -184,7 +184,7 @@ void Publisher::visit_slots(Visit visit) {
 }
 
 void Publisher::visit_readers(const std::function<void(ReadSnapshot&)>& visit) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   for (auto& [number, version] : versions_) version.is_read = number == state_.file_version;
   visit_slots([&](const Guest&, const ReaderSlot& slot, Version& version) {
     version.is_read = true;
@@ -200,7 +200,7 @@ void Publisher::visit_readers(const std::function<void(ReadSnapshot&)>& visit) {
 }
 
 std::string Publisher::longest_reader(Deadline& since) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   std::string who;
   const Deadline just_now = Clock::now() - std::chrono::milliseconds(1);
   visit_slots([&](const Guest& guest, const ReaderSlot& slot, const Version& version) {
@@ -240,11 +240,9 @@ Result<sharing::Done> Publisher::read(const sharing::Read& request) {
 }
 
 Result<sharing::Done> Publisher::read_file(uint64_t file_version, uint32_t page_number) {
-  std::unique_lock lock(mutex_);
-  const auto version = versions_.find(file_version);
-  if (version == versions_.end()) return gone_from(database_);
-  const PinnedVersion file = version->second.file;
-  lock.unlock();
+  PinnedVersion file;
+  if (MutexLock lock(mutex_); versions_.contains(file_version)) file = versions_.at(file_version).file;
+  if (file == nullptr) return gone_from(database_);
   sharing::Done done{page_number, Bytes(file->record().page_size)};
   if (Status read = database_.read_file(*file, page_number, done.bytes); !read) return read;
   return done;

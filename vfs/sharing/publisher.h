@@ -8,9 +8,9 @@
 #include <list>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 
+#include "codec/base/mutex.h"
 #include "vfs/database/database.h"
 #include "vfs/link/link.h"
 #include "vfs/sharing/shared_layout.h"
@@ -52,9 +52,9 @@ class Publisher final : public DatabaseObserver {
 
   void add_version(const PinnedVersion& file);
   void add_frames(const MemoryWal& wal);
-  void note_file_page(uint32_t page_number, uint64_t written_at);  // call with file_mutex_ held
+  void note_file_page(uint32_t page_number, uint64_t written_at) DQLITE_REQUIRES(file_mutex_);
   template <typename Visit>
-  void visit_slots(Visit visit);  // call with mutex_ held
+  void visit_slots(Visit visit) DQLITE_REQUIRES(mutex_);
   Result<sharing::Done> read_file(uint64_t file_version, uint32_t page_number);
 
   Database& database_;
@@ -65,11 +65,12 @@ class Publisher final : public DatabaseObserver {
   PublishedState state_;
   const FileVersion* file_ = nullptr;
   uint64_t changes_unread_ = 0;
-  std::mutex file_mutex_;  // guards changes of the PublishedFilePages, and file_page_count_
-  uint32_t file_page_count_ = 0;
-  std::mutex mutex_;  // guards what follows
-  std::list<Guest> guests_;
-  std::map<uint64_t, Version> versions_;  // the newest one, and those that slots name
+  Mutex file_mutex_;  // also guards changes of the PublishedFilePages
+  uint32_t file_page_count_ DQLITE_GUARDED_BY(file_mutex_) = 0;
+  Mutex mutex_;
+  std::list<Guest> guests_ DQLITE_GUARDED_BY(mutex_);
+  std::map<uint64_t, Version> versions_
+      DQLITE_GUARDED_BY(mutex_);  // the newest one, and those that slots name
 };
 
 }  // namespace dqlite::vfs

@@ -3,9 +3,9 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "vfs/link/link.h"
 
 namespace dqlite::vfs {
@@ -20,7 +20,7 @@ class ReadLink {
   // kTimeout: the host is gone or silent.
   Result<sharing::Done> call(const auto& request, Deadline deadline,
                              std::vector<HeldDescriptor>& descriptors) {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (is_answer_due_ && !link_->receive(deadline)) return Status(Code::kTimeout, "");
     is_answer_due_ = false;
     link_->take_descriptors();             // those of a late answer
@@ -35,8 +35,8 @@ class ReadLink {
 
  private:
   const std::unique_ptr<Link> link_;
-  std::mutex mutex_;  // held over a call
-  bool is_answer_due_ = false;
+  Mutex mutex_;  // held over a call
+  bool is_answer_due_ DQLITE_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace dqlite::vfs
