@@ -2,8 +2,6 @@
 
 #include <sys/stat.h>
 
-#include <vector>
-
 #include "codec/base/event_log.h"
 #include "codec/command.h"
 #include "codec/page.h"
@@ -35,17 +33,16 @@ Status read_tls(const UriParameters& uri, OpenParameters& out) {
   if (Status status = take(uri.boolean("plaintext"), out.plaintext); !status) return status;
   if (Status status = take(uri.text("tls"), out.tls); !status || !out.tls) return status;
   Result<std::string> path = key_path_of(*out.tls);
-  if (!path) return path.status().in("tls= in the URI");
+  if (!path) return path.status().in("tls=" + source_of("tls", uri.variables().contains("tls")));
   out.tls = std::move(*path);
   return Status::ok();
 }
 
-Status read_places(const UriParameters& uri, OpenParameters& out) {
+Status read_public_addresses(const UriParameters& uri, OpenParameters& out) {
   out.advertise = uri.find("advertise");
   out.url = uri.find("url");
   if (out.url && (out.url->size() > kLongestUrl || out.url->find('\n') != std::string::npos)) {
-    return {Code::kInvalid,
-            "url= in the URI: expected one line of at most " + std::to_string(kLongestUrl) + " bytes"};
+    return uri.invalid("url", "", ": expected one line of at most " + std::to_string(kLongestUrl) + " bytes");
   }
   if (Status status = take(uri.text("http"), out.http); !status || !out.http) return status;
   const std::string word = lower_case(*out.http);
@@ -67,7 +64,7 @@ Status read_node(const UriParameters& uri, OpenParameters& out) {
   if (status) status = take(uri.number("clients", 0, 10000), out.clients);
   if (status) status = take(uri.duration_ms("idle", 1, kDayMs), out.idle_ms);
   if (status) status = read_tls(uri, out);
-  if (status) status = read_places(uri, out);
+  if (status) status = read_public_addresses(uri, out);
   return status;
 }
 
@@ -79,8 +76,7 @@ Status read_page_size(const UriParameters& uri, uint32_t& out) {
   if (!status || !size) return status;
   out = static_cast<uint32_t>(*size);
   if (codec::is_page_size(out)) return Status::ok();
-  return {Code::kInvalid,
-          "page_size=" + std::to_string(out) + " in the URI: expected a power of two from 512 to 65536"};
+  return uri.invalid("page_size", std::to_string(out), ": expected a power of two from 512 to 65536");
 }
 
 Status read_connection(const UriParameters& uri, OpenRequest& out) {
@@ -94,7 +90,7 @@ Status read_connection(const UriParameters& uri, OpenRequest& out) {
   if (read) read = lower_case(*read);
   out.linearizable = read == "linearizable";
   if (!read || out.linearizable || read == "local") return Status::ok();
-  return {Code::kInvalid, "read=" + *read + " in the URI: expected local or linearizable"};
+  return uri.invalid("read", *read, ": expected local or linearizable");
 }
 
 Status read_parameters(const UriParameters& uri, OpenRequest& out) {
@@ -132,8 +128,7 @@ Status check_name(const std::string& name) {
   return {Code::kInvalid, "'" + name + "' cannot be the name of a replicated database"};
 }
 
-// Returns the names of the parameters that were added.
-std::vector<std::string> add_environment(const char* file_name, bool node_runs, UriParameters& uri) {
+void add_environment(const char* file_name, bool node_runs, UriParameters& uri) {
   Settings variables = environment_of(file_name);
   std::erase_if(variables, [&](const auto& variable) {
     // A node that runs may have these from the URI of an earlier open, which comes first.
@@ -141,7 +136,7 @@ std::vector<std::string> add_environment(const char* file_name, bool node_runs, 
     if (name == "listen" || name == "tls") return node_runs;
     return name == "commit_timeout" && uri.find("timeout").has_value();
   });
-  return uri.add(variables);
+  uri.add(variables);
 }
 
 }  // namespace
@@ -175,15 +170,14 @@ Status check_plain_uri(const char* file_name) {
 }
 
 Status naming_variable(const Status& status, const OpenRequest& request) {
-  constexpr std::string_view kInUri = " in the URI";
+  const std::string in_uri = source_of("", false);
   std::string message = status.message();
-  const size_t at = message.find(kInUri);
+  const size_t at = message.find(in_uri);
   if (at == std::string::npos) return status;
   const std::string head = " " + message.substr(0, at);
   for (const std::string& name : request.variables) {
     if (head.find(" " + name + "=") == std::string::npos) continue;
-    return {status.code(),
-            message.replace(at, kInUri.size(), " in the environment (" + variable_of(name) + ")")};
+    return {status.code(), message.replace(at, in_uri.size(), source_of(name, true))};
   }
   return status;
 }
@@ -196,7 +190,8 @@ Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
   // The log comes first, so that it gets the refusal of this very open.
   if (const auto log = uri.find("log")) base::set_event_destination(log_destination_of(*log));
   ParameterMistake mistake = drop_values_of_drivers(uri);
-  request.variables = add_environment(file_name, node_runs, uri);
+  add_environment(file_name, node_runs, uri);
+  request.variables = uri.variables();
   if (ParameterMistake other = uri.find_mistake(); other.is_severe || mistake.message.empty())
     mistake = std::move(other);
   request.parameters.parameter_error = std::move(mistake.message);
@@ -204,7 +199,7 @@ Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
   Status status = read_parameters(uri, request);
   if (status) status = check_modes(file_name);
   if (status) status = check_name(request.path.name);
-  if (!status) return naming_variable(status, request);
+  if (!status) return status;
   return request;
 }
 

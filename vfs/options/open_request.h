@@ -4,9 +4,9 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "codec/base/status.h"
 
@@ -56,7 +56,7 @@ struct OpenRequest {
   uint32_t page_size = 0;  // 0: any
   bool linearizable = false;
   std::optional<int> max_transaction_mb;
-  std::vector<std::string> variables;  // the parameters that come from the environment
+  std::set<std::string> variables;  // the parameters that come from the environment
 };
 
 // True if SQLite took a URI for the name of a file: it accepts URIs only if the program asks for them. A file
@@ -67,8 +67,8 @@ Status mistaken_uri(const char* file_name);
 // Returns kInvalid if the URI of a file that is opened as a plain one was meant to have `vfs=dqlite`.
 Status check_plain_uri(const char* file_name);
 
-// Messages about a parameter say "in the URI", also those of another process. Returns `status` with the name of
-// the variable instead if the parameter comes from the environment.
+// Rewords an error of the node if it blames the URI for a parameter that comes from the environment. The node may
+// run in another process, and the request to it does not say where a value comes from. Keeps the code.
 Status naming_variable(const Status& status, const OpenRequest& request);
 
 // Reads the name that xOpen gets from SQLite, and the environment. `node_runs`: that of the file's directory,

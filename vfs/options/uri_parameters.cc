@@ -70,15 +70,18 @@ UriParameters::UriParameters(const char* file_name) {
   }
 }
 
-std::vector<std::string> UriParameters::add(const Settings& variables) {
-  std::vector<std::string> added;
+void UriParameters::add(const Settings& variables) {
   for (const auto& [name, value] : variables) {
     // Only a similar name is noticed, below: many programs have variables that begin with DQLITE_.
     if (find(name)) continue;
-    parameters_.push_back({name, value, true, true});
-    added.push_back(name);
+    parameters_.push_back({name, value, true});
+    variables_.insert(name);
   }
-  return added;
+}
+
+Status UriParameters::invalid(const std::string& name, const std::string& value,
+                              const std::string& problem) const {
+  return {Code::kInvalid, name + "=" + value + source_of(name, variables_.contains(name)) + problem};
 }
 
 std::vector<std::string> UriParameters::inexact_names() const {
@@ -110,14 +113,13 @@ std::optional<std::string> UriParameters::find(std::string_view name) const {
   return found->value;
 }
 
-Result<std::optional<std::string>> UriParameters::text(std::string_view name) const {
+Result<std::optional<std::string>> UriParameters::text(const std::string& name) const {
   std::optional<std::string> value = find(name);
   if (!value || !value->empty()) return value;
-  return Status(Code::kInvalid,
-                std::string(name) + "= in the URI is empty: give it a value, or leave it out");
+  return invalid(name, "", " is empty: give it a value, or leave it out");
 }
 
-Result<std::optional<int>> UriParameters::measure(std::string_view name, int lowest, int highest,
+Result<std::optional<int>> UriParameters::measure(const std::string& name, int lowest, int highest,
                                                   std::span<const Unit> units, const char* examples) const {
   const Result<std::optional<std::string>> text = this->text(name);
   if (!text) return text.status();
@@ -133,33 +135,34 @@ Result<std::optional<int>> UriParameters::measure(std::string_view name, int low
     value *= known->factor;
     if (value >= lowest && value <= highest) return std::optional<int>(static_cast<int>(value));
   }
-  return Status(Code::kInvalid, std::string(name) + "=" + typed +
-                                    " in the URI: expected a whole number from " + std::to_string(lowest) +
-                                    " to " + std::to_string(highest) + examples);
+  return invalid(name, typed,
+                 ": expected a whole number from " + std::to_string(lowest) + " to " +
+                     std::to_string(highest) + examples);
 }
 
-Result<std::optional<int>> UriParameters::number(std::string_view name, int lowest, int highest) const {
+Result<std::optional<int>> UriParameters::number(const std::string& name, int lowest, int highest) const {
   return measure(name, lowest, highest, kCount, "");
 }
 
-Result<std::optional<bool>> UriParameters::boolean(std::string_view name) const {
+Result<std::optional<bool>> UriParameters::boolean(const std::string& name) const {
   const Result<std::optional<std::string>> text = this->text(name);
   if (!text) return text.status();
   if (!*text) return std::optional<bool>();
   const std::string word = lower_case(**text);
   if (means_on(word) || means_off(word)) return std::optional(means_on(word));
-  return Status(Code::kInvalid, std::string(name) + "=" + **text + " in the URI: expected 1 or 0");
+  return invalid(name, **text, ": expected 1 or 0");
 }
 
-Result<std::optional<int>> UriParameters::duration_ms(std::string_view name, int lowest, int highest) const {
+Result<std::optional<int>> UriParameters::duration_ms(const std::string& name, int lowest,
+                                                      int highest) const {
   return measure(name, lowest, highest, kTimes, " (milliseconds), or with a unit: 500ms, 5s, 2min");
 }
 
-Result<std::optional<int>> UriParameters::size_bytes(std::string_view name, int lowest, int highest) const {
+Result<std::optional<int>> UriParameters::size_bytes(const std::string& name, int lowest, int highest) const {
   return measure(name, lowest, highest, kBytes, " (bytes), or with a unit: 4KB");
 }
 
-Result<std::optional<int>> UriParameters::size_mb(std::string_view name, int lowest, int highest) const {
+Result<std::optional<int>> UriParameters::size_mb(const std::string& name, int lowest, int highest) const {
   return measure(name, lowest, highest, kMegabytes, " (MB), or with a unit: 500MB, 2GB");
 }
 
@@ -176,7 +179,8 @@ ParameterMistake UriParameters::find_mistake() const {
 ParameterMistake UriParameters::parameter_error_of(const Parameter& parameter) const {
   const std::string& name = parameter.name;
   const std::string typed = name + "=" + parameter.value;
-  const std::string_view swallowed = parameter.is_variable ? "" : swallowed_parameter(typed);
+  const bool is_variable = variables_.contains(name);
+  const std::string_view swallowed = is_variable ? "" : swallowed_parameter(typed);
   if (!swallowed.empty() && !find(swallowed) && without_entity(name) != swallowed) {
     // A URL may have a query of its own.
     return {"'" + typed + "' is read as one parameter: write & before " + std::string(swallowed) + "=",
@@ -185,7 +189,7 @@ ParameterMistake UriParameters::parameter_error_of(const Parameter& parameter) c
   if (!is_known(name)) {
     const std::string_view meant = nearest_parameter(name);
     if (meant.empty()) return {};
-    return {parameter.is_variable
+    return {is_variable
                 ? "the environment has " + variable_of(name) + ": is " + variable_of(meant) + " meant?"
                 : "'" + name + "=' is no parameter: is '" + std::string(meant) + "=' meant?",
             is_severe_typo(name, meant, parameter.value)};

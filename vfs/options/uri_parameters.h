@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -39,8 +40,13 @@ class UriParameters {
   // `file_name`: as xOpen gets it from SQLite.
   explicit UriParameters(const char* file_name);
 
-  // Adds what the environment says of parameters that the URI does not have. Returns their names.
-  std::vector<std::string> add(const Settings& variables);
+  // Adds what the environment says of parameters that the URI does not have.
+  void add(const Settings& variables);
+  // The names of the parameters that `add` has added.
+  [[nodiscard]] const std::set<std::string>& variables() const { return variables_; }
+  // Returns kInvalid, with the message "<name>=<value> in the URI<problem>" or its form for a variable.
+  [[nodiscard]] Status invalid(const std::string& name, const std::string& value,
+                               const std::string& problem) const;
   // Returns the names that are not spelt as in the manual, in lower case.
   [[nodiscard]] std::vector<std::string> inexact_names() const;
   // Drops the parameters of this name that are not spelt as in the manual.
@@ -50,16 +56,17 @@ class UriParameters {
 
   // Returns the value; nothing if the URI does not have the parameter, and kInvalid if it is empty. The next
   // functions do so, too.
-  [[nodiscard]] Result<std::optional<std::string>> text(std::string_view name) const;
-  [[nodiscard]] Result<std::optional<int>> number(std::string_view name, int lowest, int highest) const;
+  [[nodiscard]] Result<std::optional<std::string>> text(const std::string& name) const;
+  [[nodiscard]] Result<std::optional<int>> number(const std::string& name, int lowest, int highest) const;
   // Takes `1`, `on`, `true` and `yes`, and their opposites.
-  [[nodiscard]] Result<std::optional<bool>> boolean(std::string_view name) const;
+  [[nodiscard]] Result<std::optional<bool>> boolean(const std::string& name) const;
   // Returns milliseconds, from `500`, `500ms`, `5s`, `2min` or `1h`.
-  [[nodiscard]] Result<std::optional<int>> duration_ms(std::string_view name, int lowest, int highest) const;
+  [[nodiscard]] Result<std::optional<int>> duration_ms(const std::string& name, int lowest,
+                                                       int highest) const;
   // Returns bytes, from `4096`, `4096B`, `4K` or `4KB`.
-  [[nodiscard]] Result<std::optional<int>> size_bytes(std::string_view name, int lowest, int highest) const;
+  [[nodiscard]] Result<std::optional<int>> size_bytes(const std::string& name, int lowest, int highest) const;
   // Returns megabytes, from `500`, `500MB`, `2G` or `2GB`.
-  [[nodiscard]] Result<std::optional<int>> size_mb(std::string_view name, int lowest, int highest) const;
+  [[nodiscard]] Result<std::optional<int>> size_mb(const std::string& name, int lowest, int highest) const;
   // Returns the value as it was typed, even if it is empty.
   [[nodiscard]] std::optional<std::string> find(std::string_view name) const;
 
@@ -74,15 +81,15 @@ class UriParameters {
   struct Parameter {
     std::string name;  // in lower case
     std::string value;
-    bool is_exact = false;     // the name was typed in lower case and without spaces
-    bool is_variable = false;  // of the environment
+    bool is_exact = false;  // the name was typed in lower case and without spaces
   };
 
   [[nodiscard]] ParameterMistake parameter_error_of(const Parameter& parameter) const;
-  [[nodiscard]] Result<std::optional<int>> measure(std::string_view name, int lowest, int highest,
+  [[nodiscard]] Result<std::optional<int>> measure(const std::string& name, int lowest, int highest,
                                                    std::span<const Unit> units, const char* examples) const;
 
   std::vector<Parameter> parameters_;
+  std::set<std::string> variables_;
 };
 
 }  // namespace dqlite::vfs

@@ -62,6 +62,14 @@ TEST(UriParameters, names_have_no_letter_case_and_no_spaces_around_them) {
   STRCMP_EQUAL("", file.parameters().find_mistake().message.c_str());
 }
 
+TEST(UriParameters, an_error_names_the_source_of_the_value) {
+  UriParameters uri = FileName({"weight", "x"}).parameters();
+  uri.add({{"weight", "1"}, {"voters", "y"}});
+  STRCMP_CONTAINS("weight=x in the URI: ", result(uri.number("weight", 0, 9)).c_str());
+  STRCMP_CONTAINS("voters=y in the environment (DQLITE_VOTERS): ",
+                  result(uri.number("voters", 1, 9)).c_str());
+}
+
 TEST(UriParameters, a_name_as_it_is_written_in_the_manual_comes_first) {
   const FileName file({"Weight", "1", "weight", "2", "weight", "3"});
   STRCMP_EQUAL("2", file.parameters().find("weight")->c_str());
