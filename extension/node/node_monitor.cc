@@ -44,7 +44,8 @@ void NodeMonitor::check_files(vfs::DatabaseSet& databases) {
   std::vector<std::string> faults;
   const Deadline deadline = Clock::now() + kRewriteTime;
   for (vfs::Database* database : databases.databases()) {
-    if (const Status checked = database->ensure_path(deadline); !checked) faults.push_back(checked.message());
+    if (const Status checked = database->file_watcher().check(deadline); !checked)
+      faults.push_back(checked.message());
   }
   // Otherwise only the next write to the log would find that out.
   if (const std::string& directory = databases.paths().node_directory;

@@ -46,7 +46,7 @@ Result<WriteGrant> HostWriter::request_lease(Deadline deadline, int timeout_ms, 
     return Status(Code::kTimeout, "");
   if (Status obstacle = lease_client_->links().dialer().obstacle(); !obstacle) return obstacle;
   // The leader would commit, but whoever replaced the file here expects the rows to go into that one.
-  if (const Status placed = database_.ensure_path(); placed.code() == Code::kRefused)
+  if (const Status placed = database_.file_watcher().check(); placed.code() == Code::kRefused)
     return Status(Code::kNotLeader, placed.message());
   const auto behind = [this] {
     return Status(Code::kTimeout, "this node can write when it has caught up with the leader in " + name() +

@@ -97,7 +97,7 @@ Status Committer::check_paths(const std::vector<DatabaseCommit>& parts, Deadline
   const Deadline now = std::chrono::steady_clock::now();
   const Deadline half = now + (deadline - now) / 2;
   for (const DatabaseCommit& part : parts) {
-    if (Status placed = part.database->ensure_path(half); !placed)
+    if (Status placed = part.database->file_watcher().check(half); !placed)
       return {Code::kNotCommitted, placed.message()};
   }
   return Status::ok();

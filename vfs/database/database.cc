@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <new>
 
-#include "codec/base/log_queue.h"
 #include "codec/checksum.h"
 
 namespace dqlite::vfs {
@@ -17,7 +16,13 @@ CommitMark mark_of(const CheckpointRecord& record, uint64_t sequence) {
 
 Database::Database(std::string name, std::unique_ptr<DatabaseFile> file, const LockTimings& timings,
                    Checks& checks)
-    : name_(std::move(name)), versions_(std::move(file)), write_lock_(timings, checks) {
+    : name_(std::move(name)),
+      versions_(std::move(file)),
+      write_lock_(timings, checks),
+      file_watcher_(versions_, [this] {
+        std::lock_guard lock(mutex_);
+        retire_observer();  // guests have the deleted file open [G39]
+      }) {
   // Sequences begin at 1, with everything in the file: so frame number 1 of a connection means "all is in the
   // file".
   wal_.reset(mark_of(versions_.file().record(), 1));
@@ -92,23 +97,23 @@ Result<Bytes> Database::find_page(uint32_t page_number, uint64_t hash) {
 }
 
 Status Database::check_page(uint32_t page_number) {
-  std::lock_guard work(file_work_);
+  MutexLock work(file_watcher_.file_mutex());
   DatabaseFile& file = versions_.file();
   // Whatever is read after a failure may come from the kernel's cache, and not from the disk.
   if (!file.failure()) return {Code::kPoisoned, file.failure().message()};
-  if (Status placed = ensure_path_now(); placed.code() == Code::kCorrupt) return placed;
+  if (Status placed = file_watcher_.check_now(); placed.code() == Code::kCorrupt) return placed;
   Bytes page(file.record().page_size);
   return file.read(page_number, page);
 }
 
 Status Database::repair(const std::vector<PageImage>& pages) {
-  std::lock_guard work(file_work_);
-  if (Status placed = ensure_path_now(); placed.code() == Code::kCorrupt) return placed;
+  MutexLock work(file_watcher_.file_mutex());
+  if (Status placed = file_watcher_.check_now(); placed.code() == Code::kCorrupt) return placed;
   return versions_.file().repair(pages);
 }
 
 Status Database::create(uint64_t id, uint32_t page_size, uint64_t index, uint64_t term) {
-  std::lock_guard work(file_work_);
+  MutexLock work(file_watcher_.file_mutex());
   CheckpointRecord record{id, name_, page_size, 0, index, term, 0};
   if (Status status = versions_.file().establish(record); !status) return status;
   std::lock_guard lock(mutex_);
@@ -119,7 +124,7 @@ Status Database::create(uint64_t id, uint32_t page_size, uint64_t index, uint64_
 }
 
 Status Database::adopt(uint64_t id, uint64_t term) {
-  std::lock_guard work(file_work_);
+  MutexLock work(file_watcher_.file_mutex());
   const FoundFile& found = versions_.file().found();
   Result<uint64_t> checksum = versions_.file().compute_checksum();
   if (!checksum) return checksum.status();
@@ -132,71 +137,6 @@ Status Database::adopt(uint64_t id, uint64_t term) {
   wal_.reset(mark_of(record, wal_.newest().sequence));
   changed();
   return Status::ok();
-}
-
-Status Database::ensure_path(std::chrono::steady_clock::time_point deadline) {
-  constexpr std::chrono::steady_clock::duration kBetweenLooks = std::chrono::seconds(1);
-  const int64_t now = std::chrono::steady_clock::now().time_since_epoch().count();
-  int64_t next = next_look_.load(std::memory_order_relaxed);
-  const bool looks = now >= next && next_look_.compare_exchange_strong(next, now + kBetweenLooks.count());
-  if (looks && id() != 0 && (is_displaced_ || !versions_.file().has_path())) {
-    const std::unique_lock work(file_work_, std::try_to_lock);
-    Status lost = versions_.file().check_path();
-    if (lost && work.owns_lock()) return ensure_path_now();  // quick, since the file has its name
-    // Another thread is at work with the file, and may just have given it its name back.
-    if (!work.owns_lock() && lost.code() != Code::kNotFound) {
-      lost = Status(Code::kBusy, name_ + " is being written: try again");
-    }
-    {
-      std::lock_guard lock(mutex_);
-      const bool is_taken = lost.code() == Code::kRefused;
-      if (work.owns_lock() || !is_displaced_) set_displaced(std::move(lost), !is_taken);
-    }
-    path_watcher_();
-  }
-  if (!is_displaced_.load(std::memory_order_acquire)) return Status::ok();
-  std::unique_lock lock(mutex_);
-  returned_.wait_until(lock, deadline, [this] { return !is_returning_; });
-  return displaced_;
-}
-
-bool Database::is_overwritten() {
-  std::lock_guard lock(mutex_);
-  return displaced_.code() == Code::kCorrupt;
-}
-
-void Database::bring_back() {
-  if (!is_displaced_) return;
-  std::lock_guard work(file_work_);
-  (void)ensure_path_now();
-}
-
-void Database::set_displaced(Status reason, bool is_returning) {
-  if (!reason && reason.message() != displaced_.message()) base::queue_log(reason.message());
-  displaced_ = std::move(reason);
-  is_displaced_ = !displaced_;
-  is_returning_ = is_returning;
-  if (!is_returning) returned_.notify_all();
-}
-
-Status Database::ensure_path_at_exit() {
-  std::unique_lock work(file_work_, std::try_to_lock);
-  if (!work.owns_lock() && !is_displaced_) return Status::ok();  // a checkpoint does the same
-  if (!work.owns_lock()) work.lock();
-  return ensure_path_now();
-}
-
-Status Database::ensure_path_now() {
-  if (id() == 0) return Status::ok();
-  const Result<bool> kept = versions_.file().ensure_path();
-  if (kept && *kept) {
-    base::queue_log(versions_.file().path() +
-                    " was deleted while the node runs: it was written anew, with all that it held");
-  }
-  std::lock_guard lock(mutex_);
-  if (kept && *kept) retire_observer();  // guests have the deleted file open [G39]
-  set_displaced(kept.status(), false);
-  return displaced_;
 }
 
 void Database::publish(const std::vector<PageImage>& frames, const CommitMark& mark) {
@@ -217,10 +157,10 @@ void Database::append(const std::vector<PageImage>& frames, const CommitMark& ma
 
 Status Database::replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source,
                          std::chrono::steady_clock::time_point deadline) {
-  std::lock_guard work(file_work_);
-  if (Status placed = ensure_path_now(); placed.code() == Code::kRefused)
+  MutexLock work(file_watcher_.file_mutex());
+  if (Status placed = file_watcher_.check_now(); placed.code() == Code::kRefused)
     return {Code::kBusy, placed.message()};
-  if (is_overwritten() || versions_.file().is_lost()) {
+  if (file_watcher_.is_overwritten() || versions_.file().is_lost()) {
     if (Status status = versions_.file().begin_replacing(); !status) return status;
   }
   Result<CheckpointCost> cost = versions_.replace(record, source, deadline);
@@ -231,8 +171,8 @@ Status Database::replace(const CheckpointRecord& record, const DatabaseFile::Pag
 
 Status Database::take(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes,
                       std::chrono::steady_clock::time_point deadline) {
-  std::lock_guard work(file_work_);
-  if (Status placed = ensure_path_now(); placed.code() == Code::kRefused)
+  MutexLock work(file_watcher_.file_mutex());
+  if (Status placed = file_watcher_.check_now(); placed.code() == Code::kRefused)
     return {Code::kBusy, placed.message()};
   if (Status taken = versions_.take(record, path, std::move(hashes), deadline); !taken) return taken;
   replaced_by(record);
@@ -241,11 +181,11 @@ Status Database::take(const CheckpointRecord& record, const std::string& path, s
 
 Status Database::replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
                                std::chrono::steady_clock::time_point deadline) {
-  std::lock_guard work(file_work_);
-  if (Status placed = ensure_path_now(); placed.code() == Code::kRefused)
+  MutexLock work(file_watcher_.file_mutex());
+  if (Status placed = file_watcher_.check_now(); placed.code() == Code::kRefused)
     return {Code::kBusy, placed.message()};
   DatabaseFile& file = versions_.file();
-  if (is_overwritten() || file.is_lost()) {
+  if (file_watcher_.is_overwritten() || file.is_lost()) {
     if (Status status = file.begin_replacing(); !status) return status;
   }
   if (record.index != file.record().index) {
@@ -255,7 +195,7 @@ Status Database::replace_state(const CheckpointRecord& record, const std::vector
     if (Status status = file.repair(pages); !status) return status;
   }
   replaced_by(record);
-  (void)ensure_path_now();  // so that commits need not wait for the next look
+  (void)file_watcher_.check_now();  // so that commits need not wait for the next look
   return Status::ok();
 }
 

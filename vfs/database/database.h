@@ -9,7 +9,7 @@
 // and the checkpoint thread moves frames to the file.
 //
 // Locks: `mutex_` guards the memory WAL, the readers and the identity. It is held for short steps, and never
-// over a disk call. `file_work_` lets one thread at a time change the file. It is held over disk calls, and
+// over a disk call. FileWatcher::file_mutex lets one thread at a time change the file. It is held over disk calls, and
 // taken before `mutex_`.
 #pragma once
 
@@ -24,6 +24,7 @@
 
 #include "codec/base/mutex.h"
 #include "vfs/database/database_observer.h"
+#include "vfs/database/file_watcher.h"
 #include "vfs/file/file_versions.h"
 #include "vfs/lock/blocking_write_lock.h"
 #include "vfs/lock/write_predictor.h"
@@ -83,6 +84,7 @@ class Database {
   [[nodiscard]] BlockingWriteLock& write_lock() { return write_lock_; }
   [[nodiscard]] WritePredictor& write_predictor() { return write_predictor_; }
   [[nodiscard]] FileVersions& versions() { return versions_; }
+  [[nodiscard]] FileWatcher& file_watcher() { return file_watcher_; }
 
   // --- readers (database_readers.cc) ---
   // Shows the database to other processes, until the observer is retired. There is one at most.
@@ -206,20 +208,6 @@ class Database {
   // first connection.
   void watch_waits(std::function<void()> watcher) { wait_watcher_ = std::move(watcher); }
 
-  // Ok if the database file has its name, else why not (DatabaseFile::ensure_path): nothing may be committed
-  // then. Looks once a second at most. A deleted file is written anew by another thread, since it may be
-  // large; this call waits for that until `deadline`. Any thread.
-  Status ensure_path(std::chrono::steady_clock::time_point deadline = {});
-  // Sets who is told, on any thread, to call `bring_back`. Called before the first connection.
-  void watch_path(std::function<void()> watcher) { path_watcher_ = std::move(watcher); }
-  void bring_back();
-  // Gives the file its name back when the process ends: what is only in a deleted file would be lost. Takes
-  // as long as writing the file anew. Waits for no running checkpoint, which does the same, unless the name
-  // is known to be lost.
-  Status ensure_path_at_exit();
-  // True if the last look found that another program wrote over the file.
-  [[nodiscard]] bool is_overwritten();
-
   // --- quarantine: a copy that differs from the cluster's (vfs/replica/resync.h); any thread ---
   // Stops reads, writes and checkpoints until another copy has taken the place of this one. Keeps the first
   // reason only.
@@ -301,10 +289,6 @@ class Database {
   // Called when the file was replaced by another copy, at `record`.
   void replaced_by(const CheckpointRecord& record);
 
-  // Call with file_work_ held.
-  Status ensure_path_now();
-  void set_displaced(Status reason, bool is_returning);  // call with mutex_ held
-
   // What a checkpoint up to `durable_index` moves now, and who reads older states. Found with mutex_ held.
   struct CheckpointPlan {
     CommitMark target;
@@ -345,19 +329,13 @@ class Database {
   FileVersions versions_;
   BlockingWriteLock write_lock_;
   WritePredictor write_predictor_;
-  std::mutex file_work_;
+  FileWatcher file_watcher_;
   std::mutex mutex_;
   MemoryWal wal_;
   uint64_t epoch_ = 1;
   std::atomic<bool> is_quarantined_{false};  // read without the mutex for speed, changed under it
   std::string quarantine_reason_;
   uint64_t skipped_entry_ = 0;
-  std::atomic<int64_t> next_look_{0};  // at the file's name: a time of the steady clock
-  std::atomic<bool> is_displaced_{false};
-  Status displaced_;                  // guarded by mutex_, as are changes of is_displaced_
-  bool is_returning_ = false;         // the file may have its name back soon
-  std::condition_variable returned_;  // it has, or cannot get it
-  std::function<void()> path_watcher_ = [] {};
   std::function<void()> wait_watcher_ = [] {};
   std::vector<ReadSnapshot*> readers_;
   std::shared_ptr<DatabaseObserver> observer_;

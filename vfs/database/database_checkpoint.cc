@@ -93,9 +93,9 @@ Status Database::refuse_checkpoint(const CommitMark& target) {
 }
 
 Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time deadline) {
-  std::lock_guard work(file_work_);
+  MutexLock work(file_watcher_.file_mutex());
   if (Status served = availability(); !served) return Status(Code::kBusy, served.message());
-  if (Status placed = ensure_path_now(); !placed) {
+  if (Status placed = file_watcher_.check_now(); !placed) {
     return Status(placed.code() == Code::kCorrupt ? Code::kCorrupt : Code::kBusy, placed.message());
   }
   CheckpointPlan plan;
@@ -117,7 +117,7 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time dea
     cost = Status(Code::kFull, "out of memory");  // needs no allocation itself
   }
   // The file must have its name before the log may drop what is in it.
-  if (cost) (void)ensure_path_now();
+  if (cost) (void)file_watcher_.check_now();
   {
     std::lock_guard lock(mutex_);
     checkpoint_target_ = 0;

@@ -193,7 +193,7 @@ void Checkpointer::work() {
   while (!stopping_) {
     if (std::exchange(is_file_lost_, false)) {
       const MutexUnlock unlock(mutex_);
-      for (Database* database : databases_.databases()) database->bring_back();
+      for (Database* database : databases_.databases()) database->file_watcher().restore();
       continue;
     }
     const Time now = steady_clock::now();

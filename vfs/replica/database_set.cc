@@ -139,7 +139,7 @@ void DatabaseSet::watch(Database& database) {
     repairer_.begin(database, page_number, fault);
   });
   database.watch_waits([this] { committer_->hurry(); });
-  database.watch_path([this] { checkpointer_->file_lost(); });
+  database.file_watcher().on_missing([this] { checkpointer_->file_lost(); });
 }
 
 Database* DatabaseSet::find_name(const std::string& name) {
@@ -501,7 +501,7 @@ Status DatabaseSet::checkpoint_locally(Deadline deadline) {
   // Checks the names of the files first: there may be nothing to checkpoint, which would check them as well.
   Status displaced;
   for (Database* database : databases()) {
-    Status placed = database->ensure_path_at_exit();
+    Status placed = database->file_watcher().restore_at_exit();
     if (displaced) displaced = std::move(placed);
   }
   uint64_t bound = checkpoint_bound();

@@ -246,7 +246,7 @@ bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch
     databases_.replicator().fail(present.in(file.path() + " cannot be repaired"));
     return false;
   }
-  if (database.is_overwritten()) {
+  if (database.file_watcher().is_overwritten()) {
     resync_overwritten(database, present);
     return false;
   }

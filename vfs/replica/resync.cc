@@ -84,7 +84,7 @@ Status Resync::find_corrupt() {
     }
   }
   // An older copy of the same database may differ in page 1 only by its stamp, which no hash covers.
-  if (record.page_count != 0 && database_.is_overwritten()) corrupt[1] = true;
+  if (record.page_count != 0 && database_.file_watcher().is_overwritten()) corrupt[1] = true;
   corrupt_ = std::move(corrupt);
   return Status::ok();
 }

@@ -430,7 +430,8 @@ Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool cre
   }
   Result<Database*> database = databases.open_database(request.path.name, create);
   if (!database) return database.status();
-  const Status placed = (*database)->ensure_path(Clock::now() + std::chrono::milliseconds(timeout_ms));
+  const Status placed =
+      (*database)->file_watcher().check(Clock::now() + std::chrono::milliseconds(timeout_ms));
   return placed ? opened(**database) : placed;
 }
 

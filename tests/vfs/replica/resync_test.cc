@@ -233,11 +233,12 @@ TEST(Resync, A9_a_file_that_another_program_wrote_over_while_the_cluster_went_on
       leader->checkpoint();  // no member has the old pages any more
     }
     CHECK(comes_true([this, told] {
-      (void)node->database().ensure_path();
+      (void)node->database().file_watcher().check();
       return node->cluster().corruption_reports().size() > told && was_told("another program wrote over");
     }));
     catch_up();
-    CHECK(comes_true([this] { return is_equal() && is_served() && node->database().ensure_path().is_ok(); }));
+    CHECK(comes_true(
+        [this] { return is_equal() && is_served() && node->database().file_watcher().check().is_ok(); }));
     check_whole();
     STRCMP_EQUAL("", node->cluster().difference().c_str());
   }
@@ -260,7 +261,7 @@ TEST(Resync, B9_a_copy_that_is_quarantined_again_as_soon_as_it_is_served_comes_a
 
 TEST(Resync, A9_a_file_that_is_overwritten_right_after_a_look_is_not_repaired_page_by_page) {
   catch_up();
-  CHECK(node->database().ensure_path().is_ok());
+  CHECK(node->database().file_watcher().check().is_ok());
   std::filesystem::resize_file(file_path(), 4096L * 60);
   node->databases().verifier().suspect();
   check_heals();
