@@ -21,7 +21,7 @@ Database::Database(std::string name, std::unique_ptr<DatabaseFile> file, const L
       write_lock_(timings, checks),
       file_watcher_(versions_, [this] {
         std::lock_guard lock(mutex_);
-        retire_observer();  // guests have the deleted file open [G39]
+        readers_.retire_observer();  // guests have the deleted file open [G39]
       }) {
   // Sequences begin at 1, with everything in the file: so frame number 1 of a connection means "all is in the
   // file".
@@ -131,7 +131,7 @@ Status Database::adopt(uint64_t id, uint64_t term) {
   CheckpointRecord record{id, name_, found.page_size, found.page_count, id, term, *checksum};
   if (Status status = versions_.file().establish(record); !status) return status;
   std::lock_guard lock(mutex_);
-  retire_observer();
+  readers_.retire_observer();
   versions_.record_changed();
   epoch_++;
   wal_.reset(mark_of(record, wal_.newest().sequence));
@@ -143,7 +143,7 @@ void Database::publish(const std::vector<PageImage>& frames, const CommitMark& m
   std::lock_guard lock(mutex_);
   append(frames, mark);
   changed();
-  prune();
+  readers_.prune();
 }
 
 void Database::append(const std::vector<PageImage>& frames, const CommitMark& mark) {
@@ -202,13 +202,13 @@ Status Database::replace_state(const CheckpointRecord& record, const std::vector
 // Changes file version and mark in one step: nobody may see the new file with the old mark.
 void Database::replaced_by(const CheckpointRecord& record) {
   std::lock_guard lock(mutex_);
-  retire_observer();
+  readers_.retire_observer();
   versions_.record_changed();
   epoch_++;
   wal_.reset(mark_of(record, wal_.tip().sequence + 1));
-  for (ReadSnapshot* reader : readers_) reader->valid = std::min(reader->valid, reader->backfill);
+  readers_.copy_replaced();
   changed();
-  release_frames();
+  readers_.release_frames();
   is_quarantined_ = false;
   quarantine_reason_.clear();
   skipped_entry_ = 0;

@@ -23,8 +23,8 @@
 #include <vector>
 
 #include "codec/base/mutex.h"
-#include "vfs/database/database_observer.h"
 #include "vfs/database/file_watcher.h"
+#include "vfs/database/reader_set.h"
 #include "vfs/file/file_versions.h"
 #include "vfs/lock/blocking_write_lock.h"
 #include "vfs/lock/write_predictor.h"
@@ -51,28 +51,6 @@ struct DatabaseView {
 struct DatabaseCheckpoint {
   CheckpointCost cost;
   uint64_t index = 0;  // of the last log entry that is in the file
-};
-
-// What one connection holds while it reads. Lives in the connection, and is registered as long as that lives.
-// Other threads look at it under the database's mutex. The connection's thread changes it under that, too,
-// except for `active` and `idle_file`.
-struct ReadSnapshot {
-  std::atomic<bool> active{false};
-  bool of_file = false;   // read for another node, which gets the file: no checkpoint waits for it [B2]
-  uint64_t backfill = 0;  // frames above this one are needed
-  uint64_t sequence = 0;  // the state that is read ends with this frame
-  // Frames above this one are gone: withdrawn, or replaced with the whole copy. A reader that needs them can
-  // only end its transaction.
-  uint64_t valid = UINT64_MAX;
-  // True if the connection has, or had, the write turn: frames after `sequence` may be its own.
-  std::atomic<bool> writes{false};
-  // Since when checkpoints have kept old pages for this reader; 0: they have not.
-  std::chrono::steady_clock::time_point in_the_way_since;
-  // The database's ReadState::state when the snapshot was taken. While that is the same, the next snapshot
-  // is, too. 0: it was not the newest commit.
-  uint64_t state = 0;
-  // The file's version in that state. While the reader is not active, whoever changes the state releases it.
-  PinnedVersion idle_file;
 };
 
 class Database {
@@ -259,22 +237,12 @@ class Database {
   [[nodiscard]] uint64_t durable_point(uint64_t applied, uint64_t* term);
 
  private:
-  // The next twelve are called with mutex_ held.
+  // These are called with mutex_ held.
   [[nodiscard]] DatabaseView view(const CommitMark& mark) const;
   void append(const std::vector<PageImage>& frames, const CommitMark& mark);
-  void hold(ReadSnapshot& reader, const DatabaseView& shown);
   // Called after whatever changes the newest committed state, or the place of its pages.
   void changed();
   void tell_observer();
-  void retire_observer();
-  // Calls `visit` for each reader, also for the active ones of other processes.
-  template <typename Visit>
-  void visit_readers(Visit visit) {
-    for (ReadSnapshot* reader : readers_) visit(*reader);
-    if (observer_ != nullptr) observer_->visit_readers(std::ref(visit));
-  }
-  void release_frames();
-  void prune();
   void forget_discarded();
   void tell_decided();
   // Waits until `condition` holds, which commits and withdrawals may change. False: it does not by
@@ -306,51 +274,34 @@ class Database {
                                    std::chrono::steady_clock::time_point deadline);
   // True while the checkpoint should wait for readers that need many old pages.
   [[nodiscard]] bool has_patience();
-  // See DatabaseObserver::longest_reader. Call with mutex_ held.
-  std::string longest_reader(std::chrono::steady_clock::time_point& since);
   // Postpones the checkpoint for these readers; returns kBusy.
   Status refuse_checkpoint(const CommitMark& target);
   void note_outcome(const Status& outcome);  // call with mutex_ held
   void spill_frames();
 
-  // Smaller WALs are not worth a search.
-  static constexpr uint64_t kPruneFrom = 16 << 20;
-
-  // What readers check without the mutex, apart from what changes with every lock. A reader first says that
-  // it is active, and then compares; whoever changes the state does that first, and then looks at the
-  // readers. So one of the two sees the other.
-  struct alignas(64) ReadState {
-    std::atomic<uint64_t> state{1};         // another number after each change
-    std::atomic<uint64_t> checkpointed{0};  // frames at or below are in the file
-  };
-
   const std::string name_;
-  ReadState read_state_;
   FileVersions versions_;
   BlockingWriteLock write_lock_;
   WritePredictor write_predictor_;
   FileWatcher file_watcher_;
   std::mutex mutex_;
   MemoryWal wal_;
+  ReaderSet readers_{wal_};
   uint64_t epoch_ = 1;
   std::atomic<bool> is_quarantined_{false};  // read without the mutex for speed, changed under it
   std::string quarantine_reason_;
   uint64_t skipped_entry_ = 0;
   std::function<void()> wait_watcher_ = [] {};
-  std::vector<ReadSnapshot*> readers_;
-  std::shared_ptr<DatabaseObserver> observer_;
   std::condition_variable checkpoint_ended_;
   std::condition_variable
       decided_;  // the newest commit changed, or the tip fell; signalled if somebody waits
   uint32_t waiting_for_decisions_ = 0;
-  uint64_t checkpoint_target_ = 0;  // a running checkpoint overwrites pages up to this sequence
-  uint64_t refused_index_ = 0;      // log index of the commit up to which a checkpoint waits for readers
+  uint64_t refused_index_ = 0;  // log index of the commit up to which a checkpoint waits for readers
   // Since when checkpoints have waited for readers; 0: none has since the last one that succeeded.
   std::chrono::steady_clock::time_point refused_since_;
   // Since when checkpoints have failed; 0: the last one did not.
   std::chrono::steady_clock::time_point blocked_since_;
   std::string blocked_by_;
-  uint64_t prune_at_ = kPruneFrom;  // bytes of frames in memory
 };
 
 }  // namespace dqlite::vfs

@@ -45,14 +45,14 @@ Database::CheckpointPlan Database::plan_checkpoint(uint64_t durable_index, const
   plan.target = wal_.newest_at(bound);
   plan.is_last = wal_.newest_at(durable_index).index == plan.target.index;
   plan.is_possible = plan.target.index == record.index || plan.target.sequence >= wal_.whole_since();
-  visit_readers([&](ReadSnapshot& reader) {
+  readers_.for_each([&](ReadSnapshot& reader) {
     // A reader whose frames were withdrawn goes on with the state before them.
     if (!reader.active || std::min(reader.sequence, reader.valid) >= plan.target.sequence) return;
     plan.older_pinned = true;
     plan.present_pinned |= (reader.of_file ? reader.sequence : reader.backfill) >= wal_.checkpointed();
     if (reader.of_file) return;
     plan.older_connection = true;
-    if (reader.in_the_way_since == Time{}) reader.in_the_way_since = steady_clock::now();
+    if (reader.overtaken_at == Time{}) reader.overtaken_at = steady_clock::now();
   });
   return plan;
 }
@@ -73,21 +73,12 @@ bool Database::has_patience() {
   return steady_clock::now() < refused_since_ + std::chrono::milliseconds(reader_patience_ms.load());
 }
 
-std::string Database::longest_reader(Time& since) {
-  for (const ReadSnapshot* reader : readers_) {
-    if (reader->active && reader->in_the_way_since != Time{})
-      since = std::min(since, reader->in_the_way_since);
-  }
-  const std::string other = observer_ == nullptr ? "" : observer_->longest_reader(since);
-  return other.empty() ? "this process" : other;
-}
-
 Status Database::refuse_checkpoint(const CommitMark& target) {
   std::lock_guard lock(mutex_);
   refused_index_ = target.index;
   Time since = steady_clock::now();
   return {Code::kBusy, "the checkpoint of " + name_ + " waits for a read transaction of " +
-                           longest_reader(since) +
+                           readers_.longest_reader(since) +
                            " that began "
                            "long ago and needs the old pages: end it"};
 }
@@ -108,7 +99,7 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time dea
     // Compares log indexes, as in `is_all_in_file`: nodes that checkpoint one commit write the same stamp.
     if (plan.target.index == record.index) return DatabaseCheckpoint{{}, durable_index};
     excerpt.emplace(wal_, plan.target);
-    checkpoint_target_ = plan.target.sequence;
+    readers_.set_checkpoint_target(plan.target.sequence);
   }
   Result<CheckpointCost> cost = CheckpointCost{};
   try {
@@ -120,7 +111,7 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time dea
   if (cost) (void)file_watcher_.check_now();
   {
     std::lock_guard lock(mutex_);
-    checkpoint_target_ = 0;
+    readers_.set_checkpoint_target(0);
     checkpoint_ended_.notify_all();
     note_outcome(cost.status());
     if (cost) {
@@ -129,8 +120,8 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time dea
       versions_.record_changed();
       wal_.checkpointed_at(plan.target);
       changed();
-      release_frames();
-      prune_at_ = std::min(prune_at_, std::max(kPruneFrom, 2 * wal_.memory_bytes()));
+      readers_.release_frames();
+      readers_.reset_prune_limit();
       return DatabaseCheckpoint{*cost, plan.is_last ? durable_index : plan.target.index};
     }
   }
@@ -155,7 +146,7 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
   Result<CheckpointCost> cost =
       versions_.advance(record, pages, plan.older_pinned, deadline, plan.present_pinned);
   std::unique_lock lock(mutex_);
-  const std::shared_ptr<DatabaseObserver> observer = observer_;
+  const std::shared_ptr<DatabaseObserver> observer = readers_.observer();
   lock.unlock();
   if (cost && observer != nullptr) observer->file_changed(pages, target);
   return cost;
@@ -196,7 +187,7 @@ std::string Database::long_wait(Time now) {
   };
   std::lock_guard lock(mutex_);
   Time since = now;
-  const std::string reader = longest_reader(since);
+  const std::string reader = readers_.longest_reader(since);
   const int64_t longest = seconds_since(since);
   if (longest >= kLongWait.count()) {
     const uint64_t kept = versions_.kept_bytes() + wal_.size_bytes() - wal_.pending_bytes();
@@ -231,10 +222,7 @@ uint64_t Database::checkpoint_space() {
   const uint64_t pending = wal_.pending_bytes();
   const uint64_t in_memory =
       FileVersions::kMemoryLimit - std::min(FileVersions::kMemoryLimit, versions_.kept_bytes());
-  const bool is_read =
-      observer_ != nullptr || std::any_of(readers_.begin(), readers_.end(),
-                                          [](const ReadSnapshot* reader) { return reader->active.load(); });
-  return 2 * pending + (is_read && pending > in_memory ? pending - in_memory : 0);
+  return 2 * pending + (readers_.may_be_read() && pending > in_memory ? pending - in_memory : 0);
 }
 
 uint64_t Database::durable_point(uint64_t applied, uint64_t* term) {

@@ -23,7 +23,7 @@ DatabaseView Database::begin_write(ReadSnapshot& reader, std::chrono::steady_clo
   std::unique_lock lock(mutex_);
   const bool is_known = wait_decided(lock, deadline, [this] { return !wal_.has_proposed_schema(); });
   DatabaseView now = view(is_known ? wal_.tip() : wal_.newest());
-  hold(reader, now);
+  readers_.hold(reader, now.mark);
   return now;
 }
 
@@ -32,7 +32,7 @@ std::optional<DatabaseView> Database::begin_read_ahead(ReadSnapshot& reader,
   std::unique_lock lock(mutex_);
   if (!wait_decided(lock, deadline, [this] { return !wal_.is_proposed(1); })) return std::nullopt;
   DatabaseView now = view(wal_.tip());
-  hold(reader, now);
+  readers_.hold(reader, now.mark);
   return now;
 }
 
@@ -120,10 +120,7 @@ void Database::discard_all() {
 void Database::forget_discarded() {
   epoch_++;
   changed();
-  const uint64_t last = wal_.tip().sequence;
-  for (ReadSnapshot* reader : readers_) {
-    if (reader->active && reader->sequence > last) reader->valid = std::min(reader->valid, last);
-  }
+  readers_.proposals_discarded();
 }
 
 bool Database::is_newest(const CommitMark& mark) {
@@ -141,7 +138,7 @@ void Database::commit(const std::vector<PageImage>& frames, CommitMark& mark) {
   }
   changed();
   mark.sequence = wal_.newest().sequence;
-  prune();
+  readers_.prune();
 }
 
 void Database::tell_decided() {

@@ -1,0 +1,95 @@
+// The readers of one database, in this process and in others, and the frames that must be kept for them. Guarded
+// by the database's mutex, as is the WAL.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "vfs/database/database_observer.h"
+
+namespace dqlite::vfs {
+
+// What one reader holds. Other threads read it under the database's mutex. Its owner changes it under that mutex
+// too, except for `active`, `writes` and `idle_file`.
+struct ReadSnapshot {
+  std::atomic<bool> active{false};
+  bool of_file = false;   // read for another node, which gets the file: no checkpoint waits for it [B2]
+  uint64_t backfill = 0;  // frames above this one are needed
+  uint64_t sequence = 0;  // the state that is read ends with this frame
+  // Frames above this one are gone: discarded, or replaced with the whole copy. A reader that needs them can
+  // only end its transaction.
+  uint64_t valid = UINT64_MAX;
+  // True if the connection has, or had, the write lock: frames after `sequence` may be its own.
+  std::atomic<bool> writes{false};
+  Deadline overtaken_at;  // since when checkpoints have kept old pages for this reader; 0: they have not
+  // ReadState::state when the snapshot was taken. While that is unchanged, the next snapshot equals this one.
+  // 0: it was not the newest commit.
+  uint64_t state = 0;
+  // The file's version in that state. While the reader is not active, whoever changes the state releases it.
+  PinnedVersion idle_file;
+};
+
+// What readers check without the mutex, in a cache line of its own. A reader sets `active` and then compares; a
+// thread that changes the state does so before it visits the readers. So one of the two sees the other.
+struct alignas(64) ReadState {
+  std::atomic<uint64_t> state{1};         // another number after each change
+  std::atomic<uint64_t> checkpointed{0};  // frames at or below are in the file
+};
+
+class ReaderSet {
+ public:
+  explicit ReaderSet(MemoryWal& wal) : wal_(wal) {}
+
+  [[nodiscard]] const ReadState& read_state() const { return read_state_; }
+  void add(ReadSnapshot& reader) { readers_.push_back(&reader); }
+  void remove(ReadSnapshot& reader);
+  // Lets `reader` hold the state `mark`, with the present file.
+  void hold(ReadSnapshot& reader, const CommitMark& mark) const;
+  // False if a checkpoint has passed `mark` or is about to, or if frames of it were freed.
+  [[nodiscard]] bool can_hold(const CommitMark& mark) const;
+  // Calls `visit` for each reader, also for the active ones of other processes.
+  template <typename Visit>
+  void for_each(Visit visit) {
+    for (ReadSnapshot* reader : readers_) visit(*reader);
+    if (observer_ != nullptr) observer_->visit_readers(std::ref(visit));
+  }
+  // True if a reader of this process is active, or if other processes may read.
+  [[nodiscard]] bool may_be_read() const;
+  // Names the process whose reader was overtaken first, and lowers `since` to that time.
+  std::string longest_reader(Deadline& since);
+
+  [[nodiscard]] const std::shared_ptr<DatabaseObserver>& observer() const { return observer_; }
+  void set_observer(std::shared_ptr<DatabaseObserver> observer) { observer_ = std::move(observer); }
+  void retire_observer();
+
+  // Called after each change of the newest commit or of the file.
+  void state_changed();
+  // These two keep readers from frames whose sequences will be used again [B11].
+  void proposals_discarded();
+  void copy_replaced();
+  // The sequence up to which a running checkpoint reads frames and overwrites pages; 0: none runs.
+  [[nodiscard]] uint64_t checkpoint_target() const { return checkpoint_target_; }
+  void set_checkpoint_target(uint64_t sequence) { checkpoint_target_ = sequence; }
+
+  // Frees the frames that are in the file and that no reader needs.
+  void release_frames();
+  // Frees frames that later ones replace and that no reader sees. Called with each commit, so it searches only
+  // when the frames in memory have doubled since the last search or `reset_prune_limit`.
+  void prune();
+  void reset_prune_limit() { prune_at_ = std::min(prune_at_, std::max(kPruneFrom, 2 * wal_.memory_bytes())); }
+
+ private:
+  static constexpr uint64_t kPruneFrom = 16 << 20;  // smaller WALs are not worth a search
+
+  ReadState read_state_;
+  MemoryWal& wal_;
+  std::vector<ReadSnapshot*> readers_;
+  std::shared_ptr<DatabaseObserver> observer_;
+  uint64_t checkpoint_target_ = 0;
+  uint64_t prune_at_ = kPruneFrom;  // bytes of frames in memory
+};
+
+}  // namespace dqlite::vfs
