@@ -31,8 +31,8 @@
 #include "vfs/commit/commit_timer.h"
 #include "vfs/commit/proposal_batch.h"
 #include "vfs/commit/replicator.h"
-#include "vfs/commit/transaction_limits.h"
 #include "vfs/database/database.h"
+#include "vfs/database/transaction_limits.h"
 
 namespace dqlite::vfs {
 

@@ -30,7 +30,7 @@
 
 #include "codec/base/mutex.h"
 #include "vfs/commit/change_codec.h"
-#include "vfs/commit/transaction_limits.h"
+#include "vfs/database/transaction_limits.h"
 #include "vfs/pages/frame_list.h"
 
 namespace dqlite::vfs {
