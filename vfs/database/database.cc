@@ -14,9 +14,10 @@ CommitMark mark_of(const CheckpointRecord& record, uint64_t sequence) {
 
 }  // namespace
 
-Database::Database(std::string name, std::unique_ptr<DatabaseFile> file, const LockTimings& timings,
-                   Checks& checks)
+Database::Database(std::string name, std::unique_ptr<DatabaseFile> file, const TransactionLimits& limits,
+                   const LockTimings& timings, Checks& checks)
     : name_(std::move(name)),
+      limits_(limits),
       versions_(std::move(file)),
       write_lock_(timings, checks),
       file_watcher_(versions_, [this] {

@@ -23,8 +23,10 @@
 #include <vector>
 
 #include "codec/base/mutex.h"
+#include "vfs/database/checkpoint_planner.h"
 #include "vfs/database/file_watcher.h"
 #include "vfs/database/reader_set.h"
+#include "vfs/database/transaction_limits.h"
 #include "vfs/file/file_versions.h"
 #include "vfs/lock/blocking_write_lock.h"
 #include "vfs/lock/write_predictor.h"
@@ -55,7 +57,8 @@ struct DatabaseCheckpoint {
 
 class Database {
  public:
-  Database(std::string name, std::unique_ptr<DatabaseFile> file, const LockTimings& timings, Checks& checks);
+  Database(std::string name, std::unique_ptr<DatabaseFile> file, const TransactionLimits& limits,
+           const LockTimings& timings, Checks& checks);
 
   [[nodiscard]] const std::string& name() const { return name_; }
   [[nodiscard]] uint64_t id();
@@ -216,12 +219,8 @@ class Database {
   Status adopt(uint64_t id, uint64_t term);
 
   // --- the checkpoint thread ---
-  // How long a checkpoint that replaces many pages waits for readers of these, before it keeps them on the
-  // disk. Tests lower it.
-  static std::atomic<int> reader_patience_ms;
-  // Moves the commits up to `durable_index` to the file, or fewer: after a checkpoint that had to wait for
-  // readers, the next ones go no further than that one, or with steady commits some reader would always be
-  // older. kBusy: not possible now, and the sentence says why.
+  // Moves the commits up to `durable_index` to the file, or fewer (CheckpointPlanner). kBusy: not possible now,
+  // and the message says why.
   Result<DatabaseCheckpoint> checkpoint(uint64_t durable_index,
                                         std::chrono::steady_clock::time_point deadline);
   // Says what has kept a checkpoint waiting, or old pages in memory, for long; empty: nothing.
@@ -257,29 +256,14 @@ class Database {
   // Called when the file was replaced by another copy, at `record`.
   void replaced_by(const CheckpointRecord& record);
 
-  // What a checkpoint up to `durable_index` moves now, and who reads older states. Found with mutex_ held.
-  struct CheckpointPlan {
-    CommitMark target;
-    bool is_last = true;  // covers all commits up to `durable_index`
-    // True if somebody reads a state before the target.
-    bool older_pinned = false;
-    bool older_connection = false;  // one of these readers is a connection, and not another node
-    bool present_pinned = false;    // one of them reads the file as it is now
-    bool is_possible = true;        // false: frames that it would need were thinned out
-  };
-  CheckpointPlan plan_checkpoint(uint64_t durable_index, const CheckpointRecord& record);
   std::vector<PageImage> copy_changes(MemoryWal::Excerpt& excerpt);
   Result<CheckpointCost> carry_out(const CheckpointPlan& plan, CheckpointRecord record,
                                    MemoryWal::Excerpt& excerpt,
                                    std::chrono::steady_clock::time_point deadline);
-  // True while the checkpoint should wait for readers that need many old pages.
-  [[nodiscard]] bool has_patience();
-  // Postpones the checkpoint for these readers; returns kBusy.
-  Status refuse_checkpoint(const CommitMark& target);
-  void note_outcome(const Status& outcome);  // call with mutex_ held
   void spill_frames();
 
   const std::string name_;
+  const TransactionLimits& limits_;
   FileVersions versions_;
   BlockingWriteLock write_lock_;
   WritePredictor write_predictor_;
@@ -287,6 +271,7 @@ class Database {
   std::mutex mutex_;
   MemoryWal wal_;
   ReaderSet readers_{wal_};
+  CheckpointPlanner planner_;
   uint64_t epoch_ = 1;
   std::atomic<bool> is_quarantined_{false};  // read without the mutex for speed, changed under it
   std::string quarantine_reason_;
@@ -296,12 +281,6 @@ class Database {
   std::condition_variable
       decided_;  // the newest commit changed, or the tip fell; signalled if somebody waits
   uint32_t waiting_for_decisions_ = 0;
-  uint64_t refused_index_ = 0;  // log index of the commit up to which a checkpoint waits for readers
-  // Since when checkpoints have waited for readers; 0: none has since the last one that succeeded.
-  std::chrono::steady_clock::time_point refused_since_;
-  // Since when checkpoints have failed; 0: the last one did not.
-  std::chrono::steady_clock::time_point blocked_since_;
-  std::string blocked_by_;
 };
 
 }  // namespace dqlite::vfs

@@ -16,45 +16,11 @@ constexpr uint64_t kFramesInMemory = 64 << 20;
 // How long something may be in the way before `long_wait` mentions it.
 constexpr std::chrono::seconds kLongWait{10};
 
-// Returns how many bytes of the file, which is at `record`, a checkpoint at `next` replaces.
-uint64_t replaced_bytes(const CheckpointRecord& record, const CommitMark& next,
-                        const std::vector<PageImage>& pages) {
-  const auto new_pages =
-      std::upper_bound(pages.begin(), pages.end(), record.page_count,
-                       [](uint32_t count, const PageImage& page) { return count < page.number; });
-  uint64_t replaced = static_cast<uint64_t>(new_pages - pages.begin());
-  if (record.page_count > next.page_count) replaced += record.page_count - next.page_count;
-  return replaced * record.page_size;
-}
-
 }  // namespace
-
-std::atomic<int> Database::reader_patience_ms{10000};
 
 // Compares log indexes: a commit that left all pages as they were has no frames on a node that decoded it.
 bool Database::is_all_in_file() const {
   return wal_.newest().index == versions_.current()->record().index && skipped_entry_ == 0;
-}
-
-Database::CheckpointPlan Database::plan_checkpoint(uint64_t durable_index, const CheckpointRecord& record) {
-  if (refused_index_ <= record.index || wal_.newest_at(refused_index_).sequence < wal_.whole_since()) {
-    refused_index_ = 0;
-  }
-  const uint64_t bound = refused_index_ == 0 ? durable_index : std::min(durable_index, refused_index_);
-  CheckpointPlan plan;
-  plan.target = wal_.newest_at(bound);
-  plan.is_last = wal_.newest_at(durable_index).index == plan.target.index;
-  plan.is_possible = plan.target.index == record.index || plan.target.sequence >= wal_.whole_since();
-  readers_.for_each([&](ReadSnapshot& reader) {
-    // A reader whose frames were withdrawn goes on with the state before them.
-    if (!reader.active || std::min(reader.sequence, reader.valid) >= plan.target.sequence) return;
-    plan.older_pinned = true;
-    plan.present_pinned |= (reader.of_file ? reader.sequence : reader.backfill) >= wal_.checkpointed();
-    if (reader.of_file) return;
-    plan.older_connection = true;
-    if (reader.overtaken_at == Time{}) reader.overtaken_at = steady_clock::now();
-  });
-  return plan;
 }
 
 // Copies the frames some at a time, with the mutex held only meanwhile: a large transaction has many.
@@ -65,22 +31,6 @@ std::vector<PageImage> Database::copy_changes(MemoryWal::Excerpt& excerpt) {
     is_more = excerpt.copy_more(wal_, kFramesAtOnce);
   }
   return excerpt.changes();
-}
-
-bool Database::has_patience() {
-  std::lock_guard lock(mutex_);
-  if (refused_since_ == Time{}) refused_since_ = steady_clock::now();
-  return steady_clock::now() < refused_since_ + std::chrono::milliseconds(reader_patience_ms.load());
-}
-
-Status Database::refuse_checkpoint(const CommitMark& target) {
-  std::lock_guard lock(mutex_);
-  refused_index_ = target.index;
-  Time since = steady_clock::now();
-  return {Code::kBusy, "the checkpoint of " + name_ + " waits for a read transaction of " +
-                           readers_.longest_reader(since) +
-                           " that began "
-                           "long ago and needs the old pages: end it"};
 }
 
 Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time deadline) {
@@ -94,7 +44,7 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time dea
   std::optional<MemoryWal::Excerpt> excerpt;
   {
     std::lock_guard lock(mutex_);
-    plan = plan_checkpoint(durable_index, record);
+    plan = planner_.plan(wal_, readers_, record, durable_index, Clock::now());
     if (!plan.is_possible) return DatabaseCheckpoint{{}, record.index};
     // Compares log indexes, as in `is_all_in_file`: nodes that checkpoint one commit write the same stamp.
     if (plan.target.index == record.index) return DatabaseCheckpoint{{}, durable_index};
@@ -113,7 +63,7 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time dea
     std::lock_guard lock(mutex_);
     readers_.set_checkpoint_target(0);
     checkpoint_ended_.notify_all();
-    note_outcome(cost.status());
+    planner_.note_outcome(cost.status(), Clock::now());
     if (cost) {
       // Changes file version and mark in one step: a reader with the new file and the old mark would lose
       // pages to the next checkpoint.
@@ -134,10 +84,12 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
                                            MemoryWal::Excerpt& excerpt, Time deadline) {
   const CommitMark& target = plan.target;
   const std::vector<PageImage> pages = copy_changes(excerpt);
-  // Beyond this limit old pages go to the disk. If their readers end soon, waiting saves that.
-  if (plan.older_connection && replaced_bytes(record, target, pages) > FileVersions::kMemoryLimit &&
-      has_patience()) {
-    return refuse_checkpoint(target);
+  if (std::lock_guard lock(mutex_);
+      planner_.postpone(plan, record, pages, limits_.reader_timeout, Clock::now())) {
+    Deadline since = Clock::now();
+    return Status(Code::kBusy, "the checkpoint of " + name_ + " waits for a read transaction of " +
+                                   readers_.longest_reader(since) +
+                                   " that began long ago and needs the old pages: end it");
   }
   record.page_count = target.page_count;
   record.index = target.index;
@@ -150,16 +102,6 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
   lock.unlock();
   if (cost && observer != nullptr) observer->file_changed(pages, target);
   return cost;
-}
-
-void Database::note_outcome(const Status& outcome) {
-  if (outcome) {
-    refused_since_ = {};
-    blocked_since_ = {};
-    return;
-  }
-  if (blocked_since_ == Time{}) blocked_since_ = steady_clock::now();
-  blocked_by_ = outcome.message();
 }
 
 // Moves frames that take too much memory to a spill file, while no checkpoint can be made. They stay in
@@ -182,22 +124,21 @@ void Database::spill_frames() {
 }
 
 std::string Database::long_wait(Time now) {
-  const auto seconds_since = [now](Time since) {
-    return since == Time{} ? 0 : std::chrono::duration_cast<std::chrono::seconds>(now - since).count();
-  };
+  using std::chrono::seconds;
   std::lock_guard lock(mutex_);
   Time since = now;
   const std::string reader = readers_.longest_reader(since);
-  const int64_t longest = seconds_since(since);
+  const int64_t longest = duration_cast<seconds>(now - since).count();
   if (longest >= kLongWait.count()) {
     const uint64_t kept = versions_.kept_bytes() + wal_.size_bytes() - wal_.pending_bytes();
     return "a read transaction of " + reader + " has been open for more than " + std::to_string(longest) +
            " s: for it the node keeps old pages of " + name_ + ", " + std::to_string(kept >> 20) +
            " MB of them in memory; end it";
   }
-  if (const int64_t blocked = seconds_since(blocked_since_); blocked >= kLongWait.count()) {
+  const int64_t blocked = duration_cast<seconds>(planner_.blocked_for(now)).count();
+  if (blocked >= kLongWait.count()) {
     return "no checkpoint of " + name_ + " could be made for " + std::to_string(blocked) +
-           " s: " + blocked_by_;
+           " s: " + planner_.blocked_by();
   }
   return "";
 }

@@ -14,6 +14,8 @@ struct TransactionLimits {
   size_t fragment_bytes = 1 << 20;
   size_t fragments_in_flight = 4;                 // fragments that are proposed and not applied here yet
   std::chrono::milliseconds space_interval{100};  // how often a full disk is tried again
+  // How long a checkpoint waits for readers that need many old pages, before it keeps these on the disk.
+  std::chrono::milliseconds reader_timeout{10000};
 };
 
 }  // namespace dqlite::vfs

@@ -58,7 +58,8 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
                     "two checkpoint records in " + set->paths_.node_directory + " speak of " + name);
     }
     const DatabaseFile& opened = **file;
-    set->databases_[name] = std::make_unique<Database>(name, std::move(*file), timings, set->checks_);
+    set->databases_[name] =
+        std::make_unique<Database>(name, std::move(*file), set->limits_, timings, set->checks_);
     if (opened.is_lost()) set->databases_[name]->quarantine(loss_of(opened).message());
     if (opened.is_lost() && opened.aside_path().empty()) set->permissions_.restore(name);
     set->permissions_.remember(name);
@@ -195,7 +196,7 @@ void DatabaseSet::allow_without_file(const std::string& name) {
 }
 
 Database* DatabaseSet::add(const std::string& name, std::unique_ptr<DatabaseFile> file) {
-  auto database = std::make_unique<Database>(name, std::move(file), timings_, checks_);
+  auto database = std::make_unique<Database>(name, std::move(file), limits_, timings_, checks_);
   watch(*database);
   std::lock_guard lock(mutex_);
   return databases_.try_emplace(name, std::move(database)).first->second.get();

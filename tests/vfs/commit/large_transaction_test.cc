@@ -192,7 +192,7 @@ TEST(LargeCheckpoint, waits_for_a_reader_that_would_need_too_many_old_pages) {
 }
 
 TEST(LargeCheckpoint, keeps_the_old_pages_on_the_disk_for_a_reader_that_does_not_end) {
-  const int usual = Database::reader_patience_ms.exchange(0);
+  node->databases().limits().reader_timeout = {};
   Sql sql(*node);
   Sql reader(*node);
   reader.run("PRAGMA cache_size = 2; BEGIN");
@@ -205,7 +205,6 @@ TEST(LargeCheckpoint, keeps_the_old_pages_on_the_disk_for_a_reader_that_does_not
   }
   STRCMP_EQUAL(before.c_str(), reader.value("SELECT sum(length(x)) FROM t").c_str());
   STRCMP_EQUAL("ok", reader.value("PRAGMA integrity_check").c_str());
-  Database::reader_patience_ms = usual;
 }
 
 TEST(LargeCheckpoint, B3_does_not_wait_for_readers_that_began_after_it_was_refused) {
