@@ -21,7 +21,7 @@ Database::Database(std::string name, std::unique_ptr<DatabaseFile> file, const T
       versions_(std::move(file)),
       write_lock_(timings, checks),
       file_watcher_(versions_, [this] {
-        std::lock_guard lock(mutex_);
+        MutexLock lock(mutex_);
         readers_.retire_observer();  // guests have the deleted file open [G39]
       }) {
   // Sequences begin at 1, with everything in the file: so frame number 1 of a connection means "all is in the
@@ -31,7 +31,7 @@ Database::Database(std::string name, std::unique_ptr<DatabaseFile> file, const T
 }
 
 uint64_t Database::id() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return versions_.current()->record().database;
 }
 
@@ -49,12 +49,12 @@ DatabaseView Database::view(const CommitMark& mark) const {
 }
 
 DatabaseView Database::committed() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return view(wal_.newest());
 }
 
 DatabaseView Database::committed_changes(std::vector<PageImage>& changes) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   changes = wal_.changes_until(wal_.newest());
   return view(wal_.newest());
 }
@@ -73,7 +73,7 @@ Result<SharedPage> Database::page_at(const CommitMark& (MemoryWal::*mark)() cons
   PinnedVersion version;
   MemoryWal::Found found;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     found = wal_.find(page_number, (wal_.*mark)());
     version = versions_.current();
   }
@@ -117,7 +117,7 @@ Status Database::create(uint64_t id, uint32_t page_size, uint64_t index, uint64_
   MutexLock work(file_watcher_.file_mutex());
   CheckpointRecord record{id, name_, page_size, 0, index, term, 0};
   if (Status status = versions_.file().establish(record); !status) return status;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   versions_.record_changed();
   wal_.reset(mark_of(record, wal_.newest().sequence));
   changed();
@@ -131,7 +131,7 @@ Status Database::adopt(uint64_t id, uint64_t term) {
   if (!checksum) return checksum.status();
   CheckpointRecord record{id, name_, found.page_size, found.page_count, id, term, *checksum};
   if (Status status = versions_.file().establish(record); !status) return status;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   readers_.retire_observer();
   versions_.record_changed();
   epoch_++;
@@ -141,7 +141,7 @@ Status Database::adopt(uint64_t id, uint64_t term) {
 }
 
 void Database::publish(const std::vector<PageImage>& frames, const CommitMark& mark) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   append(frames, mark);
   changed();
   readers_.prune();
@@ -202,7 +202,7 @@ Status Database::replace_state(const CheckpointRecord& record, const std::vector
 
 // Changes file version and mark in one step: nobody may see the new file with the old mark.
 void Database::replaced_by(const CheckpointRecord& record) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   readers_.retire_observer();
   versions_.record_changed();
   epoch_++;
@@ -216,7 +216,7 @@ void Database::replaced_by(const CheckpointRecord& record) {
 }
 
 void Database::quarantine(const std::string& reason) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (is_quarantined_) return;
   quarantine_reason_ = reason;
   is_quarantined_ = true;
@@ -225,7 +225,7 @@ void Database::quarantine(const std::string& reason) {
 
 Status Database::availability() {
   if (!is_quarantined_.load(std::memory_order_acquire)) return Status::ok();
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (!is_quarantined_) return Status::ok();
   return {Code::kCorrupt, name_ +
                               " is not served by this node until it has got it anew from another member: " +
@@ -233,12 +233,12 @@ Status Database::availability() {
 }
 
 uint64_t Database::skipped_entry() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return skipped_entry_;
 }
 
 void Database::skip_entry(uint64_t index) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   skipped_entry_ = index;
 }
 

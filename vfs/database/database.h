@@ -14,10 +14,8 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -236,23 +234,31 @@ class Database {
   [[nodiscard]] uint64_t durable_point(uint64_t applied, uint64_t* term);
 
  private:
-  // These are called with mutex_ held.
-  [[nodiscard]] DatabaseView view(const CommitMark& mark) const;
-  void append(const std::vector<PageImage>& frames, const CommitMark& mark);
+  [[nodiscard]] DatabaseView view(const CommitMark& mark) const DQLITE_REQUIRES(mutex_);
+  void append(const std::vector<PageImage>& frames, const CommitMark& mark) DQLITE_REQUIRES(mutex_);
   // Called after whatever changes the newest committed state, or the place of its pages.
-  void changed();
-  void tell_observer();
-  void forget_discarded();
-  void tell_decided();
-  // Waits until `condition` holds, which commits and withdrawals may change. False: it does not by
-  // `deadline`.
-  template <typename Condition>
-  bool wait_decided(std::unique_lock<std::mutex>& lock, std::chrono::steady_clock::time_point deadline,
-                    Condition condition);
+  void changed() DQLITE_REQUIRES(mutex_);
+  void tell_observer() DQLITE_REQUIRES(mutex_);
+  void forget_discarded() DQLITE_REQUIRES(mutex_);
+  void tell_decided() DQLITE_REQUIRES(mutex_);
+  // Waits until `holds(wal())`, which commits and discards may change. False: it does not by `deadline`.
+  template <typename Predicate>
+  bool wait_decided(Deadline deadline, Predicate holds) DQLITE_REQUIRES(mutex_) {
+    if (holds(wal_)) return true;
+    {
+      const MutexUnlock unlock(mutex_);
+      wait_watcher_();
+    }
+    waiting_for_decisions_++;
+    while (!holds(wal_) && decided_.wait_until(mutex_, deadline)) {
+    }
+    waiting_for_decisions_--;
+    return holds(wal_);
+  }
   // `mark`: MemoryWal::newest or MemoryWal::tip.
   Result<SharedPage> page_at(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_number);
-  // True if the file holds everything that is published. Call with mutex_ held.
-  [[nodiscard]] bool is_all_in_file() const;
+  // True if the file holds everything that is published.
+  [[nodiscard]] bool is_all_in_file() const DQLITE_REQUIRES(mutex_);
   // Called when the file was replaced by another copy, at `record`.
   void replaced_by(const CheckpointRecord& record);
 
@@ -268,19 +274,18 @@ class Database {
   BlockingWriteLock write_lock_;
   WritePredictor write_predictor_;
   FileWatcher file_watcher_;
-  std::mutex mutex_;
-  MemoryWal wal_;
-  ReaderSet readers_{wal_};
-  CheckpointPlanner planner_;
-  uint64_t epoch_ = 1;
+  Mutex mutex_;
+  MemoryWal wal_ DQLITE_GUARDED_BY(mutex_);
+  ReaderSet readers_ DQLITE_GUARDED_BY(mutex_){wal_};
+  CheckpointPlanner planner_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t epoch_ DQLITE_GUARDED_BY(mutex_) = 1;
   std::atomic<bool> is_quarantined_{false};  // read without the mutex for speed, changed under it
-  std::string quarantine_reason_;
-  uint64_t skipped_entry_ = 0;
+  std::string quarantine_reason_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t skipped_entry_ DQLITE_GUARDED_BY(mutex_) = 0;
   std::function<void()> wait_watcher_ = [] {};
-  std::condition_variable checkpoint_ended_;
-  std::condition_variable
-      decided_;  // the newest commit changed, or the tip fell; signalled if somebody waits
-  uint32_t waiting_for_decisions_ = 0;
+  Condition checkpoint_ended_;
+  Condition decided_;  // the newest commit changed, or proposals were discarded
+  uint32_t waiting_for_decisions_ DQLITE_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace dqlite::vfs

@@ -27,7 +27,7 @@ bool Database::is_all_in_file() const {
 std::vector<PageImage> Database::copy_changes(MemoryWal::Excerpt& excerpt) {
   constexpr size_t kFramesAtOnce = 4096;
   for (bool is_more = true; is_more;) {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     is_more = excerpt.copy_more(wal_, kFramesAtOnce);
   }
   return excerpt.changes();
@@ -43,7 +43,7 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time dea
   const CheckpointRecord record = versions_.file().record();
   std::optional<MemoryWal::Excerpt> excerpt;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     plan = planner_.plan(wal_, readers_, record, durable_index, Clock::now());
     if (!plan.is_possible) return DatabaseCheckpoint{{}, record.index};
     // Compares log indexes, as in `is_all_in_file`: nodes that checkpoint one commit write the same stamp.
@@ -60,7 +60,7 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Time dea
   // The file must have its name before the log may drop what is in it.
   if (cost) (void)file_watcher_.check_now();
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     readers_.set_checkpoint_target(0);
     checkpoint_ended_.notify_all();
     planner_.note_outcome(cost.status(), Clock::now());
@@ -84,8 +84,7 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
                                            MemoryWal::Excerpt& excerpt, Time deadline) {
   const CommitMark& target = plan.target;
   const std::vector<PageImage> pages = copy_changes(excerpt);
-  if (std::lock_guard lock(mutex_);
-      planner_.postpone(plan, record, pages, limits_.reader_timeout, Clock::now())) {
+  if (MutexLock lock(mutex_); planner_.postpone(plan, record, pages, limits_.reader_timeout, Clock::now())) {
     Deadline since = Clock::now();
     return Status(Code::kBusy, "the checkpoint of " + name_ + " waits for a read transaction of " +
                                    readers_.longest_reader(since) +
@@ -97,9 +96,9 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
   record.checksum = target.checksum;
   Result<CheckpointCost> cost =
       versions_.advance(record, pages, plan.older_pinned, deadline, plan.present_pinned);
-  std::unique_lock lock(mutex_);
+  mutex_.lock();
   const std::shared_ptr<DatabaseObserver> observer = readers_.observer();
-  lock.unlock();
+  mutex_.unlock();
   if (cost && observer != nullptr) observer->file_changed(pages, target);
   return cost;
 }
@@ -109,7 +108,7 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
 void Database::spill_frames() {
   std::vector<MemoryWal::Numbered> pages;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (wal_.memory_bytes() <= kFramesInMemory) return;
     pages = wal_.oldest_in_memory(wal_.memory_bytes() - kFramesInMemory / 2);
   }
@@ -119,13 +118,13 @@ void Database::spill_frames() {
   }
   const std::vector<PageImage> spilled = list.take();
   for (size_t i = 0; i < pages.size(); i++) pages[i].image = spilled[i];
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   wal_.replace(pages);
 }
 
 std::string Database::long_wait(Time now) {
   using std::chrono::seconds;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   Time since = now;
   const std::string reader = readers_.longest_reader(since);
   const int64_t longest = duration_cast<seconds>(now - since).count();
@@ -144,22 +143,22 @@ std::string Database::long_wait(Time now) {
 }
 
 uint64_t Database::wal_frames() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return wal_.frame_count();
 }
 
 uint64_t Database::wal_bytes() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return wal_.size_bytes();
 }
 
 uint64_t Database::pending_bytes() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return wal_.pending_bytes();
 }
 
 uint64_t Database::checkpoint_space() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const uint64_t pending = wal_.pending_bytes();
   const uint64_t in_memory =
       FileVersions::kMemoryLimit - std::min(FileVersions::kMemoryLimit, versions_.kept_bytes());
@@ -167,7 +166,7 @@ uint64_t Database::checkpoint_space() {
 }
 
 uint64_t Database::durable_point(uint64_t applied, uint64_t* term) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const CheckpointRecord& record = versions_.current()->record();
   if (is_all_in_file()) return applied;
   *term = record.term;

@@ -7,7 +7,7 @@
 namespace dqlite::vfs {
 
 void Database::observe(std::shared_ptr<DatabaseObserver> observer) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   readers_.set_observer(std::move(observer));
   tell_observer();
 }
@@ -19,23 +19,23 @@ void Database::tell_observer() {
 }
 
 void Database::release_unread() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   readers_.release_frames();
 }
 
 CommitMark Database::mark_at(uint64_t index) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const CommitMark& mark = wal_.newest_at(index);
   return mark.index == index ? mark : CommitMark{.index = index};
 }
 
 void Database::add_reader(ReadSnapshot& reader) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   readers_.add(reader);
 }
 
 void Database::remove_reader(ReadSnapshot& reader) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   readers_.remove(reader);
 }
 
@@ -46,14 +46,14 @@ void Database::changed() {
 }
 
 DatabaseView Database::begin_read(ReadSnapshot& reader) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   DatabaseView now = view(wal_.newest());
   readers_.hold(reader, now.mark);
   return now;
 }
 
 DatabaseView Database::committed_by(ReadSnapshot& reader, const CommitMark& mark) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   reader.sequence = mark.sequence;
   reader.writes = false;
   return view(wal_.newest());
@@ -65,13 +65,13 @@ PinnedVersion Database::begin_same_read(ReadSnapshot& reader) {
   reader.active = true;
   if (readers_.read_state().state.load() == reader.state) return std::move(reader.idle_file);
   reader.active = false;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   readers_.release_frames();
   return nullptr;
 }
 
 std::optional<DatabaseView> Database::begin_read_again(ReadSnapshot& reader, const DatabaseView& shown) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (shown.epoch != epoch_ || !readers_.can_hold(shown.mark)) return std::nullopt;
   DatabaseView now = view(shown.mark);
   readers_.hold(reader, now.mark);
@@ -83,14 +83,14 @@ void Database::end_read(ReadSnapshot& reader, PinnedVersion file) {
   reader.idle_file = std::move(file);
   reader.active = false;
   if (reader.backfill >= readers_.read_state().checkpointed.load()) return;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   readers_.release_frames();
 }
 
 PinnedVersion Database::begin_file_read(ReadSnapshot& reader, uint64_t& index, uint64_t& term) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   // A running checkpoint has already decided which old pages are needed.
-  checkpoint_ended_.wait(lock, [&] { return readers_.checkpoint_target() == 0; });
+  while (readers_.checkpoint_target() != 0) checkpoint_ended_.wait(mutex_);
   reader.of_file = true;
   reader.backfill = UINT64_MAX;
   reader.sequence = wal_.checkpointed();
@@ -109,14 +109,14 @@ void Database::end_file_read(ReadSnapshot& reader) {
 }
 
 PageImage Database::frame(const ReadSnapshot& reader, uint64_t sequence) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return !is_quarantined_ && sequence <= reader.valid && wal_.holds(sequence) ? wal_.frame(sequence)
                                                                               : PageImage();
 }
 
 bool Database::page_numbers(const ReadSnapshot& reader, uint64_t from, uint64_t to,
                             std::vector<uint32_t>& out) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return to <= reader.valid && wal_.page_numbers(from, to, out);
 }
 

@@ -6,22 +6,10 @@
 
 namespace dqlite::vfs {
 
-template <typename Condition>
-bool Database::wait_decided(std::unique_lock<std::mutex>& lock,
-                            std::chrono::steady_clock::time_point deadline, Condition condition) {
-  if (condition()) return true;
-  lock.unlock();
-  wait_watcher_();
-  lock.lock();
-  waiting_for_decisions_++;
-  const bool holds = decided_.wait_until(lock, deadline, condition);
-  waiting_for_decisions_--;
-  return holds;
-}
-
 DatabaseView Database::begin_write(ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline) {
-  std::unique_lock lock(mutex_);
-  const bool is_known = wait_decided(lock, deadline, [this] { return !wal_.has_proposed_schema(); });
+  MutexLock lock(mutex_);
+  const bool is_known =
+      wait_decided(deadline, [](const MemoryWal& wal) { return !wal.has_proposed_schema(); });
   DatabaseView now = view(is_known ? wal_.tip() : wal_.newest());
   readers_.hold(reader, now.mark);
   return now;
@@ -29,8 +17,8 @@ DatabaseView Database::begin_write(ReadSnapshot& reader, std::chrono::steady_clo
 
 std::optional<DatabaseView> Database::begin_read_ahead(ReadSnapshot& reader,
                                                        std::chrono::steady_clock::time_point deadline) {
-  std::unique_lock lock(mutex_);
-  if (!wait_decided(lock, deadline, [this] { return !wal_.is_proposed(1); })) return std::nullopt;
+  MutexLock lock(mutex_);
+  if (!wait_decided(deadline, [](const MemoryWal& wal) { return !wal.is_proposed(1); })) return std::nullopt;
   DatabaseView now = view(wal_.tip());
   readers_.hold(reader, now.mark);
   return now;
@@ -38,14 +26,16 @@ std::optional<DatabaseView> Database::begin_read_ahead(ReadSnapshot& reader,
 
 uint64_t Database::wait_frame(const ReadSnapshot& reader, uint64_t sequence,
                               std::chrono::steady_clock::time_point deadline, bool& is_lost) {
-  std::unique_lock lock(mutex_);
-  wait_decided(lock, deadline, [&] { return reader.valid < sequence || wal_.newest().sequence >= sequence; });
+  MutexLock lock(mutex_);
+  wait_decided(deadline, [&](const MemoryWal& wal) {
+    return reader.valid < sequence || wal.newest().sequence >= sequence;
+  });
   is_lost = reader.valid < sequence;
   return std::min(reader.valid, wal_.newest().sequence);
 }
 
 uint64_t Database::fall_back(ReadSnapshot& reader) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   reader.sequence = std::min({reader.sequence, reader.valid, wal_.newest().sequence});
   return reader.sequence;
 }
@@ -58,7 +48,7 @@ Database::Changes Database::changes_since(const DatabaseView& shown, const PageS
   changes.tip.file.reset();
   size_t done = 0;
   do {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     changes.in_page1 = wal_.last_change(1) > shown.mark.sequence;
     changes.in_other_pages |= shown.epoch != epoch_;
     for (const size_t end = std::min(pages.size(), done + kAtOnce); done < end; done++)
@@ -69,7 +59,7 @@ Database::Changes Database::changes_since(const DatabaseView& shown, const PageS
 
 // The tip cannot grow meanwhile, except through another leader, if this node does not lead any more.
 std::optional<DatabaseView> Database::move_to_tip(ReadSnapshot& reader, const DatabaseView& tip) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (tip.epoch != epoch_ || tip.mark.sequence != wal_.tip().sequence || is_quarantined_) return std::nullopt;
   DatabaseView now = view(wal_.tip());
   reader.backfill = now.backfill;
@@ -79,24 +69,24 @@ std::optional<DatabaseView> Database::move_to_tip(ReadSnapshot& reader, const Da
 
 std::optional<PageImage> Database::newest_frame(const ReadSnapshot& reader, uint32_t page_number,
                                                 uint64_t until) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (is_quarantined_ || until > reader.valid) return std::nullopt;
   return wal_.newest_between(page_number, reader.backfill, until);
 }
 
 DatabaseView Database::tip() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return view(wal_.tip());
 }
 
 bool Database::is_tip(const CommitMark& mark) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return is_same_commit(mark, wal_.tip());
 }
 
 bool Database::put_on_tip(const CommitMark& base, const std::vector<PageImage>& frames,
                           const CommitMark& mark, const std::atomic<uint64_t>& write_term) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   // Compared under the mutex: whoever ends the leadership changes the term first, and then withdraws what is
   // here.
   if (write_term.load() != mark.term || !is_same_commit(base, wal_.tip())) return false;
@@ -106,12 +96,12 @@ bool Database::put_on_tip(const CommitMark& base, const std::vector<PageImage>& 
 }
 
 void Database::discard(uint64_t proposal) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (wal_.discard(proposal)) forget_discarded();
 }
 
 void Database::discard_all() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (wal_.has_proposed() && wal_.discard(wal_.oldest_proposed().proposal)) forget_discarded();
 }
 
@@ -124,12 +114,12 @@ void Database::forget_discarded() {
 }
 
 bool Database::is_newest(const CommitMark& mark) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return is_same_commit(mark, wal_.newest());
 }
 
 void Database::commit(const std::vector<PageImage>& frames, CommitMark& mark) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (wal_.has_proposed()) {
     wal_.commit_oldest(mark.index, mark.term);
   } else {
@@ -146,25 +136,27 @@ void Database::tell_decided() {
 }
 
 bool Database::has_proposed() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return wal_.has_proposed();
 }
 
 bool Database::wait_committed(const ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto is_gone = [&reader] { return reader.valid < reader.sequence; };
-  const auto is_decided = [&] { return is_gone() || wal_.newest().sequence >= reader.sequence; };
-  return wait_decided(lock, deadline, is_decided) && !is_gone();
+  const auto is_decided = [&](const MemoryWal& wal) {
+    return is_gone() || wal.newest().sequence >= reader.sequence;
+  };
+  return wait_decided(deadline, is_decided) && !is_gone();
 }
 
 bool Database::wait_published(uint64_t index, std::chrono::steady_clock::time_point deadline) {
-  std::unique_lock lock(mutex_);
-  return wait_decided(lock, deadline, [&] { return wal_.newest().index >= index; });
+  MutexLock lock(mutex_);
+  return wait_decided(deadline, [&](const MemoryWal& wal) { return wal.newest().index >= index; });
 }
 
 bool Database::wait_drained(std::chrono::steady_clock::time_point deadline) {
-  std::unique_lock lock(mutex_);
-  return wait_decided(lock, deadline, [this] { return !wal_.has_proposed(); });
+  MutexLock lock(mutex_);
+  return wait_decided(deadline, [](const MemoryWal& wal) { return !wal.has_proposed(); });
 }
 
 }  // namespace dqlite::vfs
