@@ -4,7 +4,7 @@
 #include <new>
 
 #include "codec/base/log_queue.h"
-#include "vfs/access/own_state.h"
+#include "vfs/access/local_snapshot.h"
 #include "vfs/access/remote_commit.h"
 
 namespace dqlite::vfs {
@@ -113,7 +113,7 @@ HostWriter& HostAccess::writer(Database& database) {
 Result<DatabaseAccess> HostAccess::access(const std::string& name, int timeout_ms) {
   const Result<Database*> database = databases_.open_database(name, false);
   if (!database) return database.status();
-  return DatabaseAccess{this, std::make_unique<OwnState>(databases_, **database, timeout_ms),
+  return DatabaseAccess{this, std::make_unique<LocalSnapshot>(databases_, **database, timeout_ms),
                         &writer(**database)};
 }
 

@@ -1,4 +1,4 @@
-// How one connection reads its database: in the memory of its own process (OwnState), or in that of the host
+// How one connection reads its database: in the memory of its own process (LocalSnapshot), or in that of the host
 // (SharedState). It holds one snapshot at most. One thread at a time.
 //
 // A method without a comment does what the one of that name in vfs/database/database.h does.
@@ -27,38 +27,49 @@ class StateAccess {
   virtual WritePredictor& write_predictor() = 0;
 
   // --- snapshots ---
+  // Holds the newest commit until `end_read`.
   virtual DatabaseView begin_read() = 0;
   // Holds `shown` again if it is the last snapshot, and still the newest commit.
   virtual bool begin_same_read(DatabaseView& shown) = 0;
+  // Holds an earlier snapshot again, with the present file. Nothing: see ReaderSet::can_hold.
   virtual std::optional<DatabaseView> begin_read_again(const DatabaseView& shown) = 0;
+  // Holds the tip, for the owner of the write lock. Waits for a proposed change of the schema, and holds the newest commit if that change is not committed by `deadline`. SQLite keeps a schema as long as the database names the same schema version, and after a discarded change the next one gets that version [B11].
   virtual DatabaseView begin_write(Deadline deadline) = 0;
+  // Holds the tip for a deferred transaction, which has the write lock and calls `wait_frame` before it shows a page. Page 1, and with it the schema and the size, is committed on return. Nothing: it was not by `deadline`.
   virtual std::optional<DatabaseView> begin_read_ahead(Deadline deadline) = 0;
   // `comes_again`: SQLite's second attempt follows.
   virtual void end_read(DatabaseView& shown, bool comes_again) = 0;
 
   // --- pages of the snapshot ---
+  // Fills `out` for the frames in (from, to]. False if they were discarded, or the whole copy was replaced.
   virtual bool page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) = 0;
+  // Returns an image of page 0 if the frame is gone.
   virtual PageImage frame(uint64_t sequence) = 0;
+  // Returns an image of page 0 if the page is in the file, and nothing if the frames up to `until` are gone.
   virtual std::optional<PageImage> newest_frame(uint32_t page_number, uint64_t until) = 0;
   // kBusy: the page is gone.
   virtual Status read_file(const DatabaseView& shown, uint32_t page_number, std::span<uint8_t> out) = 0;
   // Returns the same page without a copy if the PageCache has it, else null.
   virtual SharedPage cached_page(const DatabaseView& shown, uint32_t page_number) = 0;
-  // Called when a frame in a spill file is rotten.
+  // Called when a frame in a spill file is corrupt.
   virtual void suspect_disk() = 0;
 
   // --- the tip ---
   virtual bool is_tip(const CommitMark& mark) = 0;
   virtual Result<SharedPage> tip_page(uint32_t page_number) = 0;
   virtual Database::Changes changes_since(const DatabaseView& shown, const PageSet& known) = 0;
+  // Returns nothing if `tip` is not the tip any more.
   virtual std::optional<DatabaseView> move_to_tip(const DatabaseView& tip) = 0;
+  // Waits until the frame is committed or discarded (`is_lost`). Returns the last committed frame that is valid.
   virtual uint64_t wait_frame(uint64_t sequence, Deadline deadline, bool& is_lost) = 0;
+  // Lowers the snapshot to its newest commit, and returns the last frame. No uncommitted page may have been shown.
   virtual uint64_t fall_back() = 0;
+  // False if the snapshot was discarded, or is not committed by `deadline`.
   virtual bool wait_committed(Deadline deadline) = 0;
   virtual bool wait_drained(Deadline deadline) = 0;
   // Called when SQLite gets WRITE: frames after the snapshot may be the connection's own.
   virtual void begin_writing() = 0;
-  // Returns nothing if the snapshot cannot move to `mark`, since another host committed it.
+  // Moves the snapshot to `mark`, its own commit, because a statement may read on. Returns the newest commit; nothing if another host committed `mark`.
   virtual std::optional<DatabaseView> committed_by(const CommitMark& mark) = 0;
 };
 

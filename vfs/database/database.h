@@ -65,52 +65,43 @@ class Database {
   [[nodiscard]] FileVersions& versions() { return versions_; }
   [[nodiscard]] FileWatcher& file_watcher() { return file_watcher_; }
 
-  // --- readers (database_readers.cc) ---
+  // --- for snapshots, which take several of these steps under one lock ---
+  Mutex& mutex() DQLITE_THREAD_ATTRIBUTE(lock_returned(mutex_)) { return mutex_; }
+  [[nodiscard]] const MemoryWal& wal() const DQLITE_REQUIRES(mutex_) { return wal_; }
+  [[nodiscard]] ReaderSet& readers() DQLITE_REQUIRES(mutex_) { return readers_; }
+  [[nodiscard]] uint64_t epoch() const DQLITE_REQUIRES(mutex_) { return epoch_; }
+  [[nodiscard]] DatabaseView view(const CommitMark& mark) const DQLITE_REQUIRES(mutex_);
+  // Waits until `holds(wal())`, which commits and discards may change. False: it does not by `deadline`.
+  template <typename Predicate>
+  bool wait_decided(Deadline deadline, Predicate holds) DQLITE_REQUIRES(mutex_) {
+    if (holds(wal_)) return true;
+    {
+      const MutexUnlock unlock(mutex_);
+      wait_watcher_();
+    }
+    waiting_for_decisions_++;
+    while (!holds(wal_) && decided_.wait_until(mutex_, deadline)) {
+    }
+    waiting_for_decisions_--;
+    return holds(wal_);
+  }
+
+  // --- readers ---
   // Shows the database to other processes, until the observer is retired. There is one at most.
   void observe(std::shared_ptr<DatabaseObserver> observer);
-  // Frees what was kept for readers in other processes, which do not say when they are done.
+  // Frees what was kept for readers that ended without the mutex, as those of other processes do.
   void release_unread();
-  void add_reader(ReadSnapshot& reader);
-  void remove_reader(ReadSnapshot& reader);
-  // Returns the newest committed state, and lets `reader` hold it until `end_read`.
-  DatabaseView begin_read(ReadSnapshot& reader);
-  // Lets `reader` hold a state that it was shown before, with the present file. Nothing: a checkpoint has
-  // passed it, or frames of it were freed.
-  std::optional<DatabaseView> begin_read_again(ReadSnapshot& reader, const DatabaseView& shown);
-  // Returns the file's version if the newest committed state is still the one that `reader` was shown last,
-  // else null. Takes no lock for that: threads that only read would pass its cache line from processor to
-  // processor.
-  PinnedVersion begin_same_read(ReadSnapshot& reader);
-  // Ends a read. `file`: the version that was read.
-  void end_read(ReadSnapshot& reader, PinnedVersion file);
-  // Pins the file alone, between two checkpoints, to send it to another node. If there are frames above it,
+  // Pins the file alone, between two checkpoints and until `remove_reader`, to send it to another node. If there are frames above it,
   // (index, term) is lowered to the entry that the file holds.
   PinnedVersion begin_file_read(ReadSnapshot& reader, uint64_t& index, uint64_t& term);
-  void end_file_read(ReadSnapshot& reader);
+  void remove_reader(ReadSnapshot& reader);
   DatabaseView committed();
   // Waits until the log entry `index` of this database is published. False: it is not by `deadline`.
   bool wait_published(uint64_t index, std::chrono::steady_clock::time_point deadline);
   // Returns the state after that entry; only its index if it is not published, or a checkpoint has passed it.
   CommitMark mark_at(uint64_t index);
-  // Returns the newest committed state after a COMMIT of `reader`, which holds `mark` from then on: a
-  // statement of its connection may read on.
-  DatabaseView committed_by(ReadSnapshot& reader, const CommitMark& mark);
   // Returns the newest committed state and, ascending, the pages that are newer than the file's.
   DatabaseView committed_changes(std::vector<PageImage>& changes);
-  // Returns a frame that the snapshot of `reader` covers. An image of page 0 if the frame was withdrawn
-  // meanwhile, or the whole copy replaced.
-  PageImage frame(const ReadSnapshot& reader, uint64_t sequence);
-  // Fills `out` with the page numbers of the frames in (from, to]. False if they are gone, for the same
-  // reasons.
-  bool page_numbers(const ReadSnapshot& reader, uint64_t from, uint64_t to, std::vector<uint32_t>& out);
-  // Reads a page as of `version` of the file.
-  Status read_file(const FileVersion& version, uint32_t page_number, std::span<uint8_t> out) {
-    return versions_.read(version, page_number, out);
-  }
-  // Reads consecutive pages, as many as `out` has room for.
-  Status read_file_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out) {
-    return versions_.read_run(version, first_page, out);
-  }
 
   // Returns the newest committed content of a page, for differences and hashes [A4]. Null: it has none, since
   // it is zeros or out of range.
@@ -128,27 +119,7 @@ class Database {
   Status repair(const std::vector<PageImage>& pages);
 
   // --- the tip (database_tip.cc) ---
-  // Returns the tip, and lets `reader` hold it, for a connection that has the write turn and is about to
-  // write.
-  //
-  // Waits for a proposed change of the schema, and returns the newest commit if that change is not committed
-  // by `deadline`. SQLite keeps a schema that it has read as long as the database names the same schema
-  // version; after a withdrawn change, the next one gets the same version [B11].
-  DatabaseView begin_write(ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline);
-  // Returns the tip for a connection that has the write turn and reads first. It calls `wait_frame` before it
-  // shows a page to anybody. Page 1, and with it the schema and the size, is committed on return. Nothing: it
-  // was not by `deadline`.
-  std::optional<DatabaseView> begin_read_ahead(ReadSnapshot& reader,
-                                               std::chrono::steady_clock::time_point deadline);
-  // Waits until a frame that `reader` was shown is committed, or until `deadline`. Returns the sequence up to
-  // which its frames are committed. `is_lost`: this one was withdrawn.
-  uint64_t wait_frame(const ReadSnapshot& reader, uint64_t sequence,
-                      std::chrono::steady_clock::time_point deadline, bool& is_lost);
-  // Moves `reader`, which was given no uncommitted page, to the newest commit among what it was shown.
-  // Returns the last frame of that.
-  uint64_t fall_back(ReadSnapshot& reader);
   DatabaseView tip();
-  [[nodiscard]] bool is_tip(const CommitMark& mark);
   // What others have changed between `shown` and the tip, among the pages that a connection knows.
   struct Changes {
     DatabaseView tip;  // without the file: it is not held for reading
@@ -156,12 +127,6 @@ class Database {
     bool in_other_pages = false;  // also true if the changes are not known any more
   };
   Changes changes_since(const DatabaseView& shown, const PageSet& known);
-  // Moves `reader` from an older state to `tip`. Nothing: that is not the tip any more.
-  std::optional<DatabaseView> move_to_tip(ReadSnapshot& reader, const DatabaseView& tip);
-  // Returns the newest frame of a page up to `until`, for a reader that looks for pages by number. An image
-  // of page 0: the page is in the file. Nothing: what the reader was shown was withdrawn, or the whole copy
-  // replaced.
-  std::optional<PageImage> newest_frame(const ReadSnapshot& reader, uint32_t page_number, uint64_t until);
   // Puts the state that `frames` make of `base` on the tip. The caller proposes it next, and passes the write
   // turn on only after that. False, and nothing has changed: `base` is not the tip, or `write_term` shows
   // that this node does not lead `mark.term` any more [A1].
@@ -178,9 +143,6 @@ class Database {
   // fills in the sequence of its last frame. `frames` are needed if the proposal was withdrawn.
   void commit(const std::vector<PageImage>& frames, CommitMark& mark);
   [[nodiscard]] bool has_proposed();
-  // Waits until what `reader` was shown is committed. False: it was withdrawn, or is not committed by
-  // `deadline`.
-  bool wait_committed(const ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline);
   // Waits until the newest commit is the tip. False: it is not by `deadline`.
   bool wait_drained(std::chrono::steady_clock::time_point deadline);
   // Sets who is told, without the mutex, that somebody is about to wait for a proposal. Called before the
@@ -191,6 +153,7 @@ class Database {
   // Stops reads, writes and checkpoints until another copy has taken the place of this one. Keeps the first
   // reason only.
   void quarantine(const std::string& reason);
+  [[nodiscard]] bool is_quarantined() const { return is_quarantined_; }
   // Ok, or why the copy is quarantined.
   [[nodiscard]] Status availability();
   // The newest log entry that was skipped because the copy was quarantined; 0: none.
@@ -234,27 +197,12 @@ class Database {
   [[nodiscard]] uint64_t durable_point(uint64_t applied, uint64_t* term);
 
  private:
-  [[nodiscard]] DatabaseView view(const CommitMark& mark) const DQLITE_REQUIRES(mutex_);
   void append(const std::vector<PageImage>& frames, const CommitMark& mark) DQLITE_REQUIRES(mutex_);
   // Called after whatever changes the newest committed state, or the place of its pages.
   void changed() DQLITE_REQUIRES(mutex_);
   void tell_observer() DQLITE_REQUIRES(mutex_);
   void forget_discarded() DQLITE_REQUIRES(mutex_);
   void tell_decided() DQLITE_REQUIRES(mutex_);
-  // Waits until `holds(wal())`, which commits and discards may change. False: it does not by `deadline`.
-  template <typename Predicate>
-  bool wait_decided(Deadline deadline, Predicate holds) DQLITE_REQUIRES(mutex_) {
-    if (holds(wal_)) return true;
-    {
-      const MutexUnlock unlock(mutex_);
-      wait_watcher_();
-    }
-    waiting_for_decisions_++;
-    while (!holds(wal_) && decided_.wait_until(mutex_, deadline)) {
-    }
-    waiting_for_decisions_--;
-    return holds(wal_);
-  }
   // `mark`: MemoryWal::newest or MemoryWal::tip.
   Result<SharedPage> page_at(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_number);
   // True if the file holds everything that is published.

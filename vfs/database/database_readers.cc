@@ -29,11 +29,6 @@ CommitMark Database::mark_at(uint64_t index) {
   return mark.index == index ? mark : CommitMark{.index = index};
 }
 
-void Database::add_reader(ReadSnapshot& reader) {
-  MutexLock lock(mutex_);
-  readers_.add(reader);
-}
-
 void Database::remove_reader(ReadSnapshot& reader) {
   MutexLock lock(mutex_);
   readers_.remove(reader);
@@ -43,48 +38,6 @@ void Database::changed() {
   readers_.state_changed();
   tell_observer();
   tell_decided();
-}
-
-DatabaseView Database::begin_read(ReadSnapshot& reader) {
-  MutexLock lock(mutex_);
-  DatabaseView now = view(wal_.newest());
-  readers_.hold(reader, now.mark);
-  return now;
-}
-
-DatabaseView Database::committed_by(ReadSnapshot& reader, const CommitMark& mark) {
-  MutexLock lock(mutex_);
-  reader.sequence = mark.sequence;
-  reader.writes = false;
-  return view(wal_.newest());
-}
-
-PinnedVersion Database::begin_same_read(ReadSnapshot& reader) {
-  // Compared before as well, since a reader that says it is active may keep a checkpoint waiting.
-  if (readers_.read_state().state.load() != reader.state) return nullptr;
-  reader.active = true;
-  if (readers_.read_state().state.load() == reader.state) return std::move(reader.idle_file);
-  reader.active = false;
-  MutexLock lock(mutex_);
-  readers_.release_frames();
-  return nullptr;
-}
-
-std::optional<DatabaseView> Database::begin_read_again(ReadSnapshot& reader, const DatabaseView& shown) {
-  MutexLock lock(mutex_);
-  if (shown.epoch != epoch_ || !readers_.can_hold(shown.mark)) return std::nullopt;
-  DatabaseView now = view(shown.mark);
-  readers_.hold(reader, now.mark);
-  return now;
-}
-
-void Database::end_read(ReadSnapshot& reader, PinnedVersion file) {
-  if (!reader.active) return;
-  reader.idle_file = std::move(file);
-  reader.active = false;
-  if (reader.backfill >= readers_.read_state().checkpointed.load()) return;
-  MutexLock lock(mutex_);
-  readers_.release_frames();
 }
 
 PinnedVersion Database::begin_file_read(ReadSnapshot& reader, uint64_t& index, uint64_t& term) {
@@ -102,22 +55,6 @@ PinnedVersion Database::begin_file_read(ReadSnapshot& reader, uint64_t& index, u
     term = version->record().term;
   }
   return version;
-}
-
-void Database::end_file_read(ReadSnapshot& reader) {
-  remove_reader(reader);
-}
-
-PageImage Database::frame(const ReadSnapshot& reader, uint64_t sequence) {
-  MutexLock lock(mutex_);
-  return !is_quarantined_ && sequence <= reader.valid && wal_.holds(sequence) ? wal_.frame(sequence)
-                                                                              : PageImage();
-}
-
-bool Database::page_numbers(const ReadSnapshot& reader, uint64_t from, uint64_t to,
-                            std::vector<uint32_t>& out) {
-  MutexLock lock(mutex_);
-  return to <= reader.valid && wal_.page_numbers(from, to, out);
 }
 
 }  // namespace dqlite::vfs

@@ -6,40 +6,6 @@
 
 namespace dqlite::vfs {
 
-DatabaseView Database::begin_write(ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline) {
-  MutexLock lock(mutex_);
-  const bool is_known =
-      wait_decided(deadline, [](const MemoryWal& wal) { return !wal.has_proposed_schema(); });
-  DatabaseView now = view(is_known ? wal_.tip() : wal_.newest());
-  readers_.hold(reader, now.mark);
-  return now;
-}
-
-std::optional<DatabaseView> Database::begin_read_ahead(ReadSnapshot& reader,
-                                                       std::chrono::steady_clock::time_point deadline) {
-  MutexLock lock(mutex_);
-  if (!wait_decided(deadline, [](const MemoryWal& wal) { return !wal.is_proposed(1); })) return std::nullopt;
-  DatabaseView now = view(wal_.tip());
-  readers_.hold(reader, now.mark);
-  return now;
-}
-
-uint64_t Database::wait_frame(const ReadSnapshot& reader, uint64_t sequence,
-                              std::chrono::steady_clock::time_point deadline, bool& is_lost) {
-  MutexLock lock(mutex_);
-  wait_decided(deadline, [&](const MemoryWal& wal) {
-    return reader.valid < sequence || wal.newest().sequence >= sequence;
-  });
-  is_lost = reader.valid < sequence;
-  return std::min(reader.valid, wal_.newest().sequence);
-}
-
-uint64_t Database::fall_back(ReadSnapshot& reader) {
-  MutexLock lock(mutex_);
-  reader.sequence = std::min({reader.sequence, reader.valid, wal_.newest().sequence});
-  return reader.sequence;
-}
-
 // If the tip grows during the search, changes after `Changes::tip` may be reported too, which is safe.
 Database::Changes Database::changes_since(const DatabaseView& shown, const PageSet& known) {
   constexpr size_t kAtOnce = 1024;  // pages, with the mutex held
@@ -57,31 +23,9 @@ Database::Changes Database::changes_since(const DatabaseView& shown, const PageS
   return changes;
 }
 
-// The tip cannot grow meanwhile, except through another leader, if this node does not lead any more.
-std::optional<DatabaseView> Database::move_to_tip(ReadSnapshot& reader, const DatabaseView& tip) {
-  MutexLock lock(mutex_);
-  if (tip.epoch != epoch_ || tip.mark.sequence != wal_.tip().sequence || is_quarantined_) return std::nullopt;
-  DatabaseView now = view(wal_.tip());
-  reader.backfill = now.backfill;
-  reader.sequence = now.mark.sequence;
-  return now;
-}
-
-std::optional<PageImage> Database::newest_frame(const ReadSnapshot& reader, uint32_t page_number,
-                                                uint64_t until) {
-  MutexLock lock(mutex_);
-  if (is_quarantined_ || until > reader.valid) return std::nullopt;
-  return wal_.newest_between(page_number, reader.backfill, until);
-}
-
 DatabaseView Database::tip() {
   MutexLock lock(mutex_);
   return view(wal_.tip());
-}
-
-bool Database::is_tip(const CommitMark& mark) {
-  MutexLock lock(mutex_);
-  return is_same_commit(mark, wal_.tip());
 }
 
 bool Database::put_on_tip(const CommitMark& base, const std::vector<PageImage>& frames,
@@ -138,15 +82,6 @@ void Database::tell_decided() {
 bool Database::has_proposed() {
   MutexLock lock(mutex_);
   return wal_.has_proposed();
-}
-
-bool Database::wait_committed(const ReadSnapshot& reader, std::chrono::steady_clock::time_point deadline) {
-  MutexLock lock(mutex_);
-  const auto is_gone = [&reader] { return reader.valid < reader.sequence; };
-  const auto is_decided = [&](const MemoryWal& wal) {
-    return is_gone() || wal.newest().sequence >= reader.sequence;
-  };
-  return wait_decided(deadline, is_decided) && !is_gone();
 }
 
 bool Database::wait_published(uint64_t index, std::chrono::steady_clock::time_point deadline) {

@@ -98,7 +98,7 @@ Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databa
 }
 
 SnapshotReader::~SnapshotReader() {
-  for (auto& part : parts_) part->database->end_file_read(part->reader);
+  for (auto& part : parts_) part->database->remove_reader(part->reader);
 }
 
 Status SnapshotReader::read_pages(const Part& part, uint64_t offset, std::span<uint8_t> out) {
@@ -108,7 +108,7 @@ Status SnapshotReader::read_pages(const Part& part, uint64_t offset, std::span<u
     const size_t within = offset % page_size;
     size_t size = within == 0 ? out.size() / page_size * page_size : 0;  // whole pages
     if (size > 0) {
-      if (Status status = part.database->read_file_run(*part.file, number, out.first(size)); !status)
+      if (Status status = part.database->versions().read_run(*part.file, number, out.first(size)); !status)
         return status;
     } else {
       size = std::min<size_t>(out.size(), page_size - within);
@@ -124,7 +124,7 @@ Status SnapshotReader::read_pages(const Part& part, uint64_t offset, std::span<u
 Status SnapshotReader::read_split(const Part& part, uint32_t page_number) {
   if (split_.part == &part && split_.number == page_number) return Status::ok();
   split_ = {nullptr, page_number, Bytes(part.file->record().page_size)};
-  Status status = part.database->read_file(*part.file, page_number, split_.bytes);
+  Status status = part.database->versions().read(*part.file, page_number, split_.bytes);
   if (status) split_.part = &part;
   return status;
 }

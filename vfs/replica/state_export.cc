@@ -39,7 +39,7 @@ Result<std::unique_ptr<StateExport>> StateExport::open(Database& database, uint6
 }
 
 StateExport::~StateExport() {
-  database_.end_file_read(reader_);
+  database_.remove_reader(reader_);
 }
 
 Status StateExport::begin(uint64_t at_least) {
@@ -78,7 +78,7 @@ Result<Bytes> StateExport::read(const std::vector<uint32_t>& page_numbers) {
                          [](const PageImage& image, uint32_t wanted) { return image.number < wanted; });
     const bool is_change = change != changes_.end() && change->number == number;
     Status read = is_change ? change->read(rest.first(size))
-                            : database_.read_file(*view_.file, number, rest.first(size));
+                            : database_.versions().read(*view_.file, number, rest.first(size));
     if (!read) return read;
     rest = rest.subspan(size);
   }

@@ -15,6 +15,16 @@ constexpr size_t kFileGrowthUnderLimit = 1 << 16;
 // Changes that are published for nobody. That costs about as much as to begin anew for the next guest.
 constexpr uint64_t kMostChangesUnread = 10000;
 
+// Returns nothing if the frames are gone; for kFrame, an image of page 0.
+std::optional<PageImage> find_frame(Database& database, const sharing::Read& request) {
+  MutexLock lock(database.mutex());
+  const MemoryWal& wal = database.wal();
+  if (request.what == sharing::Read::kFrame)
+    return !database.is_quarantined() && wal.holds(request.to) ? wal.frame(request.to) : PageImage();
+  if (database.is_quarantined()) return std::nullopt;
+  return wal.newest_between(request.page, request.from, request.to);
+}
+
 Result<sharing::Done> frame_answer(const PageImage& frame) {
   sharing::Done done{frame.number, Bytes(frame.size())};
   if (frame.number == 0) return done;
@@ -215,21 +225,18 @@ std::string Publisher::longest_reader(Deadline& since) {
 
 // The guest checks afterwards that nothing was withdrawn or retired meanwhile.
 Result<sharing::Done> Publisher::read(const sharing::Read& request) {
-  ReadSnapshot reader;
-  reader.backfill = request.from;
   switch (request.what) {
     case sharing::Read::kPageNumbers: {
       std::vector<uint32_t> numbers;
-      if (!database_.page_numbers(reader, request.from, request.to, numbers)) break;
+      if (MutexLock lock(database_.mutex()); !database_.wal().page_numbers(request.from, request.to, numbers))
+        break;
       sharing::Done done;
       for (const uint32_t number : numbers) codec::Writer(done.bytes).u32(number);
       return done;
     }
     case sharing::Read::kFrame:
-      return frame_answer(database_.frame(reader, request.to));
     case sharing::Read::kNewestFrame:
-      if (const auto frame = database_.newest_frame(reader, request.page, request.to))
-        return frame_answer(*frame);
+      if (const auto frame = find_frame(database_, request)) return frame_answer(*frame);
       break;
     case sharing::Read::kFilePage:
       return read_file(request.to, request.page);
@@ -244,7 +251,7 @@ Result<sharing::Done> Publisher::read_file(uint64_t file_version, uint32_t page_
   if (MutexLock lock(mutex_); versions_.contains(file_version)) file = versions_.at(file_version).file;
   if (file == nullptr) return gone_from(database_);
   sharing::Done done{page_number, Bytes(file->record().page_size)};
-  if (Status read = database_.read_file(*file, page_number, done.bytes); !read) return read;
+  if (Status read = database_.versions().read(*file, page_number, done.bytes); !read) return read;
   return done;
 }
 

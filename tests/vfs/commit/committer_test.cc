@@ -8,6 +8,7 @@
 #include "codec/base/clock.h"
 #include "codec/command.h"
 #include "tests/vfs/fixture.h"
+#include "vfs/access/local_snapshot.h"
 #include "vfs/commit/outcomes.h"
 
 using namespace dqlite;
@@ -86,8 +87,7 @@ TEST_GROUP(Committer) {
     DatabaseCommit part;
     part.database = &database;
     part.holder = &connection;
-    ReadSnapshot reader;
-    part.base = database.begin_write(reader, in(std::chrono::seconds(60)));
+    part.base = LocalSnapshot(node->databases(), database, 0).begin_write(in(std::chrono::seconds(60)));
     part.page_count = part.base.mark.page_count;
     Result<SharedPage> page = database.tip_page(2);
     if (!page) FAIL("no page 2");

@@ -13,6 +13,7 @@
 #include "codec/checksum.h"
 #include "tests/vfs/bad_files.h"
 #include "tests/vfs/fixture.h"
+#include "vfs/access/local_snapshot.h"
 #include "vfs/database/backup.h"
 #include "vfs/replica/snapshot.h"
 
@@ -162,7 +163,9 @@ TEST(Repairer, A6_a_copy_that_is_wrong_in_memory_stops_a_node_that_is_alone) {
   node->cluster().set_other(nullptr);
   Sql sql(*node);
   sql.run("UPDATE t SET x = 1 WHERE id = 1");
-  SharedPage newest = node->database().frame({}, node->database().committed().mark.sequence).bytes();
+  SharedPage newest = LocalSnapshot(node->databases(), node->database(), 0)
+                          .frame(node->database().committed().mark.sequence)
+                          .bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
   node->databases().verifier().suspect();
   CHECK(comes_true([this] { return !node->cluster().difference().empty(); }));

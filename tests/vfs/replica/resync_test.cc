@@ -17,6 +17,7 @@
 #include "codec/checksum.h"
 #include "tests/vfs/bad_files.h"
 #include "tests/vfs/fixture.h"
+#include "vfs/access/local_snapshot.h"
 #include "vfs/replica/snapshot.h"
 #include "vfs/replica/state_export.h"
 #include "vfs/sqlite/error_codes.h"
@@ -403,7 +404,9 @@ TEST(Resync, A6_a_copy_that_is_wrong_in_memory) {
   writer.run("UPDATE t SET x = randomblob(3000) WHERE id = 1");
   catch_up();
   CHECK(comes_true([this] { return is_equal(); }));
-  SharedPage newest = node->database().frame({}, node->database().committed().mark.sequence).bytes();
+  SharedPage newest = LocalSnapshot(node->databases(), node->database(), 0)
+                          .frame(node->database().committed().mark.sequence)
+                          .bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
   node->databases().verifier().suspect();
   CHECK(comes_true([this] { return node->cluster().corruption_reports().size() >= 2 && is_served(); }));
@@ -416,7 +419,9 @@ TEST(Resync, A6_a_leader_hands_over_first) {
   sql.run("UPDATE t SET x = 1 WHERE id = 1");
   Sql same(*leader);
   same.run("UPDATE t SET x = 1 WHERE id = 1");
-  SharedPage newest = node->database().frame({}, node->database().committed().mark.sequence).bytes();
+  SharedPage newest = LocalSnapshot(node->databases(), node->database(), 0)
+                          .frame(node->database().committed().mark.sequence)
+                          .bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
   node->databases().verifier().suspect();
   CHECK(comes_true([this] { return node->cluster().corruption_reports().size() >= 2; }));

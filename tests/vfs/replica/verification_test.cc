@@ -13,6 +13,7 @@
 #include "tests/lib/sanitizers.h"
 #include "tests/vfs/failing_new.h"
 #include "tests/vfs/fixture.h"
+#include "vfs/access/local_snapshot.h"
 #include "vfs/database/state_scan.h"
 #include "vfs/replica/verifier.h"
 
@@ -107,7 +108,7 @@ TEST(Verification, a_wrong_page_in_memory_is_found) {
   Sql sql(node);
   fill(sql, 3);
   const DatabaseView view = node.database().committed();
-  SharedPage newest = node.database().frame({}, view.mark.sequence).bytes();
+  SharedPage newest = LocalSnapshot(node.databases(), node.database(), 0).frame(view.mark.sequence).bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
   const CopyFinding finding = verify_copy(node.database(), no_pause);
   CHECK(finding.status.code() == Code::kCorrupt);

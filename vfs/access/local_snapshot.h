@@ -1,0 +1,65 @@
+// The snapshot of one connection in the process that runs the node: it holds a state of the Database, and reads
+// that state's pages. One thread at a time.
+#pragma once
+
+#include "vfs/access/state_access.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::vfs {
+
+class LocalSnapshot final : public StateAccess {
+ public:
+  LocalSnapshot(DatabaseSet& databases, Database& database, int timeout_ms);
+  ~LocalSnapshot() override { database_.remove_reader(reader_); }
+  LocalSnapshot(const LocalSnapshot&) = delete;
+  LocalSnapshot& operator=(const LocalSnapshot&) = delete;
+
+  Status has_state() override { return databases_.has_state(database_); }
+  bool wait_timed_out() override { return databases_.wait_timed_out(timeout_); }
+  Status availability() override { return database_.availability(); }
+  DatabaseView committed() override { return database_.committed(); }
+  Result<SharedPage> newest_page(uint32_t page_number) override { return database_.newest_page(page_number); }
+  WritePredictor& write_predictor() override { return database_.write_predictor(); }
+
+  DatabaseView begin_read() override;
+  bool begin_same_read(DatabaseView& shown) override;
+  std::optional<DatabaseView> begin_read_again(const DatabaseView& shown) override;
+  DatabaseView begin_write(Deadline deadline) override;
+  std::optional<DatabaseView> begin_read_ahead(Deadline deadline) override;
+  void end_read(DatabaseView& shown, bool comes_again) override;
+
+  bool page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) override;
+  PageImage frame(uint64_t sequence) override;
+  std::optional<PageImage> newest_frame(uint32_t page_number, uint64_t until) override;
+  Status read_file(const DatabaseView& shown, uint32_t page_number, std::span<uint8_t> out) override {
+    return database_.versions().read(*shown.file, page_number, out);
+  }
+  SharedPage cached_page(const DatabaseView& shown, uint32_t page_number) override {
+    return database_.versions().cached_page(*shown.file, page_number);
+  }
+  void suspect_disk() override { databases_.verifier().suspect(); }
+
+  bool is_tip(const CommitMark& mark) override;
+  Result<SharedPage> tip_page(uint32_t page_number) override { return database_.tip_page(page_number); }
+  Database::Changes changes_since(const DatabaseView& shown, const PageSet& known) override {
+    return database_.changes_since(shown, known);
+  }
+  std::optional<DatabaseView> move_to_tip(const DatabaseView& tip) override;
+  uint64_t wait_frame(uint64_t sequence, Deadline deadline, bool& is_lost) override;
+  uint64_t fall_back() override;
+  bool wait_committed(Deadline deadline) override;
+  bool wait_drained(Deadline deadline) override { return database_.wait_drained(deadline); }
+  void begin_writing() override { reader_.writes = true; }
+  std::optional<DatabaseView> committed_by(const CommitMark& mark) override;
+
+ private:
+  DatabaseView hold(const CommitMark& mark) DQLITE_REQUIRES(database_.mutex());
+
+  DatabaseSet& databases_;
+  Database& database_;
+  const std::chrono::milliseconds timeout_;
+  const ReadState* read_state_ = nullptr;
+  ReadSnapshot reader_;
+};
+
+}  // namespace dqlite::vfs
