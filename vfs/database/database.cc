@@ -8,6 +8,11 @@
 namespace dqlite::vfs {
 namespace {
 
+// Memory for frames that wait for a checkpoint which cannot be made now. More go to a spill file.
+constexpr uint64_t kFramesInMemory = 64 << 20;
+// How long something may be in the way before `long_wait` mentions it.
+constexpr std::chrono::seconds kLongWait{10};
+
 CommitMark mark_of(const CheckpointRecord& record, uint64_t sequence) {
   return {sequence, record.index, record.term, record.page_count, record.checksum};
 }
@@ -48,9 +53,85 @@ DatabaseView Database::view(const CommitMark& mark) const {
   return view;
 }
 
+void Database::changed() {
+  readers_.state_changed();
+  tell_observer();
+  tell_decided();
+}
+
+void Database::tell_observer() {
+  DatabaseObserver* observer = readers_.observer().get();
+  if (observer != nullptr && !observer->changed(wal_, versions_.current(), !is_quarantined_))
+    readers_.retire_observer();
+}
+
+void Database::tell_decided() {
+  if (waiting_for_decisions_ != 0) decided_.notify_all();
+}
+
+void Database::append(const std::vector<PageImage>& frames, const CommitMark& mark) {
+  try {
+    wal_.append(frames, mark);
+  } catch (const std::bad_alloc&) {
+    epoch_++;  // it may have forgotten when a page was changed last, on which `changes_since` relies
+    throw;
+  }
+}
+
+// --- readers ---
+
+void Database::observe(std::shared_ptr<DatabaseObserver> observer) {
+  MutexLock lock(mutex_);
+  readers_.set_observer(std::move(observer));
+  tell_observer();
+}
+
+void Database::release_unread() {
+  MutexLock lock(mutex_);
+  readers_.release_frames();
+}
+
+// Compares log indexes: a commit that left all pages as they were has no frames on a node that decoded it.
+bool Database::is_all_in_file() const {
+  return wal_.newest().index == versions_.current()->record().index && skipped_entry_ == 0;
+}
+
+PinnedVersion Database::begin_file_read(ReadSnapshot& reader, uint64_t& index, uint64_t& term) {
+  MutexLock lock(mutex_);
+  // A running checkpoint has already decided which old pages are needed.
+  while (readers_.checkpoint_target() != 0) checkpoint_ended_.wait(mutex_);
+  reader.of_file = true;
+  reader.backfill = UINT64_MAX;
+  reader.sequence = wal_.checkpointed();
+  reader.active = true;
+  readers_.add(reader);
+  PinnedVersion version = versions_.current();
+  if (!is_all_in_file() && version->record().index < index) {
+    index = version->record().index;
+    term = version->record().term;
+  }
+  return version;
+}
+
+void Database::remove_reader(ReadSnapshot& reader) {
+  MutexLock lock(mutex_);
+  readers_.remove(reader);
+}
+
 DatabaseView Database::committed() {
   MutexLock lock(mutex_);
   return view(wal_.newest());
+}
+
+bool Database::wait_published(uint64_t index, Deadline deadline) {
+  MutexLock lock(mutex_);
+  return wait_decided(deadline, [&](const MemoryWal& wal) { return wal.newest().index >= index; });
+}
+
+CommitMark Database::mark_at(uint64_t index) {
+  MutexLock lock(mutex_);
+  const CommitMark& mark = wal_.newest_at(index);
+  return mark.index == index ? mark : CommitMark{.index = index};
 }
 
 DatabaseView Database::committed_changes(std::vector<PageImage>& changes) {
@@ -113,6 +194,118 @@ Status Database::repair(const std::vector<PageImage>& pages) {
   return versions_.file().repair(pages);
 }
 
+// --- proposals ---
+
+DatabaseView Database::tip() {
+  MutexLock lock(mutex_);
+  return view(wal_.tip());
+}
+
+// If the tip grows during the search, changes after `Changes::tip` may be reported too, which is safe.
+Database::Changes Database::changes_since(const DatabaseView& shown, const PageSet& known) {
+  constexpr size_t kAtOnce = 1024;  // pages, with the mutex held
+  const std::vector<uint32_t>& pages = known.pages();
+  Changes changes{.tip = tip(), .in_other_pages = known.is_all()};
+  changes.tip.file.reset();
+  size_t done = 0;
+  do {
+    MutexLock lock(mutex_);
+    changes.in_page1 = wal_.last_change(1) > shown.mark.sequence;
+    changes.in_other_pages |= shown.epoch != epoch_;
+    for (const size_t end = std::min(pages.size(), done + kAtOnce); done < end; done++)
+      changes.in_other_pages |= pages[done] != 1 && wal_.last_change(pages[done]) > shown.mark.sequence;
+  } while (done < pages.size() && !changes.in_other_pages);
+  return changes;
+}
+
+bool Database::put_on_tip(const CommitMark& base, const std::vector<PageImage>& frames,
+                          const CommitMark& mark, const std::atomic<uint64_t>& write_term) {
+  MutexLock lock(mutex_);
+  // Compared under the mutex: whoever ends the leadership changes the term first, and then withdraws what is
+  // here.
+  if (write_term.load() != mark.term || !is_same_commit(base, wal_.tip())) return false;
+  append(frames, mark);
+  tell_observer();
+  return true;
+}
+
+void Database::discard(uint64_t proposal) {
+  MutexLock lock(mutex_);
+  if (wal_.discard(proposal)) forget_discarded();
+}
+
+void Database::discard_all() {
+  MutexLock lock(mutex_);
+  if (wal_.has_proposed() && wal_.discard(wal_.oldest_proposed().proposal)) forget_discarded();
+}
+
+// Begins a new epoch, since the same sequences will come again with other frames [B11]. Readers that still
+// hold withdrawn frames read none of them any more.
+void Database::forget_discarded() {
+  epoch_++;
+  changed();
+  readers_.proposals_discarded();
+}
+
+bool Database::is_newest(const CommitMark& mark) {
+  MutexLock lock(mutex_);
+  return is_same_commit(mark, wal_.newest());
+}
+
+void Database::commit(const std::vector<PageImage>& frames, CommitMark& mark) {
+  MutexLock lock(mutex_);
+  if (wal_.has_proposed()) {
+    wal_.commit_oldest(mark.index, mark.term);
+  } else {
+    // The proposal was withdrawn when this node lost its leadership, and the next leader had the entry.
+    append(frames, mark);
+  }
+  changed();
+  mark.sequence = wal_.newest().sequence;
+  readers_.prune();
+}
+
+bool Database::has_proposed() {
+  MutexLock lock(mutex_);
+  return wal_.has_proposed();
+}
+
+bool Database::wait_drained(Deadline deadline) {
+  MutexLock lock(mutex_);
+  return wait_decided(deadline, [](const MemoryWal& wal) { return !wal.has_proposed(); });
+}
+
+// --- quarantine ---
+
+void Database::quarantine(const std::string& reason) {
+  MutexLock lock(mutex_);
+  if (is_quarantined_) return;
+  quarantine_reason_ = reason;
+  is_quarantined_ = true;
+  tell_observer();
+}
+
+Status Database::availability() {
+  if (!is_quarantined_.load(std::memory_order_acquire)) return Status::ok();
+  MutexLock lock(mutex_);
+  if (!is_quarantined_) return Status::ok();
+  return {Code::kCorrupt, name_ +
+                              " is not served by this node until it has got it anew from another member: " +
+                              quarantine_reason_};
+}
+
+uint64_t Database::skipped_entry() {
+  MutexLock lock(mutex_);
+  return skipped_entry_;
+}
+
+void Database::skip_entry(uint64_t index) {
+  MutexLock lock(mutex_);
+  skipped_entry_ = index;
+}
+
+// --- the applier thread ---
+
 Status Database::create(uint64_t id, uint32_t page_size, uint64_t index, uint64_t term) {
   MutexLock work(file_watcher_.file_mutex());
   CheckpointRecord record{id, name_, page_size, 0, index, term, 0};
@@ -147,17 +340,8 @@ void Database::publish(const std::vector<PageImage>& frames, const CommitMark& m
   readers_.prune();
 }
 
-void Database::append(const std::vector<PageImage>& frames, const CommitMark& mark) {
-  try {
-    wal_.append(frames, mark);
-  } catch (const std::bad_alloc&) {
-    epoch_++;  // it may have forgotten when a page was changed last, on which `changes_since` relies
-    throw;
-  }
-}
-
 Status Database::replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source,
-                         std::chrono::steady_clock::time_point deadline) {
+                         Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
   if (Status placed = file_watcher_.check_now(); placed.code() == Code::kRefused)
     return {Code::kBusy, placed.message()};
@@ -171,7 +355,7 @@ Status Database::replace(const CheckpointRecord& record, const DatabaseFile::Pag
 }
 
 Status Database::take(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes,
-                      std::chrono::steady_clock::time_point deadline) {
+                      Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
   if (Status placed = file_watcher_.check_now(); placed.code() == Code::kRefused)
     return {Code::kBusy, placed.message()};
@@ -181,7 +365,7 @@ Status Database::take(const CheckpointRecord& record, const std::string& path, s
 }
 
 Status Database::replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
-                               std::chrono::steady_clock::time_point deadline) {
+                               Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
   if (Status placed = file_watcher_.check_now(); placed.code() == Code::kRefused)
     return {Code::kBusy, placed.message()};
@@ -215,31 +399,156 @@ void Database::replaced_by(const CheckpointRecord& record) {
   skipped_entry_ = 0;
 }
 
-void Database::quarantine(const std::string& reason) {
-  MutexLock lock(mutex_);
-  if (is_quarantined_) return;
-  quarantine_reason_ = reason;
-  is_quarantined_ = true;
-  tell_observer();
+// --- checkpoints ---
+
+Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline deadline) {
+  MutexLock work(file_watcher_.file_mutex());
+  if (Status served = availability(); !served) return Status(Code::kBusy, served.message());
+  if (Status placed = file_watcher_.check_now(); !placed) {
+    return Status(placed.code() == Code::kCorrupt ? Code::kCorrupt : Code::kBusy, placed.message());
+  }
+  CheckpointPlan plan;
+  const CheckpointRecord record = versions_.file().record();
+  std::optional<MemoryWal::Excerpt> excerpt;
+  {
+    MutexLock lock(mutex_);
+    plan = planner_.plan(wal_, readers_, record, durable_index, Clock::now());
+    if (!plan.is_possible) return DatabaseCheckpoint{{}, record.index};
+    // Compares log indexes, as in `is_all_in_file`: nodes that checkpoint one commit write the same stamp.
+    if (plan.target.index == record.index) return DatabaseCheckpoint{{}, durable_index};
+    excerpt.emplace(wal_, plan.target);
+    readers_.set_checkpoint_target(plan.target.sequence);
+  }
+  Result<CheckpointCost> cost = CheckpointCost{};
+  try {
+    cost = carry_out(plan, record, *excerpt, deadline);
+  } catch (const std::bad_alloc&) {
+    cost = Status(Code::kFull, "out of memory");  // needs no allocation itself
+  }
+  // The file must have its name before the log may drop what is in it.
+  if (cost) (void)file_watcher_.check_now();
+  {
+    MutexLock lock(mutex_);
+    readers_.set_checkpoint_target(0);
+    checkpoint_ended_.notify_all();
+    planner_.note_outcome(cost.status(), Clock::now());
+    if (cost) {
+      // Changes file version and mark in one step: a reader with the new file and the old mark would lose
+      // pages to the next checkpoint.
+      versions_.record_changed();
+      wal_.checkpointed_at(plan.target);
+      changed();
+      readers_.release_frames();
+      readers_.reset_prune_limit();
+      return DatabaseCheckpoint{*cost, plan.is_last ? durable_index : plan.target.index};
+    }
+  }
+  spill_frames();
+  return cost.status();
 }
 
-Status Database::availability() {
-  if (!is_quarantined_.load(std::memory_order_acquire)) return Status::ok();
-  MutexLock lock(mutex_);
-  if (!is_quarantined_) return Status::ok();
-  return {Code::kCorrupt, name_ +
-                              " is not served by this node until it has got it anew from another member: " +
-                              quarantine_reason_};
+// Moves the pages of a plan to the file.
+Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, CheckpointRecord record,
+                                           MemoryWal::Excerpt& excerpt, Deadline deadline) {
+  const CommitMark& target = plan.target;
+  const std::vector<PageImage> pages = copy_changes(excerpt);
+  if (MutexLock lock(mutex_); planner_.postpone(plan, record, pages, limits_.reader_timeout, Clock::now())) {
+    Deadline since = Clock::now();
+    return Status(Code::kBusy, "the checkpoint of " + name_ + " waits for a read transaction of " +
+                                   readers_.longest_reader(since) +
+                                   " that began long ago and needs the old pages: end it");
+  }
+  record.page_count = target.page_count;
+  record.index = target.index;
+  record.term = target.term;
+  record.checksum = target.checksum;
+  Result<CheckpointCost> cost =
+      versions_.advance(record, pages, plan.older_pinned, deadline, plan.present_pinned);
+  mutex_.lock();
+  const std::shared_ptr<DatabaseObserver> observer = readers_.observer();
+  mutex_.unlock();
+  if (cost && observer != nullptr) observer->file_changed(pages, target);
+  return cost;
 }
 
-uint64_t Database::skipped_entry() {
-  MutexLock lock(mutex_);
-  return skipped_entry_;
+// Copies the frames some at a time, with the mutex held only meanwhile: a large transaction has many.
+std::vector<PageImage> Database::copy_changes(MemoryWal::Excerpt& excerpt) {
+  constexpr size_t kFramesAtOnce = 4096;
+  for (bool is_more = true; is_more;) {
+    MutexLock lock(mutex_);
+    is_more = excerpt.copy_more(wal_, kFramesAtOnce);
+  }
+  return excerpt.changes();
 }
 
-void Database::skip_entry(uint64_t index) {
+// Moves frames that take too much memory to a spill file, while no checkpoint can be made. They stay in
+// memory if the disk is full.
+void Database::spill_frames() {
+  std::vector<MemoryWal::Numbered> pages;
+  {
+    MutexLock lock(mutex_);
+    if (wal_.memory_bytes() <= kFramesInMemory) return;
+    pages = wal_.oldest_in_memory(wal_.memory_bytes() - kFramesInMemory / 2);
+  }
+  FrameList list = versions_.file().page_list(0);
+  for (const MemoryWal::Numbered& page : pages) {
+    if (!list.append(page.image.number, Bytes(*page.image.bytes()))) return;
+  }
+  const std::vector<PageImage> spilled = list.take();
+  for (size_t i = 0; i < pages.size(); i++) pages[i].image = spilled[i];
   MutexLock lock(mutex_);
-  skipped_entry_ = index;
+  wal_.replace(pages);
+}
+
+std::string Database::long_wait(Deadline now) {
+  using std::chrono::seconds;
+  MutexLock lock(mutex_);
+  Deadline since = now;
+  const std::string reader = readers_.longest_reader(since);
+  const int64_t longest = duration_cast<seconds>(now - since).count();
+  if (longest >= kLongWait.count()) {
+    const uint64_t kept = versions_.kept_bytes() + wal_.size_bytes() - wal_.pending_bytes();
+    return "a read transaction of " + reader + " has been open for more than " + std::to_string(longest) +
+           " s: for it the node keeps old pages of " + name_ + ", " + std::to_string(kept >> 20) +
+           " MB of them in memory; end it";
+  }
+  const int64_t blocked = duration_cast<seconds>(planner_.blocked_for(now)).count();
+  if (blocked >= kLongWait.count()) {
+    return "no checkpoint of " + name_ + " could be made for " + std::to_string(blocked) +
+           " s: " + planner_.blocked_by();
+  }
+  return "";
+}
+
+uint64_t Database::wal_frames() {
+  MutexLock lock(mutex_);
+  return wal_.frame_count();
+}
+
+uint64_t Database::wal_bytes() {
+  MutexLock lock(mutex_);
+  return wal_.size_bytes();
+}
+
+uint64_t Database::pending_bytes() {
+  MutexLock lock(mutex_);
+  return wal_.pending_bytes();
+}
+
+uint64_t Database::checkpoint_space() {
+  MutexLock lock(mutex_);
+  const uint64_t pending = wal_.pending_bytes();
+  const uint64_t in_memory =
+      FileVersions::kMemoryLimit - std::min(FileVersions::kMemoryLimit, versions_.kept_bytes());
+  return 2 * pending + (readers_.may_be_read() && pending > in_memory ? pending - in_memory : 0);
+}
+
+uint64_t Database::durable_point(uint64_t applied, uint64_t* term) {
+  MutexLock lock(mutex_);
+  const CheckpointRecord& record = versions_.current()->record();
+  if (is_all_in_file()) return applied;
+  *term = record.term;
+  return record.index;
 }
 
 }  // namespace dqlite::vfs

@@ -97,7 +97,7 @@ class Database {
   void remove_reader(ReadSnapshot& reader);
   DatabaseView committed();
   // Waits until the log entry `index` of this database is published. False: it is not by `deadline`.
-  bool wait_published(uint64_t index, std::chrono::steady_clock::time_point deadline);
+  bool wait_published(uint64_t index, Deadline deadline);
   // Returns the state after that entry; only its index if it is not published, or a checkpoint has passed it.
   CommitMark mark_at(uint64_t index);
   // Returns the newest committed state and, ascending, the pages that are newer than the file's.
@@ -118,7 +118,7 @@ class Database {
   // Rewrites rotten pages of the file. kInvalid: one of them is not the content that it had.
   Status repair(const std::vector<PageImage>& pages);
 
-  // --- the tip (database_tip.cc) ---
+  // --- proposals ---
   DatabaseView tip();
   // What others have changed between `shown` and the tip, among the pages that a connection knows.
   struct Changes {
@@ -144,7 +144,7 @@ class Database {
   void commit(const std::vector<PageImage>& frames, CommitMark& mark);
   [[nodiscard]] bool has_proposed();
   // Waits until the newest commit is the tip. False: it is not by `deadline`.
-  bool wait_drained(std::chrono::steady_clock::time_point deadline);
+  bool wait_drained(Deadline deadline);
   // Sets who is told, without the mutex, that somebody is about to wait for a proposal. Called before the
   // first connection.
   void watch_waits(std::function<void()> watcher) { wait_watcher_ = std::move(watcher); }
@@ -167,14 +167,13 @@ class Database {
   // There must be no proposals here; `commit` publishes those.
   void publish(const std::vector<PageImage>& frames, const CommitMark& mark);
   // Replaces the whole database by another copy, from a snapshot (vfs/replica/snapshot.h).
-  Status replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source,
-                 std::chrono::steady_clock::time_point deadline);
+  Status replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source, Deadline deadline);
   // Replaces a database that has no page yet by the file at `path`: see DatabaseFile::take.
   Status take(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes,
-              std::chrono::steady_clock::time_point deadline);
+              Deadline deadline);
   // Replaces the whole database by another copy, of which only `pages` differ from the file.
   Status replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
-                       std::chrono::steady_clock::time_point deadline);
+                       Deadline deadline);
   void skip_entry(uint64_t index);
   // Makes the file, as it was found, the first state of a new cluster [B8].
   Status adopt(uint64_t id, uint64_t term);
@@ -182,10 +181,9 @@ class Database {
   // --- the checkpoint thread ---
   // Moves the commits up to `durable_index` to the file, or fewer (CheckpointPlanner). kBusy: not possible now,
   // and the message says why.
-  Result<DatabaseCheckpoint> checkpoint(uint64_t durable_index,
-                                        std::chrono::steady_clock::time_point deadline);
+  Result<DatabaseCheckpoint> checkpoint(uint64_t durable_index, Deadline deadline);
   // Says what has kept a checkpoint waiting, or old pages in memory, for long; empty: nothing.
-  [[nodiscard]] std::string long_wait(std::chrono::steady_clock::time_point now);
+  [[nodiscard]] std::string long_wait(Deadline now);
   [[nodiscard]] uint64_t wal_frames();
   [[nodiscard]] uint64_t wal_bytes();      // in memory and in spill files, also what only a long reader needs
   [[nodiscard]] uint64_t pending_bytes();  // of frames that wait for a checkpoint
@@ -212,8 +210,7 @@ class Database {
 
   std::vector<PageImage> copy_changes(MemoryWal::Excerpt& excerpt);
   Result<CheckpointCost> carry_out(const CheckpointPlan& plan, CheckpointRecord record,
-                                   MemoryWal::Excerpt& excerpt,
-                                   std::chrono::steady_clock::time_point deadline);
+                                   MemoryWal::Excerpt& excerpt, Deadline deadline);
   void spill_frames();
 
   const std::string name_;
