@@ -156,7 +156,7 @@ Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
   pending->proposed_at = Clock::now();
   try {
     {
-      std::lock_guard lock(mutex_);
+      MutexLock lock(mutex_);
       if (pending->admit) {
         if (Status admitted = pending->admit(); !admitted) return admitted;
       }
@@ -166,7 +166,7 @@ Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
         batch_.propose(std::move(proposal), writers_to_wait_for(*pending), pending->proposed_at);
   } catch (...) {
     // Memory ran out before the consensus took the proposal.
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     pending_.erase(id);
     throw;
   }
@@ -176,7 +176,7 @@ Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
 bool Committer::has_overdue(const Database& database) {
   const auto is_of_database = [&database](const DatabaseCommit& part) { return part.database == &database; };
   const Deadline now = Clock::now();
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const Deadline latest = now - timer_.limit();
   return std::ranges::any_of(pending_, [&](const auto& each) {
     return each.second->proposed_at <= latest && std::ranges::any_of(each.second->parts, is_of_database);
@@ -195,12 +195,11 @@ Status Committer::wait(Pending& pending, Deadline deadline) {
 }
 
 Result<bool> Committer::settle(uint64_t id, uint64_t index, uint64_t term) {
-  std::unique_lock lock(mutex_);
-  auto found = pending_.find(id);
-  if (found == pending_.end()) return false;
-  Handle pending = found->second;
-  if (pending->parts.empty()) return false;
-  lock.unlock();
+  mutex_.lock();
+  const auto found = pending_.find(id);
+  const Handle pending = found == pending_.end() ? nullptr : found->second;
+  mutex_.unlock();
+  if (pending == nullptr || pending->parts.empty()) return false;
   for (const DatabaseCommit& part : pending->parts) {
     if (part.database->is_newest(part.base.mark)) continue;
     return Status(Code::kCorrupt, "entry " + std::to_string(index) +
@@ -215,44 +214,43 @@ Result<bool> Committer::settle(uint64_t id, uint64_t index, uint64_t term) {
     pending->parts[i].database->commit(pending->parts[i].frames, mark);
   }
   committed_count_.fetch_add(1);
-  lock.lock();
-  timer_.committed(Clock::now() - pending->proposed_at);
-  pending_.erase(id);
-  sets_.erase(pending->closed_set);
-  lock.unlock();
+  {
+    MutexLock lock(mutex_);
+    timer_.committed(Clock::now() - pending->proposed_at);
+    pending_.erase(id);
+    sets_.erase(pending->closed_set);
+  }
   pending->decided.wake();
   return true;
 }
 
 void Committer::settled_elsewhere(uint64_t id) {
-  std::lock_guard lock(mutex_);
-  auto found = pending_.find(id);
-  if (found == pending_.end()) return;
-  Handle pending = found->second;
-  pending_.erase(found);
-  if (pending->aborted_set != 0) sets_.erase(pending->aborted_set);
-  finish(pending, Status::ok());
+  MutexLock lock(mutex_);
+  const auto found = pending_.extract(id);
+  if (!found) return;
+  if (found.mapped()->aborted_set != 0) sets_.erase(found.mapped()->aborted_set);
+  finish(found.mapped(), Status::ok());
 }
 
 void Committer::drop(uint64_t id, const Status& reason) {
-  std::unique_lock lock(mutex_);
-  auto found = pending_.find(id);
-  if (found == pending_.end()) return;
-  Handle pending = found->second;
-  pending_.erase(found);
-  lock.unlock();
+  mutex_.lock();
+  const auto found = pending_.extract(id);
+  mutex_.unlock();
+  if (!found) return;
+  const Handle& pending = found.mapped();
   discard(*pending, id);
-  lock.lock();
-  // A snapshot may have replaced the state before this node learnt the outcome: then nobody may be told that
-  // the transaction certainly had no effect.
-  finish(pending, outcome(*pending, reason.code() == Code::kUnknown, reason));
-  lock.unlock();
+  {
+    MutexLock lock(mutex_);
+    // A snapshot may have replaced the state before this node learnt the outcome: then nobody may be told that
+    // the transaction certainly had no effect.
+    finish(pending, outcome(*pending, reason.code() == Code::kUnknown, reason));
+  }
   if (pending->closed_set != 0) give_up(pending->closed_set);
 }
 
 // Allocates nothing.
 void Committer::drop_unsent(uint64_t id) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   const auto found = pending_.extract(id);
   if (!found) return;
   discard(*found.mapped(), id);
@@ -271,7 +269,7 @@ Status Committer::outcome(const Pending& pending, bool unknown, const Status& re
 
 void Committer::drop_all(const Status& reason) {
   std::map<uint64_t, Handle> all;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   all.swap(pending_);
   for (auto& [id, pending] : all) finish(pending, outcome(*pending, true, reason));
 }

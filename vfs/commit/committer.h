@@ -15,17 +15,17 @@
 // an abort ends the set; an abort that is refused is proposed again with every entry that is applied. The
 // first entry of a higher term ends the set, too.
 //
-// `mutex_` guards the table of pending commits. It is taken before a database's mutex.
+// `mutex_` is taken before a database's mutex.
 #pragma once
 
 #include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "codec/base/wakeup.h"
 #include "vfs/commit/change_codec.h"
 #include "vfs/commit/commit_timer.h"
@@ -170,7 +170,7 @@ class Committer {
   void propose_abort(uint64_t set);
   static void discard(const Pending& pending, uint64_t proposal);
   static Status outcome(const Pending& pending, bool unknown, const Status& reason);
-  void finish(const Handle& pending, Status status);  // call with mutex_ held
+  void finish(const Handle& pending, Status status) DQLITE_REQUIRES(mutex_);
 
   ProposalBatch batch_;
   const std::atomic<uint64_t>& write_term_;
@@ -178,10 +178,10 @@ class Committer {
   const LockTimings& timings_;
   std::atomic<uint64_t> size_bytes_{0};
   std::atomic<uint64_t> committed_count_{0};
-  std::mutex mutex_;  // guards what follows
-  CommitTimer timer_;
-  std::map<uint64_t, Handle> pending_;
-  std::map<uint64_t, OpenSet> sets_;
+  Mutex mutex_;
+  CommitTimer timer_ DQLITE_GUARDED_BY(mutex_);
+  std::map<uint64_t, Handle> pending_ DQLITE_GUARDED_BY(mutex_);
+  std::map<uint64_t, OpenSet> sets_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::vfs

@@ -60,7 +60,7 @@ class Committer::FragmentSender {
  private:
   void begin() {
     const uint64_t set = next_proposal_id();
-    std::lock_guard lock(committer_.mutex_);
+    MutexLock lock(committer_.mutex_);
     committer_.sets_[set].term = term_;
     set_ = set;
   }
@@ -175,7 +175,7 @@ Status Committer::propose_on_tips(const Handle& pending, ReplicatedProposal prop
 void Committer::close_name(uint64_t name) {
   if (write_term_.load() == 0) return;
   const auto is_it = [name](const auto& each) { return each.second->name == name; };
-  if (std::lock_guard lock(mutex_); std::any_of(pending_.begin(), pending_.end(), is_it)) return;
+  if (MutexLock lock(mutex_); std::any_of(pending_.begin(), pending_.end(), is_it)) return;
   try {
     propose_abort(Outcomes::abort_record_of(name));
   } catch (const std::bad_alloc&) {
@@ -189,7 +189,7 @@ void Committer::close_name(uint64_t name) {
 void Committer::give_up(uint64_t set) {
   uint64_t term = 0;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     const auto open = sets_.find(set);
     if (open == sets_.end()) return;
     open->second.given_up = true;
@@ -199,7 +199,7 @@ void Committer::give_up(uint64_t set) {
 }
 
 void Committer::retry_aborts(uint64_t write_term) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   // Sets of earlier terms are ended by the first entry of the next one. A set may also be of a newer term
   // than `write_term`, if another one was given up late.
   std::erase_if(sets_, [&](const auto& set) {
@@ -212,16 +212,13 @@ void Committer::retry_aborts(uint64_t write_term) {
     if (due == sets_.end()) return;
     due->second.aborting = true;
     after = due->first;
-    lock.unlock();
-    bool is_proposed = false;
     try {
+      const MutexUnlock unlock(mutex_);
       propose_abort(after);
-      is_proposed = true;
     } catch (const std::bad_alloc&) {
       // The next entry that is applied causes another attempt.
+      if (const auto set = sets_.find(after); set != sets_.end()) set->second.aborting = false;
     }
-    lock.lock();
-    if (const auto set = sets_.find(after); set != sets_.end() && !is_proposed) set->second.aborting = false;
   }
 }
 

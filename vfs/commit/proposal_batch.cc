@@ -12,22 +12,23 @@ constexpr size_t kShortestLine = 2;
 }  // namespace
 
 bool ProposalBatch::propose(ReplicatedProposal proposal, size_t in_line, Deadline now) {
-  std::unique_lock lock(mutex_, std::defer_lock);
-  if (in_line >= kShortestLine || is_holding_) {
-    lock.lock();
-    if (in_line >= kShortestLine && in_line > held_.size() / 2 && now >= paused_until_) {
-      held_.push_back(std::move(proposal));
-      added_at_ = now;
-      return !is_holding_.exchange(true);
-    }
-    flush();
+  if (in_line < kShortestLine && !is_holding_) {
+    replicator_.propose(std::move(proposal));
+    return false;
   }
+  MutexLock lock(mutex_);
+  if (in_line >= kShortestLine && in_line > held_.size() / 2 && now >= paused_until_) {
+    held_.push_back(std::move(proposal));
+    added_at_ = now;
+    return !is_holding_.exchange(true);
+  }
+  flush();
   replicator_.propose(std::move(proposal));
   return false;
 }
 
 void ProposalBatch::time_out(uint64_t first_id, Deadline now) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (held_.empty() || held_.front().id != first_id) return;
   if (now >= added_at_ + timings_.batch_delay / 2) paused_until_ = now + timings_.batch_pause;
   flush();
@@ -35,7 +36,7 @@ void ProposalBatch::time_out(uint64_t first_id, Deadline now) {
 
 void ProposalBatch::send() {
   if (!is_holding_) return;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   flush();
 }
 

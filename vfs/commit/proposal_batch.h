@@ -7,10 +7,10 @@
 
 #include <atomic>
 #include <functional>
-#include <mutex>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/lock/lock_timings.h"
 
@@ -31,16 +31,16 @@ class ProposalBatch {
   void send();
 
  private:
-  void flush();  // call with mutex_ held
+  void flush() DQLITE_REQUIRES(mutex_);
 
   Replicator& replicator_;
   const LockTimings& timings_;
   const std::function<void(uint64_t)> lost_;
   std::atomic<bool> is_holding_{false};
-  std::mutex mutex_;  // guards what follows, and keeps the order
-  std::vector<ReplicatedProposal> held_;
-  Deadline added_at_;
-  Deadline paused_until_;
+  Mutex mutex_;  // also keeps the proposals in order
+  std::vector<ReplicatedProposal> held_ DQLITE_GUARDED_BY(mutex_);
+  Deadline added_at_ DQLITE_GUARDED_BY(mutex_);
+  Deadline paused_until_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::vfs

@@ -53,16 +53,17 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
         open_file(files, set->paths_.directory, set->paths_.node_directory, id);
     if (!file) return file.status();
     std::string name = (*file)->record().name;
-    if (set->databases_.contains(name)) {
+    if (set->knows(name)) {
       return Status(Code::kCorrupt,
                     "two checkpoint records in " + set->paths_.node_directory + " speak of " + name);
     }
     const DatabaseFile& opened = **file;
-    set->databases_[name] =
-        std::make_unique<Database>(name, std::move(*file), set->limits_, timings, set->checks_);
-    if (opened.is_lost()) set->databases_[name]->quarantine(loss_of(opened).message());
+    auto database = std::make_unique<Database>(name, std::move(*file), set->limits_, timings, set->checks_);
+    if (opened.is_lost()) database->quarantine(loss_of(opened).message());
     if (opened.is_lost() && opened.aside_path().empty()) set->permissions_.restore(name);
     set->permissions_.remember(name);
+    MutexLock lock(set->mutex_);
+    set->databases_[name] = std::move(database);
   }
   if (!ids->empty()) set->permissions_.refresh();
   if (Status status = finish_installation(*set); !status) return status;
@@ -128,8 +129,10 @@ void DatabaseSet::await_leader(Deadline deadline) {
     if (!replicator_->wait_leader(deadline)) return;
     // If this node is the leader, it may write when the first entry of its term is applied, unless another
     // one takes over before.
-    std::unique_lock lock(leading_);
-    led_.wait_until(lock, std::min(deadline, Clock::now() + kWatch), [this] { return !may_lead_soon(); });
+    MutexLock lock(leading_);
+    const Deadline until = std::min(deadline, Clock::now() + kWatch);
+    while (may_lead_soon() && led_.wait_until(leading_, until)) {
+    }
   }
 }
 
@@ -144,7 +147,7 @@ void DatabaseSet::watch(Database& database) {
 }
 
 Database* DatabaseSet::find_name(const std::string& name) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   auto found = databases_.find(name);
   return found == databases_.end() ? nullptr : found->second.get();
 }
@@ -157,7 +160,7 @@ Database* DatabaseSet::find_id(uint64_t id) {
 }
 
 std::vector<Database*> DatabaseSet::databases() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   std::vector<Database*> all;
   for (auto& [name, database] : databases_) all.push_back(database.get());
   return all;
@@ -172,7 +175,7 @@ Result<Database*> DatabaseSet::open_database(const std::string& name, bool creat
     return known;
   // Opened one at a time: two objects of one file would share its locks, and the first to be destroyed would
   // drop them.
-  std::lock_guard opening(opening_);
+  MutexLock opening(opening_);
   const bool is_new = base::inode_at(paths_.directory + "/" + name) == 0;
   if (Database* known = find_name(name)) {
     DatabaseFile& file = known->versions().file();
@@ -189,7 +192,7 @@ Result<Database*> DatabaseSet::open_database(const std::string& name, bool creat
 }
 
 void DatabaseSet::allow_without_file(const std::string& name) {
-  std::lock_guard opening(opening_);
+  MutexLock opening(opening_);
   if (knows(name) || files_.path_info(paths_.directory + "/" + name).status().code() != Code::kNotFound)
     return;
   add(name, DatabaseFile::without_file(files_, paths_.directory, paths_.node_directory, name));
@@ -198,7 +201,7 @@ void DatabaseSet::allow_without_file(const std::string& name) {
 Database* DatabaseSet::add(const std::string& name, std::unique_ptr<DatabaseFile> file) {
   auto database = std::make_unique<Database>(name, std::move(file), limits_, timings_, checks_);
   watch(*database);
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return databases_.try_emplace(name, std::move(database)).first->second.get();
 }
 
@@ -217,7 +220,7 @@ bool DatabaseSet::has_data() {
 
 Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
                           std::optional<uint64_t> own_proposal) {
-  std::lock_guard applying(applying_);
+  MutexLock applying(applying_);
   stage_.enter_term(term);
   outcomes_.applying(index, term);
   if (own_proposal) {
@@ -357,7 +360,7 @@ void DatabaseSet::end_sets(const codec::Transaction& command) {
 void DatabaseSet::note_published() {
   uint64_t frames = 0;
   uint64_t bytes = 0;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   for (auto& [name, database] : databases_) {
     frames += database->wal_frames();
     bytes += database->pending_bytes();
@@ -377,14 +380,14 @@ void DatabaseSet::applied(uint64_t index, uint64_t term) {
   outcomes_.applied(index);
   if (!stage_.empty()) committer_->retry_aborts(write_term());
   if (leaderless_.load() != Deadline::min()) leaderless_.store(Deadline::min());  // somebody leads, or did
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   applied_ = {index, term};
 }
 
 void DatabaseSet::leadership_gained(uint64_t term) {
   if (outcomes_.has_seen_names()) failover_grace_.begin(Clock::now());
   {
-    std::lock_guard lock(leading_);
+    MutexLock lock(leading_);
     write_term_.store(term);
     leaderless_.store(Deadline::min());
   }
@@ -407,7 +410,7 @@ void DatabaseSet::failed(const Status& reason) {
 }
 
 DatabaseSet::Point DatabaseSet::applied_point() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return applied_;
 }
 
@@ -452,7 +455,7 @@ Result<Database*> DatabaseSet::find_or_create(const CheckpointRecord& record) {
 }
 
 Result<bool> DatabaseSet::install(const CheckpointRecord& record, const DatabaseFile::PageSource& source) {
-  std::lock_guard applying(applying_);
+  MutexLock applying(applying_);
   Result<Database*> database = find_or_create(record);
   if (!database) return database.status();
   // Compares with the file, and not with what is published: the log that could rebuild the rest goes with the
@@ -467,7 +470,7 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, const Database
 
 Status DatabaseSet::install_file(const CheckpointRecord& record, const std::string& path,
                                  std::vector<uint64_t> hashes) {
-  std::lock_guard applying(applying_);
+  MutexLock applying(applying_);
   Result<Database*> database = find_or_create(record);
   if (!database) return database.status();
   return (*database)->take(record, path, std::move(hashes), Clock::now() + kInstallPatience);

@@ -8,16 +8,15 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "vfs/commit/committer.h"
 #include "vfs/commit/outcomes.h"
 #include "vfs/commit/replicator.h"
@@ -127,7 +126,7 @@ class DatabaseSet {
   void failed(const Status& reason);
 
   // Mutex that is held while an entry or a snapshot is applied.
-  [[nodiscard]] std::mutex& applying() { return applying_; }
+  [[nodiscard]] Mutex& applying() { return applying_; }
   // Stops serving a copy that differs from the cluster's, and has it fetched again. Any thread.
   void quarantine(Database& database, const Status& reason);
 
@@ -219,16 +218,16 @@ class DatabaseSet {
   std::unique_ptr<Committer> committer_;
   std::unique_ptr<Checkpointer> checkpointer_;
   std::atomic<uint64_t> write_term_{0};
-  std::mutex leading_;  // for led_ only
-  std::condition_variable led_;
+  Mutex leading_;  // orders the start of a term with the waits on led_
+  Condition led_;
   // Since when writes have waited for a leader; min: none does.
   std::atomic<Deadline> leaderless_{Deadline::min()};
   std::atomic<Deadline> first_wait_{Deadline::min()};  // when wait_timed_out() first had to wait; min: never
-  std::mutex applying_;                                // taken before the others here
-  std::mutex opening_;  // held while a file is opened that is not in databases_ yet; before mutex_
-  std::mutex mutex_;    // guards databases_ and applied_
-  std::map<std::string, std::unique_ptr<Database>> databases_;
-  Point applied_;
+  Mutex applying_;  // serializes entries and snapshots; taken before the others here
+  Mutex opening_;   // held while a file is opened that is not in databases_ yet; before mutex_
+  Mutex mutex_;
+  std::map<std::string, std::unique_ptr<Database>> databases_ DQLITE_GUARDED_BY(mutex_);
+  Point applied_ DQLITE_GUARDED_BY(mutex_);
   // Last members: their threads use the others, and the verifier's uses the repairer.
   Repairer repairer_{*this};
   Verifier verifier_{*this};
