@@ -340,47 +340,52 @@ void Database::publish(const std::vector<PageImage>& frames, const CommitMark& m
   readers_.prune();
 }
 
+Status Database::prepare_replacing() {
+  const Status checked = file_watcher_.check_now();
+  if (checked.code() == Code::kRefused) return {Code::kBusy, checked.message()};
+  const bool is_damaged = file_watcher_.is_overwritten() || versions_.file().is_lost();
+  return is_damaged ? versions_.file().begin_replacing() : Status::ok();
+}
+
 Status Database::replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source,
                          Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
-  if (Status placed = file_watcher_.check_now(); placed.code() == Code::kRefused)
-    return {Code::kBusy, placed.message()};
-  if (file_watcher_.is_overwritten() || versions_.file().is_lost()) {
-    if (Status status = versions_.file().begin_replacing(); !status) return status;
-  }
-  Result<CheckpointCost> cost = versions_.replace(record, source, deadline);
-  if (!cost) return cost.status();
-  replaced_by(record);
-  return Status::ok();
+  if (Status prepared = prepare_replacing(); !prepared) return prepared;
+  Status status = versions_.replace([&](const auto& before_copy) {
+    return versions_.file().replace(record, source, deadline, before_copy).status();
+  });
+  if (status) replaced_by(record);
+  return status;
 }
 
 Status Database::take(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes,
                       Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
-  if (Status placed = file_watcher_.check_now(); placed.code() == Code::kRefused)
-    return {Code::kBusy, placed.message()};
-  if (Status taken = versions_.take(record, path, std::move(hashes), deadline); !taken) return taken;
-  replaced_by(record);
-  return Status::ok();
+  const Status checked = file_watcher_.check_now();
+  if (checked.code() == Code::kRefused) return {Code::kBusy, checked.message()};
+  Status status = versions_.replace([&](const auto& before_copy) {
+    return versions_.file().take(record, path, std::move(hashes), deadline, before_copy);
+  });
+  if (status) replaced_by(record);
+  return status;
 }
 
 Status Database::replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
                                Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
-  if (Status placed = file_watcher_.check_now(); placed.code() == Code::kRefused)
-    return {Code::kBusy, placed.message()};
+  if (Status prepared = prepare_replacing(); !prepared) return prepared;
   DatabaseFile& file = versions_.file();
-  if (file_watcher_.is_overwritten() || file.is_lost()) {
-    if (Status status = file.begin_replacing(); !status) return status;
-  }
+  Status status;
   if (record.index != file.record().index) {
-    Result<CheckpointCost> cost = versions_.replace_pages(record, pages, deadline);
-    if (!cost) return cost.status();
-  } else if (!pages.empty()) {  // else only the frames in memory were wrong
-    if (Status status = file.repair(pages); !status) return status;
+    status = versions_.replace([&](const auto& before_copy) {
+      return file.checkpoint(record, pages, deadline, before_copy).status();
+    });
+  } else if (!pages.empty()) {  // otherwise only the frames in memory were wrong
+    status = file.repair(pages);
   }
+  if (!status) return status;
   replaced_by(record);
-  (void)file_watcher_.check_now();  // so that commits need not wait for the next look
+  (void)file_watcher_.check_now();  // so that commits need not wait for the next check
   return Status::ok();
 }
 

@@ -205,6 +205,7 @@ class Database {
   Result<SharedPage> page_at(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_number);
   // True if the file holds everything that is published.
   [[nodiscard]] bool is_all_in_file() const DQLITE_REQUIRES(mutex_);
+  Status prepare_replacing() DQLITE_REQUIRES(file_watcher_.file_mutex());
   // Called when the file was replaced by another copy, at `record`.
   void replaced_by(const CheckpointRecord& record);
 

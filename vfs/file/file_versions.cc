@@ -176,33 +176,8 @@ Result<CheckpointCost> FileVersions::advance(const CheckpointRecord& next,
   return cost;
 }
 
-Result<CheckpointCost> FileVersions::replace(const CheckpointRecord& next, const PageReader& source,
-                                             std::chrono::steady_clock::time_point deadline) {
-  return lose_present([&](const std::function<void()>& before_copy) {
-    return file_->replace(next, source, deadline, before_copy);
-  });
-}
-
-Status FileVersions::take(const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes,
-                          std::chrono::steady_clock::time_point deadline) {
-  return lose_present([&](const std::function<void()>& before_copy) -> Result<CheckpointCost> {
-           Status taken = file_->take(next, path, std::move(hashes), deadline, before_copy);
-           if (!taken) return taken;
-           return CheckpointCost{};
-         })
-      .status();
-}
-
-Result<CheckpointCost> FileVersions::replace_pages(const CheckpointRecord& next,
-                                                   const std::vector<PageImage>& pages,
-                                                   std::chrono::steady_clock::time_point deadline) {
-  return lose_present([&](const std::function<void()>& before_copy) {
-    return file_->checkpoint(next, pages, deadline, before_copy);
-  });
-}
-
-Result<CheckpointCost> FileVersions::lose_present(const Replace& replace) {
-  Result<CheckpointCost> cost = replace([this] {
+Status FileVersions::replace(const Change& change) {
+  Status changed = change([this] {
     MutexLock keeping(keeping_);
     for (PageKeeper* keeper : keepers_) keeper->lose();
     MutexLock lock(mutex_);
@@ -210,8 +185,8 @@ Result<CheckpointCost> FileVersions::lose_present(const Replace& replace) {
     current_->lost_ = true;
   });
   MutexLock lock(mutex_);
-  if (!cost && is_untouched()) current_->lost_ = false;
-  return cost;
+  if (!changed && is_untouched()) current_->lost_ = false;
+  return changed;
 }
 
 // Frees the chain in a loop: recursion could overflow a small stack. Each shared_ptr finds out by itself

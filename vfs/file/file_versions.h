@@ -109,17 +109,10 @@ class FileVersions {
                                  bool older_pinned, std::chrono::steady_clock::time_point deadline,
                                  bool is_present_pinned = true);
 
-  // Runs DatabaseFile::replace, with another copy of the database. Pinned versions are lost from the first
-  // overwritten page on. The present version stays the current one until `record_changed`.
-  using PageReader = std::function<Status(uint32_t page_number, std::span<uint8_t> out)>;
-  Result<CheckpointCost> replace(const CheckpointRecord& next, const PageReader& source,
-                                 std::chrono::steady_clock::time_point deadline);
-  // Replaces the file through DatabaseFile::take, with the same effect on versions.
-  Status take(const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes,
-              std::chrono::steady_clock::time_point deadline);
-  // Replaces only `pages`, in which the other copy differs from the file.
-  Result<CheckpointCost> replace_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages,
-                                       std::chrono::steady_clock::time_point deadline);
+  // Runs `change`, which moves the file to another copy of the database and calls `before_copy` before it overwrites
+  // anything. Pinned versions are lost from then on. The present version stays current until `record_changed`.
+  using Change = std::function<Status(const std::function<void()>& before_copy)>;
+  Status replace(const Change& change);
 
   // Registers a keeper: it is asked about every page before a checkpoint overwrites it. False if another copy
   // of the database is replacing the file at this moment.
@@ -147,10 +140,6 @@ class FileVersions {
   Status keep_old_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages,
                         bool is_present_pinned);
   void give_to_keepers(const CheckpointRecord& next, const std::vector<PageImage>& pages);
-
-  // A function that moves the file, and calls `before_copy` before it overwrites anything.
-  using Replace = std::function<Result<CheckpointCost>(const std::function<void()>& before_copy)>;
-  Result<CheckpointCost> lose_present(const Replace& replace);
 
   // True if a failed call left the file as it was.
   [[nodiscard]] bool is_untouched() const { return file_->failure().is_ok(); }

@@ -73,6 +73,12 @@ TEST_GROUP(FileVersions) {
     }
     return all;
   }
+  Status replace(const CheckpointRecord& next, const DatabaseFile::PageSource& source) {
+    const Deadline deadline = Clock::now() + std::chrono::seconds(5);
+    return versions->replace([&](const auto& before_copy) {
+      return versions->file().replace(next, source, deadline, before_copy).status();
+    });
+  }
 };
 
 TEST(FileVersions, V_A2_every_pinned_version_reads_as_at_its_own_checkpoint) {
@@ -192,14 +198,11 @@ TEST(FileVersions, a_version_lost_to_another_copy_says_so) {
   open(6);
   PinnedVersion pinned = versions->current();
   Image copy = random_image(9, 77);
-  Result<CheckpointCost> cost = versions->replace(
-      record_of(copy, ++index),
-      [&](uint32_t number, std::span<uint8_t> out) {
-        std::copy(copy.pages[number - 1].begin(), copy.pages[number - 1].end(), out.begin());
-        return Status::ok();
-      },
-      std::chrono::steady_clock::now() + std::chrono::seconds(5));
-  CHECK_TRUE(cost.is_ok());
+  const Status replaced = replace(record_of(copy, ++index), [&](uint32_t number, std::span<uint8_t> out) {
+    std::copy(copy.pages[number - 1].begin(), copy.pages[number - 1].end(), out.begin());
+    return Status::ok();
+  });
+  CHECK_TRUE(replaced.is_ok());
   versions->record_changed();
   Bytes page(512);
   Status status = versions->read(*pinned, 2, page);
@@ -215,16 +218,13 @@ TEST(FileVersions, a_copy_that_is_refused_or_fails_before_the_first_page_loses_n
   CheckpointRecord wrong_sum = record_of(copy, index + 1);
   wrong_sum.checksum++;
   uint32_t asked = 0;
-  Result<CheckpointCost> cost = versions->replace(
-      wrong_sum,
-      [&](uint32_t number, std::span<uint8_t> out) {
-        check(*pinned, image);  // the pinned version stays while the copies are compared
-        asked++;
-        std::copy(copy.pages[number - 1].begin(), copy.pages[number - 1].end(), out.begin());
-        return Status::ok();
-      },
-      std::chrono::steady_clock::now() + std::chrono::seconds(5));
-  CHECK_FALSE(cost.is_ok());
+  const Status replaced = replace(wrong_sum, [&](uint32_t number, std::span<uint8_t> out) {
+    check(*pinned, image);  // the pinned version stays while the copies are compared
+    asked++;
+    std::copy(copy.pages[number - 1].begin(), copy.pages[number - 1].end(), out.begin());
+    return Status::ok();
+  });
+  CHECK_FALSE(replaced.is_ok());
   CHECK(asked > 0);
   check(*pinned, image);
   check(*versions->current(), image);
@@ -235,16 +235,13 @@ TEST(FileVersions, a_copy_that_is_undone_in_its_midst_loses_no_version) {
   PinnedVersion pinned = versions->current();
   Image copy = random_image(9, 77);
   bool compared = false;
-  Result<CheckpointCost> cost = versions->replace(
-      record_of(copy, index + 1),
-      [&](uint32_t number, std::span<uint8_t> out) {
-        if (compared && number == 4) return Status(Code::kFull, "the source is gone");
-        std::copy(copy.pages[number - 1].begin(), copy.pages[number - 1].end(), out.begin());
-        if (number == 9) compared = true;
-        return Status::ok();
-      },
-      std::chrono::steady_clock::now() + std::chrono::seconds(5));
-  CHECK_FALSE(cost.is_ok());
+  const Status replaced = replace(record_of(copy, index + 1), [&](uint32_t number, std::span<uint8_t> out) {
+    if (compared && number == 4) return Status(Code::kFull, "the source is gone");
+    std::copy(copy.pages[number - 1].begin(), copy.pages[number - 1].end(), out.begin());
+    if (number == 9) compared = true;
+    return Status::ok();
+  });
+  CHECK_FALSE(replaced.is_ok());
   check(*pinned, image);
   check(*versions->current(), image);
 }
