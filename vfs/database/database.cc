@@ -525,19 +525,9 @@ std::string Database::long_wait(Deadline now) {
   return "";
 }
 
-uint64_t Database::wal_frames() {
+WalSize Database::wal_size() {
   MutexLock lock(mutex_);
-  return wal_.frame_count();
-}
-
-uint64_t Database::wal_bytes() {
-  MutexLock lock(mutex_);
-  return wal_.size_bytes();
-}
-
-uint64_t Database::pending_bytes() {
-  MutexLock lock(mutex_);
-  return wal_.pending_bytes();
+  return {wal_.frame_count(), wal_.pending_bytes(), wal_.size_bytes()};
 }
 
 uint64_t Database::checkpoint_space() {

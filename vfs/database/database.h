@@ -53,6 +53,12 @@ struct DatabaseCheckpoint {
   uint64_t index = 0;  // of the last log entry that is in the file
 };
 
+struct WalSize {
+  uint64_t frames = 0;         // that wait for a checkpoint
+  uint64_t pending_bytes = 0;  // of these frames
+  uint64_t all_bytes = 0;      // in memory and in spill files, also what only a long reader needs
+};
+
 class Database {
  public:
   Database(std::string name, std::unique_ptr<DatabaseFile> file, const TransactionLimits& limits,
@@ -184,9 +190,7 @@ class Database {
   Result<DatabaseCheckpoint> checkpoint(uint64_t durable_index, Deadline deadline);
   // Says what has kept a checkpoint waiting, or old pages in memory, for long; empty: nothing.
   [[nodiscard]] std::string long_wait(Deadline now);
-  [[nodiscard]] uint64_t wal_frames();
-  [[nodiscard]] uint64_t wal_bytes();      // in memory and in spill files, also what only a long reader needs
-  [[nodiscard]] uint64_t pending_bytes();  // of frames that wait for a checkpoint
+  [[nodiscard]] WalSize wal_size();
   // Disk space that the next checkpoint may take: for the journal, the growth of the file, and old pages that
   // somebody still reads and that do not fit in memory.
   [[nodiscard]] uint64_t checkpoint_space();

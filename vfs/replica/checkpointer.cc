@@ -31,15 +31,6 @@ constexpr std::chrono::seconds kProposalLife{5};
 // none for this time.
 constexpr std::chrono::seconds kMemoryIsKept{3};
 
-PendingFrames pending_frames(DatabaseSet& databases) {
-  PendingFrames sum;
-  for (Database* database : databases.databases()) {
-    sum.frames += database->wal_frames();
-    sum.bytes += database->pending_bytes();
-  }
-  return sum;
-}
-
 }  // namespace
 
 Checkpointer::Checkpointer(DatabaseSet& databases, Replicator& replicator)
@@ -69,9 +60,9 @@ void Checkpointer::request(uint64_t index) {
   wake_.notify_all();
 }
 
-void Checkpointer::frames_published(uint64_t frames, uint64_t bytes) {
-  bool first = frames > 0 && !armed_;
-  bool due = CheckpointSchedule::are_many({frames, bytes}) && !due_known_;
+void Checkpointer::frames_published(const PendingFrames& pending) {
+  bool first = pending.frames > 0 && !armed_;
+  bool due = CheckpointSchedule::are_many(pending) && !due_known_;
   if (!first && !due) return;
   MutexLock lock(mutex_);
   if (first) arm(steady_clock::now());
@@ -120,7 +111,7 @@ void Checkpointer::propose_if_due(Time now) {
     if (!armed_ || databases_.write_term() == 0) return;
     if (proposed_ && now < proposed_at_ + kProposalLife) return;
   }
-  PendingFrames pending = pending_frames(databases_);
+  PendingFrames pending = databases_.pending_frames();
   const uint64_t newest = databases_.applied_point().index;
   const Result<uint64_t> free = databases_.files().free_bytes(databases_.paths().directory);
   {
@@ -229,7 +220,7 @@ void Checkpointer::serve_request() {
   {
     const MutexUnlock unlock(mutex_);
     result = attempt(requested);
-    left = pending_frames(databases_);
+    left = databases_.pending_frames();
   }
   ended_ = begun_;
   const Time now = steady_clock::now();

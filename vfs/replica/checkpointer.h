@@ -45,7 +45,7 @@ class Checkpointer {
 
   // --- the applier thread ---
   void request(uint64_t index);
-  void frames_published(uint64_t frames, uint64_t bytes);
+  void frames_published(const PendingFrames& pending);
   void leadership_gained();  // this node proposes checkpoints from then on
 
   // --- any thread ---

@@ -232,7 +232,7 @@ Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
         if (!own) return own.status();
         if (const auto* transaction = std::get_if<codec::Transaction>(&*own)) end_sets(*transaction);
       }
-      note_published();
+      checkpointer_->frames_published(pending_frames());
       return Status::ok();
     }
   }
@@ -319,7 +319,7 @@ Status DatabaseSet::apply_transaction(uint64_t index, uint64_t term, const codec
   for (Decoded& part : decoded) part.database->publish(part.change.frames, part.change.mark);
   others_transactions_.fetch_add(1, std::memory_order_relaxed);
   end_sets(command);
-  note_published();
+  checkpointer_->frames_published(pending_frames());
   return Status::ok();
 }
 
@@ -357,15 +357,15 @@ void DatabaseSet::end_sets(const codec::Transaction& command) {
   for (const codec::DatabaseChange& change : command.changes) stage_.end_sets_of(change.database);
 }
 
-void DatabaseSet::note_published() {
-  uint64_t frames = 0;
-  uint64_t bytes = 0;
+PendingFrames DatabaseSet::pending_frames() {
+  PendingFrames sum;
   MutexLock lock(mutex_);
   for (auto& [name, database] : databases_) {
-    frames += database->wal_frames();
-    bytes += database->pending_bytes();
+    const WalSize size = database->wal_size();
+    sum.frames += size.frames;
+    sum.bytes += size.pending_bytes;
   }
-  checkpointer_->frames_published(frames, bytes);
+  return sum;
 }
 
 uint64_t DatabaseSet::checkpoint_space() {
@@ -526,8 +526,9 @@ std::vector<DatabaseStatus> DatabaseSet::status() {
   for (Database* database : databases()) {
     if (!database->versions().file().has_file()) continue;
     DatabaseView view = database->committed();
-    all.push_back({database->name(), view.database, view.file->record().index, database->wal_frames(),
-                   database->wal_bytes(), view.page_size, view.mark.page_count, view.mark.checksum,
+    const WalSize wal = database->wal_size();
+    all.push_back({database->name(), view.database, view.file->record().index, wal.frames, wal.all_bytes,
+                   view.page_size, view.mark.page_count, view.mark.checksum,
                    database->write_lock().queue_size().owners});
   }
   return all;

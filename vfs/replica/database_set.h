@@ -167,6 +167,8 @@ class DatabaseSet {
     return committer_->committed_count() + others_transactions_;
   }
   [[nodiscard]] std::vector<Database*> databases();
+  [[nodiscard]] Database* find_id(uint64_t id);  // null if there is none
+  [[nodiscard]] PendingFrames pending_frames();
 
   // Moves one database to the state of a copy that arrived (vfs/replica/snapshot.h). Called on the applier
   // thread. False if its file has that state already.
@@ -193,9 +195,7 @@ class DatabaseSet {
   Result<DecodedChange> decode(Database& database, const codec::Transaction& command,
                                const codec::DatabaseChange& change, Point entry);
   void end_sets(const codec::Transaction& command);
-  Database* find_id(uint64_t id);
   Result<Database*> find_or_create(const CheckpointRecord& record);
-  void note_published();
   // True if nobody leads, or if this node does and may not write yet.
   [[nodiscard]] bool may_lead_soon();
   void watch(Database& database);

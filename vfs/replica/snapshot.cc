@@ -18,10 +18,8 @@ const std::string& directory_of(const DatabaseSet& databases) {
 
 // True if this node has no page of the database that would have to be protected.
 bool is_empty_here(DatabaseSet& databases, const CheckpointRecord& record) {
-  for (Database* database : databases.databases()) {
-    if (database->id() == record.database) return database->committed().file->record().page_count == 0;
-  }
-  return true;
+  Database* database = databases.find_id(record.database);
+  return database == nullptr || database->committed().file_page_count == 0;
 }
 
 // Finds the database whose pages come first in the arrived file, if the file can become its own.

@@ -170,17 +170,12 @@ Result<Bytes> Verifier::find_answer(const Question& question) {
   if (const auto* pages = std::get_if<ExportedPages>(&question)) return exports_.read(*pages);
   const auto* page = std::get_if<PageName>(&question);
   const auto* state = std::get_if<StateName>(&question);
-  Result<Database*> database = find_database(page != nullptr ? page->database : state->database);
-  if (!database) return database.status();
-  return page != nullptr ? (*database)->find_page(page->page_number, page->hash)
-                         : exports_.begin_export(**database, state->at_least);
-}
-
-Result<Database*> Verifier::find_database(uint64_t id) {
-  for (Database* database : databases_.databases()) {
-    if (database->id() == id) return database;
-  }
-  return Status(Code::kNotFound, "this member has no database " + std::to_string(id));
+  const uint64_t id = page != nullptr ? page->database : state->database;
+  Database* database = databases_.find_id(id);
+  if (database == nullptr)
+    return Status(Code::kNotFound, "this member has no database " + std::to_string(id));
+  return page != nullptr ? database->find_page(page->page_number, page->hash)
+                         : exports_.begin_export(*database, state->at_least);
 }
 
 Status Verifier::rest() {

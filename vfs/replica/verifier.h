@@ -66,7 +66,6 @@ class Verifier {
   Result<Bytes> read_all();
   void answer_short();
   Result<Bytes> find_answer(const Question& question);
-  Result<Database*> find_database(uint64_t id);
   Status rest();
 
   DatabaseSet& databases_;

@@ -230,7 +230,7 @@ TEST(LargeCheckpoint, B3_does_not_wait_for_readers_that_began_after_it_was_refus
   done = checkpoint();
   CHECK_TRUE(done.is_ok());
   CHECK_EQUAL(node->cluster().durable_index(), done->index);
-  LONGS_EQUAL(0, node->database().wal_frames());
+  LONGS_EQUAL(0, node->database().wal_size().frames);
   STRCMP_EQUAL("70", second.value("SELECT count(*) FROM t").c_str());
 }
 

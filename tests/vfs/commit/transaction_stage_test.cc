@@ -253,6 +253,6 @@ TEST(TransactionStage, what_was_sent_in_parts_is_checkpointed_from_the_spill_fil
   CHECK_TRUE(refused.code() == Code::kCorrupt);
   faults.rot = false;
   checkpoint(*follower, "app.db", log.size());
-  CHECK_EQUAL(0U, follower->database().wal_frames());
+  CHECK_EQUAL(0U, follower->database().wal_size().frames);
   STRCMP_EQUAL("18|66303\n", rows(*follower).c_str());
 }

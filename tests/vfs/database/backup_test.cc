@@ -127,7 +127,7 @@ TEST(Backup, a_checkpoint_that_overwrites_pages_hands_them_over_first_and_keeps_
     if (pauses == 3) sql.run("DELETE FROM t WHERE id > 300; VACUUM");
     node.checkpoint();
     CHECK_EQUAL(0U, node.database().versions().kept_bytes());
-    CHECK_EQUAL(0U, node.database().wal_frames());
+    CHECK_EQUAL(0U, node.database().wal_size().frames);
     return Status::ok();
   });
   if (!index) FAIL(index.status().message().c_str());

@@ -72,7 +72,7 @@ TEST_GROUP(LongRead) {
   void update(Sql & sql, int times) {
     for (int i = 0; i < times; i++) {
       sql.run(kUpdateAll);
-      CHECK(node->database().wal_bytes() < 40 * kMb);
+      CHECK(node->database().wal_size().all_bytes < 40 * kMb);
       CHECK(node->database().versions().kept_bytes() < 16 * kMb);
     }
     updates += times;
@@ -126,7 +126,7 @@ TEST(LongRead, V_A2_readers_of_different_ages_see_their_own_states) {
   checkpoint_now();
   checkpoint_now();
   LONGS_EQUAL(0, node->database().versions().kept_bytes());
-  LONGS_EQUAL(0, node->database().wal_bytes());
+  LONGS_EQUAL(0, node->database().wal_size().all_bytes);
 }
 
 TEST(LongRead, V_A2_who_begins_while_a_checkpoint_ends_sees_no_page_of_the_next_one) {
@@ -185,10 +185,10 @@ TEST(LongRead, without_checkpoints_the_same_pages_take_their_room_once) {
   node->databases().checkpointer().stop();
   Sql sql(*node);
   update(sql, kUpdates);
-  CHECK(node->database().pending_bytes() < 40 * kMb);
+  CHECK(node->database().wal_size().pending_bytes < 40 * kMb);
   STRCMP_EQUAL(sum_after(kUpdates).c_str(), Sql(*node).value(kSum).c_str());
   checkpoint_now();
-  LONGS_EQUAL(0, node->database().pending_bytes());
+  LONGS_EQUAL(0, node->database().wal_size().pending_bytes);
   STRCMP_EQUAL(sum_after(kUpdates).c_str(), Sql(stock_uri(*node)).value(kSum).c_str());
 }
 

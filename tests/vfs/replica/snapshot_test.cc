@@ -279,7 +279,7 @@ TEST(Snapshot, A5_a_commit_without_a_changed_page_does_not_make_the_copy_newer_t
     follower.databases().applied(i + 1, log[i].term);
   }
   CHECK(moved.is_ok());
-  CHECK_EQUAL(0U, follower.database().wal_frames());
+  CHECK_EQUAL(0U, follower.database().wal_size().frames);
   CHECK(follower.database().committed().mark.index > follower.database().committed().file->record().index);
   Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(follower.databases());
   CHECK(reader.is_ok());

@@ -85,7 +85,7 @@ TEST(GuestRead, G4_what_is_kept_for_a_guest_is_named_and_goes_with_its_link) {
   LONGS_EQUAL(1, host.lease_server().guest_count());
   guest.route.cut();
   eventually([&] { return host.lease_server().guest_count() == 0; });
-  LONGS_EQUAL(0, database.versions().kept_bytes() + database.wal_bytes());
+  LONGS_EQUAL(0, database.versions().kept_bytes() + database.wal_size().all_bytes);
   LONGS_EQUAL(kSnapshotLost, sql.attempt(kSumOfAll));
 }
 
@@ -208,7 +208,7 @@ TEST(GuestRead, the_smallest_and_the_largest_pages_go_through_a_VACUUM_and_a_che
     LONGS_EQUAL(200, reader.number(kSumOfAll));
     writer.run("DELETE FROM t WHERE id > 50; VACUUM");
     STRCMP_EQUAL("0", writer.value("PRAGMA wal_checkpoint(TRUNCATE)").c_str());
-    LONGS_EQUAL(0, host.node().database(size).wal_frames());
+    LONGS_EQUAL(0, host.node().database(size).wal_size().frames);
     LONGS_EQUAL(50, reader.number(kSumOfAll));
     CHECK_EQUAL(size, reader.value("PRAGMA page_size"));
     reader.check_integrity();
