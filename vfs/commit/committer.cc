@@ -62,7 +62,10 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
   pending->admit = std::move(admit);
   {
     const HeldLocks turns(pending->parts, unchanged);
-    pending->counted.count(size_bytes_, pending->parts);
+    for (const DatabaseCommit& part : pending->parts)
+      pending->bytes += part.frames.size() * part.frames.front().size();
+    pending->total_bytes = &size_bytes_;
+    size_bytes_ += pending->bytes;
     Status status = check_paths(pending->parts, deadline);
     if (status) status = create_missing(pending->parts, term, deadline);
     if (status) status = check_page_sizes(pending->parts);
@@ -83,12 +86,6 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
     after.find(pending->parts[i].database)->second = pending->marks[i];
   }
   return after;
-}
-
-void Committer::Counted::count(std::atomic<uint64_t>& total, const std::vector<DatabaseCommit>& parts) {
-  for (const DatabaseCommit& part : parts) bytes_ += part.frames.size() * part.frames.front().size();
-  total_ = &total;
-  total.fetch_add(bytes_);
 }
 
 // Checks that no database file was deleted or replaced. Waits half of the time at most for a deleted one to

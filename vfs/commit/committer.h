@@ -114,25 +114,16 @@ class Committer {
   void close_name(uint64_t name);
 
  private:
-  // Counts the pages of a commit as long as somebody may publish them.
-  class Counted {
-   public:
-    Counted() = default;
-    ~Counted() {
-      if (total_ != nullptr) total_->fetch_sub(bytes_);
-    }
-    Counted(const Counted&) = delete;
-    Counted& operator=(const Counted&) = delete;
-    void count(std::atomic<uint64_t>& total, const std::vector<DatabaseCommit>& parts);
-
-   private:
-    std::atomic<uint64_t>* total_ = nullptr;
-    uint64_t bytes_ = 0;
-  };
   struct Pending {
+    ~Pending() {
+      if (total_bytes != nullptr) total_bytes->fetch_sub(bytes);
+    }
+
     std::vector<DatabaseCommit> parts;  // empty for a CREATE, a fragment and an abort
     std::vector<CommitMark> marks;      // one for each part; `settle` fills in entry and sequence
-    Counted counted;
+    // The pages count in `total_bytes` as long as somebody may publish them.
+    uint64_t bytes = 0;
+    std::atomic<uint64_t>* total_bytes = nullptr;
     uint64_t name = 0;
     std::function<Status()> admit;
     Deadline proposed_at;

@@ -97,16 +97,15 @@ Status TransactionStage::stage(Change& change, const codec::TransactionFragment&
                                 " of the same transaction"};
   }
   change.last_page = part.change.pages.back().page_number;
-  const auto add = [&](uint32_t page_number, Bytes page) {
-    return put(change.frames, page_number, std::move(page));
-  };
-  Status status = decode_pages(database, part.change, index, change.checksum, add);
+  Status status = decode_pages(database, part.change, index, change.checksum, appender(change.frames));
   return status ? check_checksum_after(database, part.change, index, change.checksum) : status;
 }
 
-Status TransactionStage::put(FrameList& frames, uint32_t page_number, Bytes page) {
-  // NOLINTNEXTLINE(bugprone-use-after-move): an append that failed has left it as it was
-  return wait_for_space([&] { return frames.append(page_number, std::move(page)); });
+AddPage TransactionStage::appender(FrameList& frames) {
+  return [this, &frames](uint32_t page_number, Bytes page) {
+    // NOLINTNEXTLINE(bugprone-use-after-move): an append that failed has left it as it was
+    return wait_for_space([&] { return frames.append(page_number, std::move(page)); });
+  };
 }
 
 Status TransactionStage::wait_for_space(const std::function<Status()>& attempt) {
@@ -125,10 +124,7 @@ Status TransactionStage::wait_for_space(const std::function<Status()>& attempt) 
 Result<DecodedChange> TransactionStage::decode(Database& database, const codec::DatabaseChange& change,
                                                uint64_t index, uint64_t term) {
   FrameList frames = new_list();
-  const auto add = [&](uint32_t page_number, Bytes page) {
-    return put(frames, page_number, std::move(page));
-  };
-  Result<CommitMark> mark = decode_change(database, change, index, term, add);
+  Result<CommitMark> mark = decode_change(database, change, index, term, appender(frames));
   if (!mark) return mark.status();
   return DecodedChange{frames.take(), *mark};
 }

@@ -105,7 +105,7 @@ class TransactionStage {
 
   Status stage(Change& change, const codec::TransactionFragment& part, uint64_t index, Database& database);
   [[nodiscard]] FrameList new_list() const { return {files_, directory_, limits_.memory_bytes}; }
-  Status put(FrameList& frames, uint32_t page_number, Bytes page);
+  AddPage appender(FrameList& frames);
   template <typename Condition>
   void end_if(Condition condition);
   void note_open();

@@ -56,17 +56,13 @@ DatabaseView Database::view(const CommitMark& mark) const {
 void Database::changed() {
   readers_.state_changed();
   tell_observer();
-  tell_decided();
+  if (waiting_for_decisions_ != 0) decided_.notify_all();
 }
 
 void Database::tell_observer() {
   DatabaseObserver* observer = readers_.observer().get();
   if (observer != nullptr && !observer->changed(wal_, versions_.current(), !is_quarantined_))
     readers_.retire_observer();
-}
-
-void Database::tell_decided() {
-  if (waiting_for_decisions_ != 0) decided_.notify_all();
 }
 
 void Database::append(const std::vector<PageImage>& frames, const CommitMark& mark) {
@@ -456,7 +452,12 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline
 Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, CheckpointRecord record,
                                            MemoryWal::Excerpt& excerpt, Deadline deadline) {
   const CommitMark& target = plan.target;
-  const std::vector<PageImage> pages = copy_changes(excerpt);
+  constexpr size_t kFramesAtOnce = 4096;  // with the mutex held: a large transaction has many
+  for (bool is_more = true; is_more;) {
+    MutexLock lock(mutex_);
+    is_more = excerpt.copy_more(wal_, kFramesAtOnce);
+  }
+  const std::vector<PageImage> pages = excerpt.changes();
   if (MutexLock lock(mutex_); planner_.postpone(plan, record, pages, limits_.reader_timeout, Clock::now())) {
     Deadline since = Clock::now();
     return Status(Code::kBusy, "the checkpoint of " + name_ + " waits for a read transaction of " +
@@ -474,16 +475,6 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
   mutex_.unlock();
   if (cost && observer != nullptr) observer->file_changed(pages, target);
   return cost;
-}
-
-// Copies the frames some at a time, with the mutex held only meanwhile: a large transaction has many.
-std::vector<PageImage> Database::copy_changes(MemoryWal::Excerpt& excerpt) {
-  constexpr size_t kFramesAtOnce = 4096;
-  for (bool is_more = true; is_more;) {
-    MutexLock lock(mutex_);
-    is_more = excerpt.copy_more(wal_, kFramesAtOnce);
-  }
-  return excerpt.changes();
 }
 
 // Moves frames that take too much memory to a spill file, while no checkpoint can be made. They stay in

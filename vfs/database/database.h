@@ -204,7 +204,6 @@ class Database {
   void changed() DQLITE_REQUIRES(mutex_);
   void tell_observer() DQLITE_REQUIRES(mutex_);
   void forget_discarded() DQLITE_REQUIRES(mutex_);
-  void tell_decided() DQLITE_REQUIRES(mutex_);
   // `mark`: MemoryWal::newest or MemoryWal::tip.
   Result<SharedPage> page_at(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_number);
   // True if the file holds everything that is published.
@@ -213,7 +212,6 @@ class Database {
   // Called when the file was replaced by another copy, at `record`.
   void replaced_by(const CheckpointRecord& record);
 
-  std::vector<PageImage> copy_changes(MemoryWal::Excerpt& excerpt);
   Result<CheckpointCost> carry_out(const CheckpointPlan& plan, CheckpointRecord record,
                                    MemoryWal::Excerpt& excerpt, Deadline deadline);
   void spill_frames();

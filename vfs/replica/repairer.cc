@@ -24,23 +24,19 @@ constexpr std::chrono::milliseconds kRepairBatchTime{500};
 
 void Repairer::begin(Database& database, uint32_t page_number, const Status& fault) noexcept {
   try {
-    if (!add({&database, page_number})) return;
+    {
+      MutexLock lock(mutex_);
+      if (stopping_ || !pages_.emplace(&database, page_number).second) return;
+      pages_found_++;
+      start_thread();
+      if (pages_.size() > 1) return;
+      report_corruption();
+    }
     base::queue_log(fault.message());
     databases_.verifier().suspect();
   } catch (const std::bad_alloc&) {
     // Pages that are known already are repaired all the same.
   }
-}
-
-bool Repairer::add(const Page& page) {
-  MutexLock lock(mutex_);
-  if (stopping_ || !pages_.insert(page).second) return false;
-  pages_found_++;
-  start_thread();
-  if (pages_.size() > 1) return false;
-  has_corrupt_copy_ = true;
-  report_corruption();
-  return true;
 }
 
 uint64_t Repairer::pages_found() {
@@ -64,22 +60,20 @@ void Repairer::start_thread() {
 }
 
 void Repairer::resync(Database& database, const Status& reason) {
-  if (add_difference(database, reason)) base::queue_log(reason.message());
-}
-
-bool Repairer::add_difference(Database& database, const Status& reason) {
-  MutexLock lock(mutex_);
-  if (stopping_) return false;
-  const auto [known, is_new] = differences_.try_emplace(&database, Difference{reason, Deadline::max()});
-  known->second.reports++;
-  if (!is_new) return false;
-  start_thread();
-  has_corrupt_copy_ = true;
-  report_corruption();
-  return true;
+  {
+    MutexLock lock(mutex_);
+    if (stopping_) return;
+    const auto [known, is_new] = differences_.try_emplace(&database, Difference{reason, Deadline::max()});
+    known->second.reports++;
+    if (!is_new) return;
+    start_thread();
+    report_corruption();
+  }
+  base::queue_log(reason.message());
 }
 
 void Repairer::report_corruption() {
+  has_corrupt_copy_ = true;  // also if the report fails for lack of memory, so that it is retried
   if (!differences_.empty()) {
     const auto& [database, difference] = *differences_.begin();
     databases_.replicator().report_corrupt_copy(

@@ -68,8 +68,6 @@ class Repairer {
   // Pages of one database that have arrived, and are written with one sync.
   using Batch = std::vector<PageImage>;
 
-  // True if no other page was known to be rotten.
-  bool add(const Page& page);
   void run();
   bool wait_for_work();
   void repair_all();
@@ -79,7 +77,6 @@ class Repairer {
   void write_batch(Database& database, const Batch& batch);
   void resync_overwritten(Database& database, const Status& reason);
   void forget(const Page& page);
-  bool add_difference(Database& database, const Status& reason);
   void start_thread() DQLITE_REQUIRES(mutex_);
   void resync_all();
   bool resync_copy(Database& database, Difference& difference);

@@ -51,19 +51,8 @@ void give(const Verifier::Answer& answer, const Find& find) noexcept {
 
 }  // namespace
 
-void Verifier::begin_answering() {
-  MutexLock lock(mutex_);
-  answers_ = true;
-}
-
-Status Verifier::refusal() {
-  MutexLock lock(mutex_);
-  return answers_ ? Status::ok()
-                  : Status(Code::kNoQuorum, "it is still reading its log: ask again in a moment");
-}
-
 void Verifier::ask(ByteView bytes, Answer answer) {
-  if (Status reason = refusal(); !reason) return answer(reason);
+  if (!answers_) return answer(Status(Code::kNoQuorum, "it is still reading its log: ask again in a moment"));
   Result<Question> question = decode_question(bytes);
   if (!question) return answer(question.status());
   MutexLock lock(mutex_);

@@ -12,6 +12,7 @@
 // `ask` and `suspect` are called on any thread.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <thread>
 #include <vector>
@@ -40,7 +41,7 @@ class Verifier {
 
   // Lets questions in, which are refused before. Whoever asks must outlive the thread, and a node that does
   // not get through its log is destroyed while its databases are still there.
-  void begin_answering();
+  void begin_answering() { answers_ = true; }
   // Takes a question and never waits. `answer` is called by the thread, or at once for a question that is
   // refused; not at all if the verifier stops before, and never after `stop` has returned.
   void ask(ByteView question, Answer answer);
@@ -59,7 +60,6 @@ class Verifier {
 
   // Starts the thread if it does not run yet, and wakes it.
   Status wake() DQLITE_REQUIRES(mutex_);
-  [[nodiscard]] Status refusal();
   void run();
   [[nodiscard]] bool is_reading_due() const DQLITE_REQUIRES(mutex_);
   void wait_for_work() DQLITE_REQUIRES(mutex_);
@@ -69,11 +69,11 @@ class Verifier {
   Status rest();
 
   DatabaseSet& databases_;
+  std::atomic<bool> answers_{false};
   Mutex mutex_;
   Condition wake_;
   std::vector<Answer> waiting_ DQLITE_GUARDED_BY(mutex_);
   std::vector<ShortQuestion> short_questions_ DQLITE_GUARDED_BY(mutex_);
-  bool answers_ DQLITE_GUARDED_BY(mutex_) = false;
   bool is_suspicious_ DQLITE_GUARDED_BY(mutex_) = false;
   bool is_reading_ DQLITE_GUARDED_BY(mutex_) = false;
   std::chrono::steady_clock::time_point calm_until_
