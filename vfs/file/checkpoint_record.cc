@@ -140,7 +140,10 @@ bool is_repair_mark(const CheckpointRecord& record, ByteView bytes) {
 }
 
 RecordStore::RecordStore(Files& files, std::string node_directory, uint64_t database)
-    : files_(files), node_directory_(std::move(node_directory)), database_(database) {}
+    : files_(files),
+      node_directory_(std::move(node_directory)),
+      database_(database),
+      stem_(node_directory_ + "/db-" + std::to_string(database)) {}
 
 Result<std::vector<uint64_t>> RecordStore::list(Files& files, const std::string& node_directory) {
   auto names = files.list(node_directory);
@@ -152,18 +155,6 @@ Result<std::vector<uint64_t>> RecordStore::list(Files& files, const std::string&
   std::sort(ids.begin(), ids.end());
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
   return ids;
-}
-
-std::string RecordStore::path(RecordSlot slot) const {
-  return node_directory_ + "/db-" + std::to_string(database_) + (slot == RecordSlot::kA ? ".a" : ".b");
-}
-
-std::string RecordStore::sums_path() const {
-  return node_directory_ + "/db-" + std::to_string(database_) + ".sums";
-}
-
-std::string RecordStore::copy_path() const {
-  return node_directory_ + "/db-" + std::to_string(database_) + ".file";
 }
 
 Result<FoundRecords> RecordStore::load() {
@@ -217,7 +208,7 @@ Status RecordStore::write(RecordSlot slot, const CheckpointRecord& record) {
                                 std::to_string(record.name.size()) + " bytes, a record has room for " +
                                 std::to_string(kBlockSize - (bytes.size() - record.name.size()))};
   }
-  const std::string unfinished = node_directory_ + "/db-" + std::to_string(database_) + ".new";
+  const std::string unfinished = stem_ + ".new";
   auto file = files_.open(unfinished, true);
   if (!file) return file.status();
   if (Status status = (*file)->write(0, bytes); !status) return status;

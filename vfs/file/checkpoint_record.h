@@ -84,17 +84,20 @@ class RecordStore {
   // tells which one is true.
   Status remove(RecordSlot slot);
   // Path of the page sums (page_sums.h).
-  [[nodiscard]] std::string sums_path() const;
+  [[nodiscard]] std::string sums_path() const { return stem_ + ".sums"; }
   // Path of the copy that waits for the database's own name (database_file_place.cc).
-  [[nodiscard]] std::string copy_path() const;
+  [[nodiscard]] std::string copy_path() const { return stem_ + ".file"; }
 
  private:
-  [[nodiscard]] std::string path(RecordSlot slot) const;
+  [[nodiscard]] std::string path(RecordSlot slot) const {
+    return stem_ + (slot == RecordSlot::kA ? ".a" : ".b");
+  }
   Status load_slot(RecordSlot slot, FoundRecords& found);
 
   Files& files_;
   const std::string node_directory_;
   const uint64_t database_;
+  const std::string stem_;  // of all paths
 };
 
 }  // namespace dqlite::vfs

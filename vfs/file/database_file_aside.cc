@@ -115,7 +115,7 @@ Status DatabaseFile::State::end_loss(const std::vector<PageImage>& pages) {
   if (Status status = check_pages(record, pages); !status) return status;
   PageSums fetched;
   fetched.resize(record.page_count);
-  for (const PageImage& page : pages) fetched.set(page.number, page.is_zeros() ? 0 : page.hash());
+  for (const PageImage& page : pages) fetched.set(page.number, page.hash());
   if (Status status = check_sums(record, fetched); !status) return status;
   if (Status status = fetched.save(files, records->sums_path()); !status) return status;
   end_copy(record.page_size, record.page_count, std::move(fetched));

@@ -137,7 +137,7 @@ Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
   for (const PageImage& page : pages) {
     const bool is_it = page.number >= 1 && page.number <= record.page_count &&
                        (page.is_zeros() || page.size() == record.page_size) &&
-                       (page.is_zeros() ? 0 : page.hash()) == expected_hash(page.number);
+                       page.hash() == expected_hash(page.number);
     if (is_it) continue;
     return {Code::kInvalid, "what was to repair page " + std::to_string(page.number) + " of " + state.path +
                                 " is not what the last checkpoint wrote there"};

@@ -27,12 +27,6 @@ void put_little(uint8_t* out, uint64_t value) {
   for (int i = 0; i < 8; i++) out[i] = static_cast<uint8_t>(value >> (8 * i));
 }
 
-uint64_t get_little(const uint8_t* in) {
-  uint64_t value = 0;
-  for (int i = 7; i >= 0; i--) value = (value << 8) | in[i];
-  return value;
-}
-
 // Depends on the base alone. Journals of one base hold the same old pages, so records that an earlier one
 // left on the disk can do no harm.
 uint32_t nonce_of(const JournalMark& mark) {
@@ -85,9 +79,9 @@ JournalMark mark_from(ByteView header) {
   mark.record_count = codec::get_big_endian(&header[8]);
   mark.base_page_count = codec::get_big_endian(&header[16]);
   mark.page_size = codec::get_big_endian(&header[24]);
-  mark.database = get_little(&header[36]);
-  mark.base_index = get_little(&header[44]);
-  mark.next_index = get_little(&header[52]);
+  mark.database = codec::Reader(header.subspan(36)).u64();
+  mark.base_index = codec::Reader(header.subspan(44)).u64();
+  mark.next_index = codec::Reader(header.subspan(52)).u64();
   return mark;
 }
 
@@ -121,7 +115,8 @@ Result<uint64_t> for_each_record(DataFile& journal, const std::string& path, con
 
 Status check_whole(DataFile& journal, const std::string& path, ByteView header, uint64_t file_size,
                    JournalMark& mark) {
-  if (get_little(&header[kHeaderChecksumOffset]) != codec::checksum(header.first(kHeaderChecksumOffset))) {
+  if (codec::Reader(header.subspan(kHeaderChecksumOffset)).u64() !=
+      codec::checksum(header.first(kHeaderChecksumOffset))) {
     return damaged(path, "its header fails its checksum");
   }
   mark = mark_from(header);
@@ -133,7 +128,7 @@ Status check_whole(DataFile& journal, const std::string& path, ByteView header, 
   }
   auto checksum = for_each_record(journal, path, mark, [](uint32_t, ByteView) { return Status::ok(); });
   if (!checksum) return checksum.status();
-  if (*checksum != get_little(&header[kRecordsChecksumOffset])) {
+  if (*checksum != codec::Reader(header.subspan(kRecordsChecksumOffset)).u64()) {
     return damaged(path, "its records fail their checksum");
   }
   return Status::ok();

@@ -40,11 +40,6 @@ Status failed_open(const std::string& path, int error) {
   return error == ENOMEM ? Status(Code::kFull, status.message()) : status;
 }
 
-Status failed_call_at(const char* call, const std::string& path, uint64_t offset, int error) {
-  Status status = failed_call(call, path, error);
-  return {status.code(), status.message() + " at offset " + std::to_string(offset)};
-}
-
 FileInfo info_from(const struct stat& info) {
   FileInfo result;
   result.device = info.st_dev;
@@ -218,7 +213,8 @@ class PosixFile : public DataFile {
 
   Status failure_at(const char* call, uint64_t offset, int error) {
     if (is_the_parents()) return failure(call);
-    return failed_call_at(call, path_, offset, error);
+    const Status status = failed_call(call, path_, error);
+    return {status.code(), status.message() + " at offset " + std::to_string(offset)};
   }
 
   static struct flock range_of(uint64_t offset, uint64_t length, LockKind kind) {

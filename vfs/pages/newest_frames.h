@@ -26,17 +26,12 @@ class NewestFrames {
   void change(uint32_t page_number, uint64_t sequence) {
     groups_.find(page_number / kPages)->second[page_number % kPages] = sequence;
   }
-  void trim() {
-    std::erase_if(groups_, [](const auto& entry) { return is_empty(entry.second); });
-  }
+  void trim() { drop_groups_up_to(0); }
   // Drops entries at or below `sequence`, about which nobody asks any more. Searches only when the table has
   // doubled since the last time.
   void forget(uint64_t sequence) {
     if (groups_.size() < forget_at_) return;
-    std::erase_if(groups_, [sequence](const auto& entry) {
-      return std::all_of(entry.second.begin(), entry.second.end(),
-                         [=](uint64_t each) { return each <= sequence; });
-    });
+    drop_groups_up_to(sequence);
     forget_at_ = std::max(kForgetFrom, 2 * groups_.size());
   }
   void clear() { groups_.clear(); }
@@ -45,8 +40,9 @@ class NewestFrames {
   static constexpr uint32_t kPages = 16;
   using Group = std::array<uint64_t, kPages>;
 
-  static bool is_empty(const Group& group) {
-    return std::all_of(group.begin(), group.end(), [](uint64_t sequence) { return sequence == 0; });
+  void drop_groups_up_to(uint64_t sequence) {
+    std::erase_if(groups_,
+                  [sequence](const auto& entry) { return std::ranges::max(entry.second) <= sequence; });
   }
 
   static constexpr size_t kForgetFrom = 1024;

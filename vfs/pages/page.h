@@ -34,7 +34,7 @@ class PageImage {
   [[nodiscard]] bool is_spilled() const { return slot_ != kNoSlot; }
   [[nodiscard]] uint32_t slot() const { return slot_; }  // in the spill file
   [[nodiscard]] size_t size() const;                     // 0 for zeros
-  // codec::page_hash of the content that was stored.
+  // codec::page_hash of the content that was stored; 0 for zeros.
   [[nodiscard]] uint64_t hash() const;
   // Copies the page to `out`, which is one page long. kCorrupt if the spill file does not return what was
   // written.

@@ -17,11 +17,8 @@ class PageSet {
   void add(uint32_t page_number) {
     if (is_all_) return;
     if (slots_.empty() || 2 * pages_.size() >= slots_.size()) grow();
-    size_t slot = slot_of(page_number);
-    while (slots_[slot] != 0) {
-      if (slots_[slot] == page_number) return;
-      slot = (slot + 1) & (slots_.size() - 1);
-    }
+    const size_t slot = slot_of(page_number);
+    if (slots_[slot] != 0) return;
     pages_.push_back(page_number);
     slots_[slot] = page_number;
     is_all_ = pages_.size() == kMostPages;
@@ -40,10 +37,7 @@ class PageSet {
   }
 
   [[nodiscard]] bool has(uint32_t page_number) const {
-    if (is_all_ || slots_.empty()) return is_all_;
-    size_t slot = slot_of(page_number);
-    while (slots_[slot] != 0 && slots_[slot] != page_number) slot = (slot + 1) & (slots_.size() - 1);
-    return slots_[slot] != 0;
+    return is_all_ || (!slots_.empty() && slots_[slot_of(page_number)] != 0);
   }
   [[nodiscard]] bool is_all() const { return is_all_; }
   // In the order in which they were added. Only some of them, if `is_all`.
@@ -52,18 +46,17 @@ class PageSet {
  private:
   static constexpr size_t kFirstSlots = 64;
 
+  // Returns the slot that has the page number, or the free one where it belongs.
   [[nodiscard]] size_t slot_of(uint32_t page_number) const {
-    return (page_number * 2654435769U >> 8) & (slots_.size() - 1);
+    size_t slot = (page_number * 2654435769U >> 8) & (slots_.size() - 1);
+    while (slots_[slot] != 0 && slots_[slot] != page_number) slot = (slot + 1) & (slots_.size() - 1);
+    return slot;
   }
   void grow() {
     std::vector<uint32_t> larger(std::max(kFirstSlots, 2 * slots_.size()));
     pages_.reserve(larger.size() / 2 + 1);
     slots_.swap(larger);
-    for (const uint32_t page_number : pages_) {
-      size_t slot = slot_of(page_number);
-      while (slots_[slot] != 0) slot = (slot + 1) & (slots_.size() - 1);
-      slots_[slot] = page_number;
-    }
+    for (const uint32_t page_number : pages_) slots_[slot_of(page_number)] = page_number;
   }
 
   std::vector<uint32_t> slots_;  // size is a power of two, at most half of them used; 0: free

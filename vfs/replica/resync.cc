@@ -92,9 +92,8 @@ Status Resync::find_corrupt() {
 bool Resync::has(uint32_t page_number, uint64_t hash) const {
   const auto fetched = fetched_.find(page_number);
   if (fetched == fetched_.end() && page_number < corrupt_.size() && corrupt_[page_number]) return false;
-  const uint64_t here = fetched != fetched_.end() ? (fetched->second.is_zeros() ? 0 : fetched->second.hash())
-                                                  : database_.versions().file().expected_hash(page_number);
-  return here == hash;
+  if (fetched != fetched_.end()) return fetched->second.hash() == hash;
+  return database_.versions().file().expected_hash(page_number) == hash;
 }
 
 Status Resync::fetch_missing() {

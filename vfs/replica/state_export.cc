@@ -63,7 +63,7 @@ Status StateExport::begin(uint64_t at_least) {
   const uint32_t in_file = std::min(view_.mark.page_count, view_.file->record().page_count);
   const DatabaseFile& file = database_.versions().file();
   for (uint32_t number = 1; number <= in_file; number++) hashes[number - 1] = file.expected_hash(number);
-  for (const PageImage& image : changes_) hashes[image.number - 1] = image.is_zeros() ? 0 : image.hash();
+  for (const PageImage& image : changes_) hashes[image.number - 1] = image.hash();
   return sums_.is_whole() ? Status::ok()
                           : Status(Code::kBusy, "a checkpoint of " + database_.name() + " ends just now");
 }

@@ -4,6 +4,7 @@
 #include <optional>
 #include <tuple>
 
+#include "codec/sharing.h"
 #include "vfs/database/state_scan.h"
 
 namespace dqlite::vfs {
@@ -21,11 +22,12 @@ Status unknown_answer() {
   return {Code::kUnsupported, "it answered in words that this build does not know: update this node"};
 }
 
-Bytes begin_question(uint8_t kind) {
+Bytes encode_question(uint8_t kind, const auto&... fields) {
   Bytes bytes;
   codec::Writer writer(bytes);
   writer.u16(kVersion1);
   writer.u8(kind);
+  codec::sharing::FieldWriter{bytes}(fields...);
   return bytes;
 }
 
@@ -100,33 +102,19 @@ void compare_copies(const std::vector<CopyFinding*>& findings) {
 }
 
 Bytes encode_verify_question() {
-  return begin_question(kVerifyKind);
+  return encode_question(kVerifyKind);
 }
 
 Bytes encode_page_question(const PageName& page) {
-  Bytes bytes = begin_question(kPageKind);
-  codec::Writer writer(bytes);
-  writer.u64(page.database);
-  writer.u32(page.page_number);
-  writer.u64(page.hash);
-  return bytes;
+  return encode_question(kPageKind, page.database, page.page_number, page.hash);
 }
 
 Bytes encode_state_question(const StateName& state) {
-  Bytes bytes = begin_question(kStateKind);
-  codec::Writer writer(bytes);
-  writer.u64(state.database);
-  writer.u64(state.at_least);
-  return bytes;
+  return encode_question(kStateKind, state.database, state.at_least);
 }
 
 Bytes encode_exported_pages_question(const ExportedPages& pages) {
-  Bytes bytes = begin_question(kExportedPagesKind);
-  codec::Writer writer(bytes);
-  writer.u64(pages.export_id);
-  writer.u32(static_cast<uint32_t>(pages.page_numbers.size()));
-  for (const uint32_t number : pages.page_numbers) writer.u32(number);
-  return bytes;
+  return encode_question(kExportedPagesKind, pages.export_id, pages.page_numbers);
 }
 
 Result<Question> decode_question(ByteView bytes) {
