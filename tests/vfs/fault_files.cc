@@ -341,11 +341,6 @@ Result<std::vector<std::string>> FaultFiles::list(const std::string& directory) 
   return names;
 }
 
-Status FaultFiles::make_directory(const std::string& path) {
-  bool dies_now = false;
-  return step("mkdir of " + path, true, dies_now);
-}
-
 Status FaultFiles::rename(const std::string& from, const std::string& to) {
   bool dies_now = false;
   Status status = step("rename of " + from, true, dies_now);

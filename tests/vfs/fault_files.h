@@ -119,7 +119,6 @@ class FaultFiles : public Files {
   Result<bool> exists(const std::string& path) override;
   Result<FileInfo> path_info(const std::string& path) override;
   Result<std::vector<std::string>> list(const std::string& directory) override;
-  Status make_directory(const std::string& path) override;
   Status rename(const std::string& from, const std::string& to) override;
   Status copy_owner(const std::string&, const std::string&) override { return Status::ok(); }
   Status rename_new(const std::string& from, const std::string& to) override;

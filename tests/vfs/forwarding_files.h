@@ -49,7 +49,6 @@ class ForwardingFiles : public Files {
   Result<std::vector<std::string>> list(const std::string& directory) override {
     return below_.list(directory);
   }
-  Status make_directory(const std::string& path) override { return below_.make_directory(path); }
   Status rename(const std::string& from, const std::string& to) override { return below_.rename(from, to); }
   Status copy_owner(const std::string& from, const std::string& to) override {
     return below_.copy_owner(from, to);

@@ -39,10 +39,6 @@ class LockedFiles : public Files {
     std::lock_guard lock(*mutex_);
     return files_.list(directory);
   }
-  Status make_directory(const std::string& path) override {
-    std::lock_guard lock(*mutex_);
-    return files_.make_directory(path);
-  }
   Status rename(const std::string& from, const std::string& to) override {
     std::lock_guard lock(*mutex_);
     return files_.rename(from, to);

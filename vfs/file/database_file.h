@@ -174,12 +174,9 @@ class DatabaseFile {
   // Unlocks the file for the next host. Only reads may follow: a page that it has changed is kBusy [G30].
   void release();
 
-  // Rewrites a rotten page in place, synced. `page` must be what the last checkpoint wrote there, else
-  // kInvalid. After a crash on the way the page is no worse than before, and the file opens as before,
-  // whatever else is rotten in it (checkpoint_record.h). A failed sync leaves the object failed, as in a
-  // checkpoint.
-  Status repair(uint32_t page_number, ByteView page);
-  // Repairs many pages with one sync.
+  // Rewrites corrupt pages in place, with one sync. Each must be what the last checkpoint wrote there, else
+  // kInvalid. After a crash on the way a page is no worse than before, and the file opens as before, whatever else is corrupt in it
+  // (checkpoint_record.h). A failed sync leaves the object failed, as in a checkpoint.
   Status repair(const std::vector<PageImage>& pages);
   // Prepares a file that another program wrote over for being replaced by a checkpoint: gives it its size,
   // and sets the repair mark, so that it can be opened after a crash on the way.
@@ -191,7 +188,6 @@ class DatabaseFile {
   [[nodiscard]] const Status& failure() const;
 
   [[nodiscard]] const CheckpointRecord& record() const;
-  [[nodiscard]] bool has_record() const { return record().database != 0; }
   [[nodiscard]] const std::string& path() const;
   // Returns an empty list for pages of this file. What exceeds `memory_bytes` goes to a spill file of the
   // node.

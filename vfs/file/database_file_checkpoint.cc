@@ -125,10 +125,6 @@ uint64_t DatabaseFile::expected_hash(uint32_t page_number) const {
   return page_number == 0 ? 0 : state_->sums.of(page_number);
 }
 
-Status DatabaseFile::repair(uint32_t page_number, ByteView page) {
-  return repair({PageImage(page_number, std::make_shared<const Bytes>(page.begin(), page.end()))});
-}
-
 Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
   State& state = *state_;
   if (!state.failure) return state.failure;

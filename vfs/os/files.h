@@ -80,7 +80,6 @@ class Files {
   // Describes a file without opening it; kNotFound if there is none.
   virtual Result<FileInfo> path_info(const std::string& path) = 0;
   virtual Result<std::vector<std::string>> list(const std::string& directory) = 0;
-  virtual Status make_directory(const std::string& path) = 0;
   virtual Status rename(const std::string& from, const std::string& to) = 0;
   // Gives `to` the owner and the permissions of `from`.
   virtual Status copy_owner(const std::string& from, const std::string& to) = 0;

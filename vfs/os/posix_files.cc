@@ -306,11 +306,6 @@ class PosixFiles : public Files {
     return names;
   }
 
-  Status make_directory(const std::string& path) override {
-    if (base::make_directory(path, 0755) == 0 || errno == EEXIST) return Status::ok();
-    return failed_call("mkdir", path, errno);
-  }
-
   Status rename(const std::string& from, const std::string& to) override {
     if (::rename(from.c_str(), to.c_str()) != 0) return failed_call("rename", from, errno).in("to " + to);
     note_name(to);

@@ -422,7 +422,7 @@ TEST(DatabaseFileCrash, A9_a_repair_stopped_at_any_call_leaves_a_file_that_opens
         for (uint64_t number : {1, 3, 5}) machine.disk.rot(kPath, (number - 1) * 512 + 200);
         machine.disk.fail_call(call, Fault::kStop);
         const uint32_t number = seed % 2 == 0 ? 3 : 1;
-        answered = (*file)->repair(number, image.pages[number - 1]).is_ok();
+        answered = (*file)->repair({shared_page(number, image.pages[number - 1])}).is_ok();
         stopped = machine.disk.stopped();
       }
       if (seed % 3 == 0) {
@@ -437,7 +437,7 @@ TEST(DatabaseFileCrash, A9_a_repair_stopped_at_any_call_leaves_a_file_that_opens
       CHECK_TRUE((*file)->read(5, page).code() == Code::kCorrupt);
       if (answered) CHECK_TRUE((*file)->read(seed % 2 == 0 ? 3 : 1, page).is_ok());
       for (uint32_t number : {1, 3, 5}) {
-        CHECK_TRUE((*file)->repair(number, image.pages[number - 1]).is_ok());
+        CHECK_TRUE((*file)->repair({shared_page(number, image.pages[number - 1])}).is_ok());
       }
       CHECK_TRUE(*machine.disk.content(kPath) == file_of(image, kOldIndex));
       file->reset();

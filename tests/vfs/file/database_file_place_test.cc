@@ -160,7 +160,7 @@ TEST(DatabaseFilePlace, a_file_that_somebody_wrote_into_is_found_out_before_it_b
   CHECK_TRUE(disk.content(kPath) == other);
   // Pages from other members repair the file.
   for (uint32_t number = 1; number <= image.pages.size(); number++) {
-    CHECK_TRUE(file->repair(number, image.pages[number - 1]).is_ok());
+    CHECK_TRUE(file->repair({shared_page(number, image.pages[number - 1])}).is_ok());
   }
   CHECK_FALSE(*file->ensure_path());
   CHECK_TRUE(file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).is_ok());

@@ -71,10 +71,10 @@ TEST(DatabaseFile, a_new_database_is_an_empty_file_with_a_record) {
   check_code(Code::kNotFound, open_unrecorded(false));
   CHECK_TRUE(open_unrecorded(true).is_ok());
   CHECK_TRUE(file->found().empty);
-  CHECK_FALSE(file->has_record());
+  CHECK_FALSE(file->record().database != 0);
   CheckpointRecord record = record_of(Image{}, 10);
   CHECK_TRUE(file->establish(record).is_ok());
-  CHECK_TRUE(file->has_record());
+  CHECK_TRUE(file->record().database != 0);
   CHECK_TRUE(disk.content(kPath)->empty());
   Bytes page(512, 9);
   CHECK_TRUE(file->read(1, page).is_ok());
@@ -408,7 +408,7 @@ TEST(DatabaseFile, A12_a_repair_whose_sync_failed_is_not_believed) {
     disk.rot(kPath, 2 * 512 + 200);
     const uint64_t syncs = disk.file_syncs();
     disk.fail_call(call, Fault::kError);
-    const Status repaired = file->repair(3, image.pages[2]);
+    const Status repaired = file->repair({shared_page(3, image.pages[2])});
     if (repaired) break;
     disk.forgive();
     Bytes page(512);
@@ -419,10 +419,11 @@ TEST(DatabaseFile, A12_a_repair_whose_sync_failed_is_not_believed) {
     has_failed = has_failed || is_in_cache;
     if (is_in_cache) {
       CHECK_EQUAL(2U, disk.file_syncs() - syncs);
-      STRCMP_EQUAL(repaired.message().c_str(), file->repair(3, image.pages[2]).message().c_str());
+      STRCMP_EQUAL(repaired.message().c_str(),
+                   file->repair({shared_page(3, image.pages[2])}).message().c_str());
       STRCMP_EQUAL(repaired.message().c_str(), checkpoint(image, image, 6).message().c_str());
     } else {
-      CHECK_TRUE(file->repair(3, image.pages[2]).is_ok());
+      CHECK_TRUE(file->repair({shared_page(3, image.pages[2])}).is_ok());
     }
   }
   CHECK_TRUE(has_failed);

@@ -90,8 +90,7 @@ TEST(PosixFiles, a_missing_file_is_not_found_and_a_directory_refused) {
 }
 
 TEST(PosixFiles, lists_renames_and_removes) {
-  CHECK_TRUE(files.make_directory(directory.path() + "/sub").is_ok());
-  CHECK_TRUE(files.make_directory(directory.path() + "/sub").is_ok());
+  std::filesystem::create_directory(directory.path() + "/sub");
   CHECK_TRUE(files.open(directory.path() + "/sub/one", true).is_ok());
   CHECK_TRUE(files.rename(directory.path() + "/sub/one", directory.path() + "/sub/two").is_ok());
   CHECK_TRUE(files.sync_directory(directory.path() + "/sub").is_ok());
