@@ -91,7 +91,7 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
 // Checks that no database file was deleted or replaced. Waits half of the time at most for a deleted one to
 // be written anew: the rest is for the cluster, where a time-out leaves the outcome unknown.
 Status Committer::check_paths(const std::vector<DatabaseCommit>& parts, Deadline deadline) {
-  const Deadline now = std::chrono::steady_clock::now();
+  const Deadline now = Clock::now();
   const Deadline half = now + (deadline - now) / 2;
   for (const DatabaseCommit& part : parts) {
     if (Status placed = part.database->file_watcher().check(half); !placed)

@@ -11,12 +11,10 @@
 
 namespace dqlite::vfs {
 
-using std::chrono::steady_clock;
-
 // Proposes the fragments of one set, with a limited number of them in flight.
 class Committer::FragmentSender {
  public:
-  FragmentSender(Committer& committer, uint64_t term, steady_clock::duration patience)
+  FragmentSender(Committer& committer, uint64_t term, Clock::duration patience)
       : committer_(committer), term_(term), patience_(patience) {}
   // Gives the set up, unless it was closed.
   ~FragmentSender() {
@@ -67,7 +65,7 @@ class Committer::FragmentSender {
 
   Status wait_for_oldest() {
     Pending& oldest = *in_flight_.front();
-    if (!oldest.decided.wait_until(steady_clock::now() + patience_)) {
+    if (!oldest.decided.wait_until(Clock::now() + patience_)) {
       return {Code::kNotCommitted,
               "the transaction was not committed: no majority confirmed a part of it in time"};
     }
@@ -78,14 +76,14 @@ class Committer::FragmentSender {
 
   Committer& committer_;
   const uint64_t term_;
-  const steady_clock::duration patience_;
+  const Clock::duration patience_;
   uint64_t set_ = 0;
   uint32_t count_ = 0;
   std::deque<Handle> in_flight_;
 };
 
 Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline& deadline) {
-  const auto patience = deadline - steady_clock::now();
+  const auto patience = deadline - Clock::now();
   FragmentSender sender(*this, term, patience);
   codec::Transaction transaction;
   std::vector<EncodedChange> held;  // may still go into one entry; one for each database
@@ -128,7 +126,7 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
     if (Status status = sender.finish(); !status) return status;
     transaction.set = proposal.id = pending->closed_set = sender.set();
     transaction.fragment_count = sender.count();
-    deadline = steady_clock::now() + patience;
+    deadline = Clock::now() + patience;
   }
   proposal.payload = std::make_shared<const Bytes>(codec::encode(codec::Command(std::move(transaction))));
   if (pending->name != 0) {

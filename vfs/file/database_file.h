@@ -27,13 +27,13 @@
 // that were not touched yet. The next open recovers the file.
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "vfs/os/files.h"
 #include "vfs/pages/frame_list.h"
@@ -143,15 +143,15 @@ class DatabaseFile {
   // SQLite still read the file at `deadline`; the sentence says which process, if that is known, and nothing
   // has changed.
   Result<CheckpointCost> checkpoint(
-      const CheckpointRecord& next, const std::vector<PageImage>& pages,
-      std::chrono::steady_clock::time_point deadline, const std::function<void()>& before_copy = [] {});
+      const CheckpointRecord& next, const std::vector<PageImage>& pages, Deadline deadline,
+      const std::function<void()>& before_copy = [] {});
 
   // Replaces the whole content by another copy of the same database, such as a snapshot. Has the steps and
   // guarantees of a checkpoint, takes bounded memory, and leaves equal pages alone. `source` returns each
   // page from 1 to next.page_count in canonical form, and may be asked twice.
   using PageSource = std::function<Status(uint32_t page_number, std::span<uint8_t> out)>;
   Result<CheckpointCost> replace(
-      const CheckpointRecord& next, const PageSource& source, std::chrono::steady_clock::time_point deadline,
+      const CheckpointRecord& next, const PageSource& source, Deadline deadline,
       const std::function<void()>& before_copy = [] {});
 
   // Replaces a file that has no page yet by the one at `path`, without copying. That is a plain, synced file
@@ -159,8 +159,8 @@ class DatabaseFile {
   // this object never closes its descriptor of it [V-C6]. kUnsupported, and nothing has changed: the database
   // has pages, or another program has its old file open and would never see the new one.
   Status take(
-      const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes,
-      std::chrono::steady_clock::time_point deadline, const std::function<void()>& before_copy = [] {});
+      const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes, Deadline deadline,
+      const std::function<void()>& before_copy = [] {});
 
   // False if the file was deleted, truncated or overwritten, or if another file has its name. Any thread.
   bool has_path();

@@ -43,8 +43,7 @@ std::vector<uint32_t> pages_in_motion(const CheckpointRecord& base, const Checkp
 }  // namespace
 
 Result<CheckpointCost> DatabaseFile::checkpoint(const CheckpointRecord& next,
-                                                const std::vector<PageImage>& pages,
-                                                std::chrono::steady_clock::time_point deadline,
+                                                const std::vector<PageImage>& pages, Deadline deadline,
                                                 const std::function<void()>& before_copy) {
   State& state = *state_;
   if (!state.failure) return state.failure;
@@ -72,8 +71,7 @@ Result<CheckpointCost> DatabaseFile::checkpoint(const CheckpointRecord& next,
 }
 
 Result<CheckpointCost> DatabaseFile::replace(const CheckpointRecord& next, const PageSource& source,
-                                             std::chrono::steady_clock::time_point deadline,
-                                             const std::function<void()>& before_copy) {
+                                             Deadline deadline, const std::function<void()>& before_copy) {
   State& state = *state_;
   if (!state.failure) return state.failure;
   if (Status status = state.check_next(next); !status) return status;

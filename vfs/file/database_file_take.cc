@@ -23,8 +23,7 @@ Status cannot_take(const std::string& path, const std::string& why) {
 }  // namespace
 
 Status DatabaseFile::take(const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes,
-                          std::chrono::steady_clock::time_point deadline,
-                          const std::function<void()>& before_copy) {
+                          Deadline deadline, const std::function<void()>& before_copy) {
   State& state = *state_;
   if (!state.failure) return state.failure;
   if (Status status = state.check_next(next); !status) return status;

@@ -160,8 +160,7 @@ void FileVersions::remove_keeper(PageKeeper& keeper) {
 
 Result<CheckpointCost> FileVersions::advance(const CheckpointRecord& next,
                                              const std::vector<PageImage>& pages, bool older_pinned,
-                                             std::chrono::steady_clock::time_point deadline,
-                                             bool is_present_pinned) {
+                                             Deadline deadline, bool is_present_pinned) {
   prepare_next(next);
   if (older_pinned) {
     if (Status status = keep_old_pages(next, pages, is_present_pinned); !status) return status;

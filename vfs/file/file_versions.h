@@ -19,13 +19,13 @@
 #pragma once
 
 #include <atomic>
-#include <chrono>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <unordered_map>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "vfs/file/database_file.h"
 
@@ -106,8 +106,7 @@ class FileVersions {
   //
   // The present version stays the current one until `record_changed`, which needs no memory after this call.
   Result<CheckpointCost> advance(const CheckpointRecord& next, const std::vector<PageImage>& pages,
-                                 bool older_pinned, std::chrono::steady_clock::time_point deadline,
-                                 bool is_present_pinned = true);
+                                 bool older_pinned, Deadline deadline, bool is_present_pinned = true);
 
   // Runs `change`, which moves the file to another copy of the database and calls `before_copy` before it overwrites
   // anything. Pinned versions are lost from then on. The present version stays current until `record_changed`.

@@ -15,7 +15,6 @@
 namespace dqlite::vfs {
 
 using std::chrono::milliseconds;
-using std::chrono::steady_clock;
 
 namespace {
 
@@ -65,7 +64,7 @@ void Checkpointer::frames_published(const PendingFrames& pending) {
   bool due = CheckpointSchedule::are_many(pending) && !due_known_;
   if (!first && !due) return;
   MutexLock lock(mutex_);
-  if (first) arm(steady_clock::now());
+  if (first) arm(Clock::now());
   if (due) due_known_ = true;
   wake_.notify_all();
 }
@@ -135,7 +134,7 @@ void Checkpointer::propose_if_due(Time now) {
 }
 
 Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
-  Time begin = steady_clock::now();
+  Time begin = Clock::now();
   CheckpointReport report;
   // Entries that are durable but not applied yet are in no frame, so a later request for them must not count
   // as done. A request arrives while its own entry, which changes nothing, is being applied: so that one
@@ -146,7 +145,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
   Status failure;
   const uint64_t corrupt_pages = databases_.repairer().pages_found();
   for (Database* database : databases_.databases()) {
-    Result<DatabaseCheckpoint> done = database->checkpoint(durable, steady_clock::now() + kLockWait);
+    Result<DatabaseCheckpoint> done = database->checkpoint(durable, Clock::now() + kLockWait);
     if (!done) {
       if (failure.is_ok()) failure = done.status();
       continue;
@@ -156,8 +155,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
     report.bytes += done->cost.bytes;
   }
   databases_.repairer().maybe_read_again(corrupt_pages);
-  report.duration_us =
-      std::chrono::duration_cast<std::chrono::microseconds>(steady_clock::now() - begin).count();
+  report.duration_us = std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - begin).count();
   if (report.pages > 0) replicator_.checkpoint_done();
   if (!failure) return failure;
   return report;
@@ -171,7 +169,7 @@ void Checkpointer::run() {
     } catch (const std::bad_alloc&) {
       // The request is still there, and is tried again.
       MutexLock lock(mutex_);
-      retry_at_ = steady_clock::now() + kRetryInterval;
+      retry_at_ = Clock::now() + kRetryInterval;
       for (const Time until = retry_at_; !stopping_ && wake_.wait_until(mutex_, until);) {
       }
     }
@@ -187,10 +185,10 @@ void Checkpointer::work() {
       for (Database* database : databases_.databases()) database->file_watcher().restore();
       continue;
     }
-    const Time now = steady_clock::now();
+    const Time now = Clock::now();
     if (requested_ > report_.index && now >= next_attempt()) {
       serve_request();
-      last_attempt = steady_clock::now();
+      last_attempt = Clock::now();
       continue;
     }
     {
@@ -223,7 +221,7 @@ void Checkpointer::serve_request() {
     left = databases_.pending_frames();
   }
   ended_ = begun_;
-  const Time now = steady_clock::now();
+  const Time now = Clock::now();
   if (left.frames > 0) arm(now);
   if (CheckpointSchedule::are_many(left)) due_known_ = true;
   if (result) {

@@ -146,13 +146,13 @@ void Repairer::resync_all() {
     differences = differences_;
   }
   for (auto& [database, difference] : differences) {
-    if (std::chrono::steady_clock::now() < difference.retry_at) continue;
+    if (Clock::now() < difference.retry_at) continue;
     const bool is_renewed = resync_copy(*database, difference);
     MutexLock lock(mutex_);
     Difference& known = differences_.at(database);
     if (!is_renewed) {
       known.leads_since = difference.leads_since;
-      known.retry_at = std::chrono::steady_clock::now() + kRetryInterval;
+      known.retry_at = Clock::now() + kRetryInterval;
       continue;
     }
     // The new copy may be quarantined already, as by the end of a transaction whose first fragments were
@@ -177,7 +177,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
     return true;
   }
   base::queue_log(path + " could not be got anew yet: " + resynced.message());
-  const auto now = std::chrono::steady_clock::now();
+  const auto now = Clock::now();
   // A leader may fetch a file that was lost before its start, so it need not wait for a successor (Resync).
   const bool needs_successor = databases_.write_term() != 0 && !database.versions().file().is_lost();
   difference.leads_since = needs_successor ? std::min(difference.leads_since, now) : Deadline::max();
@@ -208,20 +208,20 @@ void Repairer::resync_overwritten(Database& database, const Status& reason) {
   if (!database.availability()) return;
   const uint64_t hash = database.versions().file().expected_hash(1);
   const Result<Bytes> answer = databases_.replicator().ask_others(
-      encode_page_question({database.id(), 1, hash}), std::chrono::steady_clock::now() + kAnswerTime);
+      encode_page_question({database.id(), 1, hash}), Clock::now() + kAnswerTime);
   if (answer || answer.status().code() == Code::kNotFound) databases_.quarantine(database, reason);
 }
 
 // Returns the last page that was looked at.
 Repairer::Page Repairer::repair_batch(Page first) {
   Database& database = *first.first;
-  const auto end = std::chrono::steady_clock::now() + kRepairBatchTime;
+  const auto end = Clock::now() + kRepairBatchTime;
   Batch batch;
   Page last = first;
   for (std::optional<Page> page = first; page && page->first == &database; page = next_after(page)) {
     if (!fetch_page(database, page->second, batch)) return {&database, UINT32_MAX};
     last = *page;
-    if (batch.size() == kRepairBatchPages || std::chrono::steady_clock::now() >= end) break;
+    if (batch.size() == kRepairBatchPages || Clock::now() >= end) break;
   }
   write_batch(database, batch);
   return last;
@@ -249,9 +249,8 @@ bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch
     batch.emplace_back(page_number, nullptr);
     return true;
   }
-  Result<Bytes> found =
-      databases_.replicator().ask_others(encode_page_question({database.id(), page_number, hash}),
-                                         std::chrono::steady_clock::now() + kAnswerTime);
+  Result<Bytes> found = databases_.replicator().ask_others(
+      encode_page_question({database.id(), page_number, hash}), Clock::now() + kAnswerTime);
   if (found) batch.emplace_back(page_number, std::make_shared<const Bytes>(std::move(*found)));
   return true;
 }

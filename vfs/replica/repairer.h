@@ -21,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "vfs/replica/verification.h"
 
@@ -60,8 +61,8 @@ class Repairer {
   struct Difference {
     Status reason;
     // Since when this node has led nevertheless; max: it does not lead.
-    std::chrono::steady_clock::time_point leads_since;
-    std::chrono::steady_clock::time_point retry_at{};
+    Deadline leads_since;
+    Deadline retry_at{};
     uint64_t reports = 0;
   };
   using Page = std::pair<Database*, uint32_t>;

@@ -11,8 +11,6 @@
 namespace dqlite::vfs {
 namespace {
 
-using std::chrono::steady_clock;
-
 constexpr int kAttemptsBesideApplier = 3;
 constexpr size_t kFetchBytes = 1 << 20;
 constexpr std::chrono::seconds kExportTime{10};
@@ -49,7 +47,7 @@ uint64_t Resync::needed_index() const {
 
 Status Resync::ask_for_export() {
   Result<Bytes> answer = databases_.replicator().ask_others(
-      encode_state_question({database_.id(), needed_index()}), steady_clock::now() + kExportTime);
+      encode_state_question({database_.id(), needed_index()}), Clock::now() + kExportTime);
   if (!answer) return answer.status();
   Result<StateSums> sums = decode_sums(*answer, export_id_);
   if (!sums) return sums.status();
@@ -123,7 +121,7 @@ Status Resync::fetch_missing() {
 Status Resync::fetch(const std::vector<uint32_t>& page_numbers, FrameList& list) {
   if (!goes_on_()) return {Code::kBusy, "the node is being ended"};
   Result<Bytes> pages = databases_.replicator().ask_others(
-      encode_exported_pages_question({export_id_, page_numbers}), steady_clock::now() + kExportTime);
+      encode_exported_pages_question({export_id_, page_numbers}), Clock::now() + kExportTime);
   if (!pages) return pages.status();
   const size_t size = sums_.state.page_size;
   if (pages->size() != page_numbers.size() * size) {
@@ -151,7 +149,7 @@ Status Resync::install() {
         {Code::kUnknown,
          "the copy of " + database_.name() + " was replaced before the entry's fate was known here"});
   }
-  return database_.replace_state(sums_.state, pages, steady_clock::now() + kResyncLockWait);
+  return database_.replace_state(sums_.state, pages, Clock::now() + kResyncLockWait);
 }
 
 }  // namespace dqlite::vfs

@@ -94,19 +94,19 @@ Result<Bytes> StateExports::begin_export(Database& database, uint64_t at_least) 
   }
   const uint64_t number = new_number();
   Bytes answer = encode_sums(number, (*state)->sums());
-  states_[number] = {std::move(*state), std::chrono::steady_clock::now()};
+  states_[number] = {std::move(*state), Clock::now()};
   return answer;
 }
 
 Result<Bytes> StateExports::read(const ExportedPages& pages) {
   const auto found = states_.find(pages.export_id);
   if (found == states_.end()) return Status(Code::kNotFound, "this member has lent no such state");
-  found->second.used_at = std::chrono::steady_clock::now();
+  found->second.used_at = Clock::now();
   return found->second.state->read(pages.page_numbers);
 }
 
 void StateExports::tidy() {
-  const auto limit = std::chrono::steady_clock::now() - kIdleTime;
+  const auto limit = Clock::now() - kIdleTime;
   std::erase_if(states_, [limit](const auto& exported) { return exported.second.used_at < limit; });
 }
 

@@ -12,6 +12,7 @@
 #include <memory>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "vfs/replica/verification.h"
 
 namespace dqlite::vfs {
@@ -56,7 +57,7 @@ class StateExports {
  private:
   struct Export {
     std::unique_ptr<StateExport> state;
-    std::chrono::steady_clock::time_point used_at;
+    Deadline used_at;
   };
   std::map<uint64_t, Export> states_;
 };

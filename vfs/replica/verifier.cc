@@ -17,8 +17,6 @@
 namespace dqlite::vfs {
 namespace {
 
-using std::chrono::steady_clock;
-
 constexpr std::chrono::milliseconds kLongestRest{20};
 
 // Lowers the priority of this thread alone. If the system refuses, it works at that of all others.
@@ -88,14 +86,14 @@ void Verifier::stop() {
 }
 
 bool Verifier::is_reading_due() const {
-  return !waiting_.empty() || (is_suspicious_ && steady_clock::now() >= calm_until_);
+  return !waiting_.empty() || (is_suspicious_ && Clock::now() >= calm_until_);
 }
 
 // May return without work.
 void Verifier::wait_for_work() {
   if (stopping_ || is_reading_due() || !short_questions_.empty()) return;
   if (!is_suspicious_ && exports_.empty()) return wake_.wait(mutex_);
-  const steady_clock::time_point tidy_at = steady_clock::now() + StateExports::kIdleTime;
+  const Deadline tidy_at = Clock::now() + StateExports::kIdleTime;
   wake_.wait_until(mutex_, is_suspicious_ ? std::min(calm_until_, tidy_at) : tidy_at);
 }
 
@@ -116,7 +114,7 @@ void Verifier::run() {
     }
     answer_short();
     exports_.tidy();
-    const auto begin = steady_clock::now();
+    const auto begin = Clock::now();
     if (reads) {
       Result<Bytes> answer = Status(Code::kFull, "out of memory");
       give([&](Result<Bytes> read) { answer = std::move(read); }, [this] { return read_all(); });
@@ -124,13 +122,13 @@ void Verifier::run() {
     }
     MutexLock lock(mutex_);
     is_reading_ = false;
-    const auto end = steady_clock::now();
-    if (reads) calm_until_ = end + std::min<steady_clock::duration>(kCalmFactor * (end - begin), kCalm);
+    const auto end = Clock::now();
+    if (reads) calm_until_ = end + std::min<Clock::duration>(kCalmFactor * (end - begin), kCalm);
   }
 }
 
 Result<Bytes> Verifier::read_all() {
-  rested_at_ = steady_clock::now();
+  rested_at_ = Clock::now();
   std::vector<CopyFinding> findings;
   for (Database* database : databases_.databases()) {
     if (database->id() == 0) continue;
@@ -168,8 +166,8 @@ Result<Bytes> Verifier::find_answer(const Question& question) {
 }
 
 Status Verifier::rest() {
-  const auto now = steady_clock::now();
-  const auto until = now + std::min<steady_clock::duration>(now - rested_at_, kLongestRest);
+  const auto now = Clock::now();
+  const auto until = now + std::min<Clock::duration>(now - rested_at_, kLongestRest);
   {
     MutexLock lock(mutex_);
     while (!stopping_ && wake_.wait_until(mutex_, until)) {
@@ -177,7 +175,7 @@ Status Verifier::rest() {
     if (stopping_) return {Code::kBusy, "the node is being ended"};
   }
   answer_short();
-  rested_at_ = steady_clock::now();
+  rested_at_ = Clock::now();
   return Status::ok();
 }
 

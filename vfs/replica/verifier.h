@@ -17,6 +17,7 @@
 #include <thread>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "vfs/replica/state_export.h"
 #include "vfs/replica/verification.h"
@@ -76,11 +77,10 @@ class Verifier {
   std::vector<ShortQuestion> short_questions_ DQLITE_GUARDED_BY(mutex_);
   bool is_suspicious_ DQLITE_GUARDED_BY(mutex_) = false;
   bool is_reading_ DQLITE_GUARDED_BY(mutex_) = false;
-  std::chrono::steady_clock::time_point calm_until_
-      DQLITE_GUARDED_BY(mutex_);  // no reading that nobody asked for before this time
+  Deadline calm_until_ DQLITE_GUARDED_BY(mutex_);  // no reading that nobody asked for before this time
   bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;
   std::thread thread_;
-  std::chrono::steady_clock::time_point rested_at_;  // used by the thread only, as are the exports
+  Deadline rested_at_;  // used by the thread only, as are the exports
   StateExports exports_;
 };
 
