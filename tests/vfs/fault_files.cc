@@ -248,7 +248,7 @@ void FaultDisk::touch(const std::string& path) {
   entries_.at(path)->changed = ++clock_;
 }
 
-void FaultDisk::rot(const std::string& path, uint64_t offset) {
+void FaultDisk::corrupt(const std::string& path, uint64_t offset) {
   Inode& inode = *entries_.at(path);
   inode.cache[offset] ^= 1;
   inode.durable[offset] ^= 1;

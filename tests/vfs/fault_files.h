@@ -51,7 +51,7 @@ class FaultDisk {
   [[nodiscard]] std::vector<std::string> paths() const;
   void touch(const std::string& path);  // changes only the ctime
   // Changes one byte on the disk and in the cache.
-  void rot(const std::string& path, uint64_t offset);
+  void corrupt(const std::string& path, uint64_t offset);
   void sync_all();  // makes everything durable
   void set_changed(const std::string& path, int64_t changed_ns) { entries_.at(path)->changed = changed_ns; }
 

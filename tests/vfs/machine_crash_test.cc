@@ -33,9 +33,9 @@ constexpr uint64_t kFewer = 1;
 constexpr TransactionLimits kSmall{8 << 10, 4 << 10, 2};
 
 // One life of a process on the machine.
-class Life {
+class ProcessRun {
  public:
-  Life(FaultDisk& disk, const std::string& directory, std::vector<LogEntry> log, uint64_t dropped = 0)
+  ProcessRun(FaultDisk& disk, const std::string& directory, std::vector<LogEntry> log, uint64_t dropped = 0)
       : files_(disk), locked_(files_), node_(directory, std::move(log), kSmall, locked_, dropped) {}
   TestNode& node() { return node_; }
 
@@ -165,29 +165,29 @@ TEST_GROUP(MachineCrash) {
     Ledger ledger;
     bool in_time = false;
     {
-      Life generation(disk, directory.path(), {});
+      ProcessRun process(disk, directory.path(), {});
       {
-        Sql sql(generation.node());
+        Sql sql(process.node());
         sql.run("PRAGMA page_size=1024; CREATE TABLE t(id INTEGER PRIMARY KEY, x); CREATE TABLE filler(x)");
-        Sql second(generation.node(), "second.db");
+        Sql second(process.node(), "second.db");
         second.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
-        Sql third(generation.node(), "third.db");
+        Sql third(process.node(), "third.db");
         third.run("CREATE TABLE t(x)");
       }
       disk.fail_call(call, Fault::kStop);
-      Workload(generation.node(), disk, ledger).run();
-      generation.node().cluster().wait_idle();
+      Workload(process.node(), disk, ledger).run();
+      process.node().cluster().wait_idle();
       in_time = disk.stopped();
-      log = generation.node().cluster().log();
-      durable = generation.node().cluster().droppable();
+      log = process.node().cluster().log();
+      durable = process.node().cluster().droppable();
     }
     power ? disk.lose_power() : disk.kill_processes();
     {
-      Life generation(disk, directory.path(), log, durable);
+      ProcessRun process(disk, directory.path(), log, durable);
       FaultDisk calm;
-      Life reference(calm, other_directory.path(), log);
-      check_equal(generation.node(), reference.node());
-      Sql sql(generation.node());
+      ProcessRun reference(calm, other_directory.path(), log);
+      check_equal(process.node(), reference.node());
+      Sql sql(process.node());
       const std::set<std::string> found = lines_of(sql.rows("SELECT id FROM t"));
       for (const std::string& id : ledger.acknowledged) CHECK_TRUE(found.contains(id));
       for (const std::string& id : found) {
@@ -195,7 +195,7 @@ TEST_GROUP(MachineCrash) {
       }
       // The database can still be written.
       sql.run("INSERT INTO t VALUES(1000, 'later')");
-      generation.node().checkpoint();
+      process.node().checkpoint();
     }
     return in_time;
   }
@@ -238,18 +238,18 @@ TEST(MachineCrash, B10_a_first_copy_stopped_at_any_call_leaves_a_node_that_takes
     for (const bool is_power : {true, false}) {
       FaultDisk disk(call);
       {
-        Life generation(disk, directory.path(), {});
-        CHECK_TRUE(generation.node().databases().open_database("app.db", true).is_ok());
+        ProcessRun process(disk, directory.path(), {});
+        CHECK_TRUE(process.node().databases().open_database("app.db", true).is_ok());
         disk.fail_call(call, Fault::kStop);
-        const Status installed = install(generation.node());
+        const Status installed = install(process.node());
         in_time = disk.stopped();
         CHECK_TRUE(in_time || installed.is_ok());
       }
       is_power ? disk.lose_power() : disk.kill_processes();
-      Life generation(disk, directory.path(), {});
-      const Status again = install(generation.node());
+      ProcessRun process(disk, directory.path(), {});
+      const Status again = install(process.node());
       if (!again) FAIL(again.message().c_str());
-      check_equal(generation.node(), sender);
+      check_equal(process.node(), sender);
     }
   }
   CHECK(call > 20);
@@ -292,19 +292,19 @@ TEST(MachineCrash, B10_an_installation_stopped_at_any_call_leaves_a_node_that_ta
   for (uint64_t call = 1; in_time; call += every_call() ? 1 : 3) {
     FaultDisk disk(call);
     {
-      Life generation(disk, directory.path(), old_log);
-      generation.node().checkpoint();
+      ProcessRun process(disk, directory.path(), old_log);
+      process.node().checkpoint();
       disk.fail_call(call, Fault::kStop);
-      const Status installed = install(generation.node());
+      const Status installed = install(process.node());
       in_time = disk.stopped();
       if (in_time) stops++;
       CHECK_TRUE(in_time || installed.is_ok());
     }
     call % 2 == 0 ? disk.kill_processes() : disk.lose_power();
-    Life generation(disk, directory.path(), {});
-    const Status again = install(generation.node());
+    ProcessRun process(disk, directory.path(), {});
+    const Status again = install(process.node());
     if (!again) FAIL(again.message().c_str());
-    check_equal(generation.node(), sender);
+    check_equal(process.node(), sender);
   }
   CHECK(stops > 20);
 }

@@ -122,7 +122,7 @@ TEST(OutOfMemory, B13_a_commit_in_parts_fails_whole_or_succeeds) {
   CHECK_EQUAL(node->databases().applied_point().index, node->databases().settled_point().index);
 }
 
-TEST(OutOfMemory, what_stands_on_a_proposal_fails_whole_or_succeeds) {
+TEST(OutOfMemory, what_depends_on_a_proposal_fails_whole_or_succeeds) {
   Sql sql(*node);
   Sql other(*node);
   BlockingWriteLock& write_lock = node->database().write_lock();

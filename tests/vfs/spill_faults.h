@@ -15,7 +15,7 @@ namespace dqlite::vfs::test {
 struct SpillFaults {
   std::atomic<bool> full{false};  // writes find no space
   std::atomic<bool> journals_full{false};
-  std::atomic<bool> rot{false};  // every read returns one wrong bit
+  std::atomic<bool> corrupt{false};  // every read returns one wrong bit
   std::atomic<size_t> writes{0};
 };
 
@@ -26,7 +26,7 @@ class FaultySpillFile : public ForwardingFile {
 
   Result<size_t> read(uint64_t offset, std::span<uint8_t> out) override {
     Result<size_t> got = ForwardingFile::read(offset, out);
-    if (got && faults_.rot && !out.empty()) out[out.size() / 2] ^= 1;
+    if (got && faults_.corrupt && !out.empty()) out[out.size() / 2] ^= 1;
     return got;
   }
   Status write(uint64_t offset, ByteView bytes) override {

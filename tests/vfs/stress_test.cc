@@ -64,14 +64,14 @@ struct Bank {
   TestNode node;
   Complaints complaints;
   std::mutex mutex;
-  std::map<int, Outcome> fates;  // by the transfer's id
+  std::map<int, Outcome> outcomes;  // by the transfer's id
   std::atomic<size_t> committed{0};
   std::atomic<size_t> unknown{0};
   std::atomic<int> writers_left{kWriters};
 
   void note(int id, Outcome outcome) {
     std::lock_guard lock(mutex);
-    fates[id] = outcome;
+    outcomes[id] = outcome;
     if (outcome == Outcome::kCommitted) committed++;
     if (outcome == Outcome::kUnknown) unknown++;
   }
@@ -220,11 +220,11 @@ TEST_GROUP(Stress) {
   TemporaryDirectory directory;
   TemporaryDirectory elsewhere;
 
-  void check_fates(Bank & bank, Sql & sql) {
+  void check_outcomes(Bank & bank, Sql & sql) {
     std::set<int> present;
     std::istringstream ids(sql.rows("SELECT id FROM transfer"));
     for (int id = 0; ids >> id;) present.insert(id);
-    for (const auto& [id, outcome] : bank.fates) {
+    for (const auto& [id, outcome] : bank.outcomes) {
       bool found = present.erase(id) > 0;
       if (outcome == Outcome::kCommitted && !found) FAIL("an acknowledged transaction is lost");
       if (outcome == Outcome::kRefused && found) FAIL("a refused transaction is there");
@@ -256,7 +256,7 @@ TEST(Stress, writers_readers_checkpoints_and_lost_leadership_keep_every_promise)
   bank.node.cluster().gain_leadership();
   Sql sql(bank.node);
   sql.run("DELETE FROM junk");
-  check_fates(bank, sql);
+  check_outcomes(bank, sql);
 
   TestNode follower(elsewhere.path(), bank.node.cluster().log());
   Sql on_follower(follower);

@@ -16,12 +16,12 @@ namespace {
 constexpr int kMixedWriters = 6;
 constexpr int kOfEachWriter = 60;  // transactions by each writer
 
-enum class MixedFate : uint8_t { kCommitted, kRefused, kUnknown };
+enum class MixedOutcome : uint8_t { kCommitted, kRefused, kUnknown };
 
 struct MixedWork {
   TestNode& node;
   std::mutex mutex;
-  std::map<int, MixedFate> fates;
+  std::map<int, MixedOutcome> outcomes;
   std::string complaints;
   std::atomic<int> writers_left{kMixedWriters};
   std::atomic<size_t> decided{0};
@@ -63,13 +63,13 @@ void write_on(MixedWork& shared, int writer) {
   for (int i = 0; i < kOfEachWriter; i++) {
     const int id = writer * 1000 + i + 1;
     const std::string text = mixed_transaction(static_cast<int>(random() % 6), id);
-    MixedFate outcome = MixedFate::kRefused;
+    MixedOutcome outcome = MixedOutcome::kRefused;
     for (;;) {
       const int code = sql.attempt(text);
       if (sqlite3_get_autocommit(sql.handle()) == 0) sql.attempt("ROLLBACK");
-      if (code == SQLITE_OK) outcome = MixedFate::kCommitted;
-      if (code == kLeadershipLost) outcome = MixedFate::kUnknown;
-      if (outcome != MixedFate::kRefused) break;
+      if (code == SQLITE_OK) outcome = MixedOutcome::kCommitted;
+      if (code == kLeadershipLost) outcome = MixedOutcome::kUnknown;
+      if (outcome != MixedOutcome::kRefused) break;
       if ((code & 0xff) == SQLITE_BUSY || code == kNotLeader) continue;
       if (code == kNotCommitted && random() % 2 == 0) continue;
       if (code == kNotCommitted) break;
@@ -80,7 +80,7 @@ void write_on(MixedWork& shared, int writer) {
     // This statement is not repeated, whatever its outcome.
     sql.attempt("INSERT INTO two.t(id) VALUES(-" + std::to_string(id) + ")");
     std::lock_guard lock(shared.mutex);
-    shared.fates[id] = outcome;
+    shared.outcomes[id] = outcome;
     shared.decided++;
   }
   shared.writers_left--;
@@ -121,10 +121,10 @@ TEST_GROUP(TwoDatabaseStress) {
     std::set<int> present;
     std::istringstream ids(sql.rows("SELECT id FROM t"));
     for (int id = 0; ids >> id;) present.insert(id);
-    for (const auto& [id, outcome] : shared.fates) {
+    for (const auto& [id, outcome] : shared.outcomes) {
       const bool found = present.contains(id);
-      if (outcome == MixedFate::kCommitted && !found) FAIL("an acknowledged transaction is lost");
-      if (outcome == MixedFate::kRefused && found) FAIL("a refused transaction is there");
+      if (outcome == MixedOutcome::kCommitted && !found) FAIL("an acknowledged transaction is lost");
+      if (outcome == MixedOutcome::kRefused && found) FAIL("a refused transaction is there");
     }
     STRCMP_EQUAL("",
                  sql.rows("SELECT id, other FROM main.t WHERE other NOT IN (SELECT id FROM two.t)").c_str());
@@ -136,7 +136,7 @@ TEST_GROUP(TwoDatabaseStress) {
   }
 };
 
-TEST(TwoDatabaseStress, refused_proposals_take_all_that_stands_on_them_and_nothing_else) {
+TEST(TwoDatabaseStress, refused_proposals_take_all_that_depends_on_them_and_nothing_else) {
   const TransactionLimits limits{.memory_bytes = 3 * 4096, .fragment_bytes = 9000, .fragments_in_flight = 2};
   TestNode node(directory.path(), {}, limits);
   Sql sql(node);

@@ -61,7 +61,7 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
   pending->name = name;
   pending->admit = std::move(admit);
   {
-    const HeldLocks turns(pending->parts, unchanged);
+    const HeldLocks locks(pending->parts, unchanged);
     for (const DatabaseCommit& part : pending->parts)
       pending->bytes += part.frames.size() * part.frames.front().size();
     pending->total_bytes = &size_bytes_;
@@ -94,8 +94,8 @@ Status Committer::check_paths(const std::vector<DatabaseCommit>& parts, Deadline
   const Deadline now = Clock::now();
   const Deadline half = now + (deadline - now) / 2;
   for (const DatabaseCommit& part : parts) {
-    if (Status placed = part.database->file_watcher().check(half); !placed)
-      return {Code::kNotCommitted, placed.message()};
+    if (Status checked = part.database->file_watcher().check(half); !checked)
+      return {Code::kNotCommitted, checked.message()};
   }
   return Status::ok();
 }

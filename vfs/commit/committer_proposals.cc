@@ -14,8 +14,8 @@ namespace dqlite::vfs {
 // Proposes the fragments of one set, with a limited number of them in flight.
 class Committer::FragmentSender {
  public:
-  FragmentSender(Committer& committer, uint64_t term, Clock::duration patience)
-      : committer_(committer), term_(term), patience_(patience) {}
+  FragmentSender(Committer& committer, uint64_t term, Clock::duration timeout)
+      : committer_(committer), term_(term), timeout_(timeout) {}
   // Gives the set up, unless it was closed.
   ~FragmentSender() {
     if (set_ != 0) committer_.give_up(set_);
@@ -65,7 +65,7 @@ class Committer::FragmentSender {
 
   Status wait_for_oldest() {
     Pending& oldest = *in_flight_.front();
-    if (!oldest.decided.wait_until(Clock::now() + patience_)) {
+    if (!oldest.decided.wait_until(Clock::now() + timeout_)) {
       return {Code::kNotCommitted,
               "the transaction was not committed: no majority confirmed a part of it in time"};
     }
@@ -76,15 +76,15 @@ class Committer::FragmentSender {
 
   Committer& committer_;
   const uint64_t term_;
-  const Clock::duration patience_;
+  const Clock::duration timeout_;
   uint64_t set_ = 0;
   uint32_t count_ = 0;
   std::deque<Handle> in_flight_;
 };
 
 Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline& deadline) {
-  const auto patience = deadline - Clock::now();
-  FragmentSender sender(*this, term, patience);
+  const auto timeout = deadline - Clock::now();
+  FragmentSender sender(*this, term, timeout);
   codec::Transaction transaction;
   std::vector<EncodedChange> held;  // may still go into one entry; one for each database
   size_t held_bytes = 0;
@@ -126,7 +126,7 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
     if (Status status = sender.finish(); !status) return status;
     transaction.set = proposal.id = pending->closed_set = sender.set();
     transaction.fragment_count = sender.count();
-    deadline = Clock::now() + patience;
+    deadline = Clock::now() + timeout;
   }
   proposal.payload = std::make_shared<const Bytes>(codec::encode(codec::Command(std::move(transaction))));
   if (pending->name != 0) {

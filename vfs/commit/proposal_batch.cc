@@ -7,17 +7,17 @@ namespace {
 
 // A batch leaves while a third of the writers are still in line, and two at least: they keep the turn busy
 // until the others come back.
-constexpr size_t kShortestLine = 2;
+constexpr size_t kShortestQueue = 2;
 
 }  // namespace
 
-bool ProposalBatch::propose(ReplicatedProposal proposal, size_t in_line, Deadline now) {
-  if (in_line < kShortestLine && !is_holding_) {
+bool ProposalBatch::propose(ReplicatedProposal proposal, size_t queued, Deadline now) {
+  if (queued < kShortestQueue && !is_holding_) {
     replicator_.propose(std::move(proposal));
     return false;
   }
   MutexLock lock(mutex_);
-  if (in_line >= kShortestLine && in_line > held_.size() / 2 && now >= paused_until_) {
+  if (queued >= kShortestQueue && queued > held_.size() / 2 && now >= paused_until_) {
     held_.push_back(std::move(proposal));
     added_at_ = now;
     return !is_holding_.exchange(true);

@@ -22,10 +22,10 @@ class ProposalBatch {
   ProposalBatch(Replicator& replicator, const LockTimings& timings, std::function<void(uint64_t)> lost)
       : replicator_(replicator), timings_(timings), lost_(std::move(lost)) {}
 
-  // Proposes after all that are held, or holds this one, too. `in_line`: writers that wait for the turn. True:
+  // Proposes after all that are held, or holds this one, too. `queued`: writers that wait for the turn. True:
   // it is the first that is held, and the caller must call `time_out` after `batch_delay`. If it throws,
   // this one was not proposed.
-  bool propose(ReplicatedProposal proposal, size_t in_line, Deadline now);
+  bool propose(ReplicatedProposal proposal, size_t queued, Deadline now);
   void time_out(uint64_t first_id, Deadline now);
   // Proposes all that are held, since somebody waits for their outcome.
   void send();

@@ -113,7 +113,7 @@ Status TransactionStage::wait_for_space(const std::function<Status()>& attempt) 
   if (status.code() != Code::kFull) return status;
   set_waiting_for(status.message());
   base::queue_log("what the cluster commits is applied here when there is space: " + status.message());
-  while (status.code() == Code::kFull && goes_on_()) {
+  while (status.code() == Code::kFull && is_running_()) {
     std::this_thread::sleep_for(limits_.space_interval);
     status = attempt();
   }

@@ -48,11 +48,14 @@ struct LogPoint {
 
 class TransactionStage {
  public:
-  // `goes_on`: false when the node has failed or stops; then nobody waits for disk space any more. Any
+  // `is_running`: false when the node has failed or stops; then nobody waits for disk space any more. Any
   // thread.
   TransactionStage(Files& files, std::string directory, const TransactionLimits& limits,
-                   std::function<bool()> goes_on)
-      : files_(files), directory_(std::move(directory)), limits_(limits), goes_on_(std::move(goes_on)) {}
+                   std::function<bool()> is_running)
+      : files_(files),
+        directory_(std::move(directory)),
+        limits_(limits),
+        is_running_(std::move(is_running)) {}
 
   // Called when an entry of this term is applied.
   void enter_term(uint64_t term);
@@ -114,7 +117,7 @@ class TransactionStage {
   Files& files_;
   const std::string directory_;
   const TransactionLimits& limits_;
-  const std::function<bool()> goes_on_;
+  const std::function<bool()> is_running_;
   std::map<uint64_t, Set> sets_;  // open ones, by id
   mutable Mutex mutex_;
   std::optional<LogPoint> retention_point_ DQLITE_GUARDED_BY(mutex_);

@@ -154,7 +154,7 @@ Result<SharedPage> Database::page_at(const CommitMark& (MemoryWal::*mark)() cons
     found = wal_.find(page_number, (wal_.*mark)());
     version = versions_.current();
   }
-  if (found.place != MemoryWal::Place::kFile) return found.page.load();
+  if (found.source != MemoryWal::Source::kFile) return found.page.load();
   auto page = std::make_shared<Bytes>(version->record().page_size);
   // No checkpoint changes the page meanwhile: it has no frame, and gets none while the caller has the
   // write turn or is the applier. Other callers may read a newer page: a connection that opens needs only the
@@ -179,14 +179,14 @@ Status Database::check_page(uint32_t page_number) {
   DatabaseFile& file = versions_.file();
   // Whatever is read after a failure may come from the kernel's cache, and not from the disk.
   if (!file.failure()) return {Code::kPoisoned, file.failure().message()};
-  if (Status placed = file_watcher_.check_now(); placed.code() == Code::kCorrupt) return placed;
+  if (Status checked = file_watcher_.check_now(); checked.code() == Code::kCorrupt) return checked;
   Bytes page(file.record().page_size);
   return file.read(page_number, page);
 }
 
 Status Database::repair(const std::vector<PageImage>& pages) {
   MutexLock work(file_watcher_.file_mutex());
-  if (Status placed = file_watcher_.check_now(); placed.code() == Code::kCorrupt) return placed;
+  if (Status checked = file_watcher_.check_now(); checked.code() == Code::kCorrupt) return checked;
   return versions_.file().repair(pages);
 }
 
@@ -405,8 +405,8 @@ void Database::replaced_by(const CheckpointRecord& record) {
 Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
   if (Status served = availability(); !served) return Status(Code::kBusy, served.message());
-  if (Status placed = file_watcher_.check_now(); !placed) {
-    return Status(placed.code() == Code::kCorrupt ? Code::kCorrupt : Code::kBusy, placed.message());
+  if (Status checked = file_watcher_.check_now(); !checked) {
+    return Status(checked.code() == Code::kCorrupt ? Code::kCorrupt : Code::kBusy, checked.message());
   }
   CheckpointPlan plan;
   const CheckpointRecord record = versions_.file().record();

@@ -85,7 +85,7 @@ class RecordStore {
   Status remove(RecordSlot slot);
   // Path of the page sums (page_sums.h).
   [[nodiscard]] std::string sums_path() const { return stem_ + ".sums"; }
-  // Path of the copy that waits for the database's own name (database_file_place.cc).
+  // Path of the copy that waits for the database's own name (database_file_path.cc).
   [[nodiscard]] std::string copy_path() const { return stem_ + ".file"; }
 
  private:

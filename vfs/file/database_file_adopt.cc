@@ -17,7 +17,7 @@ Status DatabaseFile::State::normalize_size() {
   const Result<FileHeader> before = read_file_header(*file);
   if (!before) return before.status();
   if (before->page_count != 0 && before->file_size % found.page_size == 0) return Status::ok();
-  if (Status status = lock->take_exclusive(Clock::now() + kOpenPatience); !status) return status;
+  if (Status status = lock->take_exclusive(Clock::now() + kOpenTimeout); !status) return status;
   const auto write_size = [this]() -> Status {
     // A stock connection in WAL mode may have changed the file until now.
     if (Status status = read_found(); !status) return status;
@@ -50,7 +50,7 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
   }
   if (Status status = reopen_if_deleted(); !status) return status;
   // A stock connection in WAL mode holds SHARED all its life, and never asks for RESERVED: so EXCLUSIVE.
-  if (Status status = lock->take_exclusive(Clock::now() + kOpenPatience); !status) return status;
+  if (Status status = lock->take_exclusive(Clock::now() + kOpenTimeout); !status) return status;
   if (Status status = check_adopted(first); !status) {
     Status released = lock->back_to_reserved();
     return released ? status : released;
@@ -79,7 +79,7 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
 
 // Creates the file again if it was deleted since it was found empty: nothing was lost but the name.
 Status DatabaseFile::State::reopen_if_deleted() {
-  if (!found.empty || is_in_place(*file)) return Status::ok();
+  if (!found.empty || is_at_path(*file)) return Status::ok();
   if (Status status = open_file(path.substr(directory.size() + 1), true); !status) return status;
   if (Status status = read_found(); !status) return status;
   if (found.empty) return Status::ok();

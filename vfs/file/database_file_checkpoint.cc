@@ -227,7 +227,7 @@ Result<CheckpointCost> DatabaseFile::State::move_to(const CheckpointRecord& next
     return status;
   }
   try {
-    look_for_damage(pages.numbers);
+    check_for_damage(pages.numbers);
   } catch (const std::bad_alloc&) {
     // Whoever reads a damaged page finds it, too.
   }
@@ -236,7 +236,7 @@ Result<CheckpointCost> DatabaseFile::State::move_to(const CheckpointRecord& next
 
 // Tells the rot watcher if another program wrote over the file or truncated it during the copy, which has
 // given the file its stamp and size again. A truncation shows in the last page that was not `written`.
-void DatabaseFile::State::look_for_damage(const std::vector<uint32_t>& written) {
+void DatabaseFile::State::check_for_damage(const std::vector<uint32_t>& written) {
   (void)check_page1();
   uint32_t last = record.page_count;
   while (last > 1 && (sums.of(last) == 0 || std::binary_search(written.begin(), written.end(), last))) last--;

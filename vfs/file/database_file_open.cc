@@ -14,7 +14,7 @@ namespace {
 
 constexpr uint64_t kWalHeaderSize = 32;  // a WAL of this size is empty
 
-const char kHowToGoOn[] =
+const char kRemedy[] =
     "Put the file back as it was. If this node is one of several, remove the member with dqlite_remove() on "
     "another node, move the whole directory away and join again with an empty one; if it is the only one, move dqlite-node away alone: the file as it is becomes "
     "the first state of a new cluster";
@@ -69,7 +69,7 @@ bool is_same_state(const FileInfo& left, const FileInfo& right) {
 
 Status foreign_journal(const std::string& journal_path, const std::string& path) {
   return {Code::kRefused, journal_path + " is the rollback journal of another program: it wrote to " + path +
-                              " while no node ran, and was cut off. " + kHowToGoOn};
+                              " while no node ran, and was cut off. " + kRemedy};
 }
 
 }  // namespace
@@ -90,7 +90,7 @@ Status DatabaseFile::State::open_file(const std::string& name, bool create) {
   }
   lock.reset();  // first, since the new lock may be on the same file
   lock = std::make_unique<FileLock>(file);
-  return lock->take_reserved(Clock::now() + kOpenPatience);
+  return lock->take_reserved(Clock::now() + kOpenTimeout);
 }
 
 Status DatabaseFile::State::open_recorded(uint64_t database) {
@@ -110,13 +110,13 @@ Status DatabaseFile::State::open_recorded(uint64_t database) {
   const std::string& name = whole.back().record.name;
   Status opened = open_file(name, create && !*copy);
   if (opened.code() == Code::kNotFound && *copy) {
-    if (Status returned = finish_return(); !returned) return returned;
+    if (Status returned = finish_restore(); !returned) return returned;
     opened = open_file(name, false);
   }
   if (opened.code() == Code::kNotFound) {
     return {Code::kRefused, "the database file " + path + " is missing, its checkpoint record is there. " +
                                 "If it was deleted to begin anew, delete " + node_directory +
-                                " as well. Otherwise: " + kHowToGoOn};
+                                " as well. Otherwise: " + kRemedy};
   }
   if (!opened) return opened;
   Status recovered = recover(*records_found);
@@ -130,7 +130,7 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
   if (*wal) {
     return {Code::kRefused,
             wal_path + " holds transactions that another program wrote to " + path +
-                " while no node ran. If they may be lost, remove that file; otherwise: " + kHowToGoOn};
+                " while no node ran. If they may be lost, remove that file; otherwise: " + kRemedy};
   }
   auto empty_wal = files.exists(wal_path);
   if (!empty_wal) return empty_wal.status();
@@ -141,7 +141,7 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
   if (must_write) {
     // A stock connection may be rolling the file back at this moment: it holds EXCLUSIVE then, and deletes
     // the journal.
-    if (Status status = lock->take_exclusive(Clock::now() + kOpenPatience); !status) return status;
+    if (Status status = lock->take_exclusive(Clock::now() + kOpenTimeout); !status) return status;
     journal = inspect_journal(files, journal_path);
     if (!journal) return journal.status();
   }
@@ -179,7 +179,7 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
       return {Code::kRefused,
               "another program changed " + path + " while no node ran: its header bears the stamp " +
                   std::to_string(header->stamp) + ", expected " +
-                  std::to_string(codec::stamp_of(older.record.index)) + damage + ". " + kHowToGoOn};
+                  std::to_string(codec::stamp_of(older.record.index)) + damage + ". " + kRemedy};
     case Recovery::kGiveUp:
       return {Code::kCorrupt, path + " was left in the middle of a checkpoint, and " + journal->damage +
                                   damage + "; this copy of the database needs to be fetched anew"};
@@ -201,7 +201,7 @@ Status DatabaseFile::State::verify(const StoredRecord& kept, Recovery recovery) 
   if (info->size_bytes != size_of(wanted)) {
     return {Code::kRefused, "another program changed " + path + " while no node ran: it has " +
                                 std::to_string(info->size_bytes) + " bytes, expected " +
-                                std::to_string(size_of(wanted)) + ". " + kHowToGoOn};
+                                std::to_string(size_of(wanted)) + ". " + kRemedy};
   }
   const bool rolled_back = recovery == Recovery::kRollBack;
   const bool keep = recovery == Recovery::kKeepOlder || recovery == Recovery::kKeepNewer;
@@ -218,7 +218,7 @@ Status DatabaseFile::State::verify(const StoredRecord& kept, Recovery recovery) 
                   " left: its pages add up to " + std::to_string(total) + ", expected " +
                   std::to_string(wanted.checksum) +
                   (keep ? ". Another program changed it while no node ran, or the disk did. " : ". ") +
-                  kHowToGoOn};
+                  kRemedy};
     }
   }
   record = wanted;
@@ -260,7 +260,7 @@ Status DatabaseFile::State::undo_adoption() {
   auto journal = inspect_journal(files, journal_path);
   if (!journal) return journal.status();
   if (journal->state == JournalState::kNone || journal->state == JournalState::kInert) return Status::ok();
-  if (Status status = lock->take_exclusive(Clock::now() + kOpenPatience); !status) return status;
+  if (Status status = lock->take_exclusive(Clock::now() + kOpenTimeout); !status) return status;
   journal = inspect_journal(files, journal_path);
   if (!journal) return journal.status();
   if (journal->state == JournalState::kNone) return lock->back_to_reserved();

@@ -21,7 +21,7 @@ namespace dqlite::vfs {
 
 // How long an open or an adoption waits for other programs to release the file: enough for a rollback that a
 // stock connection has begun. A program that keeps the file longer is named in the sentence.
-constexpr auto kOpenPatience = std::chrono::milliseconds(500);
+constexpr auto kOpenTimeout = std::chrono::milliseconds(500);
 // Adjacent pages are read and written in runs of up to this many bytes.
 constexpr size_t kRunBytes = 256 * 1024;
 
@@ -58,7 +58,7 @@ struct DatabaseFile::State {
   // Reads the whole file and returns the sums of its pages.
   Result<PageSums> sum_pages(uint32_t page_size, uint32_t page_count);
 
-  // Replacing a file that was changed while no node ran (database_file_aside.cc).
+  // Replacing a file that was changed while no node ran (database_file_move_aside.cc).
   Status open_or_move_aside(uint64_t database);
   bool is_foreign(const Status& refusal);
   bool has_pages_of_record();
@@ -69,7 +69,7 @@ struct DatabaseFile::State {
   Status check_next(const CheckpointRecord& next) const;
   Status check_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages) const;
   Status check_page1();
-  void look_for_damage(const std::vector<uint32_t>& written);
+  void check_for_damage(const std::vector<uint32_t>& written);
   Status check_beside();
   Result<size_t> read_old(uint64_t offset, std::span<uint8_t> out, size_t size);
   Result<NewPages> compare_all(const CheckpointRecord& next, const PageSource& source);
@@ -87,15 +87,15 @@ struct DatabaseFile::State {
   void write_hints(const std::vector<uint32_t>* changed);
   Status begin_repair();
 
-  // Restoring the name of a file that others deleted or replaced (database_file_place.cc).
-  bool is_in_place(DataFile& opened) const;
+  // Restoring the name of a file that others deleted or replaced (database_file_path.cc).
+  bool is_at_path(DataFile& opened) const;
   Result<bool> ensure_path();
   Status check_kept();
   Status remove_if_empty();
   Status save_copy(bool restamps = false);
-  Status put_copy_back();
+  Status restore_copy();
   [[nodiscard]] Status taken_by_another() const;
-  Status finish_return();
+  Status finish_restore();
 
   // Replacing an empty file by another one (database_file_take.cc).
   Status prepare(DataFile& arrived, const std::string& arrived_path, const CheckpointRecord& next);

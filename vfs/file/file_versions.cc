@@ -59,7 +59,7 @@ Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, s
   const bool is_there = file_->read_run(first_page, out);
   std::atomic_thread_fence(std::memory_order_acquire);  // as in `read`
   if (is_there && (!version.is_replaced_.load(std::memory_order_relaxed) ||
-                   were_in_place(version, first_page, out.size() / page_size))) {
+                   were_untouched(version, first_page, out.size() / page_size))) {
     return Status::ok();
   }
   for (; !out.empty(); out = out.subspan(page_size)) {
@@ -68,7 +68,7 @@ Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, s
   return Status::ok();
 }
 
-bool FileVersions::were_in_place(const FileVersion& version, uint32_t first_page, size_t count) const {
+bool FileVersions::were_untouched(const FileVersion& version, uint32_t first_page, size_t count) const {
   MutexLock lock(mutex_);
   bool is_kept = false;
   for (size_t i = 0; i < count && !is_kept; i++) {

@@ -130,7 +130,7 @@ class FileVersions {
   // True if the file was replaced as a whole since `version`.
   [[nodiscard]] bool is_lost(const FileVersion& version) const DQLITE_REQUIRES(mutex_);
   // True if none of these pages had been overwritten when they were read just before.
-  [[nodiscard]] bool were_in_place(const FileVersion& version, uint32_t first_page, size_t count) const;
+  [[nodiscard]] bool were_untouched(const FileVersion& version, uint32_t first_page, size_t count) const;
 
   // Merges versions that nobody has pinned into the one before: that keeps a page only once, however often it
   // was overwritten since.

@@ -27,12 +27,12 @@ PageCache& PageCache::shared() {
 
 SharedBytes PageCache::find(uint64_t file, uint32_t page_number, uint64_t hash) {
   const Key key{file, page_number};
-  const size_t number = place_of(key);
+  const size_t number = slot_of(key);
   Shard& shard = shards_[number % kShards];
   MutexLock lock(shard.mutex);
-  if (shard.places.empty()) return nullptr;
-  const Place& place = shard.places[number / kShards];
-  return place.held == key && place.hash == hash ? place.page : nullptr;
+  if (shard.slots.empty()) return nullptr;
+  const Slot& slot = shard.slots[number / kShards];
+  return slot.held == key && slot.hash == hash ? slot.page : nullptr;
 }
 
 bool PageCache::read(uint64_t file, uint32_t page_number, uint64_t hash, std::span<uint8_t> out) {
@@ -44,42 +44,42 @@ bool PageCache::read(uint64_t file, uint32_t page_number, uint64_t hash, std::sp
 
 void PageCache::missed(uint64_t file, uint32_t page_number, uint64_t hash, ByteView page) {
   const Key key{file, page_number};
-  const size_t number = place_of(key);
+  const size_t number = slot_of(key);
   Shard& shard = shards_[number % kShards];
   MutexLock lock(shard.mutex);
   try {
-    shard.places.resize(kPlaces / kShards);
+    shard.slots.resize(kSlots / kShards);
   } catch (const std::bad_alloc&) {
     return;
   }
-  Place& place = shard.places[number / kShards];
-  if (place.missed != key) {
-    place.missed = key;
+  Slot& slot = shard.slots[number / kShards];
+  if (slot.missed != key) {
+    slot.missed = key;
     return;
   }
-  const size_t before = place.size_bytes();
+  const size_t before = slot.size_bytes();
   if (size_bytes_.fetch_add(page.size()) + page.size() > kMaxBytes + before) {
     size_bytes_ -= page.size();
     return;
   }
   try {
-    place.page = copy_of(page);
+    slot.page = copy_of(page);
   } catch (const std::bad_alloc&) {  // the page is read from the file again then
     size_bytes_ -= page.size();
     return;
   }
   size_bytes_ -= before;
-  place.held = key;
-  place.hash = hash;
+  slot.held = key;
+  slot.hash = hash;
 }
 
 void PageCache::forget(uint64_t file) {
   for (Shard& shard : shards_) {
     MutexLock lock(shard.mutex);
-    for (Place& place : shard.places) {
-      if (place.held.file != file) continue;
-      size_bytes_ -= place.size_bytes();
-      place = {};
+    for (Slot& slot : shard.slots) {
+      if (slot.held.file != file) continue;
+      size_bytes_ -= slot.size_bytes();
+      slot = {};
     }
   }
 }

@@ -36,7 +36,7 @@ class PageCache {
   [[nodiscard]] size_t size_bytes() const { return size_bytes_; }
 
  private:
-  static constexpr size_t kPlaces = kMaxBytes / 4096;
+  static constexpr size_t kSlots = kMaxBytes / 4096;
   static constexpr size_t kShards = 64;
 
   struct Key {
@@ -44,7 +44,7 @@ class PageCache {
     uint32_t page_number = 0;
     bool operator==(const Key&) const = default;
   };
-  struct Place {
+  struct Slot {
     Key held;
     uint64_t hash = 0;
     SharedBytes page;
@@ -55,11 +55,11 @@ class PageCache {
   // Every kShards-th place. They are made at the first miss, since a short process reads few pages.
   struct alignas(64) Shard {
     Mutex mutex;
-    std::vector<Place> places DQLITE_GUARDED_BY(mutex);
+    std::vector<Slot> slots DQLITE_GUARDED_BY(mutex);
   };
 
   // Neighbours in a file have different slots.
-  static size_t place_of(const Key& key) { return (key.file * 1021 + key.page_number) % kPlaces; }
+  static size_t slot_of(const Key& key) { return (key.file * 1021 + key.page_number) % kSlots; }
 
   std::array<Shard, kShards> shards_;
   std::atomic<size_t> size_bytes_{0};

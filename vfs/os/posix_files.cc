@@ -108,7 +108,7 @@ int create_other_file(const std::string& path) {
 
 class PosixFile : public DataFile {
  public:
-  // `is_database`: the file may be unlinked while it is open, and vfs/file/database_file_place.cc restores
+  // `is_database`: the file may be unlinked while it is open, and vfs/file/database_file_path.cc restores
   // its name.
   PosixFile(std::string path, int descriptor, bool is_database = false)
       : path_(std::move(path)), is_database_(is_database), slot_(open_files.add(descriptor)) {}

@@ -137,15 +137,15 @@ bool MemoryWal::cut_off(const std::vector<CommitMark>& shrinks, uint32_t page_nu
 }
 
 MemoryWal::Found MemoryWal::find(uint32_t page_number, const CommitMark& mark) const {
-  if (page_number == 0 || page_number > mark.page_count) return {Place::kNone, {}};
+  if (page_number == 0 || page_number > mark.page_count) return {Source::kNone, {}};
   const uint64_t sequence = newest_frame(page_number, mark.sequence);
   if (sequence > checkpointed()) {
-    if (cut_off(shrinks_, page_number, sequence, mark.sequence)) return {Place::kZeros, {}};
-    return {Place::kFrame, frame(sequence)};
+    if (cut_off(shrinks_, page_number, sequence, mark.sequence)) return {Source::kZeros, {}};
+    return {Source::kFrame, frame(sequence)};
   }
   bool in_file = page_number <= marks_.front().page_count;
-  if (!in_file || cut_off(shrinks_, page_number, checkpointed(), mark.sequence)) return {Place::kZeros, {}};
-  return {Place::kFile, {}};
+  if (!in_file || cut_off(shrinks_, page_number, checkpointed(), mark.sequence)) return {Source::kZeros, {}};
+  return {Source::kFile, {}};
 }
 
 std::vector<PageImage> MemoryWal::changes_until(const CommitMark& mark) const {

@@ -63,14 +63,14 @@ inline bool is_same_content(const CommitMark& a, const CommitMark& b) {
 
 class MemoryWal {
  public:
-  enum class Place : uint8_t {
+  enum class Source : uint8_t {
     kFrame,  // in `page`
     kZeros,  // in range, and not written since it came into range
     kFile,   // in the file, as of the last checkpoint
     kNone,   // above the end of the database
   };
   struct Found {
-    Place place = Place::kNone;
+    Source source = Source::kNone;
     PageImage page;
   };
 

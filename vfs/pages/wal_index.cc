@@ -25,13 +25,13 @@ uint32_t region_of(uint32_t frame) {
   return (frame + kFramesPerRegion - kFramesInFirst - 1) / kFramesPerRegion;
 }
 
-struct Place {
+struct Location {
   uint32_t region = 0;
   uint32_t position = 0;  // in the region, from 1
   uint32_t offset = 0;    // of the page number, in bytes
 };
 
-Place place_of(uint32_t frame) {
+Location location_of(uint32_t frame) {
   const uint32_t region = region_of(frame);
   const uint32_t before = region == 0 ? 0 : kFramesInFirst + (region - 1) * kFramesPerRegion;
   const uint32_t position = frame - before;
@@ -74,25 +74,25 @@ void WalIndex::clear() {
 }
 
 void WalIndex::append(uint32_t number, uint32_t page_number) {
-  const Place place = place_of(number);
-  auto* memory = static_cast<uint8_t*>(region(place.region));
-  std::memcpy(memory + place.offset, &page_number, 4);
+  const Location location = location_of(number);
+  auto* memory = static_cast<uint8_t*>(region(location.region));
+  std::memcpy(memory + location.offset, &page_number, 4);
   auto* hashes = reinterpret_cast<uint16_t*>(memory + kSlotOffset);
   uint32_t slot = (page_number * kHashFactor) & (kSlots - 1);
   while (hashes[slot] != 0) slot = (slot + 1) & (kSlots - 1);
-  hashes[slot] = static_cast<uint16_t>(place.position);
+  hashes[slot] = static_cast<uint16_t>(location.position);
 }
 
 void WalIndex::cut(uint32_t last) {
   // Frame numbers start at 1: for `last` 0 the place of frame 1 is taken, and cleared with the rest.
-  const Place place = place_of(std::max(last, 1U));
-  const uint32_t kept = last == 0 ? 0 : place.position;
-  for (size_t number = place.region + 1; number < regions_.size(); number++) {
+  const Location location = location_of(std::max(last, 1U));
+  const uint32_t kept = last == 0 ? 0 : location.position;
+  for (size_t number = location.region + 1; number < regions_.size(); number++) {
     std::memset(regions_[number].get(), 0, kRegionBytes);
   }
-  if (place.region >= regions_.size()) return;
-  uint8_t* memory = regions_[place.region].get();
-  const uint32_t first_free = place.offset + (last == 0 ? 0 : 4);
+  if (location.region >= regions_.size()) return;
+  uint8_t* memory = regions_[location.region].get();
+  const uint32_t first_free = location.offset + (last == 0 ? 0 : 4);
   std::memset(memory + first_free, 0, kSlotOffset - first_free);
   // Slots of the newest frames can be cleared: they are at the ends of the hash chains (walformat.html
   // 2.3.1).
@@ -103,10 +103,10 @@ void WalIndex::cut(uint32_t last) {
 }
 
 uint32_t WalIndex::page_number(uint32_t number) const {
-  const Place place = place_of(number);
+  const Location location = location_of(number);
   uint32_t found = 0;
-  if (number != 0 && place.region < regions_.size())
-    std::memcpy(&found, regions_[place.region].get() + place.offset, 4);
+  if (number != 0 && location.region < regions_.size())
+    std::memcpy(&found, regions_[location.region].get() + location.offset, 4);
   return found;
 }
 

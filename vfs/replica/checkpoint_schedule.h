@@ -44,7 +44,7 @@ class CheckpointSchedule {
   void set_quiet(Time::duration quiet) { quiet_ = quiet; }
   void frames_wait_since(Time now) { first_frame_at_ = newest_at_ = now; }
   // `newest`: index of the entry that was applied last.
-  void look(uint64_t newest, Time now) {
+  void note_applied(uint64_t newest, Time now) {
     if (newest != newest_) newest_at_ = now;
     newest_ = newest;
   }
@@ -59,7 +59,7 @@ class CheckpointSchedule {
     return pending.frames > 0 && now >= latest();
   }
   // Returns when to look again.
-  [[nodiscard]] Time next_look(bool many, Time now) const {
+  [[nodiscard]] Time next_check(bool many, Time now) const {
     return many ? std::min(latest(), std::max(now, proposed_at_ + interval_)) : latest();
   }
 

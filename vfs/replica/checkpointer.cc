@@ -25,7 +25,7 @@ constexpr milliseconds kDurableWait{2};
 constexpr milliseconds kGuestWait{1000};
 constexpr milliseconds kShortGuestWait{150};
 // A proposal that got lost is made again after this time.
-constexpr std::chrono::seconds kProposalLife{5};
+constexpr std::chrono::seconds kProposalTimeout{5};
 // Under load a checkpoint is due every second. Memory that is kept for the next one is freed when there was
 // none for this time.
 constexpr std::chrono::seconds kMemoryIsKept{3};
@@ -87,28 +87,28 @@ void Checkpointer::leadership_gained() {
   wake_.notify_all();
 }
 
-void Checkpointer::wait_for_guests(Time door_opens) {
+void Checkpointer::wait_for_guests(Time listening_at) {
   MutexLock lock(mutex_);
-  door_opens_ = door_opens;
+  listening_at_ = listening_at;
   wake_.notify_all();
 }
 
 Checkpointer::Time Checkpointer::next_attempt() const {
-  return std::max(retry_at_, door_opens_ + (due_known_ ? kShortGuestWait : kGuestWait));
+  return std::max(retry_at_, listening_at_ + (due_known_ ? kShortGuestWait : kGuestWait));
 }
 
 Checkpointer::Time Checkpointer::next_wake(Time now) const {
   if (requested_ > report_.index) return next_attempt();
   if (!armed_ || databases_.write_term() == 0) return Time::max();
-  if (proposed_) return proposed_at_ + kProposalLife;
-  return schedule_.next_look(due_known_, now);
+  if (proposed_) return proposed_at_ + kProposalTimeout;
+  return schedule_.next_check(due_known_, now);
 }
 
 void Checkpointer::propose_if_due(Time now) {
   {
     MutexLock lock(mutex_);
     if (!armed_ || databases_.write_term() == 0) return;
-    if (proposed_ && now < proposed_at_ + kProposalLife) return;
+    if (proposed_ && now < proposed_at_ + kProposalTimeout) return;
   }
   PendingFrames pending = databases_.pending_frames();
   const uint64_t newest = databases_.applied_point().index;
@@ -116,7 +116,7 @@ void Checkpointer::propose_if_due(Time now) {
   {
     MutexLock lock(mutex_);
     if (free) schedule_.set_free_bytes(*free);
-    schedule_.look(newest, now);
+    schedule_.note_applied(newest, now);
     if (!schedule_.is_due(pending, now)) {
       // The frames that made it due were checkpointed meanwhile. Without this the thread would look again at
       // once.

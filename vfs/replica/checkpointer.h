@@ -59,9 +59,9 @@ class Checkpointer {
   // Says what the newest attempt had to wait for; empty: nothing.
   [[nodiscard]] std::string waiting_for();
   [[nodiscard]] uint64_t completed();  // checkpoints since the start
-  // Carries no checkpoint out until a second after `door_opens`, so that guests of the last host can pin what
+  // Carries no checkpoint out until a second after `listening_at`, so that guests of the last host can pin what
   // they read [G8]. With many frames that time is shorter than any host lives that ends in order.
-  void wait_for_guests(Time door_opens);
+  void wait_for_guests(Time listening_at);
   // See CheckpointSchedule::set_quiet.
   void set_quiet(Time::duration quiet);
 
@@ -94,7 +94,7 @@ class Checkpointer {
   uint64_t begun_ DQLITE_GUARDED_BY(mutex_) = 0;  // attempts
   uint64_t ended_ DQLITE_GUARDED_BY(mutex_) = 0;
   Time retry_at_ DQLITE_GUARDED_BY(mutex_){};
-  Time door_opens_ DQLITE_GUARDED_BY(mutex_){};
+  Time listening_at_ DQLITE_GUARDED_BY(mutex_){};
   CheckpointSchedule schedule_ DQLITE_GUARDED_BY(mutex_);
   Time proposed_at_ DQLITE_GUARDED_BY(mutex_){};
   bool proposed_ DQLITE_GUARDED_BY(mutex_) = false;  // a checkpoint was proposed, and is not carried out yet

@@ -17,7 +17,7 @@ constexpr int kCreateAttempts = 60;
 // How often a write that waits for a leader looks whether another node leads.
 constexpr std::chrono::milliseconds kWatch{100};
 // How long the replacement of a file waits until stock SQLite does not read it any more.
-constexpr std::chrono::seconds kInstallPatience{5};
+constexpr std::chrono::seconds kInstallTimeout{5};
 
 // True if a change could not be decoded because of this node's copy: it is not the one that the change stands
 // on, or a page of it cannot be read.
@@ -92,13 +92,13 @@ void DatabaseSet::release_files() {
   for (Database* database : databases()) database->versions().file().release();
 }
 
-bool DatabaseSet::wait_timed_out(std::chrono::milliseconds patience) {
+bool DatabaseSet::wait_timed_out(std::chrono::milliseconds timeout) {
   if (replicator_->is_caught_up()) return false;
   const Deadline now = Clock::now();
   const Deadline first = first_of(first_wait_, now);
   const NodeState node_state = replicator_->node_state();
   const bool is_led = node_state == NodeState::kLeader || node_state == NodeState::kFollower;
-  const Deadline deadline = (is_led ? now : first) + patience;
+  const Deadline deadline = (is_led ? now : first) + timeout;
   return deadline > now && !replicator_->wait_caught_up(deadline);
 }
 
@@ -114,12 +114,12 @@ bool DatabaseSet::may_lead_soon() {
   return write_term() == 0 && (node_state == NodeState::kLeaderless || node_state == NodeState::kLeader);
 }
 
-void DatabaseSet::wait_for_leader(std::chrono::milliseconds patience, const AppBusyHandler& host) {
+void DatabaseSet::wait_for_leader(std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler) {
   if (!may_lead_soon()) return leaderless_.store(Deadline::min());
   const Deadline now = Clock::now();
-  const Deadline deadline = first_of(leaderless_, now) + patience;
+  const Deadline deadline = first_of(leaderless_, now) + timeout;
   await_leader(std::min(deadline, now + timings_.brief_wait));
-  while (may_lead_soon() && Clock::now() < deadline && host()) {
+  while (may_lead_soon() && Clock::now() < deadline && busy_handler()) {
   }
   await_leader(deadline);
 }
@@ -462,7 +462,7 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, const Database
   // old state.
   if (record.index <= (*database)->committed().file->record().index) return false;
   const uint64_t corrupt_pages = repairer_.pages_found();
-  Status replaced = (*database)->replace(record, source, Clock::now() + kInstallPatience);
+  Status replaced = (*database)->replace(record, source, Clock::now() + kInstallTimeout);
   repairer_.maybe_read_again(corrupt_pages);
   if (!replaced) return replaced;
   return true;
@@ -473,7 +473,7 @@ Status DatabaseSet::install_file(const CheckpointRecord& record, const std::stri
   MutexLock applying(applying_);
   Result<Database*> database = find_or_create(record);
   if (!database) return database.status();
-  return (*database)->take(record, path, std::move(hashes), Clock::now() + kInstallPatience);
+  return (*database)->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout);
 }
 
 void DatabaseSet::installed(Point last) {
@@ -482,20 +482,20 @@ void DatabaseSet::installed(Point last) {
   applied(last.index, last.term);
 }
 
-Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline, const AppBusyHandler& host) {
+Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline,
+                                                         const AppBusyHandler& busy_handler) {
   if (replicator_->node_state() == NodeState::kNew) return CheckpointReport{};  // nothing was written yet
   Result<uint64_t> index = replicator_->request_checkpoint(deadline);
   if (!index) return index.status();
-  if (!host) return checkpointer_->wait(*index, deadline);
+  if (!busy_handler) return checkpointer_->wait(*index, deadline);
   Result<CheckpointReport> report =
       checkpointer_->wait(*index, std::min(deadline, Clock::now() + timings_.brief_wait));
-  bool has_patience = true;
+  bool may_wait = true;
   while (report.status().code() == Code::kTimeout && Clock::now() < deadline) {
-    has_patience = has_patience && host();
+    may_wait = may_wait && busy_handler();
     // A reader in the way may be of this process, and need what the host keeps locked during this call.
-    if (!has_patience && !checkpointer_->waiting_for().empty()) break;
-    report =
-        checkpointer_->wait(*index, has_patience ? Clock::now() : std::min(deadline, Clock::now() + kWatch));
+    if (!may_wait && !checkpointer_->waiting_for().empty()) break;
+    report = checkpointer_->wait(*index, may_wait ? Clock::now() : std::min(deadline, Clock::now() + kWatch));
   }
   return report;
 }
@@ -503,15 +503,15 @@ Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline, cons
 Status DatabaseSet::checkpoint_locally(Deadline deadline) {
   checkpointer_->wait_for_guests({});
   // Checks the names of the files first: there may be nothing to checkpoint, which would check them as well.
-  Status displaced;
+  Status path_error;
   for (Database* database : databases()) {
-    Status placed = database->file_watcher().restore_at_exit();
-    if (displaced) displaced = std::move(placed);
+    Status checked = database->file_watcher().restore_at_exit();
+    if (path_error) path_error = std::move(checked);
   }
   uint64_t bound = checkpoint_bound();
-  if (!displaced) {
+  if (!path_error) {
     checkpointer_->try_all(bound, deadline);
-    return displaced;
+    return path_error;
   }
   checkpointer_->request(bound);
   return checkpointer_->wait(bound, deadline).status();

@@ -113,7 +113,7 @@ class DatabaseSet {
   // Lets a write wait while no leader is known, as after a restart or a failure: in its busy handler, and
   // without one here. The time counts from the first write that waited, so those that come later learn at
   // once that nobody leads.
-  void wait_for_leader(std::chrono::milliseconds patience, const AppBusyHandler& host);
+  void wait_for_leader(std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler);
   // Waits until this node may write, or another one leads.
   void await_leader(Deadline deadline);
 
@@ -131,17 +131,17 @@ class DatabaseSet {
   void quarantine(Database& database, const Status& reason);
 
   // --- any thread ---
-  // Asks for a checkpoint of the whole cluster, and waits until this node has carried it out. With `host` it
+  // Asks for a checkpoint of the whole cluster, and waits until this node has carried it out. With `busy_handler` it
   // waits in the busy handler; once that has no patience left, it does not wait for readers any more.
-  Result<CheckpointReport> checkpoint_cluster(Deadline deadline, const AppBusyHandler& host = {});
+  Result<CheckpointReport> checkpoint_cluster(Deadline deadline, const AppBusyHandler& busy_handler = {});
   // Moves what this node has applied and holds durably into its own files, without asking the cluster: for an
   // orderly end, after which stock SQLite finds it there. A database file that has lost its name does not
   // keep the others from that; the failure is returned.
   Status checkpoint_locally(Deadline deadline);
-  // Waits after a restart until this node knows as much as it had acknowledged before, for at most `patience`
+  // Waits after a restart until this node knows as much as it had acknowledged before, for at most `timeout`
   // [A2]. While nobody leads, that time is granted once and not to every caller, since SQLite repeats a
   // refused statement as long as its busy handler likes. True if there was something to wait for, in vain.
-  bool wait_timed_out(std::chrono::milliseconds patience);
+  bool wait_timed_out(std::chrono::milliseconds timeout);
   // Returns kBusy while this node joins a cluster and has not got the data of `database` yet.
   [[nodiscard]] Status has_state(Database& database);
   // Disk space that the next checkpoint may take at most, for its journal and the growth of the files.

@@ -166,11 +166,11 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   const std::string& path = database.versions().file().path();
   // A snapshot may have replaced the copy meanwhile.
   if (database.availability()) return true;
-  const auto goes_on = [this] {
+  const auto is_running = [this] {
     MutexLock lock(mutex_);
     return !stopping_;
   };
-  const Status resynced = Resync(databases_, database, goes_on).run();
+  const Status resynced = Resync(databases_, database, is_running).run();
   if (resynced) {
     base::queue_log(path + " was got anew from another member, and is served again");
     databases_.verifier().suspect();  // whatever damaged the file may have gone on while pages travelled
@@ -182,7 +182,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   const bool needs_successor = databases_.write_term() != 0 && !database.versions().file().is_lost();
   difference.leads_since = needs_successor ? std::min(difference.leads_since, now) : Deadline::max();
   const bool is_hopeless = resynced.code() == Code::kRefused || !database.versions().file().failure() ||
-                           now - kLeadingPatience >= difference.leads_since;
+                           now - kHandoverTimeout >= difference.leads_since;
   if (is_hopeless) {
     const Status reason(Code::kCorrupt,
                         difference.reason.message() + "; it cannot be got anew: " + resynced.message());

@@ -36,7 +36,7 @@ class Repairer {
   static constexpr std::chrono::seconds kRetryInterval{1};
   // How long a leader whose copy differs waits for another member to take over. After that the node stops.
   // Longer than the consensus waits between two attempts to hand over, which is 30 s at most.
-  static constexpr std::chrono::seconds kLeadingPatience{40};
+  static constexpr std::chrono::seconds kHandoverTimeout{40};
 
   explicit Repairer(DatabaseSet& databases) : databases_(databases) {}
   ~Repairer() { stop(); }

@@ -74,7 +74,7 @@ Status Resync::find_corrupt() {
   const uint64_t pages_at_once = std::max<uint64_t>(1, kFetchBytes / std::max<size_t>(1, size));
   Bytes run(pages_at_once * size);
   for (uint64_t first = 1; first <= record.page_count; first += pages_at_once) {
-    if (!goes_on_()) return {Code::kBusy, "the node is being ended"};
+    if (!is_running_()) return {Code::kBusy, "the node is being ended"};
     const uint64_t count = std::min(pages_at_once, record.page_count - first + 1);
     if (file.read_run(static_cast<uint32_t>(first), std::span(run).first(count * size))) continue;
     for (uint64_t number = first; number < first + count; number++) {
@@ -119,7 +119,7 @@ Status Resync::fetch_missing() {
 }
 
 Status Resync::fetch(const std::vector<uint32_t>& page_numbers, FrameList& list) {
-  if (!goes_on_()) return {Code::kBusy, "the node is being ended"};
+  if (!is_running_()) return {Code::kBusy, "the node is being ended"};
   Result<Bytes> pages = databases_.replicator().ask_others(
       encode_exported_pages_question({export_id_, page_numbers}), Clock::now() + kExportTime);
   if (!pages) return pages.status();

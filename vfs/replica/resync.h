@@ -26,9 +26,9 @@ class DatabaseSet;
 
 class Resync {
  public:
-  // `goes_on`: false when the node is ending.
-  Resync(DatabaseSet& databases, Database& database, std::function<bool()> goes_on)
-      : databases_(databases), database_(database), goes_on_(std::move(goes_on)) {}
+  // `is_running`: false when the node is ending.
+  Resync(DatabaseSet& databases, Database& database, std::function<bool()> is_running)
+      : databases_(databases), database_(database), is_running_(std::move(is_running)) {}
 
   // Ok: the database is served again. kRefused: there is no other member. Other failures may be temporary.
   Status run();
@@ -45,7 +45,7 @@ class Resync {
 
   DatabaseSet& databases_;
   Database& database_;
-  const std::function<bool()> goes_on_;
+  const std::function<bool()> is_running_;
   uint64_t export_id_ = 0;
   StateSums sums_;
   // True for each page, by number, that is not in the file as its hash says; empty: not known yet.

@@ -23,7 +23,7 @@ bool is_empty_here(DatabaseSet& databases, const CheckpointRecord& record) {
 }
 
 // Finds the database whose pages come first in the arrived file, if the file can become its own.
-std::optional<size_t> find_heir(DatabaseSet& databases, const SnapshotHeader& header) {
+std::optional<size_t> find_reusable(DatabaseSet& databases, const SnapshotHeader& header) {
   for (size_t i = 0; i < header.databases.size(); i++) {
     if (header.databases[i].page_count == 0) continue;
     return is_empty_here(databases, header.databases[i]) ? std::optional(i) : std::nullopt;
@@ -41,19 +41,19 @@ Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> 
     if (installed && *installed) moved++;
     return installed.status();
   };
-  const std::optional<size_t> heir = find_heir(databases, *header);
+  const std::optional<size_t> reusable = find_reusable(databases, *header);
   for (size_t i = 0; i < header->databases.size(); i++) {
-    if (i == heir) continue;  // last, since the pages of the others go with the file
+    if (i == reusable) continue;  // last, since the pages of the others go with the file
     if (Status status = copy(i); !status) return status;
   }
-  if (heir) {
+  if (reusable) {
     const std::string& directory = directory_of(databases);
-    Result<std::vector<uint64_t>> hashes = stream->hashes_of(*heir);
+    Result<std::vector<uint64_t>> hashes = stream->hashes_of(*reusable);
     if (!hashes) return hashes.status();
     // The descriptor of a database file may never be closed [V-C6]. Here it still can be, before the file
     // becomes one.
     stream.reset();
-    Status taken = databases.install_file(header->databases[*heir], IncomingStream::pages_path(directory),
+    Status taken = databases.install_file(header->databases[*reusable], IncomingStream::pages_path(directory),
                                           std::move(*hashes));
     if (taken) moved++;
     if (taken.code() == Code::kUnsupported) {
@@ -61,7 +61,7 @@ Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> 
           IncomingStream::open_complete(databases.files(), directory);
       if (!again) return again.status();
       stream = std::move(*again);
-      taken = copy(*heir);
+      taken = copy(*reusable);
     }
     if (!taken) return taken;
   }
@@ -157,11 +157,11 @@ Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::open(DatabaseSet& databa
   if (!stream) return stream.status();
   std::unique_ptr<SnapshotWriter> writer(new SnapshotWriter(databases, std::move(*stream)));
   if (!writer->stream_->is_empty()) return writer;
-  if (Status status = writer->copy_own_state(); !status) return status;
+  if (Status status = writer->copy_local_state(); !status) return status;
   return writer;
 }
 
-Status SnapshotWriter::copy_own_state() {
+Status SnapshotWriter::copy_local_state() {
   Result<std::unique_ptr<SnapshotReader>> own = SnapshotReader::open(databases_);
   // Nothing is taken from a copy that differs from the cluster's.
   if (own.status().code() == Code::kCorrupt) return Status::ok();

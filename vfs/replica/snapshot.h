@@ -85,7 +85,7 @@ class SnapshotWriter {
 
  private:
   SnapshotWriter(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream);
-  Status copy_own_state();
+  Status copy_local_state();
 
   DatabaseSet& databases_;
   std::unique_ptr<IncomingStream> stream_;

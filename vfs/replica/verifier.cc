@@ -86,7 +86,7 @@ void Verifier::stop() {
 }
 
 bool Verifier::is_reading_due() const {
-  return !waiting_.empty() || (is_suspicious_ && Clock::now() >= calm_until_);
+  return !waiting_.empty() || (is_suspicious_ && Clock::now() >= rescan_at_);
 }
 
 // May return without work.
@@ -94,7 +94,7 @@ void Verifier::wait_for_work() {
   if (stopping_ || is_reading_due() || !short_questions_.empty()) return;
   if (!is_suspicious_ && exports_.empty()) return wake_.wait(mutex_);
   const Deadline tidy_at = Clock::now() + StateExports::kIdleTime;
-  wake_.wait_until(mutex_, is_suspicious_ ? std::min(calm_until_, tidy_at) : tidy_at);
+  wake_.wait_until(mutex_, is_suspicious_ ? std::min(rescan_at_, tidy_at) : tidy_at);
 }
 
 void Verifier::run() {
@@ -123,7 +123,8 @@ void Verifier::run() {
     MutexLock lock(mutex_);
     is_reading_ = false;
     const auto end = Clock::now();
-    if (reads) calm_until_ = end + std::min<Clock::duration>(kCalmFactor * (end - begin), kCalm);
+    if (reads)
+      rescan_at_ = end + std::min<Clock::duration>(kRescanDelayFactor * (end - begin), kMaxRescanDelay);
   }
 }
 

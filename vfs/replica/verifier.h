@@ -28,10 +28,10 @@ class DatabaseSet;
 
 class Verifier {
  public:
-  // A reading that nobody asked for waits kCalmFactor times as long as the last one took, and kCalm at most:
+  // A reading that nobody asked for waits kRescanDelayFactor times as long as the last one took, and kMaxRescanDelay at most:
   // each takes time of the disk and room in the kernel's cache.
-  static constexpr int kCalmFactor = 20;
-  static constexpr std::chrono::minutes kCalm{10};
+  static constexpr int kRescanDelayFactor = 20;
+  static constexpr std::chrono::minutes kMaxRescanDelay{10};
 
   using Answer = std::function<void(Result<Bytes>)>;
 
@@ -77,7 +77,7 @@ class Verifier {
   std::vector<ShortQuestion> short_questions_ DQLITE_GUARDED_BY(mutex_);
   bool is_suspicious_ DQLITE_GUARDED_BY(mutex_) = false;
   bool is_reading_ DQLITE_GUARDED_BY(mutex_) = false;
-  Deadline calm_until_ DQLITE_GUARDED_BY(mutex_);  // no reading that nobody asked for before this time
+  Deadline rescan_at_ DQLITE_GUARDED_BY(mutex_);  // no reading that nobody asked for before this time
   bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;
   std::thread thread_;
   Deadline rested_at_;  // used by the thread only, as are the exports

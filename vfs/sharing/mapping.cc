@@ -13,7 +13,7 @@ namespace dqlite::vfs {
 namespace {
 
 // How often a wait for a commit looks whether there is another host.
-constexpr std::chrono::milliseconds kLookForHost{20};
+constexpr std::chrono::milliseconds kHostCheckInterval{20};
 constexpr uint64_t kPageNumbersAtOnce = 1 << 20;
 // The number of all guests' files in the PageCache. The hash tells their pages apart.
 constexpr uint64_t kGuestFiles = UINT64_MAX;
@@ -90,16 +90,16 @@ bool Mapping::wait_until(Deadline deadline, const std::function<bool(const Publi
   std::atomic<uint32_t>& is_awaited = published_.writable.is_awaited;
   while (!condition(state())) {
     if (!is_current() || Clock::now() >= deadline) return false;
-    const uint32_t ticket = SharedMemory::prepare_wait(is_awaited);
+    const uint32_t token = SharedMemory::prepare_wait(is_awaited);
     if (!condition(state()))
-      SharedMemory::wait(is_awaited, ticket, std::min(deadline, Clock::now() + kLookForHost));
+      SharedMemory::wait(is_awaited, token, std::min(deadline, Clock::now() + kHostCheckInterval));
   }
   return true;
 }
 
 bool Mapping::hold(ReaderSlot& slot, const PublishedState& state, uint64_t sequence) const {
   slot.writes.store(false, std::memory_order_relaxed);
-  slot.withdrawals.store(state.withdrawals, std::memory_order_relaxed);
+  slot.discards.store(state.discards, std::memory_order_relaxed);
   slot.committed.store(state.newest.sequence, std::memory_order_relaxed);
   slot.backfill.store(state.backfill, std::memory_order_relaxed);
   slot.sequence.store(sequence, std::memory_order_relaxed);
@@ -115,7 +115,7 @@ bool Mapping::is_in_ring(uint64_t sequence, size_t ring_size) const {
 }
 
 Status Mapping::check_valid(const ReaderSlot& slot, uint64_t sequence) const {
-  return sequence <= published_.valid_until(slot.withdrawals, slot.committed) ? Status::ok() : lost();
+  return sequence <= published_.valid_until(slot.discards, slot.committed) ? Status::ok() : lost();
 }
 
 Status Mapping::lost() const {
@@ -169,10 +169,10 @@ Result<PageImage> Mapping::ask_frame(const ReaderSlot& slot, const sharing::Read
 Result<PageImage> Mapping::frame(const ReaderSlot& slot, uint64_t sequence, uint32_t page_size,
                                  int timeout_ms) {
   if (published_.has_content[sequence % Published::kFrames] && memory_.size() >= sizeof(Published)) {
-    const uint8_t* place = published_.place(sequence, page_size);
+    const uint8_t* ring_page = published_.ring_page(sequence, page_size);
     PageImage frame(published_.page_numbers[sequence % Published::kFrames],
-                    std::make_shared<const Bytes>(place, place + page_size));
-    if (is_in_ring(sequence, Published::places(page_size))) {
+                    std::make_shared<const Bytes>(ring_page, ring_page + page_size));
+    if (is_in_ring(sequence, Published::ring_pages(page_size))) {
       if (Status valid = check_valid(slot, sequence); !valid) return valid;
       return frame;
     }

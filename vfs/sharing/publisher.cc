@@ -114,8 +114,8 @@ void Publisher::add_version(const PinnedVersion& file) {
 void Publisher::add_frames(const MemoryWal& wal) {
   const uint64_t tip = wal.tip().sequence;
   if (tip < state_.tip.sequence) {
-    published_.last_kept[++state_.withdrawals % Published::kStates] = tip;
-    published_.withdrawals = state_.withdrawals;
+    published_.last_kept[++state_.discards % Published::kStates] = tip;
+    published_.discards = state_.discards;
   }
   if (tip > published_.high_water) published_.high_water = tip;
   std::atomic_thread_fence(std::memory_order_release);
@@ -126,10 +126,10 @@ void Publisher::add_frames(const MemoryWal& wal) {
     const SharedPage page = frame.bytes();
     const bool fits = memory_.size() >= sizeof(Published) && page != nullptr &&
                       page->size() == state_.page_size &&
-                      tip - sequence < Published::places(state_.page_size);
+                      tip - sequence < Published::ring_pages(state_.page_size);
     published_.page_numbers[sequence % Published::kFrames].store(frame.number, std::memory_order_relaxed);
     published_.has_content[sequence % Published::kFrames].store(fits, std::memory_order_relaxed);
-    if (fits) std::memcpy(published_.place(sequence, state_.page_size), page->data(), page->size());
+    if (fits) std::memcpy(published_.ring_page(sequence, state_.page_size), page->data(), page->size());
   }
 }
 
@@ -203,7 +203,7 @@ void Publisher::visit_readers(const std::function<void(ReadSnapshot&)>& visit) {
     reader.writes = slot.writes.load();  // before the sequence, which a COMMIT raises first
     reader.backfill = slot.backfill;
     reader.sequence = slot.sequence;
-    reader.valid = published_.valid_until(slot.withdrawals, slot.committed);
+    reader.valid = published_.valid_until(slot.discards, slot.committed);
     visit(reader);
   });
   std::erase_if(versions_, [](const auto& numbered) { return !numbered.second.is_read; });

@@ -5,7 +5,7 @@
 //
 // 1. A guest writes its slot, and then checks that the state is still the newest. The host publishes a state,
 //    and then looks at the slots. So one of the two sees the other [G3].
-// 2. The host says what it is about to overwrite (`high_water`, `withdrawals`), and then does. A guest copies
+// 2. The host says what it is about to overwrite (`high_water`, `discards`), and then does. A guest copies
 //    first, and then looks [G4, G5].
 // 3. A page of the file counts if it has the hash that is noted here, and no checkpoint after the guest's
 //    version has written it [G6, G7, G56].
@@ -26,7 +26,7 @@ namespace dqlite::vfs {
 
 struct PublishedState {
   uint64_t number = 0;  // from 1
-  uint64_t withdrawals = 0;
+  uint64_t discards = 0;
   CommitMark newest;
   CommitMark tip;
   uint64_t backfill = 0;
@@ -64,7 +64,7 @@ struct Published {
   std::array<uint8_t, kWritableBytes - sizeof(Writable)> unused;
 
   std::atomic<uint64_t> number;  // of the newest state
-  std::atomic<uint64_t> withdrawals;
+  std::atomic<uint64_t> discards;
   std::atomic<uint64_t> high_water;  // the highest sequence ever
   std::atomic<uint64_t> is_retired;  // nothing more is published here
   std::atomic<uint64_t> own_until;   // the last frame that a thread of the host has proposed
@@ -79,15 +79,15 @@ struct Published {
   // The last frame that is still what it was after `seen` withdrawals, when `committed` was committed.
   [[nodiscard]] uint64_t valid_until(uint64_t seen, uint64_t committed) const {
     uint64_t valid = UINT64_MAX;
-    for (uint64_t next = seen + 1; next <= withdrawals; next++) {
+    for (uint64_t next = seen + 1; next <= discards; next++) {
       valid = std::min(valid, last_kept[next % kStates].load());
-      if (withdrawals - seen >= kStates - 1) return committed;
+      if (discards - seen >= kStates - 1) return committed;
     }
     return valid;
   }
-  [[nodiscard]] static size_t places(uint32_t page_size) { return kFrameBytes / page_size; }
-  [[nodiscard]] uint8_t* place(uint64_t sequence, uint32_t page_size) {
-    return content.data() + sequence % places(page_size) * page_size;
+  [[nodiscard]] static size_t ring_pages(uint32_t page_size) { return kFrameBytes / page_size; }
+  [[nodiscard]] uint8_t* ring_page(uint64_t sequence, uint32_t page_size) {
+    return content.data() + sequence % ring_pages(page_size) * page_size;
   }
 };
 
@@ -95,7 +95,7 @@ struct Published {
 struct alignas(64) ReaderSlot {
   std::atomic<bool> active;
   std::atomic<bool> writes;
-  std::atomic<uint64_t> withdrawals;
+  std::atomic<uint64_t> discards;
   std::atomic<uint64_t> committed;
   std::atomic<uint64_t> backfill;
   std::atomic<uint64_t> sequence;

@@ -80,10 +80,10 @@ void SharedMemory::discard(size_t kept) {
             MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, off_t{0});
 }
 
-void SharedMemory::wait(std::atomic<uint32_t>& word, uint32_t ticket, Deadline deadline) {
+void SharedMemory::wait(std::atomic<uint32_t>& word, uint32_t token, Deadline deadline) {
   const int64_t left = std::chrono::nanoseconds(deadline - Clock::now()).count();
   const timespec timeout{left / std::nano::den, left % std::nano::den};
-  if (left > 0) ::syscall(SYS_futex, &word, FUTEX_WAIT, ticket, &timeout);
+  if (left > 0) ::syscall(SYS_futex, &word, FUTEX_WAIT, token, &timeout);
 }
 
 void SharedMemory::wake(std::atomic<uint32_t>& word) {

@@ -42,7 +42,7 @@ class SharedMemory {
   // An event count: the lowest bit of `word` says that somebody waits. A waiter takes a ticket, looks at its
   // condition once more, and sleeps until the first `wake` after the ticket.
   static uint32_t prepare_wait(std::atomic<uint32_t>& word) { return word.fetch_or(1) | 1; }
-  static void wait(std::atomic<uint32_t>& word, uint32_t ticket, Deadline deadline);
+  static void wait(std::atomic<uint32_t>& word, uint32_t token, Deadline deadline);
   static void wake(std::atomic<uint32_t>& word);
 
  private:

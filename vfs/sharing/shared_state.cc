@@ -37,7 +37,7 @@ PublishedState SharedState::newest_state() {
 
 DatabaseView SharedState::view(const PublishedState& state, const CommitMark& mark) const {
   DatabaseView view;
-  view.epoch = mapping().first_epoch() + state.withdrawals;
+  view.epoch = mapping().first_epoch() + state.discards;
   view.mark = mark;
   view.committed = state.newest.sequence;
   view.backfill = state.backfill;
@@ -53,8 +53,8 @@ Status SharedState::has_state() {
   if (has_state_ || !node_->is_writable(true)) return Status::ok();
   if (said_of_state_ && mapping().is_current() && mapping().link()->wait_ended(Clock::now()))
     return *said_of_state_;
-  const std::chrono::milliseconds patience(said_of_state_ ? 0 : timeout_ms_);
-  Status answer = node_->wait(sharing::Wait::kHasState, database_.name(), Clock::now() + patience);
+  const std::chrono::milliseconds timeout(said_of_state_ ? 0 : timeout_ms_);
+  Status answer = node_->wait(sharing::Wait::kHasState, database_.name(), Clock::now() + timeout);
   if (!said_of_state_ || answer.code() != Code::kTimeout) said_of_state_ = std::move(answer);
   return *said_of_state_;
 }
@@ -112,7 +112,7 @@ DatabaseView SharedState::begin(WantsTip wants_tip) {
     follow_host();
     const PublishedState state = mapping().state();
     // The host may have been stopped between a withdrawal and the state after it.
-    const bool has_tip = mapping().is_current() && mapping().published().withdrawals == state.withdrawals;
+    const bool has_tip = mapping().is_current() && mapping().published().discards == state.discards;
     const CommitMark& mark = has_tip && wants_tip(state) ? state.tip : state.newest;
     if (!mapping().hold(*slot_, state, mark.sequence)) continue;
     page_size_ = state.page_size;
@@ -136,7 +136,7 @@ bool SharedState::begin_same_read(DatabaseView&) {
 std::optional<DatabaseView> SharedState::begin_read_again(const DatabaseView& shown) {
   if (!slot_->active) return std::nullopt;
   const PublishedState state = mapping().state();
-  if (shown.epoch != mapping().first_epoch() + state.withdrawals) return std::nullopt;
+  if (shown.epoch != mapping().first_epoch() + state.discards) return std::nullopt;
   DatabaseView again = shown;
   again.committed = state.newest.sequence;
   return again;
@@ -250,7 +250,7 @@ std::optional<DatabaseView> SharedState::committed_by(const CommitMark& mark) {
   const PublishedState state = mapping().state();
   if (!mapping().is_current() || valid() < slot_->sequence) return std::nullopt;
   slot_->committed = mark.sequence;
-  slot_->withdrawals = state.withdrawals;
+  slot_->discards = state.discards;
   slot_->sequence = mark.sequence;
   slot_->writes = false;
   page_size_ = state.page_size;

@@ -55,7 +55,7 @@ class SharedState final : public StateAccess {
  private:
   [[nodiscard]] Mapping& mapping() const { return *slot_.get_deleter().mapping; }
   [[nodiscard]] uint64_t valid() const {
-    return mapping().published().valid_until(slot_->withdrawals, slot_->committed);
+    return mapping().published().valid_until(slot_->discards, slot_->committed);
   }
   [[nodiscard]] bool is_unchanged() const;
   void follow_host();

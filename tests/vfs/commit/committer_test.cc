@@ -146,7 +146,7 @@ TEST(Committer, a_proposal_is_the_tip_at_once_and_published_before_commit_return
   CHECK_EQUAL(50U, node->database().committed().mark.index);
 }
 
-TEST(Committer, A1_one_after_the_other_each_names_the_proposal_it_stands_on) {
+TEST(Committer, A1_one_after_the_other_each_names_the_proposal_it_depends_on) {
   std::future<Status> first = commit(5);
   const uint64_t first_id = replicator.wait_for(0).id;
   wait_for_lock();
@@ -163,7 +163,7 @@ TEST(Committer, A1_one_after_the_other_each_names_the_proposal_it_stands_on) {
   CHECK_EQUAL(6, published());
 }
 
-TEST(Committer, A1_ii_what_stands_on_a_refused_proposal_goes_with_it_and_the_rest_stays) {
+TEST(Committer, A1_ii_what_depends_on_a_refused_proposal_goes_with_it_and_the_rest_stays) {
   std::future<Status> first = commit(5);
   const uint64_t first_id = replicator.wait_for(0).id;
   wait_for_lock();
@@ -197,7 +197,7 @@ TEST(Committer, A1_iii_nothing_gets_on_the_tip_in_another_term_than_it_was_compu
   CHECK_FALSE(node->database().has_proposed());
 }
 
-TEST(Committer, B14_the_proposal_names_what_each_database_stands_on_in_order) {
+TEST(Committer, B14_the_proposal_names_what_each_database_depends_on_in_order) {
   Sql second(*node, "second.db");
   second.run("CREATE TABLE t(x)");
   Database& other = node->database("second.db");
@@ -253,7 +253,7 @@ TEST(Committer, a_dropped_proposal_is_certainly_not_committed) {
   CHECK_FALSE(*committer->settle(proposal.id, 50, 7));  // no thread waits for it any more
 }
 
-TEST(Committer, A7_a_proposal_whose_fate_a_snapshot_hides_is_unknown_and_not_called_uncommitted) {
+TEST(Committer, A7_a_proposal_whose_outcome_a_snapshot_hides_is_unknown_and_not_called_uncommitted) {
   std::future<Status> status = commit(5);
   ReplicatedProposal proposal = replicator.wait_for(0);
   committer->drop(proposal.id, {Code::kUnknown, "a snapshot replaced the state"});
@@ -263,7 +263,7 @@ TEST(Committer, A7_a_proposal_whose_fate_a_snapshot_hides_is_unknown_and_not_cal
   CHECK_FALSE(*committer->settle(proposal.id, 50, 7));  // no thread waits for it any more
 }
 
-TEST(Committer, a_time_out_is_unknown_and_the_next_one_stands_on_it_all_the_same) {
+TEST(Committer, a_time_out_is_unknown_and_the_next_one_depends_on_it_all_the_same) {
   std::future<Status> status = commit(5, std::chrono::milliseconds(1));
   CHECK_TRUE(status.get().code() == Code::kUnknown);
   CHECK_EQUAL(5, on_tip());
@@ -272,7 +272,7 @@ TEST(Committer, a_time_out_is_unknown_and_the_next_one_stands_on_it_all_the_same
   CHECK_EQUAL(5, published());
 }
 
-TEST(Committer, A7_a_waiter_goes_on_waiting_until_its_entry_is_overwritten_or_committed) {
+TEST(Committer, A7_a_waiter_continues_waiting_until_its_entry_is_overwritten_or_committed) {
   std::future<Status> status = commit(5);
   ReplicatedProposal proposal = replicator.wait_for(0);
   node->cluster().lose_leadership(true);
@@ -290,7 +290,7 @@ TEST(Committer, a_node_that_stops_leaves_outcomes_unknown) {
   STRCMP_CONTAINS("the disk failed", told.message().c_str());
 }
 
-TEST(Committer, A1_frames_are_not_published_over_another_entry_than_they_stand_on) {
+TEST(Committer, A1_frames_are_not_published_over_another_entry_than_they_depend_on) {
   std::future<Status> status = commit(5);
   ReplicatedProposal proposal = replicator.wait_for(0);
   node->database().discard_all();  // happens when leadership is lost

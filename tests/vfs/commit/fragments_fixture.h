@@ -47,8 +47,8 @@ class PartsFixture : public Utest {
   FaultySpills files{faults};
   TransactionLimits limits{.memory_bytes = 3 * 4096, .fragment_bytes = 9000, .fragments_in_flight = 2};
 
-  std::unique_ptr<TestNode> node_in(const TemporaryDirectory& place, std::vector<LogEntry> log = {}) {
-    return std::make_unique<TestNode>(place.path(), std::move(log), limits, files);
+  std::unique_ptr<TestNode> node_in(const TemporaryDirectory& where, std::vector<LogEntry> log = {}) {
+    return std::make_unique<TestNode>(where.path(), std::move(log), limits, files);
   }
   // Returns a log with a table and a large transaction. It ends with the entry that commits it.
   std::vector<LogEntry> log_with_parts() {

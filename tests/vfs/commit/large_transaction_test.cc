@@ -60,7 +60,7 @@ TEST(LargeTransaction, pages_that_do_not_fit_in_memory_are_read_back_and_committ
   STRCMP_EQUAL("ok", other.value("PRAGMA integrity_check").c_str());
 }
 
-TEST(LargeTransaction, a_reader_of_before_a_checkpoint_goes_on_with_the_frames) {
+TEST(LargeTransaction, a_reader_of_before_a_checkpoint_continues_with_the_frames) {
   Sql sql(*node);
   sql.run(kFill);
   Sql reader(*node);
@@ -74,7 +74,7 @@ TEST(LargeTransaction, a_reader_of_before_a_checkpoint_goes_on_with_the_frames) 
   STRCMP_EQUAL("0", reader.value("SELECT sum(length(x)) FROM t").c_str());
 }
 
-TEST(LargeTransaction, savepoints_and_rollback_undo_what_was_put_aside) {
+TEST(LargeTransaction, savepoints_and_rollback_undo_what_was_spilled) {
   Sql sql(*node);
   sql.run("BEGIN; INSERT INTO t VALUES(1000, 'kept'); SAVEPOINT s");
   sql.run(kFill);
@@ -120,44 +120,44 @@ TEST(LargeTransaction, above_its_limit_a_transaction_fails_while_it_is_written) 
   }
 }
 
-TEST(LargeTransaction, A6_a_page_that_rots_before_the_commit_is_never_proposed) {
+TEST(LargeTransaction, A6_a_page_that_is_corrupted_before_the_commit_is_never_proposed) {
   Sql sql(*node);
   sql.run("BEGIN");
   sql.run(kFill);
-  faults.rot = true;
+  faults.corrupt = true;
   const size_t before = node->cluster().proposals();
   CHECK_EQUAL(SQLITE_IOERR, sql.attempt("COMMIT") & 0xff);
   STRCMP_CONTAINS("is not what was put aside", sql.message().c_str());
   CHECK_EQUAL(before, node->cluster().proposals());
-  faults.rot = false;
+  faults.corrupt = false;
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM t").c_str());
   sql.run(kFill);
 }
 
-TEST(LargeTransaction, A6_a_page_that_rots_after_the_commit_is_not_served_and_stops_the_node) {
+TEST(LargeTransaction, A6_a_page_that_is_corrupted_after_the_commit_is_not_served_and_stops_the_node) {
   Sql sql(*node);
   Sql reader(*node);
   STRCMP_EQUAL("0", reader.value("SELECT count(*) FROM t").c_str());
   sql.run(kFill);
-  faults.rot = true;
+  faults.corrupt = true;
   CHECK_EQUAL(SQLITE_IOERR_READ, reader.attempt("SELECT sum(length(x)) FROM t"));
   STRCMP_CONTAINS("start the node again", reader.message().c_str());
   CHECK(comes_true([this] { return !node->cluster().difference().empty(); }));
   STRCMP_CONTAINS("start the node again", node->cluster().difference().c_str());
 }
 
-TEST(LargeTransaction, A6_a_checkpoint_does_not_write_a_page_that_rotted) {
+TEST(LargeTransaction, A6_a_checkpoint_does_not_write_a_corrupt_page) {
   Sql sql(*node);
   sql.run(kFill);
   sql.run("INSERT INTO t VALUES(1000, 'x')");
   const std::string path = directory.path() + "/app.db";
   const std::string before = file_content(path);
-  faults.rot = true;
+  faults.corrupt = true;
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
   const uint64_t index = node->cluster().durable_index();
   CHECK_TRUE(node->database().checkpoint(index, deadline).status().code() == Code::kCorrupt);
   CHECK(before == file_content(path));
-  faults.rot = false;
+  faults.corrupt = false;
   CHECK_TRUE(node->database().checkpoint(index, deadline).is_ok());
 }
 

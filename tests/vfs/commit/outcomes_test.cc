@@ -58,7 +58,7 @@ TEST(Outcomes, G13_a_name_that_was_forgotten_is_unknown) {
   CHECK_EQUAL(14, *outcomes.find(Outcomes::name_of(2), 10));
 }
 
-TEST(Outcomes, a_name_is_admitted_until_it_is_barred_or_may_be) {
+TEST(Outcomes, a_name_is_admitted_until_it_is_fenced_or_may_be) {
   const TransactionName named{Outcomes::name_of(7), 10};
   apply_abort(7);
   apply_abort(Outcomes::fence_of(Outcomes::name_of(8)));
@@ -68,7 +68,7 @@ TEST(Outcomes, a_name_is_admitted_until_it_is_barred_or_may_be) {
   CHECK_TRUE(outcomes.admit(named).code() == Code::kNotCommitted);
 }
 
-TEST(Outcomes, a_transaction_behind_its_bar_is_committed_whatever_follows) {
+TEST(Outcomes, a_transaction_behind_its_fence_is_committed_whatever_follows) {
   const uint64_t name = Outcomes::name_of(7);
   apply_abort(Outcomes::fence_of(name));
   apply(1);

@@ -104,7 +104,7 @@ TEST(Overdue, B15_without_a_busy_timeout_the_write_is_refused_with_the_reason) {
   }
 }
 
-TEST(Overdue, B15_a_guest_that_is_next_in_line_waits_too) {
+TEST(Overdue, B15_a_guest_that_is_next_in_the_queue_waits_too) {
   Session first(*host);
   Session second(*guest);
   std::future<int> lost = propose(first);

@@ -41,7 +41,7 @@ TEST(Parts, readers_see_the_old_state_until_the_closing_entry) {
   check_settled(*follower);
 }
 
-TEST(Parts, a_connection_that_committed_in_parts_goes_on_with_what_it_has) {
+TEST(Parts, a_connection_that_committed_in_parts_continues_with_what_it_has) {
   auto node = node_in(directory);
   Sql sql(*node);
   sql.run(kSchema);
@@ -119,10 +119,10 @@ TEST(Parts, A3_a_closing_entry_that_the_next_leader_commits_takes_effect) {
   check_follower(*node);
 }
 
-TEST(Parts, A11_only_the_closing_entry_can_be_of_unknown_fate) {
+TEST(Parts, A11_only_the_closing_entry_can_be_of_unknown_outcome) {
   auto node = node_in(directory);
-  Sql patient(*node);
-  patient.run(kSchema);
+  Sql long_waiter(*node);
+  long_waiter.run(kSchema);
   Sql sql(*node, "app.db", "&timeout=50");
   std::future<int> code = commit_while_paused(*node, sql);
   check_code(kNotCommitted, code);
@@ -138,8 +138,8 @@ TEST(Parts, A11_only_the_closing_entry_can_be_of_unknown_fate) {
   check_code(kLeadershipLost, code);
   node->cluster().resume();
   node->cluster().wait_idle();
-  STRCMP_EQUAL("17", patient.value("SELECT count(*) FROM t").c_str());
-  patient.run("INSERT INTO t(x) VALUES('the turn is free')");
+  STRCMP_EQUAL("17", long_waiter.value("SELECT count(*) FROM t").c_str());
+  long_waiter.run("INSERT INTO t(x) VALUES('the turn is free')");
   check_settled(*node);
 }
 
@@ -288,7 +288,7 @@ TEST(Parts, B5_space_is_left_for_the_checkpoint_of_what_is_on_its_way) {
   CHECK_EQUAL(before, follower->databases().checkpoint_space());
 }
 
-TEST(Parts, A1_none_goes_out_before_what_it_stands_on_is_committed) {
+TEST(Parts, A1_none_goes_out_before_what_it_depends_on_is_committed) {
   auto node = node_in(directory);
   Sql sql(*node);
   Sql one(*node);

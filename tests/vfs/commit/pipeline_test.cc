@@ -19,7 +19,7 @@ struct PipelineFixture : PausedNode {
 
 TEST_GROUP_BASE(Pipeline, PipelineFixture){};
 
-TEST(Pipeline, many_commits_are_under_way_at_once_and_each_stands_on_the_one_before) {
+TEST(Pipeline, many_commits_are_under_way_at_once_and_each_depends_on_the_one_before) {
   node->cluster().pause();
   std::vector<std::unique_ptr<Sql>> writers;
   std::vector<std::future<int>> codes;
@@ -39,7 +39,7 @@ TEST(Pipeline, many_commits_are_under_way_at_once_and_each_stands_on_the_one_bef
   for (auto& writer : writers) STRCMP_EQUAL("7", writer->value("SELECT count(*) FROM t").c_str());
 }
 
-TEST(Pipeline, A1_what_was_overwritten_takes_all_that_stood_on_it_and_nobody_keeps_a_trace) {
+TEST(Pipeline, A1_what_was_overwritten_takes_all_that_depended_on_it_and_nobody_keeps_a_trace) {
   node->cluster().pause();
   std::vector<std::unique_ptr<Sql>> writers;
   std::vector<std::future<int>> codes;
@@ -127,23 +127,23 @@ TEST(Pipeline, A7_a_commit_without_changes_waits_for_what_it_read_and_for_the_le
   Sql one(*node);
   Sql other(*node);
   std::future<int> first = propose(one, "INSERT INTO t(x) VALUES('soon')");
-  auto look = std::async(std::launch::async,
-                         [&] { return other.attempt("BEGIN IMMEDIATE; SELECT count(*) FROM t; COMMIT"); });
-  CHECK_TRUE(is_waiting(look));
+  auto query = std::async(std::launch::async,
+                          [&] { return other.attempt("BEGIN IMMEDIATE; SELECT count(*) FROM t; COMMIT"); });
+  CHECK_TRUE(is_waiting(query));
   const size_t confirmations = node->cluster().confirmations();
   node->cluster().resume();
   CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(SQLITE_OK, look.get());
+  CHECK_EQUAL(SQLITE_OK, query.get());
   CHECK(node->cluster().confirmations() > confirmations);
   // COMMIT fails if what it has read is never committed.
   node->cluster().pause();
   first = propose(one, "INSERT INTO t(x) VALUES('lost')");
-  look = std::async(std::launch::async,
-                    [&] { return other.attempt("BEGIN IMMEDIATE; SELECT count(*) FROM t; COMMIT"); });
-  CHECK_TRUE(is_waiting(look));
+  query = std::async(std::launch::async,
+                     [&] { return other.attempt("BEGIN IMMEDIATE; SELECT count(*) FROM t; COMMIT"); });
+  CHECK_TRUE(is_waiting(query));
   overwrite();
   CHECK_EQUAL(kNotCommitted, first.get());
-  CHECK_EQUAL(kNotCommitted, look.get());
+  CHECK_EQUAL(kNotCommitted, query.get());
 }
 
 TEST(Pipeline, A7_a_commit_without_changes_fails_if_what_it_read_was_refused_though_this_node_leads_on) {
@@ -193,7 +193,7 @@ TEST(Pipeline, B14_a_transaction_over_two_databases_leaves_both_tips_together) {
   STRCMP_EQUAL("1", one.value("SELECT count(*) FROM t").c_str());
 }
 
-TEST(Pipeline, a_refused_proposal_takes_only_what_stands_on_it) {
+TEST(Pipeline, a_refused_proposal_takes_only_what_depends_on_it) {
   Sql sqls[] = {Sql(*node), Sql(*node), Sql(*node)};
   node->cluster().pause();
   node->cluster().refuse_proposal(2);
@@ -215,9 +215,9 @@ TEST(Pipeline, a_create_that_was_not_confirmed_in_time_may_be_tried_again) {
   CHECK_EQUAL(kNotCommitted, sql.attempt("CREATE TABLE n(x)"));
   node->cluster().resume();
   node->cluster().wait_idle();
-  Sql patient(*node, "new.db");
-  patient.run("CREATE TABLE n(x); INSERT INTO n VALUES(1)");
-  STRCMP_EQUAL("1", patient.value("SELECT count(*) FROM n").c_str());
+  Sql long_waiter(*node, "new.db");
+  long_waiter.run("CREATE TABLE n(x); INSERT INTO n VALUES(1)");
+  STRCMP_EQUAL("1", long_waiter.value("SELECT count(*) FROM n").c_str());
   // The log has both entries that create the database.
   TemporaryDirectory elsewhere;
   TestNode follower(elsewhere.path(), node->cluster().log());
@@ -225,17 +225,17 @@ TEST(Pipeline, a_create_that_was_not_confirmed_in_time_may_be_tried_again) {
   STRCMP_EQUAL("1", copy.value("SELECT count(*) FROM n").c_str());
 }
 
-TEST(Pipeline, B11_a_schema_that_was_withdrawn_is_forgotten_though_the_next_has_its_number) {
+TEST(Pipeline, B11_a_schema_that_was_discarded_is_forgotten_though_the_next_has_its_number) {
   node->cluster().pause();
   Sql one(*node);
   Sql other(*node);
   std::future<int> lost = propose(one, "CREATE TABLE a(x); INSERT INTO a VALUES('a')");
-  auto look =
+  auto query =
       std::async(std::launch::async, [&] { return other.attempt("BEGIN IMMEDIATE; SELECT * FROM a"); });
-  is_waiting(look);
+  is_waiting(query);
   overwrite();
   lost.get();
-  look.get();
+  query.get();
   if (sqlite3_get_autocommit(other.handle()) == 0) other.run("ROLLBACK");
   one.run("CREATE TABLE b(y)");
   one.run("INSERT INTO b VALUES('of b')");
@@ -243,7 +243,7 @@ TEST(Pipeline, B11_a_schema_that_was_withdrawn_is_forgotten_though_the_next_has_
   STRCMP_EQUAL("of b", other.value("SELECT y FROM b").c_str());
 }
 
-TEST(Pipeline, B11_who_only_read_what_was_withdrawn_sees_what_came_in_its_place) {
+TEST(Pipeline, B11_who_only_read_what_was_discarded_sees_what_came_in_its_place) {
   node->cluster().pause();
   Sql one(*node);
   Sql other(*node);
@@ -305,7 +305,7 @@ TEST(Pipeline, V_A2_a_doomed_transaction_reads_no_mixture_of_two_states) {
   other.run("ROLLBACK");
 }
 
-TEST(Pipeline, B1_a_transaction_that_reads_first_has_the_patience_for_a_majority_far_away) {
+TEST(Pipeline, B1_a_deferred_transaction_waits_long_enough_for_a_majority_far_away) {
   Sql one(*node);
   Sql other(*node);
   node->cluster().pause();

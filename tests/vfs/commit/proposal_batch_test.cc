@@ -20,13 +20,13 @@ TEST_GROUP(ProposalBatch) {
   static SharedBytes payload(uint64_t id) {
     return std::make_shared<const Bytes>(codec::encode(codec::Command(codec::TransactionAbort{id})));
   }
-  bool propose(size_t in_line) {
+  bool propose(size_t queued) {
     last_id++;
-    return batch.propose({last_id, 0, {}, payload(last_id)}, in_line, now);
+    return batch.propose({last_id, 0, {}, payload(last_id)}, queued, now);
   }
 };
 
-TEST(ProposalBatch, a_short_line_holds_nothing_back) {
+TEST(ProposalBatch, a_short_queue_holds_nothing_back) {
   CHECK_FALSE(propose(0));
   CHECK_FALSE(propose(1));
   LONGS_EQUAL(2, node.cluster().proposals());
@@ -34,7 +34,7 @@ TEST(ProposalBatch, a_short_line_holds_nothing_back) {
 
 TEST(ProposalBatch, a_batch_leaves_in_order_when_a_third_of_the_line_is_left) {
   CHECK_TRUE(propose(12));
-  for (size_t in_line = 11; in_line > 4; in_line--) CHECK_FALSE(propose(in_line));
+  for (size_t queued = 11; queued > 4; queued--) CHECK_FALSE(propose(queued));
   LONGS_EQUAL(0, node.cluster().proposals());
   propose(4);
   node.cluster().wait_idle();

@@ -36,19 +36,19 @@ TEST(TransactionStage, A3_a_change_of_the_same_database_ends_a_set_that_nobody_a
 TEST(TransactionStage, A3_a_crash_after_any_entry_leaves_the_old_state_and_the_rest_of_the_log_completes_it) {
   const std::vector<LogEntry> log = log_with_parts();
   for (size_t entries = 5; entries < log.size(); entries++) {
-    TemporaryDirectory place;
+    TemporaryDirectory where;
     {
-      auto follower = node_in(place);
+      auto follower = node_in(where);
       CHECK_TRUE(apply(*follower, log, 1, entries).is_ok());
       checkpoint(*follower, "app.db", entries);
       CHECK_EQUAL(4U, follower->databases().durable_point().index);
     }
     // After a restart the log begins behind the entries that the node no longer needed.
-    auto follower = node_in(place);
+    auto follower = node_in(where);
     STRCMP_EQUAL("1|3\n", rows(*follower).c_str());
     CHECK_TRUE(apply(*follower, log, 5, log.size()).is_ok());
     STRCMP_EQUAL("18|66303\n", rows(*follower).c_str());
-    CHECK_FALSE(follower->databases().files().list(place.path() + "/dqlite-node")->empty());
+    CHECK_FALSE(follower->databases().files().list(where.path() + "/dqlite-node")->empty());
   }
 }
 
@@ -158,8 +158,8 @@ TEST(TransactionStage, A5_parts_of_what_is_in_the_file_are_passed_over) {
 TEST(TransactionStage, A3_a_closing_entry_without_all_of_its_parts_is_found_out) {
   const std::vector<LogEntry> log = log_with_parts();
   for (size_t missing = 5; missing < log.size(); missing++) {
-    TemporaryDirectory place;
-    auto follower = node_in(place);
+    TemporaryDirectory where;
+    auto follower = node_in(where);
     CHECK_TRUE(apply(*follower, log, 1, missing - 1).is_ok());
     CHECK_TRUE(apply(*follower, log, missing + 1, log.size() - 1).is_ok());
     const uint64_t before = follower->database().committed().mark.index;
@@ -174,8 +174,8 @@ TEST(TransactionStage, A3_a_closing_entry_without_all_of_its_parts_is_found_out)
 TEST(TransactionStage, a_part_that_does_not_fit_this_copy_is_found_out_before_it_takes_effect) {
   const std::vector<LogEntry> log = log_with_parts();
   const auto altered = [&](size_t entry, const std::function<void(codec::TransactionFragment&)>& alter) {
-    TemporaryDirectory place;
-    auto follower = node_in(place);
+    TemporaryDirectory where;
+    auto follower = node_in(where);
     CHECK_TRUE(apply(*follower, log, 1, entry - 1).is_ok());
     Result<codec::Command> command = codec::decode(*log[entry - 1].payload);
     alter(std::get<codec::TransactionFragment>(*command));
@@ -224,7 +224,7 @@ TEST(TransactionStage, a_node_that_ends_waits_for_no_space) {
   STRCMP_EQUAL("", follower->databases().apply_waits_for().c_str());
 }
 
-TEST(TransactionStage, what_is_short_in_the_log_and_large_here_is_put_aside_too) {
+TEST(TransactionStage, what_is_short_in_the_log_and_large_here_is_spilled_too) {
   std::vector<LogEntry> log = log_with_parts();
   {
     auto node = node_in(third, log);
@@ -247,11 +247,11 @@ TEST(TransactionStage, what_was_sent_in_parts_is_checkpointed_from_the_spill_fil
   const std::vector<LogEntry> log = log_with_parts();
   auto follower = node_in(elsewhere);
   CHECK_TRUE(apply(*follower, log, 1, log.size()).is_ok());
-  faults.rot = true;
+  faults.corrupt = true;
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
   const Status refused = follower->database().checkpoint(log.size(), deadline).status();
   CHECK_TRUE(refused.code() == Code::kCorrupt);
-  faults.rot = false;
+  faults.corrupt = false;
   checkpoint(*follower, "app.db", log.size());
   CHECK_EQUAL(0U, follower->database().wal_size().frames);
   STRCMP_EQUAL("18|66303\n", rows(*follower).c_str());

@@ -38,10 +38,10 @@ int spill_files() {
 // pages are written.
 class WatchedFiles final : public ForwardingFiles {
  public:
-  std::function<void()> at_look = [] {};
+  std::function<void()> at_path_check = [] {};
 
   Result<FileInfo> path_info(const std::string& path) override {
-    at_look();
+    at_path_check();
     return ForwardingFiles::path_info(path);
   }
 };
@@ -146,14 +146,14 @@ TEST(LongRead, V_A2_who_begins_while_a_checkpoint_ends_sees_no_page_of_the_next_
   DatabaseFile& file = watched.database().versions().file();
   const uint64_t index = file.record().index;
   bool has_begun = false;
-  files.at_look = [&] {
+  files.at_path_check = [&] {
     if (has_begun || file.record().index == index) return;
     has_begun = true;
     reader.run("BEGIN");
     STRCMP_EQUAL("two", reader.value("SELECT x FROM b").c_str());
   };
   checkpoint_now(watched);
-  files.at_look = [] {};
+  files.at_path_check = [] {};
   CHECK_TRUE(has_begun);
 
   sql.run("UPDATE a SET x = 'three'");
@@ -162,7 +162,7 @@ TEST(LongRead, V_A2_who_begins_while_a_checkpoint_ends_sees_no_page_of_the_next_
   STRCMP_EQUAL("one", oldest.value("SELECT x FROM a").c_str());
 }
 
-TEST(LongRead, a_select_goes_on_after_a_commit_of_its_own_connection) {
+TEST(LongRead, a_select_continues_after_a_commit_of_its_own_connection) {
   node->databases().checkpointer().stop();
   Sql sql(*node), writer(*node);
   sql.run("PRAGMA cache_size = 2");

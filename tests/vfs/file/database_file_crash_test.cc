@@ -419,7 +419,7 @@ TEST(DatabaseFileCrash, A9_a_repair_stopped_at_any_call_leaves_a_file_that_opens
         FaultFiles files(machine.disk);
         auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
         CHECK_TRUE(file.is_ok());
-        for (uint64_t number : {1, 3, 5}) machine.disk.rot(kPath, (number - 1) * 512 + 200);
+        for (uint64_t number : {1, 3, 5}) machine.disk.corrupt(kPath, (number - 1) * 512 + 200);
         machine.disk.fail_call(call, Fault::kStop);
         const uint32_t number = seed % 2 == 0 ? 3 : 1;
         answered = (*file)->repair({shared_page(number, image.pages[number - 1])}).is_ok();
@@ -445,7 +445,7 @@ TEST(DatabaseFileCrash, A9_a_repair_stopped_at_any_call_leaves_a_file_that_opens
       machine.disk.kill_processes();
       CHECK_TRUE(machine.open().is_ok());
       machine.disk.kill_processes();
-      machine.disk.rot(kPath, 2 * 512 + 200);
+      machine.disk.corrupt(kPath, 2 * 512 + 200);
       machine.disk.touch(kPath);
       CHECK_TRUE(machine.open().code() == Code::kRefused);
     }

@@ -231,7 +231,7 @@ TEST(DatabaseFileRecovery, A9_another_size_with_the_right_stamp_is_refused) {
   STRCMP_CONTAINS("3584 bytes, expected 3072", message.message().c_str());
 }
 
-TEST(DatabaseFileRecovery, A9_a_changed_ctime_alone_leads_to_a_comparison_and_goes_on) {
+TEST(DatabaseFileRecovery, A9_a_changed_ctime_alone_leads_to_a_comparison_and_continues) {
   put({J::kNone, R::kOne, H::kOlder, ""});
   vouch_for(old_image, kOldIndex, RecordSlot::kA);
   disk.touch(kPath);

@@ -157,7 +157,7 @@ TEST(DatabaseFile, a_checkpoint_that_makes_no_sense_is_invalid_and_changes_nothi
   check_content(base);
 }
 
-TEST(DatabaseFile, A6_a_rotten_page_is_found_when_it_is_read) {
+TEST(DatabaseFile, A6_a_corrupt_page_is_found_when_it_is_read) {
   Image image = random_image(4, 1);
   set_up(image, 10);
   Bytes corrupt = *disk.content(kPath);
@@ -170,7 +170,7 @@ TEST(DatabaseFile, A6_a_rotten_page_is_found_when_it_is_read) {
   STRCMP_CONTAINS("page 3 of /n1/app.db (offset 1024", read.message().c_str());
 }
 
-TEST(DatabaseFile, A6_a_rotten_page_is_found_by_a_reader_after_a_restart_too) {
+TEST(DatabaseFile, A6_a_corrupt_page_is_found_by_a_reader_after_a_restart_too) {
   Image image = random_image(4, 1);
   set_up(image, 10);
   file.reset();
@@ -216,7 +216,7 @@ TEST(DatabaseFile, B10_a_copy_that_arrived_replaces_the_content_in_place) {
   CHECK_EQUAL(20U, file->record().index);
 }
 
-TEST(DatabaseFile, B9_a_replacement_heals_a_page_that_rotted) {
+TEST(DatabaseFile, B9_a_replacement_heals_a_corrupt_page) {
   Image base = random_image(6, 1);
   set_up(base, 10);
   Bytes corrupt = *disk.content(kPath);
@@ -249,7 +249,7 @@ TEST(DatabaseFile, B10_a_source_that_fails_or_changes_leaves_the_content_as_it_w
   check_content(next);
 }
 
-TEST(DatabaseFile, a_file_that_is_no_database_is_refused_with_a_sentence) {
+TEST(DatabaseFile, a_file_that_is_no_database_is_refused_with_a_message) {
   struct Case {
     Bytes bytes;
     const char* message;
@@ -357,7 +357,7 @@ TEST(DatabaseFile, C7_a_read_that_a_checkpoint_overtakes_gives_the_new_page) {
   CHECK_TRUE(page == next.pages[2]);
 }
 
-TEST(DatabaseFile, C7_readers_go_on_while_checkpoints_run) {
+TEST(DatabaseFile, C7_readers_continue_while_checkpoints_run) {
   NodeDirectory directory;
   const uint32_t page_count = 64;
   Image image = random_image(page_count, 1, 1024);
@@ -405,7 +405,7 @@ TEST(DatabaseFile, A12_a_repair_whose_sync_failed_is_not_believed) {
     disk = FaultDisk(call);
     files = std::make_unique<FaultFiles>(disk);
     set_up(image, 5);
-    disk.rot(kPath, 2 * 512 + 200);
+    disk.corrupt(kPath, 2 * 512 + 200);
     const uint64_t syncs = disk.file_syncs();
     disk.fail_call(call, Fault::kError);
     const Status repaired = file->repair({shared_page(3, image.pages[2])});

@@ -181,7 +181,7 @@ TEST(FileVersions, pages_that_no_checkpoint_moves_are_read_as_one_run) {
   CHECK_TRUE(run == joined(image, 1, 9));
 }
 
-TEST(FileVersions, A6_a_rotten_page_is_found_among_others_and_named) {
+TEST(FileVersions, A6_a_corrupt_page_is_found_among_others_and_named) {
   open(9);
   std::FILE* raw = std::fopen((directory.path() + "/app.db").c_str(), "r+");
   CHECK_EQUAL(0, std::fseek(raw, 3 * 512 + 100, SEEK_SET));

@@ -151,7 +151,7 @@ TEST(PosixFiles, V_C7_a_refused_lock_names_the_process_in_the_way) {
   CHECK_TRUE(file->lock(0, 1, LockKind::kNone).is_ok());
 }
 
-TEST(PosixFiles, B6_a_forked_child_closes_everything_and_gets_an_error_instead_of_a_strangers_file) {
+TEST(PosixFiles, B6_a_forked_child_closes_everything_and_gets_an_error_instead_of_an_unrelated_file) {
   auto database = *files.open_database(path, true);
   auto other = *files.open(path + "-other", true);
   pid_t child = ::fork();
@@ -159,12 +159,12 @@ TEST(PosixFiles, B6_a_forked_child_closes_everything_and_gets_an_error_instead_o
     files.close_after_fork();
     // The child may use the numbers of the closed descriptors for its own files, which must not be written
     // to.
-    int stranger = ::open((path + "-stranger").c_str(), O_RDWR | O_CREAT, 0644);
+    int unrelated = ::open((path + "-stranger").c_str(), O_RDWR | O_CREAT, 0644);
     Status write = database->write(0, Bytes(3));
     Status also = other->write(0, Bytes(3));
     other.reset();
-    bool fine = stranger >= 0 && write.code() == Code::kRefused && also.code() == Code::kRefused &&
-                ::fcntl(stranger, F_GETFD) >= 0;
+    bool fine = unrelated >= 0 && write.code() == Code::kRefused && also.code() == Code::kRefused &&
+                ::fcntl(unrelated, F_GETFD) >= 0;
     ::_exit(fine ? 0 : 1);
   }
   int status = 0;

@@ -90,7 +90,7 @@ TEST(FrameList, frames_that_were_taken_outlive_the_list_and_what_it_holds_next) 
   for (uint8_t i = 1; i <= 4; i++) check(taken[i - 1], i, i);
 }
 
-TEST(FrameList, without_space_nothing_changes_and_the_sentence_says_so) {
+TEST(FrameList, without_space_nothing_changes_and_the_message_says_so) {
   FrameList list = two_in_memory();
   fill(list, 3);
   faults.full = true;
@@ -102,10 +102,10 @@ TEST(FrameList, without_space_nothing_changes_and_the_sentence_says_so) {
   check(list[2], 3, 3);
 }
 
-TEST(FrameList, A6_a_page_that_rotted_is_never_given_back) {
+TEST(FrameList, A6_a_corrupt_page_is_never_given_back) {
   FrameList list = two_in_memory();
   fill(list, 3);
-  faults.rot = true;
+  faults.corrupt = true;
   Bytes copy(kPage);
   CHECK_TRUE(list[2].load().status().code() == Code::kCorrupt);
   CHECK_TRUE(list[2].read(copy).code() == Code::kCorrupt);

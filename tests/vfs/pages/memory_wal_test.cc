@@ -122,23 +122,23 @@ TEST_GROUP(MemoryWal) {
   void check_newest() {
     for (uint32_t number = 1; number <= now.size(); number++) {
       MemoryWal::Found found = wal.find(number, wal.newest());
-      switch (found.place) {
-        case MemoryWal::Place::kFrame:
+      switch (found.source) {
+        case MemoryWal::Source::kFrame:
           CHECK_TRUE(found.page.bytes() != nullptr && equal(found.page.bytes(), now[number - 1]));
           break;
-        case MemoryWal::Place::kZeros:
+        case MemoryWal::Source::kZeros:
           CHECK_TRUE(now[number - 1] == nullptr);
           break;
-        case MemoryWal::Place::kFile:
+        case MemoryWal::Source::kFile:
           CHECK_TRUE(number <= file.size() && equal(file[number - 1], now[number - 1]));
           break;
         default:
           FAIL("a page in range was not found");
       }
     }
-    CHECK_TRUE(wal.find(0, wal.newest()).place == MemoryWal::Place::kNone);
-    CHECK_TRUE(wal.find(static_cast<uint32_t>(now.size()) + 1, wal.newest()).place ==
-               MemoryWal::Place::kNone);
+    CHECK_TRUE(wal.find(0, wal.newest()).source == MemoryWal::Source::kNone);
+    CHECK_TRUE(wal.find(static_cast<uint32_t>(now.size()) + 1, wal.newest()).source ==
+               MemoryWal::Source::kNone);
   }
 };
 
@@ -146,8 +146,8 @@ TEST(MemoryWal, a_page_is_its_newest_frame_else_the_files) {
   begin_with(3);
   commit({2, 3, 2}, 3);
   check_newest();
-  CHECK_TRUE(wal.find(1, wal.newest()).place == MemoryWal::Place::kFile);
-  CHECK_TRUE(wal.find(2, wal.newest()).place == MemoryWal::Place::kFrame);
+  CHECK_TRUE(wal.find(1, wal.newest()).source == MemoryWal::Source::kFile);
+  CHECK_TRUE(wal.find(2, wal.newest()).source == MemoryWal::Source::kFrame);
   LONGS_EQUAL(3, wal.frame_count());
   LONGS_EQUAL(3 * kSize, wal.size_bytes());
 }
@@ -171,12 +171,12 @@ TEST(MemoryWal, A4_a_page_that_was_cut_off_and_came_back_is_zeros) {
   commit({9}, 10);
   commit({1}, 5);
   commit({7}, 8);
-  CHECK_TRUE(wal.find(6, wal.newest()).place == MemoryWal::Place::kZeros);  // was in the file
-  CHECK_TRUE(wal.find(7, wal.newest()).place == MemoryWal::Place::kFrame);  // written again
-  CHECK_TRUE(wal.find(9, wal.newest()).place == MemoryWal::Place::kNone);   // beyond the end
+  CHECK_TRUE(wal.find(6, wal.newest()).source == MemoryWal::Source::kZeros);  // was in the file
+  CHECK_TRUE(wal.find(7, wal.newest()).source == MemoryWal::Source::kFrame);  // written again
+  CHECK_TRUE(wal.find(9, wal.newest()).source == MemoryWal::Source::kNone);   // beyond the end
   commit({1}, 10);
   // The page's frame is from before the cut.
-  CHECK_TRUE(wal.find(9, wal.newest()).place == MemoryWal::Place::kZeros);
+  CHECK_TRUE(wal.find(9, wal.newest()).source == MemoryWal::Source::kZeros);
   check_newest();
   checkpoint(3);
   check_newest();
@@ -188,7 +188,7 @@ TEST(MemoryWal, A4_the_same_with_a_checkpoint_between_the_cut_and_the_return) {
   checkpoint(0);
   commit({1}, 10);
   for (uint32_t number = 6; number <= 10; number++) {
-    CHECK_TRUE(wal.find(number, wal.newest()).place == MemoryWal::Place::kZeros);
+    CHECK_TRUE(wal.find(number, wal.newest()).source == MemoryWal::Source::kZeros);
   }
   checkpoint(1);
   check_newest();
@@ -197,14 +197,14 @@ TEST(MemoryWal, A4_the_same_with_a_checkpoint_between_the_cut_and_the_return) {
 TEST(MemoryWal, A4_a_frame_above_the_end_of_its_own_commit_is_nobodys_version) {
   begin_with(4);
   commit({6, 2}, 4);  // page 6 was spilled before the transaction made the database smaller
-  CHECK_TRUE(wal.find(6, wal.newest()).place == MemoryWal::Place::kNone);
+  CHECK_TRUE(wal.find(6, wal.newest()).source == MemoryWal::Source::kNone);
   commit({1}, 7);
-  CHECK_TRUE(wal.find(6, wal.newest()).place == MemoryWal::Place::kZeros);
+  CHECK_TRUE(wal.find(6, wal.newest()).source == MemoryWal::Source::kZeros);
   checkpoint(1);
   check_newest();
 }
 
-TEST(MemoryWal, A4_what_is_withdrawn_cuts_nothing_off_and_hides_no_frame) {
+TEST(MemoryWal, A4_what_is_discarded_cuts_nothing_off_and_hides_no_frame) {
   begin_with(3);
   commit({1, 3}, 3);
   const CommitMark cut{.index = CommitMark::kProposed, .term = 1, .page_count = 1, .proposal = 5};
@@ -232,7 +232,7 @@ TEST(MemoryWal, A4_a_page_cut_off_by_the_commit_that_wrote_it_before_is_cut) {
   commit({10}, 10);
   commit({10, 1}, 4);
   commit({1}, 12);
-  CHECK_TRUE(wal.find(10, wal.newest()).place == MemoryWal::Place::kZeros);
+  CHECK_TRUE(wal.find(10, wal.newest()).source == MemoryWal::Source::kZeros);
   checkpoint(0);
   check_newest();
   checkpoint(2);
@@ -331,7 +331,7 @@ TEST(MemoryWal, frames_that_may_be_somebody_s_own_are_not_dropped) {
   CHECK_TRUE(numbers.empty());
 }
 
-TEST(MemoryWal, A4_what_is_withdrawn_after_frames_were_dropped_hides_none_either) {
+TEST(MemoryWal, A4_what_is_discarded_after_frames_were_dropped_hides_none_either) {
   begin_with(3);
   for (int i = 0; i < 3; i++) commit({1, 2}, 3);
   wal.append({{1, page_of(998)}, {3, page_of(999)}},
@@ -354,7 +354,7 @@ TEST(MemoryWal, A4_random_commits_and_checkpoints_agree_with_the_rule) {
     marks.clear();
     begin_with(pick(8));
     size_t checkpointed = 0;
-    size_t thinned = 0;
+    size_t pruned = 0;
     std::vector<LongReader> readers;
     for (int step = 0; step < 60; step++) {
       auto size = static_cast<uint32_t>(now.size());
@@ -365,7 +365,7 @@ TEST(MemoryWal, A4_random_commits_and_checkpoints_agree_with_the_rule) {
       commit(numbers, next);
       check_newest();
       if (pick(5) == 0) {
-        const size_t oldest = std::max(checkpointed, thinned);
+        const size_t oldest = std::max(checkpointed, pruned);
         size_t to = oldest + pick(marks.size() - oldest);
         checkpoint(to);
         checkpointed = to;
@@ -379,7 +379,7 @@ TEST(MemoryWal, A4_random_commits_and_checkpoints_agree_with_the_rule) {
       if (pick(9) == 0 && !readers.empty()) readers.erase(readers.begin() + pick(readers.size()));
       if (pick(4) == 0) {
         prune(readers);
-        thinned = marks.size() - 1;
+        pruned = marks.size() - 1;
         CHECK_EQUAL(marks.back().sequence, wal.whole_since());
         check_newest();
       }

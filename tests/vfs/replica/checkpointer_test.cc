@@ -124,8 +124,8 @@ TEST(Checkpointer,
   second.run("CREATE TABLE t(x); INSERT INTO t VALUES('late')");
   std::filesystem::remove(directory.path() + "/a.db");
   std::ofstream(directory.path() + "/a.db") << "another";
-  const Status displaced = node->databases().checkpoint_locally(in(std::chrono::seconds(60)));
-  STRCMP_CONTAINS("another file lies at", displaced.message().c_str());
+  const Status path_error = node->databases().checkpoint_locally(in(std::chrono::seconds(60)));
+  STRCMP_CONTAINS("another file lies at", path_error.message().c_str());
   STRCMP_EQUAL("late", Sql(directory.path() + "/b.db").value("SELECT x FROM t").c_str());
 }
 
@@ -145,7 +145,7 @@ TEST(Checkpointer, nobody_waits_for_a_checkpoint_of_a_node_that_is_being_ended) 
   node->cluster().hold_durable(0);
 }
 
-TEST(Checkpointer, V_C7_a_stock_reader_is_waited_for_and_named_and_then_it_goes_on) {
+TEST(Checkpointer, V_C7_a_stock_reader_is_waited_for_and_named_and_then_it_continues) {
   Sql sql(*node);
   sql.run("CREATE TABLE t(x); INSERT INTO t VALUES(1)");
   node->checkpoint();

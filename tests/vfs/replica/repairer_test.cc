@@ -76,7 +76,7 @@ TEST_GROUP(Repairer) {
   }
 };
 
-TEST(Repairer, B9_pages_that_rotted_are_fetched_and_the_doubt_ends) {
+TEST(Repairer, B9_corrupt_pages_are_fetched_and_the_report_is_cleared) {
   spoil(*node, 1);
   spoil(*node, 11);
   spoil(*node, 40);
@@ -95,7 +95,7 @@ TEST(Repairer, B9_pages_that_rotted_are_fetched_and_the_doubt_ends) {
   STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
 }
 
-TEST(Repairer, B9_a_read_that_meets_rot_fails_once_and_has_it_repaired) {
+TEST(Repairer, B9_a_read_that_meets_corruption_fails_once_and_has_it_repaired) {
   spoil(*node, 11);
   Sql sql(*node);
   CHECK_EQUAL(SQLITE_IOERR_READ, sql.attempt("SELECT sum(length(x)) FROM t"));
@@ -122,7 +122,7 @@ TEST(Repairer, a_page_that_only_newer_states_of_the_other_have_is_taken_from_bel
   CHECK(verify_copy(node->database(), [] { return Status::ok(); }).status.is_ok());
 }
 
-TEST(Repairer, B9_stays_in_doubt_while_nobody_has_the_page_and_goes_on_when_somebody_does) {
+TEST(Repairer, B9_reports_corruption_while_nobody_has_the_page_and_continues_when_somebody_does) {
   spoil(*node, 11);
   node->cluster().set_other(nullptr);
   node->databases().verifier().suspect();
@@ -173,7 +173,7 @@ TEST(Repairer, A6_a_copy_that_is_wrong_in_memory_stops_a_node_that_is_alone) {
   const_cast<Bytes&>(*newest)[100] ^= 1;
 }
 
-TEST(Repairer, A12_a_repair_whose_sync_failed_stops_the_node_and_ends_no_doubt) {
+TEST(Repairer, A12_a_repair_whose_sync_failed_stops_the_node_and_clears_no_report) {
   spoil(*node, 11);
   files.fail_syncs();
   node->databases().verifier().suspect();
@@ -184,7 +184,7 @@ TEST(Repairer, A12_a_repair_whose_sync_failed_stops_the_node_and_ends_no_doubt) 
 
 // --- each reader that finds a rotten page starts its repair ---
 
-TEST(Repairer, B9_a_rotten_first_page_is_met_by_who_opens_the_database) {
+TEST(Repairer, B9_a_corrupt_first_page_is_met_by_who_opens_the_database) {
   spoil(*node, 1);
   {
     Sql sql("file:" + node->directory() + "/app.db?vfs=dqlite");
@@ -195,7 +195,7 @@ TEST(Repairer, B9_a_rotten_first_page_is_met_by_who_opens_the_database) {
   STRCMP_EQUAL("60", sql.value("SELECT count(*) FROM t").c_str());
 }
 
-TEST(Repairer, B9_a_sector_that_cannot_be_read_is_rot) {
+TEST(Repairer, B9_a_sector_that_cannot_be_read_is_corrupt) {
   files.make_unreadable(4096 * 10);
   Sql sql(*node);
   CHECK_EQUAL(SQLITE_IOERR_READ, sql.attempt("SELECT sum(length(x)) FROM t"));
@@ -204,7 +204,7 @@ TEST(Repairer, B9_a_sector_that_cannot_be_read_is_rot) {
   STRCMP_EQUAL("180000", sql.value("SELECT sum(length(x)) FROM t").c_str());
 }
 
-TEST(Repairer, B9_a_snapshot_for_another_member_meets_rot) {
+TEST(Repairer, B9_a_snapshot_for_another_member_meets_corruption) {
   spoil(*node, 11);
   const auto whole = [this]() -> Status {
     Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node->databases());
@@ -216,7 +216,7 @@ TEST(Repairer, B9_a_snapshot_for_another_member_meets_rot) {
   CHECK(whole().is_ok());
 }
 
-TEST(Repairer, B9_a_backup_meets_rot) {
+TEST(Repairer, B9_a_backup_meets_corruption) {
   TemporaryDirectory target;
   spoil(*node, 11);
   const auto back_up = [&] {
@@ -229,7 +229,7 @@ TEST(Repairer, B9_a_backup_meets_rot) {
   CHECK(back_up().is_ok());
 }
 
-TEST(Repairer, B9_a_checkpoint_meets_rot_in_what_a_reader_still_needs) {
+TEST(Repairer, B9_a_checkpoint_meets_corruption_in_what_a_reader_still_needs) {
   Sql reader(*node);
   reader.run("BEGIN");
   STRCMP_EQUAL("60", reader.value("SELECT count(*) FROM t").c_str());
@@ -267,11 +267,11 @@ TEST(Repairer, a_copy_that_arrives_heals_pages_that_cannot_be_read) {
   CHECK(files.is_readable(4096 * 10));
 }
 
-TEST(Repairer, B9_the_doubt_begins_with_the_first_read_whatever_the_verifier_is_at) {
+TEST(Repairer, B9_corruption_is_reported_with_the_first_read_whatever_the_verifier_is_at) {
   std::mutex busy;
   std::unique_lock is_busy(busy);
   node->databases().verifier().ask(encode_page_question({1, 1, 5}),
-                                   [&](const Result<Bytes>&) { std::lock_guard until_it_may_go_on(busy); });
+                                   [&](const Result<Bytes>&) { std::lock_guard until_released(busy); });
   spoil(*node, 11);
   Sql sql(*node);
   CHECK_EQUAL(SQLITE_IOERR_READ, sql.attempt("SELECT sum(length(x)) FROM t"));
@@ -296,7 +296,7 @@ TEST(Repairer, who_polls_a_page_that_nobody_has_lets_the_file_be_read_once) {
   LONGS_EQUAL(1, files.readings());
 }
 
-TEST(Repairer, a_doubt_is_told_again_while_it_lasts) {
+TEST(Repairer, corruption_is_reported_again_while_it_lasts) {
   node->cluster().set_other(nullptr);
   spoil(*node, 11);
   node->databases().verifier().suspect();

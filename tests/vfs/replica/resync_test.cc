@@ -201,7 +201,7 @@ TEST_GROUP(Resync) {
   }
 };
 
-TEST(Resync, B9_a_page_that_rotted_under_a_change_makes_the_copy_come_anew) {
+TEST(Resync, B9_a_corrupt_page_under_a_change_makes_the_copy_come_anew) {
   spoil(11);
   Sql writer(*leader);
   writer.run("UPDATE t SET x = randomblob(3000)");
@@ -260,7 +260,7 @@ TEST(Resync, B9_a_copy_that_is_quarantined_again_as_soon_as_it_is_served_comes_a
   check_heals();
 }
 
-TEST(Resync, A9_a_file_that_is_overwritten_right_after_a_look_is_not_repaired_page_by_page) {
+TEST(Resync, A9_a_file_that_is_overwritten_right_after_a_check_is_not_repaired_page_by_page) {
   catch_up();
   CHECK(node->database().file_watcher().check().is_ok());
   std::filesystem::resize_file(file_path(), 4096L * 60);
@@ -306,7 +306,7 @@ TEST(Resync, A9_a_file_that_loses_its_end_at_any_moment_of_a_checkpoint) {
   check_heals_at_every_moment_of_a_checkpoint(20);
 }
 
-TEST(Resync, B9_until_then_the_others_go_on_and_this_one_says_why_it_does_not) {
+TEST(Resync, B9_until_then_the_others_continue_and_this_one_says_why_it_does_not) {
   std::unique_ptr<TestNode> late;
   TemporaryDirectory late_directory;
   late = std::make_unique<TestNode>(late_directory.path());
@@ -374,7 +374,7 @@ TEST(Resync, B9_while_the_leader_writes_on) {
   check_whole();
 }
 
-TEST(Resync, A3_a_page_that_rotted_under_a_transaction_in_parts) {
+TEST(Resync, A3_a_corrupt_page_under_a_transaction_in_parts) {
   spoil(40);
   Sql writer(*leader);
   writer.run("UPDATE t SET x = randomblob(3000)");
@@ -453,7 +453,7 @@ TEST(Resync, an_arrived_snapshot_ends_it_as_well) {
   node->cluster().set_other(nullptr);
 }
 
-TEST(Resync, a_lent_state_stays_as_it_was) {
+TEST(Resync, an_exported_state_stays_as_it_was) {
   Sql writer(*leader);
   writer.run("UPDATE t SET x = randomblob(3000) WHERE id > 30");
   Result<std::unique_ptr<StateExport>> exported = StateExport::open(leader->database(), 1);
@@ -472,13 +472,13 @@ TEST(Resync, a_lent_state_stays_as_it_was) {
   }
 }
 
-TEST(Resync, a_state_that_is_not_there_yet_is_not_lent) {
+TEST(Resync, a_state_that_is_not_there_yet_is_not_exported) {
   const uint64_t newest = leader->database().committed().mark.index;
   CHECK(StateExport::open(leader->database(), newest).is_ok());
   CHECK(StateExport::open(leader->database(), newest + 1).status().code() == Code::kNotFound);
 }
 
-TEST(Resync, what_was_lent_is_checked) {
+TEST(Resync, what_was_exported_is_checked) {
   Result<std::unique_ptr<StateExport>> exported = StateExport::open(leader->database(), 1);
   StateSums sums = (*exported)->sums();
   uint64_t export_id = 0;

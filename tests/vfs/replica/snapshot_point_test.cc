@@ -243,8 +243,8 @@ TEST(SnapshotPoint, V_D11_the_checkpoint_lock_is_never_shared) {
 }
 
 TEST(SnapshotPoint, A2_after_a_restart_a_read_waits_for_a_leader_and_then_shows_what_is_known) {
-  Sql patient(*node);
-  fill(patient, 3);
+  Sql long_waiter(*node);
+  fill(long_waiter, 3);
   Sql sql(*node, "app.db", "&timeout=20");
   node->cluster().set_caught_up(false);
   STRCMP_EQUAL("3", sql.value("SELECT count(*) FROM t").c_str());
@@ -254,8 +254,8 @@ TEST(SnapshotPoint, A2_after_a_restart_a_read_waits_for_a_leader_and_then_shows_
 }
 
 TEST(SnapshotPoint, A2_without_a_leader_a_node_waits_once_and_not_at_every_attempt_of_a_refused_write) {
-  Sql patient(*node);
-  fill(patient, 1);
+  Sql long_waiter(*node);
+  fill(long_waiter, 1);
   Sql sql(*node, "app.db", "&timeout=40");
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM t").c_str());  // reads the schema as well
   node->cluster().set_caught_up(false);
@@ -268,8 +268,8 @@ TEST(SnapshotPoint, A2_without_a_leader_a_node_waits_once_and_not_at_every_attem
 }
 
 TEST(SnapshotPoint, A2_with_a_leader_each_read_waits_until_the_node_knows_what_it_knew) {
-  Sql patient(*node);
-  fill(patient, 1);
+  Sql long_waiter(*node);
+  fill(long_waiter, 1);
   Sql sql(*node, "app.db", "&timeout=20");
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM t").c_str());  // reads the schema as well
   node->cluster().set_caught_up(false);

@@ -198,7 +198,7 @@ TEST(Snapshot, A5_each_database_has_its_own_index_and_skips_what_its_copy_holds)
                copy_of_second.rows("SELECT id, hex(x) FROM t").c_str());
 }
 
-TEST(Snapshot, B2_checkpoints_go_on_while_a_copy_is_read_and_the_copy_stays_whole) {
+TEST(Snapshot, B2_checkpoints_continue_while_a_copy_is_read_and_the_copy_stays_whole) {
   TestNode sender(sender_directory.path());
   Sql sql(sender);
   make_table(sender, sql, 40);
@@ -440,7 +440,7 @@ TEST(Snapshot, a_stream_begins_as_the_nodes_own_state_so_that_only_what_differs_
   STRCMP_EQUAL(sql.rows("SELECT id, hex(x) FROM t").c_str(), reader.rows("SELECT id, hex(x) FROM t").c_str());
 }
 
-TEST(Snapshot, a_stream_that_nobody_goes_on_with_can_be_discarded) {
+TEST(Snapshot, a_stream_that_nobody_continues_with_can_be_discarded) {
   TestNode receiver(receiver_directory.path());
   const std::string part = receiver_directory.path() + "/dqlite-node/incoming.part";
   {

@@ -64,7 +64,7 @@ TEST(Verification, a_copy_gives_the_checksum_that_was_agreed_on) {
   CHECK_EQUAL(0U, finding.wrong_pages);
 }
 
-TEST(Verification, A6_pages_that_rotted_in_the_file_are_named_and_counted) {
+TEST(Verification, A6_corrupt_pages_in_the_file_are_named_and_counted) {
   TestNode node(directory.path());
   Sql sql(node);
   fill(sql, 30);
@@ -82,7 +82,7 @@ TEST(Verification, A6_pages_that_rotted_in_the_file_are_named_and_counted) {
   CHECK_EQUAL(2U, finding.wrong_pages);
 }
 
-TEST(Verification, rot_below_a_newer_version_does_not_count) {
+TEST(Verification, corruption_below_a_newer_version_does_not_count) {
   TestNode node(directory.path());
   Sql sql(node);
   fill(sql, 30);
@@ -117,7 +117,7 @@ TEST(Verification, a_wrong_page_in_memory_is_found) {
   const_cast<Bytes&>(*newest)[100] ^= 1;
 }
 
-TEST(Verification, commits_and_checkpoints_go_on_beneath) {
+TEST(Verification, commits_and_checkpoints_continue_beneath) {
   TestNode node(directory.path());
   Sql sql(node);
   fill(sql, 400);

@@ -63,7 +63,7 @@ TEST(GuestRead, G3_a_state_cannot_be_held_once_there_is_a_newer_one) {
   CHECK_TRUE(mapping->hold(*slot, state, state.newest.sequence));
 }
 
-TEST(GuestRead, G4_a_snapshot_outlasts_the_places_of_its_frames) {
+TEST(GuestRead, G4_a_snapshot_outlasts_the_ring_slots_of_its_frames) {
   begin();
   own.fill("wide", 500);
   own.run(kRaiseAll);
@@ -122,7 +122,7 @@ TEST(GuestRead, G5_a_host_that_stops_while_it_discards_frames_leaves_a_readable_
   const int descriptor = (*host.lease_server().publisher(host.node().database()))->descriptor();
   const Result<SharedMemory> memory = SharedMemory::map(HeldDescriptor(::dup(descriptor)), sizeof(Published));
   memory->as<Published>().last_kept[1] = host.node().database().committed().mark.sequence;
-  memory->as<Published>().withdrawals = 1;
+  memory->as<Published>().discards = 1;
   const Result<DatabaseAccess> access = guest.node.access("app.db", kLongMs);
   const DatabaseView view = access->state->begin_write(far_deadline());
   std::vector<uint32_t> pages;

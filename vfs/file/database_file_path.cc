@@ -40,7 +40,7 @@ bool DatabaseFile::has_path() {
     size = uint64_t{state.page_count} * state.page_size;
     stamp = state.header_stamp;
   }
-  if (!state.is_in_place(*file)) return false;
+  if (!state.is_at_path(*file)) return false;
   const Result<FileHeader> header = read_file_header(*file);
   return !header || !is_overwritten(*header, size, stamp);
 }
@@ -52,7 +52,7 @@ Status DatabaseFile::check_path() {
     std::shared_lock<std::shared_mutex> guard(state.reads);
     file = state.file;
   }
-  if (state.is_in_place(*file)) return Status::ok();
+  if (state.is_at_path(*file)) return Status::ok();
   const Result<FileInfo> there = state.files.path_info(state.path);
   if (there && there->size_bytes != 0) return state.taken_by_another();
   return {Code::kNotFound,
@@ -64,7 +64,7 @@ Result<bool> DatabaseFile::ensure_path() {
 }
 
 // True also where the system cannot tell.
-bool DatabaseFile::State::is_in_place(DataFile& opened) const {
+bool DatabaseFile::State::is_at_path(DataFile& opened) const {
   const Result<FileInfo> there = files.path_info(path);
   if (!there) return there.status().code() != Code::kNotFound;
   const Result<FileInfo> own = opened.info();
@@ -72,7 +72,7 @@ bool DatabaseFile::State::is_in_place(DataFile& opened) const {
 }
 
 Result<bool> DatabaseFile::State::ensure_path() {
-  if (is_in_place(*file)) {
+  if (is_at_path(*file)) {
     if (has_copy) (void)files.remove(records->copy_path());  // if it stays, the next start removes it
     has_copy = false;
     Status kept = check_kept();
@@ -84,7 +84,7 @@ Result<bool> DatabaseFile::State::ensure_path() {
                       saved.message() + "). If its directory was moved, put it back");
   }
   has_copy = true;
-  if (Status put = put_copy_back(); !put) return put;
+  if (Status put = restore_copy(); !put) return put;
   if (Status kept = check_kept(); !kept) return kept;
   return true;
 }
@@ -134,11 +134,11 @@ Status DatabaseFile::State::save_copy(bool restamps) {
   return files.sync_directory(node_directory);
 }
 
-Status DatabaseFile::State::put_copy_back() {
-  auto anew = files.open_database(records->copy_path(), false);
-  if (!anew) return anew.status();
-  auto anew_lock = std::make_unique<FileLock>(*anew);
-  if (Status status = anew_lock->take_reserved(Clock::now() + kOpenPatience); !status) return status;
+Status DatabaseFile::State::restore_copy() {
+  auto restored = files.open_database(records->copy_path(), false);
+  if (!restored) return restored.status();
+  auto restored_lock = std::make_unique<FileLock>(*restored);
+  if (Status status = restored_lock->take_reserved(Clock::now() + kOpenTimeout); !status) return status;
   if (Status status = remove_if_empty(); !status) return status;
   if (Status status = files.rename_new(records->copy_path(), path); !status) {
     return files.path_info(path) ? taken_by_another() : status;
@@ -147,9 +147,9 @@ Status DatabaseFile::State::put_copy_back() {
   former_files.push_back(file);
   {
     std::unique_lock<std::shared_mutex> guard(reads);
-    file = std::move(*anew);
+    file = std::move(*restored);
   }
-  lock = std::move(anew_lock);
+  lock = std::move(restored_lock);
   auto info = file->info();
   if (info) (void)records->write_end(slot, record, *info);
   failure = files.sync_directory(directory);
@@ -176,7 +176,7 @@ Status DatabaseFile::State::taken_by_another() const {
 }
 
 // Finishes, at a start, the way back of a copy that the end of the process cut off.
-Status DatabaseFile::State::finish_return() {
+Status DatabaseFile::State::finish_restore() {
   if (Status status = files.rename_new(records->copy_path(), path); !status) return status;
   if (Status status = files.sync_directory(directory); !status) return status;
   return files.sync_directory(node_directory);

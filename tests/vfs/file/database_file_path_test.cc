@@ -15,11 +15,11 @@ const char kOtherPath[] = "/n1/moved-away.db";
 
 }  // namespace
 
-TEST_GROUP(DatabaseFilePlace) {
+TEST_GROUP(DatabaseFilePath) {
   FaultDisk disk;
   const Image image = random_image(6, 1);
   const Image next = random_image(7, 2);
-  const Bytes strangers = file_of(random_image(3, 3), 1);
+  const Bytes foreign = file_of(random_image(3, 3), 1);
 
   std::unique_ptr<DatabaseFile> make(FaultFiles & files) {
     disk.put(kPath, file_of(image, 1));
@@ -40,7 +40,7 @@ TEST_GROUP(DatabaseFilePlace) {
   }
 };
 
-TEST(DatabaseFilePlace, a_deleted_file_is_written_anew_and_goes_on) {
+TEST(DatabaseFilePath, a_deleted_file_is_written_anew_and_continues) {
   FaultFiles files(disk);
   auto file = make(files);
   CHECK_TRUE(file->has_path());
@@ -61,23 +61,23 @@ TEST(DatabaseFilePlace, a_deleted_file_is_written_anew_and_goes_on) {
   CHECK_TRUE(is_whole(next, kNewIndex));
 }
 
-TEST(DatabaseFilePlace, another_file_in_its_place_is_left_alone_until_it_is_moved_away) {
+TEST(DatabaseFilePath, another_file_at_its_path_is_left_alone_until_it_is_moved_away) {
   FaultFiles files(disk);
   auto file = make(files);
   disk.erase(kPath);
-  disk.put(kPath, strangers);
+  disk.put(kPath, foreign);
   for (int i = 0; i < 2; i++) {
     const Status refused = file->ensure_path().status();
     CHECK_TRUE(refused.code() == Code::kRefused);
     STRCMP_CONTAINS("another file lies at /n1/app.db", refused.message().c_str());
-    CHECK_TRUE(disk.content(kPath) == strangers);
+    CHECK_TRUE(disk.content(kPath) == foreign);
   }
   disk.erase(kPath);
   CHECK_TRUE(*file->ensure_path());
   CHECK_TRUE(is_whole(image, kOldIndex));
 }
 
-TEST(DatabaseFilePlace, an_empty_file_that_sqlite_made_in_its_place_gives_way) {
+TEST(DatabaseFilePath, an_empty_file_that_sqlite_made_at_its_path_gives_way) {
   FaultFiles files(disk);
   auto file = make(files);
   disk.erase(kPath);
@@ -86,19 +86,19 @@ TEST(DatabaseFilePlace, an_empty_file_that_sqlite_made_in_its_place_gives_way) {
   CHECK_TRUE(is_whole(image, kOldIndex));
 }
 
-TEST(DatabaseFilePlace, what_lost_its_place_comes_back_with_the_first_start_that_finds_the_place_free) {
+TEST(DatabaseFilePath, what_lost_its_path_comes_back_with_the_first_start_that_finds_the_path_free) {
   {
     FaultFiles files(disk);
     auto file = make(files);
     disk.erase(kPath);
-    disk.put(kPath, strangers);
+    disk.put(kPath, foreign);
     CHECK_FALSE(file->ensure_path().is_ok());
   }
   disk.lose_power();
   const Status refused = open();
   CHECK_TRUE(refused.code() == Code::kRefused);
   STRCMP_CONTAINS("Move it away", refused.message().c_str());
-  CHECK_TRUE(disk.content(kPath) == strangers);
+  CHECK_TRUE(disk.content(kPath) == foreign);
   disk.erase(kPath);
   const Status opened = open();
   if (!opened) FAIL(opened.message().c_str());
@@ -106,11 +106,11 @@ TEST(DatabaseFilePlace, what_lost_its_place_comes_back_with_the_first_start_that
   CHECK_TRUE(open().is_ok());
 }
 
-TEST(DatabaseFilePlace, a_file_that_is_put_back_is_taken_again) {
+TEST(DatabaseFilePath, a_file_that_is_put_back_is_taken_again) {
   FaultFiles files(disk);
   auto file = make(files);
   CHECK_TRUE(files.rename(kPath, kOtherPath).is_ok());
-  disk.put(kPath, strangers);
+  disk.put(kPath, foreign);
   CHECK_FALSE(file->ensure_path().is_ok());
   CHECK_TRUE(files.rename(kOtherPath, kPath).is_ok());
   CHECK_FALSE(*file->ensure_path());
@@ -122,7 +122,7 @@ TEST(DatabaseFilePlace, a_file_that_is_put_back_is_taken_again) {
   CHECK_TRUE(open().is_ok());
 }
 
-TEST(DatabaseFilePlace, a_file_deleted_in_the_midst_of_a_checkpoint_is_whole_afterwards) {
+TEST(DatabaseFilePath, a_file_deleted_in_the_midst_of_a_checkpoint_is_whole_afterwards) {
   FaultFiles files(disk);
   auto file = make(files);
   disk.at_next_read([&] { disk.erase(kPath); });
@@ -134,7 +134,7 @@ TEST(DatabaseFilePlace, a_file_deleted_in_the_midst_of_a_checkpoint_is_whole_aft
   CHECK_TRUE(open().is_ok());
 }
 
-TEST(DatabaseFilePlace, a_file_deleted_before_anything_was_in_it_is_made_again) {
+TEST(DatabaseFilePath, a_file_deleted_before_anything_was_in_it_is_made_again) {
   FaultFiles files(disk);
   auto file = DatabaseFile::open_unrecorded(files, "/n1", kNode, "app.db", true);
   disk.erase(kPath);
@@ -142,12 +142,12 @@ TEST(DatabaseFilePlace, a_file_deleted_before_anything_was_in_it_is_made_again) 
   CHECK_TRUE(disk.content(kPath).has_value());
   file = DatabaseFile::open_unrecorded(files, "/n1", kNode, "other.db", true);
   disk.erase("/n1/other.db");
-  disk.put("/n1/other.db", strangers);
+  disk.put("/n1/other.db", foreign);
   CHECK_TRUE((*file)->establish(record_of(Image{}, kOldIndex)).code() == Code::kRefused);
-  CHECK_TRUE(disk.content("/n1/other.db") == strangers);
+  CHECK_TRUE(disk.content("/n1/other.db") == foreign);
 }
 
-TEST(DatabaseFilePlace, a_file_that_somebody_wrote_into_is_found_out_before_it_becomes_a_mixture) {
+TEST(DatabaseFilePath, a_file_that_somebody_wrote_into_is_found_out_before_it_becomes_a_mixture) {
   FaultFiles files(disk);
   auto file = make(files);
   disk.put(kPath, {});
@@ -167,7 +167,7 @@ TEST(DatabaseFilePlace, a_file_that_somebody_wrote_into_is_found_out_before_it_b
   CHECK_TRUE(is_whole(next, kNewIndex));
 }
 
-TEST(DatabaseFilePlace, a_checkpoint_that_failed_is_not_taken_for_somebody_who_wrote_into_the_file) {
+TEST(DatabaseFilePath, a_checkpoint_that_failed_is_not_taken_for_somebody_who_wrote_into_the_file) {
   bool is_reached = true;
   int failed = 0;
   for (uint64_t call = 1; is_reached; call++) {
@@ -189,7 +189,7 @@ TEST(DatabaseFilePlace, a_checkpoint_that_failed_is_not_taken_for_somebody_who_w
   CHECK_TRUE(failed > 0);
 }
 
-TEST(DatabaseFilePlace, what_others_put_beside_the_file_makes_a_checkpoint_wait) {
+TEST(DatabaseFilePath, what_others_put_beside_the_file_makes_a_checkpoint_wait) {
   FaultFiles files(disk);
   auto file = make(files);
   for (const char* name : {"/n1/app.db-journal", "/n1/app.db-wal"}) {
@@ -209,7 +209,7 @@ TEST(DatabaseFilePlace, what_others_put_beside_the_file_makes_a_checkpoint_wait)
 
 // Wherever the machine stops, the whole database is there, or was lost with the deleted file. There is never
 // half of it, and no file of somebody else is touched.
-TEST(DatabaseFilePlace, B12_a_stop_at_any_call_leaves_the_whole_file_or_none) {
+TEST(DatabaseFilePath, B12_a_stop_at_any_call_leaves_the_whole_file_or_none) {
   bool seen_lost = false, seen_whole = false;
   for (const bool is_replaced : {false, true}) {
     bool stopped = true;
@@ -221,7 +221,7 @@ TEST(DatabaseFilePlace, B12_a_stop_at_any_call_leaves_the_whole_file_or_none) {
           FaultFiles files(disk);
           auto file = make(files);
           disk.erase(kPath);
-          if (is_replaced) disk.put(kPath, strangers);
+          if (is_replaced) disk.put(kPath, foreign);
           disk.fail_call(call, Fault::kStop);
           const Result<bool> written = file->ensure_path();
           kept = written && *written;
@@ -230,7 +230,7 @@ TEST(DatabaseFilePlace, B12_a_stop_at_any_call_leaves_the_whole_file_or_none) {
         is_power ? disk.lose_power() : disk.kill_processes();
         if (is_replaced) {
           CHECK_TRUE(open().code() == Code::kRefused);
-          CHECK_TRUE(disk.content(kPath) == strangers);
+          CHECK_TRUE(disk.content(kPath) == foreign);
           disk.erase(kPath);
         }
         const Status opened = open();

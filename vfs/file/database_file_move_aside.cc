@@ -1,7 +1,7 @@
 // Opens a database whose file was changed, replaced or deleted while no node ran, on a node that can get it from
 // another member. The foreign file is renamed and never deleted.
 //
-//   1. if the foreign file still has the pages of the checkpoint, they are copied (database_file_place.cc)
+//   1. if the foreign file still has the pages of the checkpoint, they are copied (database_file_path.cc)
 //   2. its -wal, -shm and -journal are renamed, then the file, and the directory is synced
 //   3. the copy gets the name of the database, or else an empty file does
 //

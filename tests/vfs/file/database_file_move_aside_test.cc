@@ -11,7 +11,7 @@
 using namespace dqlite;
 using namespace dqlite::vfs;
 
-TEST_GROUP(DatabaseFileAside) {
+TEST_GROUP(DatabaseFileMoveAside) {
   FaultDisk disk;
   const Image image = random_image(6, 1);
   const Bytes foreign_wal = Bytes(5000, 'w');
@@ -73,15 +73,15 @@ TEST_GROUP(DatabaseFileAside) {
   }
 };
 
-TEST(DatabaseFileAside, A9_a_changed_file_is_kept_and_a_newer_state_takes_its_place) {
+TEST(DatabaseFileMoveAside, A9_a_changed_file_is_kept_and_a_newer_state_takes_its_place) {
   check_stopped_at_any_call(file_of(random_image(8, 2), 99), random_image(7, 3), kNewIndex, true);
 }
 
-TEST(DatabaseFileAside, A9_a_changed_file_is_kept_and_the_same_state_takes_its_place) {
+TEST(DatabaseFileMoveAside, A9_a_changed_file_is_kept_and_the_same_state_takes_its_place) {
   check_stopped_at_any_call(file_of(random_image(8, 2), 99), image, kOldIndex, true);
 }
 
-TEST(DatabaseFileAside, A9_a_file_with_only_another_header_needs_no_other_member) {
+TEST(DatabaseFileMoveAside, A9_a_file_with_only_another_header_needs_no_other_member) {
   Bytes in_wal_mode = file_of(image, 99);
   in_wal_mode[18] = in_wal_mode[19] = 2;
   check_stopped_at_any_call(in_wal_mode, image, kOldIndex, false);
