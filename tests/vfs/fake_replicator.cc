@@ -68,7 +68,7 @@ void FakeReplicator::run() {
     queue_.pop_front();
     busy_ = true;
     if (!step.action) {
-      // Set under the same lock as the look at the queue: the entry can no longer be overwritten.
+      // Set under the same lock as the check of the queue: the entry can no longer be overwritten.
       committed_ = step.index;
       if (paused_) allowed_--;
     }
@@ -126,7 +126,7 @@ uint64_t FakeReplicator::append(const LogEntry& entry, uint64_t own) {
   return log_.size();
 }
 
-// Appends a proposal if it stands on the newest entry of each database [A1].
+// Appends a proposal if it depends on the newest entry of each database [A1].
 uint64_t FakeReplicator::append_proposal(const ReplicatedProposal& proposal) {
   proposals_++;
   Status status;
@@ -142,7 +142,7 @@ uint64_t FakeReplicator::append_proposal(const ReplicatedProposal& proposal) {
   }
   for (const ProposalBase& base : proposal.bases) {
     const Newest& newest = newest_[base.database];
-    // An adopted database stands on an entry that is in no log.
+    // An adopted database depends on an entry that is in no log.
     if (newest.index == 0 && base.index <= 1) continue;
     const bool is_it = base.proposal != 0 ? newest.proposal == base.proposal
                                           : newest.index == base.index && newest.term == base.term;

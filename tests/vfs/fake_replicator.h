@@ -1,6 +1,6 @@
 // A cluster of one in memory, for tests of the databases without a real consensus.
 //
-// Its log obeys the rules of a real one: a proposal is appended at once if it stands on the newest entry of
+// Its log obeys the rules of a real one: a proposal is appended at once if it depends on the newest entry of
 // its databases, in the leader's term [A1]. A thread commits the entries in order, and plays the applier. A
 // test can pause the commits, refuse proposals, take leadership away with or without the uncommitted entries,
 // commit an entry of "another leader", and restart from the log. Any thread.
@@ -89,7 +89,7 @@ class FakeReplicator : public Replicator {
   // Sets the node whose verifier `ask_others` asks; null: there is none.
   void set_other(DatabaseSet* other);
   [[nodiscard]] std::string corruption();
-  // Returns every doubt that was reported, in order.
+  // Returns every corruption that was reported, in order.
   [[nodiscard]] std::vector<std::string> corruption_reports();
   [[nodiscard]] std::string difference();
   void wait_idle();  // until all appended entries are applied, or commits are paused

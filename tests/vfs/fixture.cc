@@ -21,7 +21,7 @@ namespace {
 constexpr std::chrono::minutes kTestTimeout{2};
 constexpr int kTestTimeoutMs = std::chrono::milliseconds(kTestTimeout).count();
 
-// SQLite passes its table of routines to extensions when it loads them. Here an automatic extension takes the
+// SQLite passes its table of functions to extensions when it loads them. Here an automatic extension takes the
 // table, and does nothing else.
 int take_api(sqlite3*, char**, const sqlite3_api_routines* api) {
   set_sqlite_api(api);
@@ -161,7 +161,7 @@ Sql::Sql(TestNode& node, const std::string& name, const std::string& uri_paramet
 }
 
 Sql::Sql(const std::string& uri) {
-  TestProvider::instance();  // fetches the table of SQLite's routines
+  TestProvider::instance();  // fetches the table of SQLite's functions
   open_result_ = sqlite3_open_v2(uri.c_str(), &handle_,
                                  SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI, nullptr);
   sqlite3_extended_result_codes(handle_, 1);

@@ -32,7 +32,7 @@ constexpr uint64_t kFewer = 1;
 // With these limits a few rows are a large transaction, which is sent in fragments.
 constexpr TransactionLimits kSmall{8 << 10, 4 << 10, 2};
 
-// One life of a process on the machine.
+// One run of a process on the machine.
 class ProcessRun {
  public:
   ProcessRun(FaultDisk& disk, const std::string& directory, std::vector<LogEntry> log, uint64_t dropped = 0)

@@ -72,7 +72,7 @@ TEST(OutOfMemory, V_A5_a_transaction_that_spills_fails_whole_or_succeeds) {
 }
 
 TEST(OutOfMemory, P11_a_transaction_that_is_validated_at_commit_fails_whole_or_succeeds) {
-  node->timings().short_think_time = Clock::duration::zero();  // it reads without the turn
+  node->timings().short_think_time = Clock::duration::zero();  // it reads without the write lock
   Sql sql(*node);
   Sql other(*node);
   other.run("CREATE TABLE u(x); INSERT INTO u VALUES(0); CREATE TABLE log(x)");
@@ -134,7 +134,7 @@ TEST(OutOfMemory, what_depends_on_a_proposal_fails_whole_or_succeeds) {
         std::async(std::launch::async, [&] { return other.attempt("INSERT INTO t(x) VALUES(1)"); });
     node->cluster().wait_proposed(before + 1);
     while (!write_lock.is_holder(nullptr)) std::this_thread::yield();
-    // Commits go on when this transaction is proposed, too, or after a while: if it fails, it may wait for
+    // Commits continue when this transaction is proposed, too, or after a while: if it fails, it may wait for
     // what it has read.
     auto resumed = std::async(std::launch::async, [&] {
       for (int i = 0; i < 2000 && node->cluster().proposals() == before + 1; i++) std::this_thread::yield();

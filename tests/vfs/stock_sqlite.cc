@@ -11,7 +11,7 @@
 
 #include "vfs/os/files.h"
 
-// Calls go to SQLite itself, and not through the table of routines that extensions get: tests of files alone
+// Calls go to SQLite itself, and not through the table of functions that extensions get: tests of files alone
 // have no such table.
 #undef sqlite3_close
 #undef sqlite3_exec

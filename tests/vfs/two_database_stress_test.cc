@@ -1,4 +1,4 @@
-// Several connections write to two databases, and their transactions stand on each other's proposals. Some of
+// Several connections write to two databases, and their transactions depend on each other's proposals. Some of
 // these are refused, lost with a leader, or never confirmed. There are small and large transactions, in one
 // database and in both, and changes of the schema.
 

@@ -1,6 +1,6 @@
 // Turns the frames of a transaction into the change that a log entry carries, and back.
 //
-// The committing thread encodes, with the database's write turn held; the applier thread decodes. Both find
+// The committing thread encodes, with the database's write lock held; the applier thread decodes. Both find
 // the previous version of a page by one rule [A4], through Database::tip_page and Database::newest_page. Both
 // compute the rolling checksum of the whole database, so a node whose copy differs finds out before it
 // publishes.
@@ -25,7 +25,7 @@ struct EncodedChange {
 class ChangeEncoder {
  public:
   // `frames`: in the order in which SQLite wrote them. The last one of a page counts, and those above
-  // `page_count` do not. `base`: the state that they stand on, the tip. All arguments must outlive the
+  // `page_count` do not. `base`: the state that they depend on, the tip. All arguments must outlive the
   // encoder.
   ChangeEncoder(Database& database, const DatabaseView& base, const std::vector<PageImage>& frames,
                 uint32_t page_count);
@@ -53,12 +53,12 @@ class ChangeEncoder {
   bool changes_schema_ = false;
 };
 
-// The functions below return kCorrupt if this node's copy is not the one that the change stands on. The
-// sentence says which of the two is wrong, if that can be told.
+// The functions below return kCorrupt if this node's copy is not the one that the change depends on. The
+// message says which of the two is wrong, if that can be told.
 //
-// Checks that the change stands on the state of `checksum`.
+// Checks that the change depends on the state of `checksum`.
 Status check_base(Database& database, const codec::DatabaseChange& change, uint64_t index, uint64_t checksum);
-// Decodes the pages of a change that stands on the published state. `checksum` goes from that of the state
+// Decodes the pages of a change that depends on the published state. `checksum` goes from that of the state
 // before to that after.
 using AddPage = std::function<Status(uint32_t page_number, Bytes page)>;
 Status decode_pages(Database& database, const codec::DatabaseChange& change, uint64_t index,

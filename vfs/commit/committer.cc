@@ -31,7 +31,7 @@ namespace {
 // record. A node that has none left must not ask all others to create the database.
 constexpr int kDescriptorsOfNew = 2;
 
-// Passes the write turns on when it is destroyed.
+// Releases the write locks when it is destroyed.
 class HeldLocks {
  public:
   HeldLocks(const std::vector<DatabaseCommit>& parts, const std::vector<HeldLock>& unchanged)
@@ -140,11 +140,11 @@ Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t te
   return Status::ok();
 }
 
-// Returns the number of writers in line whose proposals may share a batch with this one.
+// Returns the number of queued writers whose proposals may share a batch with this one.
 size_t Committer::writers_to_wait_for(const Pending& pending) {
   if (pending.parts.size() != 1 || pending.closed_set != 0) return 0;
   const WriteLock::QueueSize queue = pending.parts[0].database->write_lock().queue_size();
-  // A guest in line would wait for a proposal of this process (GuestDatabase::ask).
+  // A queued guest would wait for a proposal of this process (GuestDatabase::ask).
   return pending.parts[0].is_remote || !queue.has_remote ? queue.waiting : 0;
 }
 
@@ -258,7 +258,7 @@ Status Committer::outcome(const Pending& pending, bool unknown, const Status& re
   if (unknown && !pending.is_of_set) {
     return {Code::kUnknown, "the outcome of the transaction is unknown: " + reason.message()};
   }
-  // A borrower sends its transaction again if it was refused only since leadership is handed over.
+  // A lease client sends its transaction again if it was refused only since leadership is handed over.
   const bool keeps_code = reason.code() == Code::kFull || (reason.code() == Code::kBusy && pending.name != 0);
   return {keeps_code ? reason.code() : Code::kNotCommitted,
           "the transaction was not committed: " + reason.message()};

@@ -1,16 +1,16 @@
 // The commit path: takes a transaction from its sealed frames to a published commit.
 //
 // The committing thread encodes the changes of all databases into one log entry [B14], puts them on the
-// databases' tips, proposes the entry, passes the write turns on, and waits for the outcome. So the next
-// transaction stands on one that is not committed yet, and many share a message and a sync.
+// databases' tips, proposes the entry, releases the write locks, and waits for the outcome. So the next
+// transaction depends on one that is not committed yet, and many share a message and a sync.
 //
-// Proposals of one database reach the cluster in the order of its write turns, and each names the one before:
-// if one is refused, so are all that stand on it [A1]. The applier thread publishes an entry before it wakes
+// Proposals of one database reach the cluster in the order in which its write lock was held, and each names the one before:
+// if one is refused, so are all that depend on it [A1]. The applier thread publishes an entry before it wakes
 // the committing thread [B4]. If a COMMIT times out, its proposal stays on the tip until it is committed or
-// withdrawn.
+// discarded.
 //
 // A transaction that is too large for one entry goes out in fragments, a few at a time, when all that it
-// stands on is committed. The last entry closes the set of fragments and is the commit, so that only its
+// depends on is committed. The last entry closes the set of fragments and is the commit, so that only its
 // outcome can be unknown [B13]. Nothing is proposed before SQLite has decided to commit. If a fragment fails,
 // an abort ends the set; an abort that is refused is proposed again with every entry that is applied. The
 // first entry of a higher term ends the set, too.
@@ -39,14 +39,14 @@ namespace dqlite::vfs {
 // What one connection brings to a COMMIT for one database.
 struct DatabaseCommit {
   Database* database = nullptr;
-  WriteLock::Owner holder = nullptr;  // of the database's write turn
-  DatabaseView base;                  // the state that the frames stand on: the tip
+  WriteLock::Owner holder = nullptr;  // of the database's write lock
+  DatabaseView base;                  // the state that the frames depend on: the tip
   std::vector<PageImage> frames;
   uint32_t page_count = 0;
   bool is_remote = false;  // see CommitMark
 };
 
-// A write turn that the transaction holds on a database which it did not change. It is passed on with the
+// A write lock that the transaction holds on a database which it did not change. It is released with the
 // others.
 struct HeldLock {
   BlockingWriteLock* write_lock = nullptr;
@@ -60,7 +60,7 @@ Status awaits_majority();
 
 class Committer {
  public:
-  // `write_term`: the term in which this node may write, or 0. Whoever changes it withdraws the proposals on
+  // `write_term`: the term in which this node may write, or 0. Whoever changes it discards the proposals on
   // the tips afterwards.
   Committer(Replicator& replicator, const std::atomic<uint64_t>& write_term,
             const TransactionLimits& limits = {}, const LockTimings& timings = kLockTimings)
@@ -76,7 +76,7 @@ class Committer {
   // The state of each database right after the transaction.
   using After = std::map<Database*, CommitMark>;
 
-  // Commits a transaction, and passes on the write turns of all parts, whatever the outcome.
+  // Commits a transaction, and releases the write locks of all parts, whatever the outcome.
   //
   // kNotCommitted and kFull: certainly without effect. kUnknown: may or may not be committed. Other codes say
   // why the pages could not be read. With fragments, the time until `deadline` counts from the last progress.
@@ -95,7 +95,7 @@ class Committer {
   // --- the applier thread ---
   // Called when the proposal `id` of this node is committed as the entry (index, term). True: it was a
   // transaction of this committer, and is published. False: it is to be applied like any other entry.
-  // kCorrupt: it does not stand on what is published here.
+  // kCorrupt: it does not depend on what is published here.
   Result<bool> settle(uint64_t id, uint64_t index, uint64_t term);
   // Wakes the waiter of a proposal that was applied like any other entry, as a CREATE is.
   void settled_elsewhere(uint64_t id);
@@ -109,7 +109,7 @@ class Committer {
   // Proposes another abort for each set of this node that was given up and is still open. `write_term`: this
   // node's, or 0.
   void retry_aborts(uint64_t write_term);
-  // Called when `admit` refuses this name from now on. Proposes its closing (vfs/commit/outcomes.h) if this
+  // Called when `admit` refuses this name from now on. Proposes its abort record (vfs/commit/outcomes.h) if this
   // node leads, unless the transaction is under way: who has asked asks again then.
   void close_name(uint64_t name);
 
@@ -147,7 +147,7 @@ class Committer {
   Status create_missing(std::vector<DatabaseCommit>& parts, uint64_t term, Deadline deadline);
   static Status check_paths(const std::vector<DatabaseCommit>& parts, Deadline deadline);
   static Status check_page_sizes(const std::vector<DatabaseCommit>& parts);
-  // Proposes a transaction of any size (committer_proposals.cc), after which the turns may be passed on. Moves
+  // Proposes a transaction of any size (committer_proposals.cc), after which the write locks may be released. Moves
   // `deadline` when fragments make progress.
   Status propose_changes(const Handle& pending, uint64_t term, Deadline& deadline);
   static Status wait_for_bases(const std::vector<DatabaseCommit>& parts, Deadline deadline);

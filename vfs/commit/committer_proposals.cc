@@ -138,11 +138,11 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
   return status;
 }
 
-// Waits until all that the transaction stands on is committed. A fragment names no base, and every node
+// Waits until all that the transaction depends on is committed. A fragment names no base, and every node
 // decodes it where it stands in the log: on a proposal that was refused it would fit no copy.
 Status Committer::wait_for_bases(const std::vector<DatabaseCommit>& parts, Deadline deadline) {
   for (const DatabaseCommit& part : parts) {
-    // Nobody else proposes meanwhile, since this transaction has the write turn.
+    // Nobody else proposes meanwhile, since this transaction has the write lock.
     if (part.database->wait_drained(deadline) && part.database->is_newest(part.base.mark)) continue;
     return {Code::kNotCommitted,
             "the transaction was not committed: what it stands on was not either, or not in time"};
@@ -177,7 +177,7 @@ void Committer::close_name(uint64_t name) {
   try {
     propose_abort(Outcomes::abort_record_of(name));
   } catch (const std::bad_alloc&) {
-    // The next bar causes another attempt.
+    // The next fence causes another attempt.
   }
 }
 

@@ -1,15 +1,15 @@
-// Remembers what became of named transactions: for a borrower that got no answer to its COMMIT, and for
+// Remembers what became of named transactions: for a lease client that got no answer to its COMMIT, and for
 // dqlite_outcome().
 //
-// Names stand in the log as TransactionAborts whose set has one of the three highest bits. No real set has
+// Names are in the log as TransactionAborts whose set has one of the three highest bits. No real set has
 // them, so versions that know no names pass over these entries, and the log keeps its format.
 //
 //   preface   The next entry is the transaction of this name, if it has the same term.
-//   bar       Somebody has asked about the name. A leader that has applied this proposes no such transaction
+//   fence     Somebody has asked about the name. A leader that has applied this proposes no such transaction
 //             (`admit`), and every later leader applies it before it writes.
-//   closing   The leader had applied a bar, and had no such transaction under way. None comes later.
+//   abort     The leader had applied a fence, and had no such transaction under way. None comes later.
 //
-// A transaction is certainly not committed if the log has its closing, and no preface that counts before it.
+// A transaction is certainly not committed if the log has its abort record, and no preface that counts before it.
 //
 // The applier thread tells what it applies; any thread asks.
 #pragma once
@@ -22,7 +22,7 @@
 
 namespace dqlite::vfs {
 
-// The name that an application has asked for (dqlite_transaction()). Only such a name can be barred.
+// The name that an application has asked for (dqlite_transaction()). Only such a name can be fenced.
 struct TransactionName {
   uint64_t name = 0;   // Outcomes::name_of; 0: there is none
   uint64_t after = 0;  // all entries with the name have a higher log index; not 0
@@ -36,7 +36,7 @@ class Outcomes {
   static constexpr uint64_t kAbortBit = uint64_t{1} << 61;
   static constexpr size_t kRemembered = 1 << 16;
 
-  // Returns the name that belongs to the set of a bar or a closing, or to a random number.
+  // Returns the name that belongs to the set of a fence or an abort record, or to a random number.
   static uint64_t name_of(uint64_t bits) { return kNameBit | (bits & (kAbortBit - 1)); }
   static uint64_t fence_of(uint64_t name) { return (name & ~kNameBit) | kFenceBit; }
   static uint64_t abort_record_of(uint64_t name) { return (name & ~kNameBit) | kAbortBit; }
@@ -58,7 +58,7 @@ class Outcomes {
   void applied(uint64_t index) {
     if (!has_begun_) skipped_to(index - 1);
   }
-  // Called when the log goes on after `index`, whose entries were not applied here.
+  // Called when the log continues after `index`, whose entries were not applied here.
   void skipped_to(uint64_t index);
 
   // True if any transaction had a name. Applier thread.
@@ -69,7 +69,7 @@ class Outcomes {
   // Returns the log index of the transaction, whose preface is above `after` if it has one. kNotFound: it is
   // not among the entries that were applied. kUnknown: not all of these are remembered [G13].
   Result<uint64_t> find(uint64_t name, uint64_t after);
-  // Returns kNotCommitted if the name is barred, or may be.
+  // Returns kNotCommitted if the name is fenced, or may be.
   Status admit(const TransactionName& named);
 
  private:

@@ -5,7 +5,7 @@
 namespace dqlite::vfs {
 namespace {
 
-// A batch leaves while a third of the writers are still in line, and two at least: they keep the turn busy
+// A batch leaves while a third of the writers are still queued, and two at least: they keep the write lock busy
 // until the others come back.
 constexpr size_t kShortestQueue = 2;
 

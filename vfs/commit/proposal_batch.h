@@ -1,7 +1,7 @@
-// Holds proposals back for a moment while many writers stand in line, so that they share a message and a sync.
+// Holds proposals back for a moment while many writers are queued, so that they share a message and a sync.
 //
-// The consensus batches what arrives during a sync. But to pass the write turn on may take as long as a sync,
-// and longer when each proposal wakes the threads of the consensus. A long line shows that the turn limits the
+// The consensus batches what arrives during a sync. But to hand the write lock over may take as long as a sync,
+// and longer when each proposal wakes the threads of the consensus. A long queue shows that the write lock limits the
 // rate, and not the wait for the outcome. Any thread.
 #pragma once
 
@@ -22,7 +22,7 @@ class ProposalBatch {
   ProposalBatch(Replicator& replicator, const LockTimings& timings, std::function<void(uint64_t)> lost)
       : replicator_(replicator), timings_(timings), lost_(std::move(lost)) {}
 
-  // Proposes after all that are held, or holds this one, too. `queued`: writers that wait for the turn. True:
+  // Proposes after all that are held, or holds this one, too. `queued`: writers that wait for the write lock. True:
   // it is the first that is held, and the caller must call `time_out` after `batch_delay`. If it throws,
   // this one was not proposed.
   bool propose(ReplicatedProposal proposal, size_t queued, Deadline now);

@@ -17,7 +17,7 @@
 
 namespace dqlite::vfs {
 
-// The log entry that a transaction's pages stand on [A1].
+// The log entry that a transaction's pages depend on [A1].
 struct ProposalBase {
   uint64_t database = 0;
   uint64_t index = 0;
@@ -40,7 +40,7 @@ enum class NodeState : uint8_t {
   kLeader,      // ordered events tell the DatabaseSet whether this node may write
   kFollower,    // another node leads
   kLeaderless,  // no leader is known
-  kRemoved,     // the cluster goes on without this node
+  kRemoved,     // the cluster continues without this node
   kFailed,      // the node stopped acknowledging
 };
 
@@ -79,7 +79,7 @@ class Replicator {
   virtual Result<uint64_t> request_checkpoint(Deadline deadline) = 0;
   // Called when a checkpoint is durable: the log may be compacted.
   virtual void checkpoint_done() = 0;
-  // Called when a copy of this node has rotten pages, which are being repaired, and with an empty sentence
+  // Called when a copy of this node has corrupt pages, which are being repaired, and with an empty message
   // when it has none any more. Such a node should not lead [B9]. Never waits.
   virtual void report_corrupt_copy(const std::string& reason) = 0;
   // Fails the node, because a check has failed, a copy differs in an unknown page, or the disk loses writes.

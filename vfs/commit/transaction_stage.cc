@@ -139,7 +139,7 @@ Result<DecodedChange> TransactionStage::close(Database& database, const codec::T
                                       std::to_string(transaction.fragment_count) +
                                       " parts, and this node has " + std::to_string(count) + " of them");
   }
-  // The closing entry stands on what is published, as its fragments do.
+  // The closing entry depends on what is published, as its fragments do.
   uint64_t checksum = database.committed().mark.checksum;
   if (Status status = check_base(database, change, index, checksum); !status) return status;
   DecodedChange decoded;

@@ -1,8 +1,8 @@
 // Fragments of large transactions that have arrived and did not take effect yet [A3, B13]. Whole transactions
 // are decoded here, too.
 //
-// A fragment is decoded when it is applied, against the state that its transaction stands on. That cannot
-// change before the set has ended, since the writer holds the write turn. The frames wait here, most of them
+// A fragment is decoded when it is applied, against the state that its transaction depends on. That cannot
+// change before the set has ended, since the writer holds the write lock. The frames wait here, most of them
 // in a spill file, and nobody sees them; so the closing entry has little left to do. (Reading them again from
 // the log at the close would stop all databases for as long as decoding takes.)
 //
@@ -71,7 +71,7 @@ class TransactionStage {
   Result<DecodedChange> decode(Database& database, const codec::DatabaseChange& change, uint64_t index,
                                uint64_t term);
   // Returns what a closing entry does to one of its databases. kCorrupt: fragments are missing, or this
-  // node's copy is not the one that they stand on.
+  // node's copy is not the one that they depend on.
   Result<DecodedChange> close(Database& database, const codec::Transaction& transaction,
                               const codec::DatabaseChange& change, uint64_t index, uint64_t term);
   // Repeats `attempt` while it returns kFull, for lack of disk space or file descriptors: the entry is

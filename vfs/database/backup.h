@@ -1,13 +1,13 @@
-// Writes one committed state of a database to a plain SQLite file, while the node goes on.
+// Writes one committed state of a database to a plain SQLite file, while the node continues.
 //
 //   <path>.part     while it is written
 //   <path>          when it is complete and synced, also after a crash; never replaces another file
 //
 // The file is byte for byte what a checkpoint of the same state leaves: format versions for a rollback
 // journal, and the stamp of its log index. Its pages are hashed on the way, and it gets its name only if they
-// give the database's rolling checksum. So no rotten page gets into a backup.
+// give the database's rolling checksum. So no corrupt page gets into a backup.
 //
-// Called on the application's thread; commits and checkpoints go on (vfs/database/state_scan.h).
+// Called on the application's thread; commits and checkpoints continue (vfs/database/state_scan.h).
 #pragma once
 
 #include <functional>
@@ -23,7 +23,7 @@ namespace dqlite::vfs {
 // left over, except for a .part that another call writes.
 //
 // kFull: no disk space. kBusy: see StateScan::run. kCorrupt: this node's copy is damaged. kRefused: `path`
-// cannot be written, and the sentence says why.
+// cannot be written, and the message says why.
 Result<uint64_t> write_backup(Files& files, Database& database, const std::string& path,
                               const std::function<Status()>& pause);
 

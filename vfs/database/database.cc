@@ -157,7 +157,7 @@ Result<SharedPage> Database::page_at(const CommitMark& (MemoryWal::*mark)() cons
   if (found.source != MemoryWal::Source::kFile) return found.page.load();
   auto page = std::make_shared<Bytes>(version->record().page_size);
   // No checkpoint changes the page meanwhile: it has no frame, and gets none while the caller has the
-  // write turn or is the applier. Other callers may read a newer page: a connection that opens needs only the
+  // write lock or is the applier. Other callers may read a newer page: a connection that opens needs only the
   // header, and `find_page` compares the hash.
   if (Status status = versions_.read(*version, page_number, *page); !status) return status;
   return SharedPage(std::move(page));
@@ -217,7 +217,7 @@ Database::Changes Database::changes_since(const DatabaseView& shown, const PageS
 bool Database::put_on_tip(const CommitMark& base, const std::vector<PageImage>& frames,
                           const CommitMark& mark, const std::atomic<uint64_t>& write_term) {
   MutexLock lock(mutex_);
-  // Compared under the mutex: whoever ends the leadership changes the term first, and then withdraws what is
+  // Compared under the mutex: whoever ends the leadership changes the term first, and then discards what is
   // here.
   if (write_term.load() != mark.term || !is_same_commit(base, wal_.tip())) return false;
   append(frames, mark);
@@ -236,7 +236,7 @@ void Database::discard_all() {
 }
 
 // Begins a new epoch, since the same sequences will come again with other frames [B11]. Readers that still
-// hold withdrawn frames read none of them any more.
+// hold discarded frames read none of them any more.
 void Database::forget_discarded() {
   epoch_++;
   changed();
@@ -253,7 +253,7 @@ void Database::commit(const std::vector<PageImage>& frames, CommitMark& mark) {
   if (wal_.has_proposed()) {
     wal_.commit_oldest(mark.index, mark.term);
   } else {
-    // The proposal was withdrawn when this node lost its leadership, and the next leader had the entry.
+    // The proposal was discarded when this node lost its leadership, and the next leader had the entry.
     append(frames, mark);
   }
   changed();

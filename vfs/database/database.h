@@ -1,16 +1,14 @@
-// One replicated database of a node: its file, the frames above it, its readers, and the write turn.
+// One replicated database of a node: its file, the frames above it, its readers, and the write lock.
 //
-// A connection sees committed states only, unless it has the write turn. On a leader there may be proposals
-// above the newest commit, and the next transaction stands on the last of them, the tip
+// A connection sees committed states only, unless it has the write lock. On a leader there may be proposals
+// above the newest commit, and the next transaction depends on the last of them, the tip
 // (vfs/pages/memory_wal.h). A transaction that is being written is not here but in its connection
 // (vfs/sqlite/connection.h), until COMMIT proposes it.
 //
 // Threads: connections read and propose on the application's threads, the applier thread publishes commits,
 // and the checkpoint thread moves frames to the file.
 //
-// Locks: `mutex_` guards the memory WAL, the readers and the identity. It is held for short steps, and never
-// over a disk call. FileWatcher::file_mutex lets one thread at a time change the file. It is held over disk calls, and
-// taken before `mutex_`.
+// Locks: `mutex_` is held for short steps, and never over a disk call. FileWatcher::file_mutex is taken before it.
 #pragma once
 
 #include <atomic>
@@ -35,7 +33,7 @@ namespace dqlite::vfs {
 
 // What a connection is shown: the newest commit at one moment, or the tip.
 struct DatabaseView {
-  // Raised when frames or the file were replaced, or proposals withdrawn: whatever was cached in another
+  // Raised when frames or the file were replaced, or proposals discarded: whatever was cached in another
   // epoch is invalid [B11].
   uint64_t epoch = 0;
   CommitMark mark;         // the newest commit, or a proposal
@@ -112,7 +110,7 @@ class Database {
   // Returns the newest committed content of a page, for differences and hashes [A4]. Null: it has none, since
   // it is zeros or out of range.
   Result<SharedPage> newest_page(uint32_t page_number);
-  // Returns the content of a page at the tip, for the connection that has the write turn.
+  // Returns the content of a page at the tip, for the connection that has the write lock.
   Result<SharedPage> tip_page(uint32_t page_number);
 
   // Returns the content of a page that has this hash, if it is the newest one or the file's. Any thread.
@@ -121,7 +119,7 @@ class Database {
   // and `repair` wait for a running checkpoint, and fail if another program wrote over the file: a repair of
   // its first and last page would hide that. Any thread but the applier's.
   Status check_page(uint32_t page_number);
-  // Rewrites rotten pages of the file. kInvalid: one of them is not the content that it had.
+  // Rewrites corrupt pages of the file. kInvalid: one of them is not the content that it had.
   Status repair(const std::vector<PageImage>& pages);
 
   // --- proposals ---
@@ -133,12 +131,12 @@ class Database {
     bool in_other_pages = false;  // also true if the changes are not known any more
   };
   Changes changes_since(const DatabaseView& shown, const PageSet& known);
-  // Puts the state that `frames` make of `base` on the tip. The caller proposes it next, and passes the write
-  // turn on only after that. False, and nothing has changed: `base` is not the tip, or `write_term` shows
+  // Puts the state that `frames` make of `base` on the tip. The caller proposes it next, and releases the write
+  // lock only after that. False, and nothing has changed: `base` is not the tip, or `write_term` shows
   // that this node does not lead `mark.term` any more [A1].
   bool put_on_tip(const CommitMark& base, const std::vector<PageImage>& frames, const CommitMark& mark,
                   const std::atomic<uint64_t>& write_term);
-  // Removes a proposal that was refused, overwritten or never sent, and all that stand on it. Does nothing if
+  // Removes a proposal that was refused, overwritten or never sent, and all that depend on it. Does nothing if
   // it is not there.
   void discard(uint64_t proposal);
   // Removes all proposals, since this node does not lead any more: what becomes of them is unknown here.
@@ -146,7 +144,7 @@ class Database {
   // True if `mark` is the newest commit.
   [[nodiscard]] bool is_newest(const CommitMark& mark);
   // Commits the proposal of `mark`, whose base is the newest commit, as the log entry that `mark` names;
-  // fills in the sequence of its last frame. `frames` are needed if the proposal was withdrawn.
+  // fills in the sequence of its last frame. `frames` are needed if the proposal was discarded.
   void commit(const std::vector<PageImage>& frames, CommitMark& mark);
   [[nodiscard]] bool has_proposed();
   // Waits until the newest commit is the tip. False: it is not by `deadline`.
@@ -200,7 +198,7 @@ class Database {
 
  private:
   void append(const std::vector<PageImage>& frames, const CommitMark& mark) DQLITE_REQUIRES(mutex_);
-  // Called after whatever changes the newest committed state, or the place of its pages.
+  // Called after whatever changes the newest committed state, or the location of its pages.
   void changed() DQLITE_REQUIRES(mutex_);
   void tell_observer() DQLITE_REQUIRES(mutex_);
   void forget_discarded() DQLITE_REQUIRES(mutex_);

@@ -1,4 +1,4 @@
-// Reads one committed state of a database, page by page, while commits and checkpoints go on. For backups
+// Reads one committed state of a database, page by page, while commits and checkpoints continue. For backups
 // (vfs/database/backup.h) and for `verify_copy` (vfs/replica/verification.h).
 //
 // Pages that are newer than the file are taken from the memory WAL at the beginning; all others are read from

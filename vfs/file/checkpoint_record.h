@@ -16,7 +16,7 @@
 //                   the file as this checkpoint's last write left it: device 8, inode 8, size 8, ctime 8
 //                   checksum     8 bytes   codec::checksum of all before it, seeded with the record's
 //                                          checksum field
-//   or instead      "dqliteM1"   8 bytes   the repair mark: a rotten page is being rewritten
+//   or instead      "dqliteM1"   8 bytes   the repair mark: a corrupt page is being rewritten
 //                   checksum     8 bytes   likewise
 //
 // Example: the record of database 7, "app.db", 4096-byte pages, 3 pages, index 9, term 2 begins
@@ -26,7 +26,7 @@
 // The second block is a hint and is never synced. If it is missing, or differs from the file, the file is
 // believed only after all its pages were read and gave the record's checksum [A9 iii].
 //
-// While a page is repaired the file differs from the hint, and if another page is rotten, too, the file would
+// While a page is repaired the file differs from the hint, and if another page is corrupt, too, the file would
 // be taken for one that another program changed. So the repair mark replaces the hint before, durably. An
 // open that finds the mark believes the page sums if they give the record's checksum; each page is compared
 // with its own hash when it is read.

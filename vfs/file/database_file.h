@@ -17,7 +17,7 @@
 //
 // While the file is open it is guarded against stock SQLite by open-file-description locks on SQLite's lock
 // bytes: RESERVED always, EXCLUSIVE while pages are copied. The process opens one descriptor per inode and
-// never closes it, since closing any descriptor drops the host's own POSIX locks on the file [V-C6].
+// never closes it, since closing any descriptor drops the application's own POSIX locks on the file [V-C6].
 //
 // Threads: `read` may be called by any thread at any time. All else is called by one thread at a time, unless
 // a comment says more. The caller makes sure that no reader still needs a page that a checkpoint overwrites.
@@ -71,7 +71,7 @@ class DatabaseFile {
 
   // Opens a database that has a record: takes RESERVED, recovers from an interrupted checkpoint, and checks
   // that the file is the record's (stamp, size, inode and ctime; no -journal or -wal of another program
-  // [A9 iii, V-C8]). kRefused: another program changed the file, and the sentence says what to do. kCorrupt:
+  // [A9 iii, V-C8]). kRefused: another program changed the file, and the message says what to do. kCorrupt:
   // the file cannot be restored here.
   static Result<std::unique_ptr<DatabaseFile>> open(Files& files, const std::string& directory,
                                                     const std::string& node_directory, uint64_t database);
@@ -92,7 +92,7 @@ class DatabaseFile {
   [[nodiscard]] bool was_lost() const;
 
   // Opens a file without a record: takes RESERVED, and finds out what the file holds. `create`: a missing
-  // file is created, empty. kRefused, with a sentence: it is no SQLite database, or transactions wait in a
+  // file is created, empty. kRefused, with a message: it is no SQLite database, or transactions wait in a
   // -journal or -wal beside it. The content is not changed.
   static Result<std::unique_ptr<DatabaseFile>> open_unrecorded(Files& files, const std::string& directory,
                                                                const std::string& node_directory,
@@ -116,7 +116,7 @@ class DatabaseFile {
   // on return.
   Status establish(const CheckpointRecord& record);
 
-  // Called for every page that a read finds rotten: it is not what the last checkpoint wrote (kCorrupt), or
+  // Called for every page that a read finds corrupt: it is not what the last checkpoint wrote (kCorrupt), or
   // cannot be read from the disk (kIo). Runs on the reading thread; must neither block nor throw. Set before
   // the first read.
   using CorruptionWatcher = std::function<void(uint32_t page_number, const Status& fault)>;
@@ -129,8 +129,8 @@ class DatabaseFile {
   Status read_cached(uint32_t page_number, std::span<uint8_t> out);
   // Returns the page if that memory has it, else null.
   SharedPage cached_page(uint32_t page_number);
-  // Reads consecutive pages with one system call. False if any of them needs a closer look, since a
-  // checkpoint is writing it, for instance, or it is rotten: `read` them one by one then.
+  // Reads consecutive pages with one system call. False if any of them needs a closer check, since a
+  // checkpoint is writing it, for instance, or it is corrupt: `read` them one by one then.
   bool read_run(uint32_t first_page, std::span<uint8_t> out);
 
   // Drops the file from the kernel's page cache, so that the next reads come from the disk. Best effort. Any
@@ -140,7 +140,7 @@ class DatabaseFile {
   // Moves the file to `next`, which has the same id and name. `pages` are canonical and ascending, none above
   // next.page_count; those in a spill file are read one by one. Pages in range that are neither in `pages`
   // nor in the file become zeros. `before_copy` is called before the first page is overwritten. kBusy: stock
-  // SQLite still read the file at `deadline`; the sentence says which process, if that is known, and nothing
+  // SQLite still read the file at `deadline`; the message says which process, if that is known, and nothing
   // has changed.
   Result<CheckpointCost> checkpoint(
       const CheckpointRecord& next, const std::vector<PageImage>& pages, Deadline deadline,
@@ -164,12 +164,12 @@ class DatabaseFile {
 
   // False if the file was deleted, truncated or overwritten, or if another file has its name. Any thread.
   bool has_path();
-  // Looks only whether the file has its name, and not at the content. kNotFound: it was deleted or moved.
+  // Checks only whether the file has its name, and not the content. kNotFound: it was deleted or moved.
   // kRefused: another file has the name, or this one has just got it back. Any thread.
   Status check_path();
   // Gives the database its name back if need be: true if the file was deleted, and has been written anew.
   // kRefused: another file has the name, and is left alone, or the directory is gone. kCorrupt: another
-  // program wrote into the file. The sentence says what to do.
+  // program wrote into the file. The message says what to do.
   Result<bool> ensure_path();
   // Unlocks the file for the next host. Only reads may follow: a page that it has changed is kBusy [G30].
   void release();

@@ -49,7 +49,7 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
                                 std::to_string(found.page_count) + " of " + std::to_string(found.page_size)};
   }
   if (Status status = reopen_if_deleted(); !status) return status;
-  // A stock connection in WAL mode holds SHARED all its life, and never asks for RESERVED: so EXCLUSIVE.
+  // A stock connection in WAL mode holds SHARED as long as it is open, and never asks for RESERVED: so EXCLUSIVE.
   if (Status status = lock->take_exclusive(Clock::now() + kOpenTimeout); !status) return status;
   if (Status status = check_adopted(first); !status) {
     Status released = lock->back_to_reserved();

@@ -60,7 +60,7 @@ Result<CheckpointCost> DatabaseFile::checkpoint(const CheckpointRecord& next,
     changed.numbers.push_back(page.number);
     changed.sums_after.set(page.number, page.hash());
   }
-  // Pages are asked for in order, so the search goes on where it stopped.
+  // Pages are asked for in order, so the search continues where it stopped.
   auto position = pages.begin();
   changed.source = [&pages, position](uint32_t number, std::span<uint8_t> out) mutable {
     if (position == pages.end() || position->number > number) position = pages.begin();
@@ -175,7 +175,7 @@ Status DatabaseFile::State::begin_repair() {
   return records->mark_repair(slot, record);
 }
 
-// Compares the bytes and not the page sums: a page that is rotten here is replaced as well.
+// Compares the bytes and not the page sums: a page that is corrupt here is replaced as well.
 Result<NewPages> DatabaseFile::State::compare_all(const CheckpointRecord& next, const PageSource& source) {
   NewPages changed;
   changed.source = source;
@@ -234,7 +234,7 @@ Result<CheckpointCost> DatabaseFile::State::move_to(const CheckpointRecord& next
   return cost;
 }
 
-// Tells the rot watcher if another program wrote over the file or truncated it during the copy, which has
+// Tells the corruption watcher if another program wrote over the file or truncated it during the copy, which has
 // given the file its stamp and size again. A truncation shows in the last page that was not `written`.
 void DatabaseFile::State::check_for_damage(const std::vector<uint32_t>& written) {
   (void)check_page1();
@@ -361,7 +361,7 @@ Status DatabaseFile::State::write_journal(const JournalMark& mark, const std::ve
   return files.sync_directory(directory);
 }
 
-// Returns zeros for a page that cannot be read. Where they are put back, the page is as rotten as before;
+// Returns zeros for a page that cannot be read. Where they are put back, the page is as corrupt as before;
 // where the checkpoint overwrites it, it is healed.
 Result<size_t> DatabaseFile::State::read_old(uint64_t offset, std::span<uint8_t> out, size_t size) {
   auto got = file->read(offset, out);
@@ -415,7 +415,7 @@ Status DatabaseFile::State::copy_pages(const CheckpointRecord& next, NewPages& p
     i += count;
   }
   if (next.page_count != 0 && (pages.numbers.empty() || pages.numbers.front() != 1)) {
-    // kCorrupt: another program has just truncated the file. Its pages are rotten then, and can be repaired.
+    // kCorrupt: another program has just truncated the file. Its pages are corrupt then, and can be repaired.
     Status stamped = write_page1(*file, path, stamp, next.page_size);
     if (!stamped && stamped.code() != Code::kCorrupt) return stamped;
     cost.pages++;

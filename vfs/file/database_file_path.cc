@@ -1,5 +1,5 @@
 // Keeps a database file under its name. People and frameworks delete the file, or move another one over it,
-// while the node runs. The descriptor goes on working then, but all that was written through it ends with the
+// while the node runs. The descriptor keeps working then, but all that was written through it ends with the
 // process.
 //
 //   dqlite-node/db-<id>.file        a copy of the database as of its checkpoint, on its way back to the name;
@@ -20,7 +20,7 @@ namespace dqlite::vfs {
 namespace {
 
 // `cp` and editors write into the file itself, whatever locks are held. A valid header with another stamp is
-// the work of a program: rotten bytes do not make one.
+// the work of a program: corrupt bytes do not make one.
 bool is_overwritten(const FileHeader& header, uint64_t size, uint32_t stamp) {
   const bool is_other = header.is_sqlite && header.stamp == header.stamp_twin && header.stamp != stamp;
   return size != 0 && (header.file_size < size || is_other);
@@ -35,7 +35,7 @@ bool DatabaseFile::has_path() {
   uint32_t stamp = 0;
   {
     std::shared_lock<std::shared_mutex> guard(state.reads);
-    if (!state.copying.empty()) return true;  // the checkpoint looks for itself
+    if (!state.copying.empty()) return true;  // the checkpoint checks that itself
     file = state.file;
     size = uint64_t{state.page_count} * state.page_size;
     stamp = state.header_stamp;

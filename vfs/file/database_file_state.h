@@ -20,7 +20,7 @@
 namespace dqlite::vfs {
 
 // How long an open or an adoption waits for other programs to release the file: enough for a rollback that a
-// stock connection has begun. A program that keeps the file longer is named in the sentence.
+// stock connection has begun. A program that keeps the file longer is named in the message.
 constexpr auto kOpenTimeout = std::chrono::milliseconds(500);
 // Adjacent pages are read and written in runs of up to this many bytes.
 constexpr size_t kRunBytes = 256 * 1024;

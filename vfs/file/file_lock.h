@@ -1,7 +1,7 @@
 // SQLite's lock on one database file, taken so that stock SQLite respects it (os_unix.c, "Locking").
 //
 //   0x40000000               PENDING    a writer waits: no new reader
-//   0x40000001               RESERVED   one process means to write, readers go on; a -journal is not hot
+//   0x40000001               RESERVED   one process means to write, readers continue; a -journal is not hot
 //   0x40000002..0x400001ff   SHARED     read-locked by each reader; write-locked, with PENDING: EXCLUSIVE
 //
 // A node holds RESERVED as long as it has the file open, and EXCLUSIVE while it copies pages. Before

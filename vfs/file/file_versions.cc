@@ -189,7 +189,7 @@ Status FileVersions::replace(const Change& change) {
 }
 
 // Frees the chain in a loop: recursion could overflow a small stack. Each shared_ptr finds out by itself
-// whether it is the last one, since a look at its use count would not see what other threads did before they
+// whether it is the last one, since its use count would not see what other threads did before they
 // released theirs.
 FileVersion::~FileVersion() {
   forget_kept();
@@ -243,7 +243,7 @@ void FileVersions::prepare_next(const CheckpointRecord& next) {
 
 void FileVersions::record_changed() {
   MutexLock lock(mutex_);
-  // A version never changes once it can be pinned: readers look at its record without a lock.
+  // A version never changes once it can be pinned: readers use its record without a lock.
   std::shared_ptr<FileVersion> version = std::move(prepared_);
   if (version == nullptr) version = std::make_shared<FileVersion>(kept_total_);
   version->record_ = file_->record();

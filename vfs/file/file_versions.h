@@ -64,7 +64,7 @@ class FileVersion {
 
 using PinnedVersion = std::shared_ptr<const FileVersion>;
 
-// Somebody who reads the file as it is now, and takes the pages that he still needs before they are
+// A scan that reads the file as it is now, and takes the pages that it still needs before they are
 // overwritten. Called by the thread that changes the file, which must not be kept waiting.
 class PageKeeper {
  public:

@@ -52,7 +52,7 @@ class PageCache {
 
     [[nodiscard]] size_t size_bytes() const { return page == nullptr ? 0 : page->size(); }
   };
-  // Every kShards-th place. They are made at the first miss, since a short process reads few pages.
+  // Every kShards-th slot. They are made at the first miss, since a short process reads few pages.
   struct alignas(64) Shard {
     Mutex mutex;
     std::vector<Slot> slots DQLITE_GUARDED_BY(mutex);

@@ -1,4 +1,4 @@
-// The hash of each page of one database file: a rotten page is found when it is read, and never becomes a log
+// The hash of each page of one database file: a corrupt page is found when it is read, and never becomes a log
 // entry [A6].
 //
 //   dqlite-node/db-<id>.sums     8 bytes a page, little-endian: codec::page_hash, from page 1

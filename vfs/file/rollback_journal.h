@@ -84,7 +84,7 @@ enum class JournalState : uint8_t {
 struct FoundJournal {
   JournalState state = JournalState::kNone;
   JournalMark mark;    // if kWhole
-  std::string damage;  // if kDamaged: a sentence
+  std::string damage;  // if kDamaged: a message
 };
 
 // Reads and checks the whole journal.

@@ -72,7 +72,7 @@ Status check_plain_uri(const char* file_name);
 Status naming_variable(const Status& status, const OpenRequest& request);
 
 // Reads the name that xOpen gets from SQLite, and the environment. `node_runs`: that of the file's directory,
-// in this process. kInvalid: the sentence says what is wrong.
+// in this process. kInvalid: the message says what is wrong.
 Result<OpenRequest> read_open_request(const char* file_name, bool node_runs);
 
 }  // namespace dqlite::vfs

@@ -3,7 +3,7 @@
 //
 // Names may be in any letter case, and spaces and quotes around values are dropped. SQLite and the drivers of
 // many languages read the same URI and ignore what they do not know. So nobody else reports a typo such as
-// `jion=`; `find_mistake` does. Values may have units. A wrong value is kInvalid, with a sentence that names the
+// `jion=`; `find_mistake` does. Values may have units. A wrong value is kInvalid, with a message that names the
 // parameter and what was expected. Any thread.
 #pragma once
 

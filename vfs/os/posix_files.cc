@@ -81,7 +81,7 @@ Status give_owner(const Ownership& from, int descriptor, const std::string& path
   return Status::ok();
 }
 
-// Uses an O_PATH descriptor: closing it does not drop the host's POSIX locks on the file [V-C6].
+// Uses an O_PATH descriptor: closing it does not drop the application's POSIX locks on the file [V-C6].
 Status give_owner(const Ownership& from, const std::string& path) {
   const int descriptor = base::open_file(path, O_PATH | O_NOFOLLOW);
   if (descriptor < 0) return failed_open(path, errno);
@@ -117,7 +117,7 @@ class PosixFile : public DataFile {
     const int opened = descriptor();
     if (opened < 0) return;
     // Removed from the table before the close. A child that is forked in between keeps a copy of our
-    // descriptor, which is harmless; in the other order it might close a number that the host has reused by
+    // descriptor, which is harmless; in the other order it might close a number that the application has reused by
     // then.
     base::Descriptors::remove(slot_);
     base::close_file(opened);

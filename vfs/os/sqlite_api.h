@@ -1,4 +1,4 @@
-// SQLite as an extension sees it: through the table of routines that the host passes when it loads the
+// SQLite as an extension sees it: through the table of functions that the application passes when it loads the
 // library. The library is never linked with libsqlite3. Every file of this module that calls SQLite includes
 // this header, and no other one of SQLite's.
 //

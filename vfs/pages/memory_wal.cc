@@ -34,7 +34,7 @@ void MemoryWal::append(const std::vector<PageImage>& frames, CommitMark mark) {
   if (mark.is_proposed()) proposed_++;
 }
 
-// Computes the place from the end, where usually no frame is missing; searches only if one is.
+// Computes the position from the end, where usually no frame is missing; searches only if one is.
 size_t MemoryWal::position(uint64_t sequence) const {
   if (frames_.empty() || sequence > frames_.back().sequence) return frames_.size();
   const uint64_t from_end = frames_.back().sequence - sequence;

@@ -3,13 +3,13 @@
 //
 // The newest frames may belong to proposals: transactions that were proposed to the cluster and are not
 // committed yet. The tip is the state after the last of them. Proposals are committed one by one, the oldest
-// first. If one is withdrawn, so are all after it.
+// first. If one is discarded, so are all after it.
 //
 //   1 2 3 | 4 5 | 6 7 8 | 9      frames; those from 6 on belong to two proposals
 //       ^     ^           ^
 //     file  newest       tip      frames up to 3 are in the file
 //
-// Frames are numbered by a sequence that goes on as long as the process runs; only the numbers of withdrawn
+// Frames are numbered by a sequence that continues as long as the process runs; only the numbers of discarded
 // frames are used again. Each connection counts its own frames from 1: the sequence minus an offset.
 //
 // Frames that no reader can see are freed, also between others that stay. So a long read transaction, or a
@@ -119,15 +119,15 @@ class MemoryWal {
     return frames_.empty() ? 0 : frame_count() * frames_.back().image.size();
   }
 
-  // False for frames that were released, thinned out or withdrawn, or dropped by `reset`.
+  // False for frames that were released, pruned or discarded, or dropped by `reset`.
   [[nodiscard]] bool holds(uint64_t sequence) const {
     const size_t at = position(sequence);
     return at < frames_.size() && frames_[at].sequence == sequence;
   }
   [[nodiscard]] const PageImage& frame(uint64_t sequence) const { return frames_[position(sequence)].image; }
   // Fills `out` with the page numbers of the frames in (from, to], where `to` is a state that is still read;
-  // 0 for frames that were thinned out. There are none if `to` is below `from`, which was a tip that has been
-  // withdrawn. False if frames were released, or dropped by `reset`.
+  // 0 for frames that were pruned. There are none if `to` is below `from`, which was a tip that has been
+  // discarded. False if frames were released, or dropped by `reset`.
   bool page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) const;
   // Finds the content of a page as of `mark`, which is the newest commit or newer.
   [[nodiscard]] Found find(uint32_t page_number, const CommitMark& mark) const;
@@ -186,7 +186,7 @@ class MemoryWal {
   [[nodiscard]] static bool cut_off(const std::vector<CommitMark>& shrinks, uint32_t page_number,
                                     uint64_t sequence, uint64_t until);
 
-  std::deque<Frame> frames_;  // ascending, without gaps but for frames that were thinned out
+  std::deque<Frame> frames_;  // ascending, without gaps but for frames that were pruned
   uint64_t first_ = 1;        // all below were released
   uint64_t whole_since_ = 0;
   uint64_t frame_bytes_ = 0;

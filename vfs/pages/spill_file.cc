@@ -23,7 +23,7 @@ Result<std::shared_ptr<SpillFile>> SpillFile::create(Files& files, const std::st
       if (file.status().code() != Code::kRefused) return file.status();
       Result<bool> is_there = files.exists(path);
       if (is_there && *is_there) continue;  // left over, or of a forked child
-      // Anything else, such as a missing permission, counts as a lack of space: the operator can mend both.
+      // Anything else, such as a missing permission, counts as a lack of space: the operator can fix both.
       return Status(Code::kFull, file.status().message());
     }
     if (Status status = files.remove(path); !status) return status;

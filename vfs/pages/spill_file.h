@@ -7,7 +7,7 @@
 // refers to it is gone, or the process ends. `sweep` removes a name that a crash left in between.
 //
 // The file is never synced: after a crash its pages come again from the Raft log. The hash of each page is
-// kept in memory, so a rotten page is found when it is read, and is never served.
+// kept in memory, so a corrupt page is found when it is read, and is never served.
 //
 // One thread creates and writes a file; afterwards any thread may read it.
 #pragma once

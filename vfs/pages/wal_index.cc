@@ -84,7 +84,7 @@ void WalIndex::append(uint32_t number, uint32_t page_number) {
 }
 
 void WalIndex::cut(uint32_t last) {
-  // Frame numbers start at 1: for `last` 0 the place of frame 1 is taken, and cleared with the rest.
+  // Frame numbers start at 1: for `last` 0 the location of frame 1 is taken, and cleared with the rest.
   const Location location = location_of(std::max(last, 1U));
   const uint32_t kept = last == 0 ? 0 : location.position;
   for (size_t number = location.region + 1; number < regions_.size(); number++) {

@@ -35,7 +35,7 @@ class CheckpointSchedule {
   // Shortest time between two idle checkpoints, in units of kQuiet.
   static constexpr int kQuietInterval = 5;
 
-  // True if there are so many frames that it is worth looking at the clock.
+  // True if there are so many frames that it is worth reading the clock.
   static bool are_many(const PendingFrames& pending) {
     return pending.frames >= kDueFrames || pending.bytes >= kDueBytes;
   }
@@ -58,7 +58,7 @@ class CheckpointSchedule {
     if (pending.frames >= kDueFrames && now >= proposed_at_ + interval_) return true;
     return pending.frames > 0 && now >= latest();
   }
-  // Returns when to look again.
+  // Returns when to check again.
   [[nodiscard]] Time next_check(bool many, Time now) const {
     return many ? std::min(latest(), std::max(now, proposed_at_ + interval_)) : latest();
   }

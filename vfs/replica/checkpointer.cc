@@ -118,7 +118,7 @@ void Checkpointer::propose_if_due(Time now) {
     if (free) schedule_.set_free_bytes(*free);
     schedule_.note_applied(newest, now);
     if (!schedule_.is_due(pending, now)) {
-      // The frames that made it due were checkpointed meanwhile. Without this the thread would look again at
+      // The frames that made it due were checkpointed meanwhile. Without this the thread would check again at
       // once.
       if (!CheckpointSchedule::are_many(pending)) due_known_ = false;
       return;
@@ -239,7 +239,7 @@ void Checkpointer::serve_request() {
     proposed_ = false;
     retry_at_ = now + kDurableWait;
   } else {
-    // The verifier finds out whether the copy is rotten, and where. It is asked once for each failure.
+    // The verifier finds out whether the copy is corrupt, and where. It is asked once for each failure.
     const bool is_corrupt = result.status().code() == Code::kCorrupt;
     if (is_corrupt && waiting_for_ != result.status().message()) databases_.verifier().suspect();
     waiting_for_ = result.status().message();

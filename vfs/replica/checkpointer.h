@@ -1,7 +1,7 @@
 // Finds out when checkpoints are due, and carries them out on a thread of its own.
 //
 // On the leader it proposes a checkpoint when one is due (checkpoint_schedule.h). On every node it carries
-// out those that committed entries ask for, while commits, reads and the applier go on. A checkpoint that has
+// out those that committed entries ask for, while commits, reads and the applier continue. A checkpoint that has
 // to wait for a reader or for stock SQLite is tried again every second, and `waiting_for` says why.
 #pragma once
 
@@ -51,8 +51,8 @@ class Checkpointer {
   // --- any thread ---
   // Called when a database file was deleted: this thread writes it anew.
   void file_lost();
-  // Waits until every database file holds its entries up to `index`. kTimeout: the sentence says what is in
-  // the way. kBusy: the node is ending, and another wait would be in vain.
+  // Waits until every database file holds its entries up to `index`. kTimeout: the message says what is in
+  // the way. kBusy: the node is ending, and another wait cannot succeed.
   Result<CheckpointReport> wait(uint64_t index, Deadline deadline);
   // Tries a checkpoint of every database once, also if one of them is known not to reach `index`.
   void try_all(uint64_t index, Deadline deadline);

@@ -14,12 +14,12 @@ namespace {
 
 // Attempts to create a database whose file another program has locked; each waits for half a second.
 constexpr int kCreateAttempts = 60;
-// How often a write that waits for a leader looks whether another node leads.
+// How often a write that waits for a leader checks whether another node leads.
 constexpr std::chrono::milliseconds kWatch{100};
 // How long the replacement of a file waits until stock SQLite does not read it any more.
 constexpr std::chrono::seconds kInstallTimeout{5};
 
-// True if a change could not be decoded because of this node's copy: it is not the one that the change stands
+// True if a change could not be decoded because of this node's copy: it is not the one that the change depends
 // on, or a page of it cannot be read.
 bool is_about_the_copy(const Status& status) {
   return status.code() == Code::kCorrupt || status.code() == Code::kIo;
@@ -136,7 +136,7 @@ void DatabaseSet::await_leader(Deadline deadline) {
   }
 }
 
-// Rotten pages are found by whoever reads them: a connection, the applier, a checkpoint, a snapshot, a backup
+// Corrupt pages are found by whoever reads them: a connection, the applier, a checkpoint, a snapshot, a backup
 // or a verification.
 void DatabaseSet::watch(Database& database) {
   database.versions().file().watch_corruption([this, &database](uint32_t page_number, const Status& fault) {
@@ -493,7 +493,7 @@ Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline,
   bool may_wait = true;
   while (report.status().code() == Code::kTimeout && Clock::now() < deadline) {
     may_wait = may_wait && busy_handler();
-    // A reader in the way may be of this process, and need what the host keeps locked during this call.
+    // A reader in the way may be of this process, and need what the application keeps locked during this call.
     if (!may_wait && !checkpointer_->waiting_for().empty()) break;
     report = checkpointer_->wait(*index, may_wait ? Clock::now() : std::min(deadline, Clock::now() + kWatch));
   }

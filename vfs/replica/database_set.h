@@ -108,7 +108,7 @@ class DatabaseSet {
   [[nodiscard]] bool has_data();
   // The term in which this node may write, or 0.
   [[nodiscard]] uint64_t write_term() const { return write_term_.load(std::memory_order_acquire); }
-  // Lets the application's busy handler wait for a moment. False: there is none, or it has no patience left.
+  // Lets the application's busy handler wait for a moment. False: there is none, or it has given up.
   using AppBusyHandler = std::function<bool()>;
   // Lets a write wait while no leader is known, as after a restart or a failure: in its busy handler, and
   // without one here. The time counts from the first write that waited, so those that come later learn at
@@ -132,7 +132,7 @@ class DatabaseSet {
 
   // --- any thread ---
   // Asks for a checkpoint of the whole cluster, and waits until this node has carried it out. With `busy_handler` it
-  // waits in the busy handler; once that has no patience left, it does not wait for readers any more.
+  // waits in the busy handler; once that has given up, it does not wait for readers any more.
   Result<CheckpointReport> checkpoint_cluster(Deadline deadline, const AppBusyHandler& busy_handler = {});
   // Moves what this node has applied and holds durably into its own files, without asking the cluster: for an
   // orderly end, after which stock SQLite finds it there. A database file that has lost its name does not
@@ -140,7 +140,7 @@ class DatabaseSet {
   Status checkpoint_locally(Deadline deadline);
   // Waits after a restart until this node knows as much as it had acknowledged before, for at most `timeout`
   // [A2]. While nobody leads, that time is granted once and not to every caller, since SQLite repeats a
-  // refused statement as long as its busy handler likes. True if there was something to wait for, in vain.
+  // refused statement as long as its busy handler likes. True if there was a wait, and it timed out.
   bool wait_timed_out(std::chrono::milliseconds timeout);
   // Returns kBusy while this node joins a cluster and has not got the data of `database` yet.
   [[nodiscard]] Status has_state(Database& database);
@@ -175,7 +175,7 @@ class DatabaseSet {
   Result<bool> install(const CheckpointRecord& record, const DatabaseFile::PageSource& source);
   // Gives the file at `path` to a database that has no page here: see DatabaseFile::take.
   Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);
-  // Called when all databases have moved. The log goes on after `last`, which is before the first fragment of
+  // Called when all databases have moved. The log continues after `last`, which is before the first fragment of
   // any open set.
   void installed(Point last);
 

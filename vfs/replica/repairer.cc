@@ -156,7 +156,7 @@ void Repairer::resync_all() {
       continue;
     }
     // The new copy may be quarantined already, as by the end of a transaction whose first fragments were
-    // skipped. If it was reported meanwhile, the next round looks again.
+    // skipped. If it was reported meanwhile, the next round checks again.
     if (known.reports == difference.reports) differences_.erase(database);
     has_news_ = true;
   }
@@ -173,7 +173,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   const Status resynced = Resync(databases_, database, is_running).run();
   if (resynced) {
     base::queue_log(path + " was got anew from another member, and is served again");
-    databases_.verifier().suspect();  // whatever damaged the file may have gone on while pages travelled
+    databases_.verifier().suspect();  // whatever damaged the file may have continued while pages travelled
     return true;
   }
   base::queue_log(path + " could not be got anew yet: " + resynced.message());
@@ -212,7 +212,7 @@ void Repairer::resync_overwritten(Database& database, const Status& reason) {
   if (answer || answer.status().code() == Code::kNotFound) databases_.quarantine(database, reason);
 }
 
-// Returns the last page that was looked at.
+// Returns the last page that was checked.
 Repairer::Page Repairer::repair_batch(Page first) {
   Database& database = *first.first;
   const auto end = Clock::now() + kRepairBatchTime;
@@ -227,7 +227,7 @@ Repairer::Page Repairer::repair_batch(Page first) {
   return last;
 }
 
-// Adds the page to `batch`, if it is still rotten and a member has it. False: this file cannot be repaired
+// Adds the page to `batch`, if it is still corrupt and a member has it. False: this file cannot be repaired
 // page by page.
 bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch) {
   DatabaseFile& file = database.versions().file();

@@ -1,10 +1,10 @@
-// Repairs this node's copies with the help of other members: single pages that are rotten, and whole copies
+// Repairs this node's copies with the help of other members: single pages that are corrupt, and whole copies
 // that differ. Has a thread of its own, since it waits for others.
 //
-// A rotten page is asked for by its hash (vfs/replica/verification.h). So any member will do that still has
+// A corrupt page is asked for by its hash (vfs/replica/verification.h). So any member will do that still has
 // this version, at whatever log index it is, and nothing but the right bytes is ever written. From the first
-// read that meets a rotten page until all are repaired, or replaced by a checkpoint, the node is in doubt and
-// should not lead [B9]. Reads of a rotten page fail; all others are served, since each page is checked when
+// read that meets a corrupt page until all are repaired, or replaced by a checkpoint, the node has a corrupt copy and
+// should not lead [B9]. Reads of a corrupt page fail; all others are served, since each page is checked when
 // it is read.
 //
 // A copy that differs, and nobody can tell where, is quarantined until another one has taken its place
@@ -31,7 +31,7 @@ class DatabaseSet;
 
 class Repairer {
  public:
-  // How long to wait before failed repairs are tried again, and the doubt is reported again, since the first
+  // How long to wait before failed repairs are tried again, and the corruption is reported again, since the first
   // report may have been lost.
   static constexpr std::chrono::seconds kRetryInterval{1};
   // How long a leader whose copy differs waits for another member to take over. After that the node stops.
@@ -43,7 +43,7 @@ class Repairer {
   Repairer(const Repairer&) = delete;
   Repairer& operator=(const Repairer&) = delete;
 
-  // Called when a read meets a rotten page of the file. Any thread, also one that holds locks; never waits.
+  // Called when a read meets a corrupt page of the file. Any thread, also one that holds locks; never waits.
   // Without memory nothing is done: the next read of the page reports it again.
   void begin(Database& database, uint32_t page_number, const Status& fault) noexcept;
   // The number of pages that were reported so far, without repetitions. Any thread.

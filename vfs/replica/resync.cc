@@ -24,7 +24,7 @@ Status Resync::run() {
     std::unique_lock applying(databases_.applying(), std::defer_lock);
     if (attempt == kAttemptsBesideApplier) applying.lock();
     Status status = ask_for_export();
-    // A leader may have commits of its own under way. It is in doubt, so another member will take the lead.
+    // A leader may have commits of its own under way. Its copy is corrupt, so another member will take the lead.
     if (status && was_served() && databases_.write_term() != 0) return {Code::kBusy, "this node leads"};
     if (status && corrupt_.empty()) status = find_corrupt();
     if (status) status = fetch_missing();

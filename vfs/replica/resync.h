@@ -1,7 +1,7 @@
 // Replaces a copy that differs from the cluster's by that of another member [A6, B9].
 //
 // The database is quarantined (Database::quarantine): nobody reads or writes it here, and the applier skips
-// its entries, while all other databases go on. Another member exports a state of it
+// its entries, while all other databases continue. Another member exports a state of it
 // (vfs/replica/state_export.h). First the hash of every page travels, and then only pages whose hash is
 // another one here. They are moved to the file as by a checkpoint.
 //

@@ -169,7 +169,7 @@ Status SnapshotWriter::copy_local_state() {
   if ((*own)->is_empty()) return Status::ok();
   for (uint64_t offset = 0; offset < (*own)->size_bytes(); offset += kCopyBytes) {
     Result<Bytes> bytes = (*own)->read(offset, kCopyBytes);
-    // A page that is rotten here comes from the sender.
+    // A page that is corrupt here comes from the sender.
     if (!bytes) return bytes.status().code() == Code::kCorrupt ? Status::ok() : bytes.status();
     if (Status status = stream_->write(offset, *bytes); !status) return status;
   }
@@ -213,7 +213,7 @@ Status SnapshotWriter::install() {
   size_t moved = 0;
   status = install_complete(databases_, std::move(stream_), moved);
   if (!is_temporary(status)) return status;
-  // After a temporary failure the node goes on from its log as if nothing had happened. So if no database has
+  // After a temporary failure the node continues from its log as if nothing had happened. So if no database has
   // moved, the stream goes, and the next start does not find it. If one has, only a new start can complete
   // the rest.
   if (moved == 0) {

@@ -2,7 +2,7 @@
 //
 // The stream is a header (vfs/replica/snapshot_header.h), and then for each database the pages of its file as
 // of the newest checkpoint, in canonical form. Databases may be at different log indexes; each skips entries
-// at or below its own [A5]. The sender pins versions of the files, so its checkpoints go on.
+// at or below its own [A5]. The sender pins versions of the files, so its checkpoints continue.
 //
 // The receiver keeps the stream in files of the node's directory (vfs/replica/incoming_stream.h). These may
 // be left from a transfer that was interrupted; otherwise they begin as this node's own stream, so that equal
@@ -92,7 +92,7 @@ class SnapshotWriter {
   bool stays_ = false;
 };
 
-// Removes what an interrupted transfer has left. Called when nobody goes on with it.
+// Removes what an interrupted transfer has left. Called when nobody continues with it.
 Status discard_kept_stream(DatabaseSet& databases);
 
 // Completes an installation that a crash interrupted. Called when a node starts.

@@ -1,7 +1,7 @@
 // One committed state of a database, exported to another member that has to replace its copy
 // (vfs/replica/resync.h).
 //
-// The state stays as it is while commits and checkpoints go on, as that of a snapshot does [B2]. The other
+// The state stays as it is while commits and checkpoints continue, as that of a snapshot does [B2]. The other
 // member gets the hash of every page first, and then asks for the pages that it does not have. All exports
 // belong to the thread that answers questions (vfs/replica/verifier.h). One that was not used for a while is
 // dropped.

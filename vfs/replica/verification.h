@@ -5,14 +5,14 @@
 // applies the entry only if its own is equal (vfs/commit/change_codec.h). So the checksum that a node has at
 // a log index is the cluster's. What is left to find out is whether the pages still give it: `verify_copy`
 // reads all of them again, those of the file from the disk. Each member does so at an index of its own, while
-// writes go on. `compare_copies` also compares members that were at the same index.
+// writes continue. `compare_copies` also compares members that were at the same index.
 //
 // A question to a member (raft's Node::inquire) is u16 version (1), u8 kind, and what the kind needs. All
 // integers are little-endian.
 //
 //   kind 1   verify all copies
 //   answer   u16 version (1), u32 count, then per database u64 id, text name, u64 index, u64 term,
-//            u32 pages, u64 expected checksum, u64 found, u32 pages that are wrong, u8 code, text sentence
+//            u32 pages, u64 expected checksum, u64 found, u32 pages that are wrong, u8 code, text message
 //   kind 2   one page: u64 database, u32 page number, u64 hash
 //   answer   the page that has this hash, canonical, or kNotFound
 //   kind 3   export a state (state_export.h): u64 database, u64 the index that it must have reached
@@ -43,7 +43,7 @@ struct CopyFinding {
   uint64_t expected = 0;
   uint64_t found = 0;
   uint32_t wrong_pages = 0;  // in the file, as far as that can be told
-  // kCorrupt: the copy is wrong, and the sentence says where. Other failures: it could not be read to the
+  // kCorrupt: the copy is wrong, and the message says where. Other failures: it could not be read to the
   // end.
   Status status;
 };

@@ -5,7 +5,7 @@
 // nor checkpoints, nor a member that asks for a page meanwhile. A member that asks for a reading during one
 // gets the answer of the next.
 //
-// Rotten pages go to the repairer one by one, as with every reader. A copy that is wrong, and nobody can tell
+// Corrupt pages go to the repairer one by one, as with every reader. A copy that is wrong, and nobody can tell
 // where, is quarantined and fetched again, like one that differs when an entry is applied. The thread also
 // exports states to members that have to replace their copy (vfs/replica/state_export.h).
 //
@@ -46,7 +46,7 @@ class Verifier {
   // Takes a question and never waits. `answer` is called by the thread, or at once for a question that is
   // refused; not at all if the verifier stops before, and never after `stop` has returned.
   void ask(ByteView question, Answer answer);
-  // Called when somebody met a rotten page: where there is one there may be more. Causes a reading that
+  // Called when somebody met a corrupt page: where there is one there may be more. Causes a reading that
   // nobody asked for, unless it was a reading that met the page.
   void suspect();
   // Ends the thread after the step that it is in, and waits for that.

@@ -12,7 +12,7 @@
 namespace dqlite::vfs {
 namespace {
 
-// How often a wait for a commit looks whether there is another host.
+// How often a wait for a commit checks whether there is another host.
 constexpr std::chrono::milliseconds kHostCheckInterval{20};
 constexpr uint64_t kPageNumbersAtOnce = 1 << 20;
 // The number of all guests' files in the PageCache. The hash tells their pages apart.

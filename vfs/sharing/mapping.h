@@ -1,5 +1,5 @@
-// A guest's view of one database in one life of a host: the shared memory (shared_layout.h), the database
-// file, and the link on which it asks for the rest. All that needs no message goes on when the host has ended.
+// A guest's view of one database in one host generation: the shared memory (shared_layout.h), the database
+// file, and the link on which it asks for the rest. All that needs no message continues when the host has ended.
 // Any thread.
 #pragma once
 
@@ -47,7 +47,7 @@ class Mapping {
   [[nodiscard]] uint64_t first_epoch() const { return first_epoch_; }
 
   [[nodiscard]] PublishedState state() const;
-  // Waits for commits and withdrawals. False at `deadline`, and when nothing will change here any more.
+  // Waits for commits and discards. False at `deadline`, and when nothing will change here any more.
   bool wait_until(Deadline deadline, const std::function<bool(const PublishedState&)>& condition);
   // Lets `slot` hold the frames of `state` up to `sequence`. False: there is a newer state.
   bool hold(ReaderSlot& slot, const PublishedState& state, uint64_t sequence) const;
@@ -71,7 +71,7 @@ class Mapping {
 
   std::atomic<bool> is_superseded{false};  // no snapshot begins here any more
   std::atomic<bool> is_caught_up{false};   // the host has all that the node ever acknowledged [A2]
-  std::atomic<bool> may_be_behind{true};   // reads wait for that, since no earlier life stands in
+  std::atomic<bool> may_be_behind{true};   // reads wait for that, since no earlier host generation was mapped
 
  private:
   [[nodiscard]] bool is_in_ring(uint64_t sequence, size_t ring_size) const;

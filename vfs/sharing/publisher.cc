@@ -110,7 +110,7 @@ void Publisher::add_version(const PinnedVersion& file) {
   state_.file_page_count = file->record().page_count;
 }
 
-// Brings the ring from the last tip to the present one, which is lower after a withdrawal.
+// Brings the ring from the last tip to the present one, which is lower after a discard.
 void Publisher::add_frames(const MemoryWal& wal) {
   const uint64_t tip = wal.tip().sequence;
   if (tip < state_.tip.sequence) {
@@ -223,7 +223,7 @@ std::string Publisher::longest_reader(Deadline& since) {
   return who;
 }
 
-// The guest checks afterwards that nothing was withdrawn or retired meanwhile.
+// The guest checks afterwards that nothing was discarded or retired meanwhile.
 Result<sharing::Done> Publisher::read(const sharing::Read& request) {
   switch (request.what) {
     case sharing::Read::kPageNumbers: {

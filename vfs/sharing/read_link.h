@@ -1,4 +1,4 @@
-// The link that all mappings of one life share in a guest. The host keeps their snapshots as long as it is
+// The link that all mappings of one host generation share in a guest. The host keeps their snapshots as long as it is
 // open. Any thread.
 #pragma once
 

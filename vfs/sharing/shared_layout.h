@@ -4,9 +4,9 @@
 // Nobody waits for anybody, so either side may be stopped or killed at any instruction. Three rules hold:
 //
 // 1. A guest writes its slot, and then checks that the state is still the newest. The host publishes a state,
-//    and then looks at the slots. So one of the two sees the other [G3].
+//    and then reads the slots. So one of the two sees the other [G3].
 // 2. The host says what it is about to overwrite (`high_water`, `discards`), and then does. A guest copies
-//    first, and then looks [G4, G5].
+//    first, and then checks [G4, G5].
 // 3. A page of the file counts if it has the hash that is noted here, and no checkpoint after the guest's
 //    version has written it [G6, G7, G56].
 //
@@ -57,7 +57,7 @@ struct Published {
 
   // What guests write, too. The rest is read-only for them.
   struct Writable {
-    std::atomic<uint32_t> is_awaited;  // for SharedMemory::wait: commits and withdrawals
+    std::atomic<uint32_t> is_awaited;  // for SharedMemory::wait: commits and discards
     alignas(64) WritePredictor write_predictor;
   };
   Writable writable;
@@ -68,15 +68,15 @@ struct Published {
   std::atomic<uint64_t> high_water;  // the highest sequence ever
   std::atomic<uint64_t> is_retired;  // nothing more is published here
   std::atomic<uint64_t> own_until;   // the last frame that a thread of the host has proposed
-  // Rings, by the number of a state, of a withdrawal, and by sequence.
+  // Rings, by the number of a state, of a discard, and by sequence.
   alignas(64) std::array<PublishedState, kStates> states;
-  std::array<std::atomic<uint64_t>, kStates> last_kept;  // the last frame that a withdrawal left
+  std::array<std::atomic<uint64_t>, kStates> last_kept;  // the last frame that a discard left
   std::array<std::atomic<uint32_t>, kFrames> page_numbers;
   std::array<std::atomic<bool>, kFrames> has_content;
   alignas(4096) std::array<uint8_t, kFrameBytes> content;
   // A PublishedFilePage for each page number follows, as far as the memory reaches.
 
-  // The last frame that is still what it was after `seen` withdrawals, when `committed` was committed.
+  // The last frame that is still what it was after `seen` discards, when `committed` was committed.
   [[nodiscard]] uint64_t valid_until(uint64_t seen, uint64_t committed) const {
     uint64_t valid = UINT64_MAX;
     for (uint64_t next = seen + 1; next <= discards; next++) {

@@ -36,11 +36,11 @@ class SharedMemory {
     if (bytes_.size() < sizeof(Head)) return {};
     return {reinterpret_cast<T*>(bytes_.data() + sizeof(Head)), (bytes_.size() - sizeof(Head)) / sizeof(T)};
   }
-  // Lets go of the memory, and leaves `kept` zeros at its address for threads that still look.
+  // Lets go of the memory, and leaves `kept` zeros at its address for threads that still read it.
   void discard(size_t kept);
 
-  // An event count: the lowest bit of `word` says that somebody waits. A waiter takes a ticket, looks at its
-  // condition once more, and sleeps until the first `wake` after the ticket.
+  // An event count: the lowest bit of `word` says that somebody waits. A waiter takes a token, checks its
+  // condition once more, and sleeps until the first `wake` after the token.
   static uint32_t prepare_wait(std::atomic<uint32_t>& word) { return word.fetch_or(1) | 1; }
   static void wait(std::atomic<uint32_t>& word, uint32_t token, Deadline deadline);
   static void wake(std::atomic<uint32_t>& word);

@@ -111,7 +111,7 @@ DatabaseView SharedState::begin(WantsTip wants_tip) {
   for (;;) {
     follow_host();
     const PublishedState state = mapping().state();
-    // The host may have been stopped between a withdrawal and the state after it.
+    // The host may have been stopped between a discard and the state after it.
     const bool has_tip = mapping().is_current() && mapping().published().discards == state.discards;
     const CommitMark& mark = has_tip && wants_tip(state) ? state.tip : state.newest;
     if (!mapping().hold(*slot_, state, mark.sequence)) continue;
@@ -132,7 +132,7 @@ bool SharedState::begin_same_read(DatabaseView&) {
   return false;
 }
 
-// The slot has stayed active since the first attempt, unless the connection has moved to another life.
+// The slot has stayed active since the first attempt, unless the connection has moved to another host generation.
 std::optional<DatabaseView> SharedState::begin_read_again(const DatabaseView& shown) {
   if (!slot_->active) return std::nullopt;
   const PublishedState state = mapping().state();
@@ -165,7 +165,7 @@ void SharedState::end_read(DatabaseView&, bool comes_again) {
 
 bool SharedState::page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) {
   const Status status = mapping().page_numbers(*slot_, from, to, out, timeout_ms_);
-  // Unless the frames were withdrawn or replaced, the next attempt would fail as well.
+  // Unless the frames were discarded or replaced, the next attempt would fail as well.
   if (!status && to <= valid() && database_.mapping(timeout_ms_).get() == &mapping()) unreadable_ = status;
   return status.is_ok();
 }
@@ -186,7 +186,7 @@ Status SharedState::read_file(const DatabaseView&, uint32_t page_number, std::sp
 
 // --- the tip ---
 
-// A transaction that began under the last host goes on if nobody has written since [G25].
+// A transaction that began under the last host continues if nobody has written since [G25].
 bool SharedState::is_tip(const CommitMark& mark) {
   const PublishedState state = newest_state();
   return mapping().is_current() ? is_same_commit(mark, state.tip) : is_same_content(mark, state.tip);

@@ -1,5 +1,5 @@
 // How a connection of a guest reads: in the host's shared memory, under a slot of its own. A snapshot stays in
-// the life of the host in which it began.
+// the host generation in which it began.
 #pragma once
 
 #include <memory>

@@ -1,4 +1,4 @@
-// Frames become a committed transaction: what stands on the tip meanwhile, and what the committing thread is
+// Frames become a committed transaction: what is on the tip meanwhile, and what the committing thread is
 // told.
 
 #include "vfs/commit/committer.h"
@@ -117,7 +117,7 @@ TEST_GROUP(Committer) {
     Result<SharedPage> page = node->database().newest_page(2);
     return page ? (**page)[100] : uint8_t{0};
   }
-  // Waits until the committing thread has passed the write turn on, right after its proposal.
+  // Waits until the committing thread has released the write lock, right after its proposal.
   void wait_for_lock() {
     const LockOwner next;
     while (!node->database().write_lock().acquire(&next)) std::this_thread::yield();
@@ -234,7 +234,7 @@ TEST(Committer, B14_what_one_database_cannot_take_is_on_the_tip_of_none) {
   std::vector<DatabaseCommit> parts;
   parts.push_back(part(1));
   parts.push_back(part(1, "second.db"));
-  parts.back().base.mark.proposal = 12345;  // a proposal that was withdrawn
+  parts.back().base.mark.proposal = 12345;  // a proposal that was discarded
   Status status = committer->commit(std::move(parts), 7, in(std::chrono::seconds(60))).status();
   CHECK_TRUE(status.code() == Code::kNotCommitted);
   CHECK_EQUAL(0U, replicator.count());

@@ -215,7 +215,7 @@ TEST(LargeCheckpoint, B3_does_not_wait_for_readers_that_began_after_it_was_refus
   sql.run(kUpdateAll);
   const uint64_t refused = node->database().committed().mark.index;
   CHECK_TRUE(checkpoint().status().code() == Code::kBusy);
-  // A second reader begins before the first one ends, and commits go on.
+  // A second reader begins before the first one ends, and commits continue.
   Sql second(*node);
   second.run("BEGIN; SELECT count(*) FROM t");
   sql.run("INSERT INTO t VALUES(1000, 'newer')");

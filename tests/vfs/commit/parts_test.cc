@@ -327,7 +327,7 @@ TEST(Parts, B5_space_is_left_for_the_old_pages_that_somebody_still_reads) {
   sql.run(kSchema);
   node->checkpoint();
   const uint64_t before = node->databases().checkpoint_space();
-  // No checkpoint must come before the test looks.
+  // No checkpoint must come before the test has checked.
   node->cluster().hold_durable(node->cluster().log().size());
   sql.run("INSERT INTO t VALUES(1000, zeroblob(" + std::to_string(kBytes) + "))");
   node->cluster().wait_idle();  // the applier must have released its pages

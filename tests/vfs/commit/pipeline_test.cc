@@ -1,4 +1,4 @@
-// Transactions that stand on uncommitted ones: who sees them, and what happens to them if the cluster decides
+// Transactions that depend on uncommitted ones: who sees them, and what happens to them if the cluster decides
 // otherwise.
 
 #include <future>
@@ -99,7 +99,7 @@ TEST(Pipeline, B15_V_A4_a_rollback_waits_until_what_was_read_is_true) {
   STRCMP_EQUAL("2", other.value("SELECT count(*) FROM t").c_str());
   auto rollback = std::async(std::launch::async, [&] { return other.attempt("ROLLBACK"); });
   CHECK_TRUE(is_waiting(rollback));
-  // The write turn is passed on meanwhile.
+  // The write lock is released meanwhile.
   Sql third(*node);
   std::future<int> next = propose(third, "INSERT INTO t(x) VALUES('later')");
   node->cluster().commit_one();
@@ -170,7 +170,7 @@ TEST(Pipeline, A10_a_select_after_an_insert_that_gave_up_sees_committed_rows_onl
   other.busy_timeout(0);
   std::future<int> first = propose(one, "INSERT INTO t(x) VALUES('soon')");
   while (!node->database().write_lock().is_holder(nullptr)) std::this_thread::yield();
-  // The write turn is free, and is reserved for this connection: only its snapshot was too old.
+  // The write lock is free, and is reserved for this connection: only its snapshot was too old.
   CHECK_EQUAL(SQLITE_BUSY, other.attempt("INSERT INTO t(x) VALUES('refused')"));
   STRCMP_EQUAL("1", other.value("SELECT count(*) FROM t").c_str());
   node->cluster().resume();

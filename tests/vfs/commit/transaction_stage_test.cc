@@ -1,4 +1,4 @@
-// Fragments arrive at a follower. They are put aside until their set is closed, whatever restarts,
+// Fragments arrive at a follower. They are staged until their set is closed, whatever restarts,
 // checkpoints and snapshots come in between.
 
 #include <algorithm>
@@ -15,7 +15,7 @@ using namespace dqlite::vfs::test;
 TEST_GROUP_BASE(TransactionStage, PartsFixture){};
 
 TEST(TransactionStage, A3_a_change_of_the_same_database_ends_a_set_that_nobody_aborted) {
-  // The log has the fragments of one set, and then a transaction that stands on the same entry as they do.
+  // The log has the fragments of one set, and then a transaction that depends on the same entry as they do.
   const std::vector<LogEntry> log = log_with_parts();
   std::vector<LogEntry> other;
   {

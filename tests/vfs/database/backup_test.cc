@@ -1,4 +1,4 @@
-// Backups: plain files of what is committed, while commits and checkpoints go on.
+// Backups: plain files of what is committed, while commits and checkpoints continue.
 
 #include "vfs/database/backup.h"
 

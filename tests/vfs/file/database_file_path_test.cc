@@ -181,7 +181,7 @@ TEST(DatabaseFilePath, a_checkpoint_that_failed_is_not_taken_for_somebody_who_wr
     is_reached = disk.calls() >= call;
     disk.forgive();
     if (!file->failure()) failed++;
-    is_corrupt = false;  // page 1 counts as rotten if its read failed
+    is_corrupt = false;  // page 1 counts as corrupt if its read failed
     const Result<bool> kept = file->ensure_path();
     if (!kept) FAIL(kept.status().message().c_str());
     CHECK_FALSE(is_corrupt);

@@ -174,7 +174,7 @@ TEST(DatabaseFile, A6_a_corrupt_page_is_found_by_a_reader_after_a_restart_too) {
   Image image = random_image(4, 1);
   set_up(image, 10);
   file.reset();
-  // Rot leaves the ctime as it is, so opening the file does not read all pages.
+  // Corruption leaves the ctime as it is, so opening the file does not read all pages.
   auto raw = *files->open_database(kPath, false);
   const int64_t before = raw->info()->changed_ns;
   Bytes corrupt = *disk.content(kPath);

@@ -12,7 +12,7 @@ namespace {
 class FileName {
  public:
   explicit FileName(std::vector<const char*> names_and_values) {
-    test::TestProvider::instance();  // fetches the table of SQLite's routines
+    test::TestProvider::instance();  // fetches the table of SQLite's functions
     const int count = static_cast<int>(names_and_values.size() / 2);
     name_ = sqlite3_create_filename("/n1/app.db", "", "", count, names_and_values.data());
   }
@@ -29,7 +29,7 @@ class FileName {
 }  // namespace
 
 TEST_GROUP(UriParameters){
-    // Returns the value, or the sentence with which it is refused.
+    // Returns the value, or the message with which it is refused.
     std::string duration(const char* typed){
         return result(FileName({"grace", typed}).parameters().duration_ms("grace", 1000, 86400000));
 }

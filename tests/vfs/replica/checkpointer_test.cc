@@ -159,7 +159,7 @@ TEST(Checkpointer, V_C7_a_stock_reader_is_waited_for_and_named_and_then_it_conti
   CHECK_TRUE(report.status().code() == Code::kTimeout);
   while (checkpointer().waiting_for().empty()) std::this_thread::yield();
   CHECK_EQUAL(before, in_file());
-  sql.run("INSERT INTO t VALUES(3)");  // commits and reads go on
+  sql.run("INSERT INTO t VALUES(3)");  // commits and reads continue
   STRCMP_EQUAL("3", sql.value("SELECT count(*) FROM t").c_str());
   STRCMP_EQUAL("1", stock.value("SELECT count(*) FROM t").c_str());
   stock.run("COMMIT");

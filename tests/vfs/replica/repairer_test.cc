@@ -1,4 +1,4 @@
-// Rotten pages in the file of one node are repaired with those of another node.
+// Corrupt pages in the file of one node are repaired with those of another node.
 
 #include "vfs/replica/repairer.h"
 
@@ -182,7 +182,7 @@ TEST(Repairer, A12_a_repair_whose_sync_failed_stops_the_node_and_clears_no_repor
   STRCMP_CONTAINS("page 11 of ", node->cluster().corruption().c_str());
 }
 
-// --- each reader that finds a rotten page starts its repair ---
+// --- each reader that finds a corrupt page starts its repair ---
 
 TEST(Repairer, B9_a_corrupt_first_page_is_met_by_who_opens_the_database) {
   spoil(*node, 1);

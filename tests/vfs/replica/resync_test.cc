@@ -86,7 +86,7 @@ TEST_GROUP(Resync) {
   static bool is_of_checkpoint(std::string_view) {
     return is_thread("dqlite-ckpt");
   }
-  // A checkpoint that has reported a rotten page goes on only when the verifier has begun its reading, which
+  // A checkpoint that has reported a corrupt page continues only when the verifier has begun its reading, which
   // so takes the pages of this checkpoint from memory.
   void maybe_hold_checkpoint() {
     if (is_thread("dqlite-verify")) has_verifier_read = true;
@@ -150,7 +150,7 @@ TEST_GROUP(Resync) {
     CHECK(comes_true(has_ended));
     return *calls;
   }
-  // The last call follows the last look at the size. What happens from then on is found by the next commit.
+  // The last call follows the last check of the size. What happens from then on is found by the next commit.
   void check_heals_at_every_moment_of_a_checkpoint(uint64_t pages) {
     const int calls = count_calls_of_a_checkpoint();
     CHECK(calls > 15);
@@ -250,7 +250,7 @@ TEST(Resync, B9_a_copy_that_is_quarantined_again_as_soon_as_it_is_served_comes_a
   const Status reason(Code::kCorrupt, "it differs");
   catch_up();
   database.quarantine(reason.message());
-  // The replacement ends with a look at the file.
+  // The replacement ends with a check of the file.
   interleave([this, &database, reason](std::string_view) {
     if (!database.availability()) return false;
     node->databases().quarantine(database, reason);
