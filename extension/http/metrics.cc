@@ -98,7 +98,7 @@ void write_storage(Exposition& out, LocalNode& node, const raft::NodeStatus& sta
   vfs::Checkpointer& checkpointer = node.databases().checkpointer();
   out.counter("checkpoints", "Checkpoints that this node has completed.", checkpointer.completed());
   out.gauge("checkpoint_waiting", "1 while a checkpoint waits, as for a plain reader or for space.",
-            checkpointer.waiting_for().empty() ? 0 : 1);
+            checkpointer.last_failure().is_ok() ? 0 : 1);
   const std::vector<vfs::DatabaseStatus> databases = node.databases().status();
   const auto write = [&](const char* name, const char* help, auto value_of) {
     out.family(name, Type::kGauge, help);

@@ -235,15 +235,15 @@ void Checkpointer::serve_request() {
     report_ = *result;
     reached_ = report_.index >= requested;
     if (reached_) completed_++;
-    waiting_for_.clear();
+    last_failure_ = Status::ok();
     proposed_ = false;
     retry_at_ = now + kDurableWait;
   } else {
     // The verifier finds out whether the copy is corrupt, and where. It is asked once for each failure.
     const bool is_corrupt = result.status().code() == Code::kCorrupt;
-    if (is_corrupt && waiting_for_ != result.status().message()) databases_.verifier().suspect();
-    waiting_for_ = result.status().message();
-    base::queue_log(waiting_for_);
+    if (is_corrupt && last_failure_.message() != result.status().message()) databases_.verifier().suspect();
+    last_failure_ = result.status();
+    base::queue_log(last_failure_.message());
     retry_at_ = now + kRetryInterval;
   }
   done_.notify_all();
@@ -257,7 +257,7 @@ Result<CheckpointReport> Checkpointer::wait(uint64_t index, Deadline deadline) {
   if (stopping_)
     return Status(Code::kBusy, "the checkpoint is not carried out on this node: it is being ended");
   return Status(Code::kTimeout, "the checkpoint is not carried out yet on this node" +
-                                    (waiting_for_.empty() ? std::string() : ": " + waiting_for_));
+                                    (last_failure_ ? std::string() : ": " + last_failure_.message()));
 }
 
 void Checkpointer::try_all(uint64_t index, Deadline deadline) {
@@ -270,9 +270,9 @@ void Checkpointer::try_all(uint64_t index, Deadline deadline) {
   }
 }
 
-std::string Checkpointer::waiting_for() {
+Status Checkpointer::last_failure() {
   MutexLock lock(mutex_);
-  return waiting_for_;
+  return last_failure_;
 }
 
 void Checkpointer::set_quiet(Time::duration quiet) {

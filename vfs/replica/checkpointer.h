@@ -2,12 +2,11 @@
 //
 // On the leader it proposes a checkpoint when one is due (checkpoint_schedule.h). On every node it carries
 // out those that committed entries ask for, while commits, reads and the applier continue. A checkpoint that has
-// to wait for a reader or for stock SQLite is tried again every second, and `waiting_for` says why.
+// to wait for a reader or for stock SQLite is tried again every second, and `last_failure` says why.
 #pragma once
 
 #include <atomic>
 #include <chrono>
-#include <string>
 #include <thread>
 #include <vector>
 
@@ -56,8 +55,8 @@ class Checkpointer {
   Result<CheckpointReport> wait(uint64_t index, Deadline deadline);
   // Tries a checkpoint of every database once, also if one of them is known not to reach `index`.
   void try_all(uint64_t index, Deadline deadline);
-  // Says what the newest attempt had to wait for; empty: nothing.
-  [[nodiscard]] std::string waiting_for();
+  // Returns why the newest attempt has failed, or ok.
+  [[nodiscard]] Status last_failure();
   [[nodiscard]] uint64_t completed();  // checkpoints since the start
   // Carries no checkpoint out until a second after `listening_at`, so that guests of the last host can pin what
   // they read [G8]. With many frames that time is shorter than any host lives that ends in order.
@@ -88,7 +87,7 @@ class Checkpointer {
   uint64_t requested_ DQLITE_GUARDED_BY(mutex_) = 0;
   CheckpointReport report_ DQLITE_GUARDED_BY(mutex_);
   bool reached_ DQLITE_GUARDED_BY(mutex_) = true;  // report_ covers what was requested then
-  std::string waiting_for_ DQLITE_GUARDED_BY(mutex_);
+  Status last_failure_ DQLITE_GUARDED_BY(mutex_);
   uint64_t completed_ DQLITE_GUARDED_BY(mutex_) = 0;
   bool is_file_lost_ DQLITE_GUARDED_BY(mutex_) = false;
   uint64_t begun_ DQLITE_GUARDED_BY(mutex_) = 0;  // attempts

@@ -494,7 +494,7 @@ Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline,
   while (report.status().code() == Code::kTimeout && Clock::now() < deadline) {
     may_wait = may_wait && busy_handler();
     // A reader in the way may be of this process, and need what the application keeps locked during this call.
-    if (!may_wait && !checkpointer_->waiting_for().empty()) break;
+    if (!may_wait && !checkpointer_->last_failure()) break;
     report = checkpointer_->wait(*index, may_wait ? Clock::now() : std::min(deadline, Clock::now() + kWatch));
   }
   return report;

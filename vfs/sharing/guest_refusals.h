@@ -24,7 +24,7 @@ class GuestRefusals {
   }
   void note_success() {
     MutexLock lock(mutex_);
-    cause_.clear();
+    last_ = Deadline::min();
   }
 
   // Returns the cause of the last refusal; empty if it has expired or a guest was served since.
@@ -38,14 +38,12 @@ class GuestRefusals {
   }
 
  private:
-  [[nodiscard]] bool is_current(Deadline now) const DQLITE_REQUIRES(mutex_) {
-    return !cause_.empty() && now < last_ + kExpiry;
-  }
+  [[nodiscard]] bool is_current(Deadline now) const DQLITE_REQUIRES(mutex_) { return now < last_ + kExpiry; }
 
   Mutex mutex_;
   std::string cause_ DQLITE_GUARDED_BY(mutex_);
   Deadline first_ DQLITE_GUARDED_BY(mutex_);
-  Deadline last_ DQLITE_GUARDED_BY(mutex_);
+  Deadline last_ DQLITE_GUARDED_BY(mutex_) = Deadline::min();
 };
 
 }  // namespace dqlite::vfs

@@ -157,7 +157,7 @@ TEST(Checkpointer, V_C7_a_stock_reader_is_waited_for_and_named_and_then_it_conti
   uint64_t index = node->database().committed().mark.index;
   Result<CheckpointReport> report = node->databases().checkpoint_cluster(in(std::chrono::milliseconds(10)));
   CHECK_TRUE(report.status().code() == Code::kTimeout);
-  while (checkpointer().waiting_for().empty()) std::this_thread::yield();
+  while (checkpointer().last_failure().is_ok()) std::this_thread::yield();
   CHECK_EQUAL(before, in_file());
   sql.run("INSERT INTO t VALUES(3)");  // commits and reads continue
   STRCMP_EQUAL("3", sql.value("SELECT count(*) FROM t").c_str());
@@ -165,7 +165,7 @@ TEST(Checkpointer, V_C7_a_stock_reader_is_waited_for_and_named_and_then_it_conti
   stock.run("COMMIT");
   report = checkpointer().wait(index, in(std::chrono::seconds(20)));
   CHECK_TRUE(report.is_ok());
-  STRCMP_EQUAL("", checkpointer().waiting_for().c_str());
+  STRCMP_EQUAL("", checkpointer().last_failure().message().c_str());
   CHECK_FALSE(stock.value("SELECT count(*) FROM t") == "1");
 }
 
