@@ -13,6 +13,7 @@
 #include "codec/base/memory_retry.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
+#include "vfs/options/parameter_names.h"
 #include "vfs/options/uri_parameters.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
@@ -291,11 +292,10 @@ Status open_main(const char* name, int flags, Connection** out) {
   if (!access) return access.status();
   uint32_t page_size = access->state->committed().page_size;
   if (request->page_size != 0 && page_size != 0 && page_size != request->page_size) {
-    return naming_variable(
-        {Code::kInvalid, "page_size=" + std::to_string(request->page_size) + " in the URI, but " +
-                             request->path.name + " has pages of " + std::to_string(page_size) +
-                             " bytes: the size is chosen once, at creation"},
-        *request);
+    const std::string source = source_of("page_size", request->variables.contains("page_size"));
+    return {Code::kInvalid, "page_size=" + std::to_string(request->page_size) + source + ", but " +
+                                request->path.name + " has pages of " + std::to_string(page_size) +
+                                " bytes: the size is chosen once, at creation"};
   }
   ConnectionOptions options{node->timeout_ms, request->page_size, request->linearizable};
   if (request->max_transaction_mb) {
