@@ -359,8 +359,8 @@ mutation("a part is not checked before the close", STAGE,
          "return status ? check_checksum_after(database, part.change, index, change.checksum) : status;", "return status;")
 mutation("parts of what is in the file are staged", SET,
          " && index > database->committed().mark.index && database->availability()", " && database->availability()")
-mutation("a node whose disk is full stops at once", STAGE, "while (status.code() == Code::kFull && goes_on_())", "if (false)")
-mutation("a node that ends goes on waiting for space", STAGE, " && goes_on_()", "")
+mutation("a node whose disk is full stops at once", STAGE, "while (status.code() == Code::kFull && is_running_())", "if (false)")
+mutation("a node that ends goes on waiting for space", STAGE, " && is_running_()", "")
 mutation("an old set that is given up takes newer ones with it", PARTS, "set.second.term < write_term", "set.second.term != write_term")
 mutation("no space is left for the checkpoint of parts", SET, "stage_.size_bytes() + ", "")
 mutation("the closing entry is proposed before the parts are applied", PARTS,
@@ -384,14 +384,15 @@ mutation("a lent state changes with the file", "vfs/replica/state_export.cc",
 mutation("a transaction has no limit", "vfs/sqlite/connection_write.cc",
          "if ((uint64_t{slot} + 1) * page > options_.max_transaction_mb << 20) {", "if (false) {")
 mutation("a checkpoint does not wait for a reader that would need too many old pages",
-         "vfs/database/database_checkpoint.cc", "if (plan.older_connection && replaced_bytes(", "if (false && replaced_bytes(")
-mutation("a checkpoint that waits for readers goes further each time", "vfs/database/database_checkpoint.cc",
-         "refused_index_ = target.index;", "")
+         "vfs/database/checkpoint_planner.cc", "if (!plan.older_connection || replaced", "if (true || replaced")
+mutation("a checkpoint that waits for readers goes further each time", "vfs/database/checkpoint_planner.cc",
+         "postponed_index_ = plan.target.index;", "")
 mutation("old pages for a snapshot take any memory", "vfs/file/file_versions.cc",
          "file_->page_list(kMemoryLimit - std::min(kMemoryLimit, kept_bytes()))", "file_->page_list(SIZE_MAX)")
 
 # --- commits under way ---
-TIP = "vfs/database/database_tip.cc"
+TIP = "vfs/database/database.cc"
+LOCAL_SNAPSHOT = "vfs/access/local_snapshot.cc"
 MEMORY_WAL = "vfs/pages/memory_wal.cc"
 COMMITTER = "vfs/commit/committer.cc"
 COMMIT = "vfs/sqlite/connection_commit.cc"
@@ -399,12 +400,13 @@ mutation("a transaction of an old term gets on the tip", TIP,
          "write_term.load() != mark.term || !is_same_commit", "!is_same_commit")
 mutation("a transaction gets on a tip that it does not stand on", TIP,
          "write_term.load() != mark.term || !is_same_commit(base, wal_.tip())", "write_term.load() != mark.term")
-mutation("what comes in place of withdrawn frames has their epoch", TIP, "  epoch_++;\n", "")
-mutation("a reader of withdrawn frames goes on with those in their place", TIP,
+mutation("what comes in place of withdrawn frames has their epoch", TIP,
+         "forget_discarded() {\n  epoch_++;\n", "forget_discarded() {\n")
+mutation("a reader of withdrawn frames goes on with those in their place", "vfs/database/reader_set.cc",
          "if (reader->active && reader->sequence > last)", "if (false)")
-mutation("a writer stands on a schema that may be withdrawn", TIP, "return !wal_.has_proposed_schema();", "return true;")
-mutation("what was read counts as committed when it is withdrawn", TIP,
-         "return wait_decided(lock, deadline, is_decided) && !is_gone();", "return wait_decided(lock, deadline, is_decided);")
+mutation("a writer stands on a schema that may be withdrawn", LOCAL_SNAPSHOT, "return !wal.has_proposed_schema();", "return (void)wal, true;")
+mutation("what was read counts as committed when it is withdrawn", LOCAL_SNAPSHOT,
+         "is_lost) >= reader_.sequence;", "is_lost) >= reader_.sequence || is_lost;")
 mutation("the newest proposal is committed in place of the oldest", MEMORY_WAL,
          "CommitMark& oldest = marks_[marks_.size() - proposed_];", "CommitMark& oldest = marks_.back();")
 mutation("below a withdrawn page is the file's, whatever was committed since", MEMORY_WAL,
