@@ -5,6 +5,7 @@
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
+#include <shared_mutex>
 
 #if defined(__clang__)
 #define DQLITE_THREAD_ATTRIBUTE(x) __attribute__((x))
@@ -56,6 +57,38 @@ class MutexUnlock {
 
  private:
   Mutex& mutex_;
+};
+
+// For fields that many threads read, and only one thread at a time changes.
+class DQLITE_THREAD_ATTRIBUTE(capability("mutex")) SharedMutex {
+ public:
+  // States that the calling thread is the one that changes the fields, so that it may read them without the lock.
+  void assume_writer() const DQLITE_THREAD_ATTRIBUTE(assert_shared_capability()) {}
+
+ private:
+  friend class SharedLock;
+  friend class ExclusiveLock;
+  std::shared_mutex mutex_;
+};
+
+class DQLITE_THREAD_ATTRIBUTE(scoped_lockable) SharedLock {
+ public:
+  explicit SharedLock(SharedMutex& mutex) DQLITE_THREAD_ATTRIBUTE(acquire_shared_capability(mutex))
+      : lock_(mutex.mutex_) {}
+  ~SharedLock() DQLITE_THREAD_ATTRIBUTE(release_capability()) = default;
+
+ private:
+  std::shared_lock<std::shared_mutex> lock_;
+};
+
+class DQLITE_THREAD_ATTRIBUTE(scoped_lockable) ExclusiveLock {
+ public:
+  explicit ExclusiveLock(SharedMutex& mutex) DQLITE_THREAD_ATTRIBUTE(acquire_capability(mutex))
+      : lock_(mutex.mutex_) {}
+  ~ExclusiveLock() DQLITE_THREAD_ATTRIBUTE(release_capability()) = default;
+
+ private:
+  std::unique_lock<std::shared_mutex> lock_;
 };
 
 class Condition {

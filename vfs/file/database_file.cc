@@ -73,6 +73,7 @@ Result<uint64_t> DatabaseFile::compute_checksum() {
   if (Status status = state.normalize_size(); !status) return status;
   auto info = state.file->info();
   if (!info) return info.status();
+  state.reads.assume_writer();
   auto sums = state.sum_pages(state.page_size, state.page_count);
   if (!sums) return sums.status();
   uint64_t total = sums->total();
@@ -104,10 +105,12 @@ Status DatabaseFile::read_cached(uint32_t page_number, std::span<uint8_t> out) {
 
 // A page that a checkpoint is writing is found with its old content, by its old hash.
 SharedPage DatabaseFile::cached_page(uint32_t page_number) {
-  std::shared_lock<std::shared_mutex> guard(state_->reads);
-  if (!state_->has_sums) return nullptr;
-  const uint64_t hash = state_->sums.of(page_number);
-  guard.unlock();
+  uint64_t hash = 0;
+  {
+    const SharedLock guard(state_->reads);
+    if (!state_->has_sums) return nullptr;
+    hash = state_->sums.of(page_number);
+  }
   return state_->page_cache.find(state_->cache_number, page_number, hash);
 }
 
@@ -127,20 +130,20 @@ void DatabaseFile::release() {
 void DatabaseFile::forget_cached() {
   DataFile* file = nullptr;
   {
-    std::shared_lock<std::shared_mutex> guard(state_->reads);
+    const SharedLock guard(state_->reads);
     file = state_->file.get();  // never closed, so it may be used without the lock
   }
   file->forget_cached();
 }
 
 void DatabaseFile::State::begin_copy(std::vector<uint32_t> page_numbers) {
-  std::unique_lock<std::shared_mutex> guard(reads);
+  const ExclusiveLock guard(reads);
   copying = std::move(page_numbers);
   generation++;
 }
 
 void DatabaseFile::State::end_copy(uint32_t new_page_size, uint32_t new_page_count, PageSums new_sums) {
-  std::unique_lock<std::shared_mutex> guard(reads);
+  const ExclusiveLock guard(reads);
   page_size = new_page_size;
   page_count = new_page_count;
   header_stamp = codec::stamp_of(record.index);
@@ -158,7 +161,7 @@ Status DatabaseFile::State::read(uint32_t page_number, std::span<uint8_t> out, P
     uint32_t size, count;
     DataFile* from = nullptr;
     {
-      std::shared_lock<std::shared_mutex> guard(reads);
+      const SharedLock guard(reads);
       seen = generation;
       expected = sums.of(page_number);
       checked = has_sums;
@@ -191,7 +194,7 @@ Status DatabaseFile::State::read(uint32_t page_number, std::span<uint8_t> out, P
       return Status::ok();
     }
     {
-      std::shared_lock<std::shared_mutex> guard(reads);
+      const SharedLock guard(reads);
       if (generation != seen) continue;
     }
     const std::string page = "page " + std::to_string(page_number) + " of " + path;
@@ -214,7 +217,7 @@ bool DatabaseFile::State::read_run(uint32_t first_page, std::span<uint8_t> out) 
   size_t size = 0;
   DataFile* from = nullptr;
   {
-    std::shared_lock<std::shared_mutex> guard(reads);
+    const SharedLock guard(reads);
     if (!has_sums || page_size == 0 || out.size() % page_size != 0) return false;
     size = page_size;
     const uint64_t end = first_page + out.size() / size;

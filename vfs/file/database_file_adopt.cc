@@ -72,6 +72,7 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
   (void)records->remove(RecordSlot::kB);
   slot = RecordSlot::kA;
   record = first;
+  reads.assume_writer();
   end_copy(first.page_size, first.page_count, sums);
   write_hints(nullptr);
   return lock->back_to_reserved();
@@ -104,6 +105,7 @@ Status DatabaseFile::State::check_adopted(const CheckpointRecord& first) {
     if (!summed) return summed.status();
     end_copy(first.page_size, first.page_count, std::move(*summed));
   }
+  reads.assume_writer();
   if (uint64_t total = sums.total(); total != first.checksum) {
     return {Code::kInvalid, "the first record of " + path + " has the checksum " +
                                 std::to_string(first.checksum) + ", its pages add up to " +

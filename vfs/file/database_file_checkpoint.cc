@@ -51,6 +51,7 @@ Result<CheckpointCost> DatabaseFile::checkpoint(const CheckpointRecord& next,
   if (Status status = state.check_pages(next, pages); !status) return status;
   NewPages changed;
   changed.before_copy = before_copy;
+  state.reads.assume_writer();
   changed.sums_after = state.sums;
   changed.sums_after.resize(next.page_count);
   changed.numbers.reserve(pages.size());
@@ -119,7 +120,7 @@ Status DatabaseFile::State::check_pages(const CheckpointRecord& next,
 }
 
 uint64_t DatabaseFile::expected_hash(uint32_t page_number) const {
-  std::shared_lock<std::shared_mutex> guard(state_->reads);
+  const SharedLock guard(state_->reads);
   return page_number == 0 ? 0 : state_->sums.of(page_number);
 }
 
@@ -167,6 +168,7 @@ Status DatabaseFile::begin_replacing() {
 Status DatabaseFile::State::begin_repair() {
   auto table = files.open(records->sums_path(), false);
   if (table.status().code() == Code::kNotFound) {
+    reads.assume_writer();
     if (Status saved = sums.save(files, records->sums_path()); !saved) return saved;
     table = files.open(records->sums_path(), false);
   }
@@ -239,6 +241,7 @@ Result<CheckpointCost> DatabaseFile::State::move_to(const CheckpointRecord& next
 void DatabaseFile::State::check_for_damage(const std::vector<uint32_t>& written) {
   (void)check_page1();
   uint32_t last = record.page_count;
+  reads.assume_writer();
   while (last > 1 && (sums.of(last) == 0 || std::binary_search(written.begin(), written.end(), last))) last--;
   if (last <= 1) return;
   Bytes page(record.page_size);
@@ -308,7 +311,7 @@ Status DatabaseFile::State::carry_out(const CheckpointRecord& next, NewPages& pa
 // next reader finds the journal.
 Status DatabaseFile::State::give_up(const Status& reason) {
   failure = reason;
-  std::unique_lock<std::shared_mutex> guard(reads);
+  const ExclusiveLock guard(reads);
   copy_failure = reason;
   return reason;
 }
@@ -463,6 +466,7 @@ Status DatabaseFile::State::undo(const JournalMark& mark, bool copied) {
 // Writes what spares the next open from reading the whole file: the hint in the record, and the page sums.
 // Nothing else needs them, so a failure here does not fail the checkpoint.
 void DatabaseFile::State::write_hints(const std::vector<uint32_t>* changed) {
+  reads.assume_writer();
   Status written = changed != nullptr ? sums.save_changed(files, records->sums_path(), *changed)
                                       : sums.save(files, records->sums_path());
   auto info = file->info();

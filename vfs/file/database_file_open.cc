@@ -85,7 +85,7 @@ Status DatabaseFile::State::open_file(const std::string& name, bool create) {
   auto opened = files.open_database(path, create);
   if (!opened) return opened.status();
   {
-    std::unique_lock<std::shared_mutex> guard(reads);
+    const ExclusiveLock guard(reads);
     file = std::move(*opened);
   }
   lock.reset();  // first, since the new lock may be on the same file
@@ -308,6 +308,7 @@ Status DatabaseFile::State::read_found() {
                                 std::to_string(header->page_size) + "; repair it with sqlite3's .recover"};
   }
   found = {false, header->page_size, static_cast<uint32_t>(pages)};
+  const ExclusiveLock guard(reads);
   page_size = found.page_size;
   page_count = found.page_count;
   return Status::ok();

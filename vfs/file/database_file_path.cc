@@ -34,7 +34,7 @@ bool DatabaseFile::has_path() {
   uint64_t size = 0;
   uint32_t stamp = 0;
   {
-    std::shared_lock<std::shared_mutex> guard(state.reads);
+    const SharedLock guard(state.reads);
     if (!state.copying.empty()) return true;  // the checkpoint checks that itself
     file = state.file;
     size = uint64_t{state.page_count} * state.page_size;
@@ -49,7 +49,7 @@ Status DatabaseFile::check_path() {
   const State& state = *state_;
   std::shared_ptr<DataFile> file;
   {
-    std::shared_lock<std::shared_mutex> guard(state.reads);
+    const SharedLock guard(state.reads);
     file = state.file;
   }
   if (state.is_at_path(*file)) return Status::ok();
@@ -146,7 +146,7 @@ Status DatabaseFile::State::restore_copy() {
   has_copy = false;
   former_files.push_back(file);
   {
-    std::unique_lock<std::shared_mutex> guard(reads);
+    const ExclusiveLock guard(reads);
     file = std::move(*restored);
   }
   lock = std::move(restored_lock);

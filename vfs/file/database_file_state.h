@@ -3,11 +3,11 @@
 
 #include <atomic>
 #include <optional>
-#include <shared_mutex>
 #include <string>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "vfs/file/checkpoint_record.h"
 #include "vfs/file/checkpoint_recovery.h"
 #include "vfs/file/database_file.h"
@@ -144,17 +144,17 @@ struct DatabaseFile::State {
   // Files that lost their name. Threads may still be reading from them, and find the same pages there.
   std::vector<std::shared_ptr<DataFile>> former_files;
 
-  // What reads need; a checkpoint changes it in two steps. Guarded by `reads`, under which no disk call is
-  // made. The one thread that changes them reads them without it, so they cannot be annotated.
-  mutable std::shared_mutex reads;
-  uint32_t page_size = 0;
-  uint32_t page_count = 0;
-  uint32_t header_stamp = 0;
-  PageSums sums;
-  bool has_sums = false;
-  std::vector<uint32_t> copying;  // pages that a checkpoint is writing, ascending
-  Status copy_failure;            // why these pages were left half written; ok: they were not
-  uint64_t generation = 0;        // raised with each change of the above
+  // What reads need; a checkpoint changes it in two steps. No disk call is made under `reads`. It also guards changes
+  // of `file`.
+  mutable SharedMutex reads;
+  uint32_t page_size DQLITE_GUARDED_BY(reads) = 0;
+  uint32_t page_count DQLITE_GUARDED_BY(reads) = 0;
+  uint32_t header_stamp DQLITE_GUARDED_BY(reads) = 0;
+  PageSums sums DQLITE_GUARDED_BY(reads);
+  bool has_sums DQLITE_GUARDED_BY(reads) = false;
+  std::vector<uint32_t> copying DQLITE_GUARDED_BY(reads);  // pages that a checkpoint is writing, ascending
+  Status copy_failure DQLITE_GUARDED_BY(reads);  // why these pages were left half written; ok: they were not
+  uint64_t generation DQLITE_GUARDED_BY(reads) = 0;  // raised with each change of the above
 };
 
 }  // namespace dqlite::vfs

@@ -41,7 +41,7 @@ Status DatabaseFile::take(const CheckpointRecord& next, const std::string& path,
   if (Status status = state.lock->take_exclusive(deadline); !status) return status;
   if (Status status = state.exchange_paths(next, path, before_copy); !status) return status;
   {
-    std::unique_lock<std::shared_mutex> guard(state.reads);
+    const ExclusiveLock guard(state.reads);
     state.file = std::move(*arrived);
   }
   state.lock = std::move(arrived_lock);
