@@ -9,6 +9,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/command.h"
+#include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
