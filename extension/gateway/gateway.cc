@@ -77,11 +77,11 @@ void Gateway::client_arrived(raft::net::ClientArrival arrival) {
 
 // Throws if no thread can be started, and leaves `arrival` as it was then.
 void Gateway::start(raft::net::ClientArrival& arrival) {
-  const auto passed = std::make_shared<raft::net::ClientArrival>(std::move(arrival));
+  const auto shared = std::make_shared<raft::net::ClientArrival>(std::move(arrival));
   try {
-    base::start_thread("dqlite-client", [this, passed] { serve(std::move(*passed)); }).detach();
+    base::start_thread("dqlite-client", [this, shared] { serve(std::move(*shared)); }).detach();
   } catch (const std::exception&) {
-    arrival = std::move(*passed);
+    arrival = std::move(*shared);
     throw;
   }
   threads_++;

@@ -252,10 +252,10 @@ void LocalNode::add_notice(const std::string& notice) {
 
 void LocalNode::note_parameter_error(const vfs::OpenParameters& parameters) {
   if (parameters.parameter_error.empty()) return;
-  std::string doubt = "a URI has a mistake: " + parameters.parameter_error;
-  base::queue_log(doubt);
+  std::string message = "a URI has a mistake: " + parameters.parameter_error;
+  base::queue_log(message);
   const MutexLock lock(mutex_);
-  parameter_error_ = std::move(doubt);
+  parameter_error_ = std::move(message);
 }
 
 // A part of the node reports a condition with one line here: see HealthFacts for the lists.

@@ -12,13 +12,13 @@ namespace {
 struct OpenCall {
   std::string name;
   uint32_t create = 0;
-  std::string doubt;
+  std::string parameter_error;
   std::vector<std::string> listen{};
   std::vector<std::string> join{};
   std::vector<uint32_t> timeout_ms{};
   std::vector<std::string> tls{};
   static void fields(auto& m, auto& each) {
-    each(m.name, m.create, m.doubt, m.listen, m.join, m.timeout_ms, m.tls);
+    each(m.name, m.create, m.parameter_error, m.listen, m.join, m.timeout_ms, m.tls);
   }
 };
 
@@ -58,7 +58,7 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   const OpenCall& call = *decoded;
   vfs::OpenRequest request;
   request.path = {node.directory(), call.name};
-  request.parameters.parameter_error = call.doubt;
+  request.parameters.parameter_error = call.parameter_error;
   if (!call.listen.empty()) request.parameters.listen = call.listen.front();
   if (!call.join.empty()) request.parameters.join = call.join.front();
   if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());

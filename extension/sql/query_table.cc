@@ -113,7 +113,7 @@ struct QueryCursor : sqlite3_vtab_cursor {
   int next();
   [[nodiscard]] bool is_at_end() const { return position >= rows.rows.size(); }
   int column(sqlite3_context* context, int number) const;
-  [[nodiscard]] sqlite3_int64 row_id() const { return passed + 1; }
+  [[nodiscard]] sqlite3_int64 row_id() const { return rows_read + 1; }
 
   // Takes the next message of the leader's answer, or the failure to get one.
   int take_rows(const std::optional<RemoteFailure>& failure, ByteView message);
@@ -121,7 +121,7 @@ struct QueryCursor : sqlite3_vtab_cursor {
   std::unique_ptr<LeaderDatabase> leader;
   codec::ClientRows rows;  // those of the newest message
   size_t position = 0;
-  sqlite3_int64 passed = 0;  // rows read so far, in all messages
+  sqlite3_int64 rows_read = 0;  // rows read so far, in all messages
 };
 
 int QueryCursor::take_rows(const std::optional<RemoteFailure>& failure, ByteView message) {
@@ -151,7 +151,7 @@ int QueryCursor::filter(int count, sqlite3_value** values) {
   if (!parameters) return table.fail(SQLITE_ERROR, parameters.status().message());
   request.parameters = std::move(*parameters);
   leader = std::make_unique<LeaderDatabase>(table.handle);
-  passed = 0;
+  rows_read = 0;
   ByteView answer;
   const auto failure = leader->run(location, request, codec::ResponseType::kRows, answer);
   const int rc = take_rows(failure, answer);
@@ -160,7 +160,7 @@ int QueryCursor::filter(int count, sqlite3_value** values) {
 }
 
 int QueryCursor::next() {
-  passed++;
+  rows_read++;
   if (++position < rows.rows.size() || rows.is_last) return SQLITE_OK;
   ByteView answer;
   const auto failure = leader->next(codec::ResponseType::kRows, answer);
