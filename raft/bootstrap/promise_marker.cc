@@ -21,14 +21,10 @@ Status write_promise_marker(Disk& disk, const std::string& directory, const Foun
 
 Result<FoundingPromise> read_promise_marker(Disk& disk, const std::string& directory) {
   const std::string path = directory + "/" + kPromiseName;
-  Result<bool> exists = disk.exists(path);
-  if (!exists) return exists.status();
-  if (!*exists) return FoundingPromise{};
-  Result<Bytes> file = read_whole_file(disk, path);
-  if (!file) return file.status();
-  Result<CheckedContent> content = decode_checked(kPromiseMagic, *file, path);
+  const Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, kPromiseMagic, path);
   if (!content) return content.status();
-  codec::Reader reader(content->body);
+  if (!*content) return FoundingPromise{};
+  codec::Reader reader((*content)->body);
   FoundingPromise promise;
   promise.instance = reader.u64();
   promise.address = reader.text();

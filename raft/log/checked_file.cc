@@ -99,6 +99,28 @@ Result<Bytes> read_whole_file(Disk& disk, const std::string& path) {
   return bytes;
 }
 
+Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::string& path) {
+  const Result<Bytes> file = read_whole_file(disk, path);
+  return file ? decode_checked(magic, *file, path) : file.status();
+}
+
+Result<std::optional<CheckedContent>> read_checked_if_exists(Disk& disk, uint32_t magic,
+                                                             const std::string& path) {
+  const Result<bool> exists = disk.exists(path);
+  if (!exists) return exists.status();
+  if (!*exists) return std::optional<CheckedContent>();
+  Result<CheckedContent> content = read_checked(disk, magic, path);
+  if (!content) return content.status();
+  return std::optional(std::move(*content));
+}
+
+Status remove_file(Disk& disk, const std::string& directory, const std::string& name) {
+  const Result<bool> exists = disk.exists(directory + "/" + name);
+  if (!exists || !*exists) return exists.status();
+  const Status removed = disk.remove(directory + "/" + name);
+  return removed ? disk.sync_directory(directory) : removed;
+}
+
 Status replace_file(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes) {
   std::string path = directory + "/" + name;
   std::string fresh = path + ".new";

@@ -5,9 +5,6 @@
 // alternating slots or a rename. A copy begins at a multiple of 4096 at which its magic stands; of several
 // valid ones the highest sequence number counts. Calls block, and may come from any thread.
 //
-// at every multiple of 4096 at which its magic stands; of several valid ones the highest sequence number
-// counts. Blocking; any thread.
-//
 //   offset  bytes  field
 //        0      4  magic: what file this is
 //        4      4  format version of the body (1)
@@ -23,6 +20,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "codec/base/status.h"
@@ -48,6 +46,13 @@ Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body);
 Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::string& path);
 
 Result<Bytes> read_whole_file(Disk& disk, const std::string& path);
+// Reads and decodes the file at `path`.
+Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::string& path);
+// Returns nothing if the file does not exist.
+Result<std::optional<CheckedContent>> read_checked_if_exists(Disk& disk, uint32_t magic,
+                                                             const std::string& path);
+// Removes `<directory>/<name>` durably, if it exists.
+Status remove_file(Disk& disk, const std::string& directory, const std::string& name);
 
 // Replaces `<directory>/<name>` by `bytes`, durably and atomically: new file, sync, rename, directory sync.
 Status replace_file(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes);

@@ -105,9 +105,7 @@ std::string ClusterId::text() const {
 
 int remembered_timeout_ms(Disk& disk, const std::string& directory) {
   const std::string path = directory + "/" + kIdentityName;
-  const Result<Bytes> bytes = read_whole_file(disk, path);
-  if (!bytes) return Identity().timeout_ms;
-  const Result<CheckedContent> content = decode_checked(kIdentityMagic, *bytes, path);
+  const Result<CheckedContent> content = read_checked(disk, kIdentityMagic, path);
   const Result<Identity> identity = content ? decode_identity(content->body, path) : content.status();
   return identity ? identity->timeout_ms : Identity().timeout_ms;
 }

@@ -63,8 +63,7 @@ Result<bool> StateFile::load() {
     if (!exists) return exists.status();
     if (!*exists) continue;
     if (Status status = open_slot(slot); !status) return status;
-    Result<Bytes> bytes = read_whole_file(disk_, path);
-    Result<CheckedContent> content = bytes ? decode_checked(kStateMagic, *bytes, path) : bytes.status();
+    Result<CheckedContent> content = read_checked(disk_, kStateMagic, path);
     if (content) {
       contents[slot] = std::move(*content);
     } else if (content.status().code() == Code::kUnsupported) {

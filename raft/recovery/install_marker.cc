@@ -9,10 +9,6 @@ namespace {
 constexpr uint32_t kMarkerMagic = 0x6e495144;  // "DQIn"
 constexpr char kName[] = "installing";
 
-std::string path_in(const std::string& directory) {
-  return directory + "/" + kName;
-}
-
 }  // namespace
 
 Status write_install_marker(Disk& disk, const std::string& directory, const LogStart& start) {
@@ -26,15 +22,11 @@ Status write_install_marker(Disk& disk, const std::string& directory, const LogS
 }
 
 Result<std::optional<LogStart>> read_install_marker(Disk& disk, const std::string& directory) {
-  const std::string path = path_in(directory);
-  Result<bool> exists = disk.exists(path);
-  if (!exists) return exists.status();
-  if (!*exists) return std::optional<LogStart>();
-  Result<Bytes> file = read_whole_file(disk, path);
-  if (!file) return file.status();
-  Result<CheckedContent> content = decode_checked(kMarkerMagic, *file, path);
+  const std::string path = directory + "/" + kName;
+  const Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, kMarkerMagic, path);
   if (!content) return content.status();
-  codec::Reader reader(content->body);
+  if (!*content) return std::optional<LogStart>();
+  codec::Reader reader((*content)->body);
   LogStart start;
   start.last.index = reader.u64();
   start.last.term = reader.u64();
@@ -48,11 +40,7 @@ Result<std::optional<LogStart>> read_install_marker(Disk& disk, const std::strin
 }
 
 Status remove_install_marker(Disk& disk, const std::string& directory) {
-  Result<bool> exists = disk.exists(path_in(directory));
-  if (!exists) return exists.status();
-  if (!*exists) return Status::ok();
-  Status removed = disk.remove(path_in(directory));
-  return removed ? disk.sync_directory(directory) : removed;
+  return remove_file(disk, directory, kName);
 }
 
 Status finish_install(Disk& disk, const std::string& directory, Log& log, const LogStart& start) {

@@ -21,14 +21,10 @@ Status write_peer_records(Disk& disk, const std::string& directory, const Cluste
 }
 
 HeardCommit read_peer_records(Disk& disk, const std::string& directory, const ClusterId& cluster) {
-  const std::string path = directory + "/" + kHeardName;
-  const Result<bool> exists = disk.exists(path);
-  if (!exists || !*exists) return {};
-  const Result<Bytes> file = read_whole_file(disk, path);
-  if (!file) return {};
-  const Result<CheckedContent> content = decode_checked(kHeardMagic, *file, path);
-  if (!content) return {};
-  codec::Reader reader(content->body);
+  const Result<std::optional<CheckedContent>> content =
+      read_checked_if_exists(disk, kHeardMagic, directory + "/" + kHeardName);
+  if (!content || !*content) return {};
+  codec::Reader reader((*content)->body);
   const uint64_t high = reader.u64();
   const ClusterId of{high, reader.u64()};
   HeardCommit heard;

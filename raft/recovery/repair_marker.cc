@@ -24,30 +24,21 @@ Status write_repair_marker(Disk& disk, const std::string& directory, const Repai
 
 Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::string& directory) {
   const std::string path = directory + "/" + kRepairName;
-  Result<bool> exists = disk.exists(path);
-  if (!exists) return exists.status();
-  if (!*exists) return std::optional<RepairMarker>();
-  Result<Bytes> file = read_whole_file(disk, path);
-  if (!file) return file.status();
-  Result<CheckedContent> content = decode_checked(kRepairMagic, *file, path);
+  const Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, kRepairMagic, path);
   if (!content) return content.status();
-  codec::Reader reader(content->body);
+  if (!*content) return std::optional<RepairMarker>();
+  codec::Reader reader((*content)->body);
   RepairMarker marker;
   marker.vote_suspended_below = reader.u64();
   marker.damage = reader.text();
-  marker.is_restored = content->sequence == kRestored;
+  marker.is_restored = (*content)->sequence == kRestored;
   if (!reader.finished() || marker.vote_suspended_below == 0)
     return Status(Code::kCorrupt, path + ": the note of a damaged log is malformed");
   return std::optional<RepairMarker>(std::move(marker));
 }
 
 Status remove_repair_marker(Disk& disk, const std::string& directory) {
-  const std::string path = directory + "/" + kRepairName;
-  Result<bool> exists = disk.exists(path);
-  if (!exists) return exists.status();
-  if (!*exists) return Status::ok();
-  Status removed = disk.remove(path);
-  return removed ? disk.sync_directory(directory) : removed;
+  return remove_file(disk, directory, kRepairName);
 }
 
 }  // namespace dqlite::raft
