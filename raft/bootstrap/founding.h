@@ -111,7 +111,6 @@ class Founding {
   // Sentence on what is in the way; empty before the first round is over.
   [[nodiscard]] const std::string& problem() const { return problem_; }
   [[nodiscard]] const FoundingPromise& promise() const { return promise_; }
-  [[nodiscard]] bool is_founding() const { return is_founding_; }
 
  private:
   enum class Stage : uint8_t { kLooking, kAskingPromises };

@@ -136,11 +136,4 @@ void FoundingClient::decide() {
   }
 }
 
-net::FoundingReply FoundingClient::answer(const net::FoundingRequest& request,
-                                          std::optional<FoundingPromise>& promise) {
-  Founding::Answer answer = founding_.answer(request);
-  promise = std::move(answer.promise);
-  return std::move(answer.reply);
-}
-
 }  // namespace dqlite::raft

@@ -6,7 +6,6 @@
 #pragma once
 
 #include <functional>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -33,7 +32,7 @@ class FoundingClient {
 
   void tick();
   void go_on();
-  net::FoundingReply answer(const net::FoundingRequest& request, std::optional<FoundingPromise>& promise);
+  Founding::Answer answer(const net::FoundingRequest& request) { return founding_.answer(request); }
   // See Founding::force.
   void force();
 

@@ -114,21 +114,21 @@ void Joiner::founded(const Result<MemberFiles>& files) {
 
 void Joiner::answer_founding(const net::FoundingRequest& request,
                              const std::function<void(const net::FoundingReply&)>& reply) {
-  net::FoundingReply answer;
   if (phase_ != Phase::kJoining || !founding_client_) {
     const bool has_no_list = is_new() || phase_ == Phase::kJoining;
-    answer.code = has_no_list ? net::FoundingCode::kOtherList : net::FoundingCode::kFounding;
-    return reply(answer);
+    net::FoundingReply refusal;
+    refusal.code = has_no_list ? net::FoundingCode::kOtherList : net::FoundingCode::kFounding;
+    return reply(refusal);
   }
-  std::optional<FoundingPromise> promise;
-  answer = founding_client_->answer(request, promise);
-  if (!promise) return reply(answer);
-  promise_ = *promise;
+  const Founding::Answer answer = founding_client_->answer(request);
+  if (!answer.promise) return reply(answer.reply);
+  promise_ = *answer.promise;
   // A node that has promised must found nothing from now on, even if it is told to join somewhere else.
   join_may_have_effect_ = true;
-  parts_.reader.post([this, reply, answer, promise = *promise] {
-    const Status stored = write_promise_marker(parts_.disk, parts_.options.directory, promise);
-    if (stored) parts_.loop.post([reply, answer] { reply(answer); });  // otherwise the other node asks again
+  parts_.reader.post([this, reply, answer] {
+    const Status stored = write_promise_marker(parts_.disk, parts_.options.directory, *answer.promise);
+    if (stored)
+      parts_.loop.post([reply, answer] { reply(answer.reply); });  // otherwise the other node asks again
   });
 }
 

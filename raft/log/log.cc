@@ -9,27 +9,12 @@
 
 namespace dqlite::raft {
 
-namespace {
-
-SpareOptions spare_options(const LogOptions& options) {
-  SpareOptions spares;
-  spares.segment_bytes = options.segment_bytes;
-  spares.count = options.spare_segments;
-  spares.cluster_id_high = options.cluster_id_high;
-  spares.cluster_id_low = options.cluster_id_low;
-  spares.salt_seed = options.salt_seed;
-  spares.leaves_free = options.leaves_free;
-  return spares;
-}
-
-}  // namespace
-
 Log::State::State(Disk& the_disk, std::string the_directory, const LogOptions& options)
     : disk(the_disk),
       directory(std::move(the_directory)),
       segment_bytes(options.segment_bytes),
       state_file(disk, directory),
-      spares(disk, directory, spare_options(options)) {}
+      spares(disk, directory, options) {}
 
 Status Log::State::poison(const Status& cause) {
   std::lock_guard lock(mutex);

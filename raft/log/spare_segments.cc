@@ -31,11 +31,11 @@ Result<uint64_t> new_salt(uint64_t seed, uint64_t number) {
 
 }  // namespace
 
-SpareSegments::SpareSegments(Disk& disk, std::string directory, const SpareOptions& options)
+SpareSegments::SpareSegments(Disk& disk, std::string directory, const LogOptions& options)
     : disk_(disk),
       directory_(std::move(directory)),
       segment_bytes_(options.segment_bytes),
-      count_(options.count),
+      count_(options.spare_segments),
       leaves_free_(options.leaves_free),
       salt_seed_(options.salt_seed),
       cluster_id_high_(options.cluster_id_high),

@@ -1,6 +1,6 @@
 // Segments that are prepared ahead, so that an append need not fill a file with zeros.
 //
-// A thread of the log's own keeps `count` spares of the standard size ready. `take` hands one out, waits for
+// A thread of the log's own keeps `LogOptions::spare_segments` spares of the standard size ready. `take` hands one out, waits for
 // one that is being made, or makes one itself if there is none (no thread, an unusual size, an earlier
 // failure). Lack of space is no fault here: the thread tries again every second, and `take` returns kFull.
 // Recovery removes the spares of an earlier process. The log writer calls `take` and `give_back`; any thread
@@ -19,23 +19,14 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
-#include "raft/log/disk.h"
+#include "raft/log/log.h"
 #include "raft/log/segment.h"
 
 namespace dqlite::raft {
 
-struct SpareOptions {
-  uint64_t segment_bytes = 0;
-  uint32_t count = 0;
-  uint64_t cluster_id_high = 0;
-  uint64_t cluster_id_low = 0;
-  std::function<uint64_t()> leaves_free{};  // bytes of the disk that no spare may take
-  uint64_t salt_seed = 0;                   // 0: salts come from the operating system
-};
-
 class SpareSegments {
  public:
-  SpareSegments(Disk& disk, std::string directory, const SpareOptions& options);
+  SpareSegments(Disk& disk, std::string directory, const LogOptions& options);
   ~SpareSegments();  // ends the thread
 
   // Starts the thread. Without it, or if no thread can be created, `take` makes every segment.

@@ -28,7 +28,7 @@ Status failure(const char* what, int code) {
 UvLoop::~UvLoop() {
   if (is_open_) {
     // The loop is still open only if its thread never ran: that thread closes it at its end.
-    close_handles();
+    end();
     uv_run(&loop_, UV_RUN_DEFAULT);
     uv_loop_close(&loop_);
   }
@@ -240,10 +240,6 @@ void UvLoop::run_jobs() {
   for (Job& job : jobs) job();
 }
 
-void UvLoop::end() {
-  close_handles();
-}
-
 void UvLoop::refuse_jobs() {
   std::vector<Job> left;  // destroyed without the lock, since they may hold anything
   MutexLock lock(mutex_);
@@ -251,7 +247,7 @@ void UvLoop::refuse_jobs() {
   left.swap(jobs_);
 }
 
-void UvLoop::close_handles() {
+void UvLoop::end() {
   refuse_jobs();
   if (uv_is_closing(reinterpret_cast<uv_handle_t*>(&wake_)) != 0) return;
   uv_close(reinterpret_cast<uv_handle_t*>(&wake_), nullptr);

@@ -86,7 +86,6 @@ class UvLoop final : public EventLoop {
   void woken();
   void run_jobs();
   void refuse_jobs();
-  void close_handles();
 
   LoopDelegate& delegate_;
   uv_loop_t loop_{};

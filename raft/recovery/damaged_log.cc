@@ -40,9 +40,7 @@ OpenedLog as_far_as_readable(std::unique_ptr<Log> log, const std::string& why,
 }
 
 bool is_alone(const Log& log, NodeId self) {
-  const Recovered& found = log.recovered();
-  const Configuration& newest =
-      found.configurations.empty() ? found.start.configuration : found.configurations.back().second;
+  const Configuration& newest = newest_configuration(log.recovered());
   return newest.is_voter(self) && newest.voter_count() == 1;
 }
 
@@ -104,6 +102,11 @@ std::string being_repaired(const RepairMarker& marker) {
          ". This member neither votes nor campaigns until a leader, elected by the others, has sent it what is missing, "
          "which goes by itself; if the others can elect none, because most of them are down or damaged too, "
          "bring those back, or make the member that has the most a new cluster with dqlite_recover('force')";
+}
+
+const Configuration& newest_configuration(const Recovered& recovered) {
+  return recovered.configurations.empty() ? recovered.start.configuration
+                                          : recovered.configurations.back().second;
 }
 
 LogOptions log_options(const NodeOptions& options, const Identity& identity) {

@@ -57,4 +57,7 @@ inline constexpr const char* kForceNewCluster =
 Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, const Identity& identity,
                                      bool knows_peers);
 
+// Returns the newest configuration of a recovered log, committed or not.
+const Configuration& newest_configuration(const Recovered& recovered);
+
 }  // namespace dqlite::raft

@@ -13,11 +13,6 @@ namespace dqlite::raft {
 
 namespace {
 
-const Configuration& newest_configuration(const Recovered& recovered) {
-  return recovered.configurations.empty() ? recovered.start.configuration
-                                          : recovered.configurations.back().second;
-}
-
 // Opens the log with everything of it that can be read, ready to go on.
 Result<std::unique_ptr<Log>> open_what_is_left(Disk& disk, const NodeOptions& options,
                                                const Identity& identity) {

@@ -11,11 +11,6 @@ namespace dqlite::raft {
 
 namespace {
 
-const Configuration& newest_members(const Recovered& recovered) {
-  return recovered.configurations.empty() ? recovered.start.configuration
-                                          : recovered.configurations.back().second;
-}
-
 // Completes the install of a snapshot that was cut off: if the state machine has the snapshot, the log must
 // start after it. A log that has got there by itself stays as it is, since it goes on with entries that this
 // node may have acknowledged.
@@ -60,7 +55,8 @@ Status check_agreement(const Log& log, EntryId durable, bool is_damaged) {
 // the newest of them shows that the others are older than what the node had confirmed. Returns a sentence.
 // Empty: they agree, or no other member could send what is missing.
 std::string find_mixture(const NodeOptions& options, const Log& log, EntryId durable) {
-  if (newest_members(log.recovered()).members.size() < 2 || durable.index < log.start().last.index) return {};
+  if (newest_configuration(log.recovered()).members.size() < 2 || durable.index < log.start().last.index)
+    return {};
   const Index last = log.last_index();
   const bool has_newer_databases =
       durable.index > last || (durable.index > 0 && log.term_at(durable.index) != durable.term);
@@ -162,7 +158,7 @@ void refuse_copy(const NodeOptions& options, MemberFiles& files) {
 // own the node is right in both cases.
 Result<MemberFiles> settle_copy(Disk& disk, const NodeOptions& options, IdentityFile& file,
                                 StateMachine& state_machine, MemberFiles files) {
-  const Configuration& members = newest_members(files.recovered);
+  const Configuration& members = newest_configuration(files.recovered);
   if (members.members.size() > 1) return files;
   if (!file.was_copied_here() || !members.is_voter(files.identity.node_id)) {
     refuse_copy(options, files);

@@ -19,9 +19,7 @@ Result<OfflineLog> read_offline_log(Disk& disk, const NodeOptions& options, cons
   const Result<std::unique_ptr<Log>> opened = Log::open(disk, options.directory, for_a_moment);
   if (!opened) return opened.status();
   Log& log = **opened;
-  const Recovered& recovered = log.recovered();
-  const Configuration& members = recovered.configurations.empty() ? recovered.start.configuration
-                                                                  : recovered.configurations.back().second;
+  const Configuration& members = newest_configuration(log.recovered());
   OfflineLog result;
   result.is_alone = members.members.size() == 1 && members.find(identity.node_id) != nullptr;
   result.last = {log.last_index(), log.term_at(log.last_index())};

@@ -8,13 +8,13 @@ using namespace dqlite::raft::test;
 
 TEST_GROUP(SpareSegments) {
   FaultDisk disk;
-  SpareOptions options;
+  LogOptions options;
   std::unique_ptr<SpareSegments> spares;
 
   void setup() override {
     OK(disk.make_directory(kDirectory));
     options.segment_bytes = 16384;
-    options.count = 2;
+    options.spare_segments = 2;
   }
   void begin(bool with_thread) {
     spares = std::make_unique<SpareSegments>(disk, kDirectory, options);
