@@ -223,6 +223,8 @@ Status IdentityFile::load_peers() {
   if (!bytes) return bytes.status();
   Result<CheckedContent> content = decode_checked(kPeersMagic, *bytes, path);
   if (content) {
+    MutexLock writing_lock(writing_);
+    MutexLock lock(mutex_);
     codec::Reader reader(content->body);
     uint32_t count = reader.u32();
     for (uint32_t i = 0; i < count && !reader.failed(); i++) {
@@ -241,10 +243,10 @@ Status IdentityFile::load_peers() {
 }
 
 Status IdentityFile::remember_peer(uint64_t instance, uint64_t boot_counter) {
-  std::lock_guard turn(writing_);
+  MutexLock writing_lock(writing_);
   std::map<uint64_t, uint64_t> peers;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     peers = peers_;
   }
   uint64_t& known = peers[instance];
@@ -254,11 +256,10 @@ Status IdentityFile::remember_peer(uint64_t instance, uint64_t boot_counter) {
 }
 
 Status IdentityFile::forget_peers() {
-  std::lock_guard turn(writing_);
+  MutexLock writing_lock(writing_);
   return knows_peers() ? store_peers({}) : Status::ok();
 }
 
-// Called with `writing_` held.
 Status IdentityFile::store_peers(std::map<uint64_t, uint64_t> peers) {
   Bytes body;
   codec::Writer writer(body);
@@ -271,19 +272,19 @@ Status IdentityFile::store_peers(std::map<uint64_t, uint64_t> peers) {
       replace_file(disk_, directory_, kPeersName, encode_checked(kPeersMagic, peers_sequence_ + 1, body));
   if (!status) return status.in("boot counters of peers");
   peers_sequence_++;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   peers_ = std::move(peers);
   return Status::ok();
 }
 
 uint64_t IdentityFile::peer_boot_counter(uint64_t instance) const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   auto found = peers_.find(instance);
   return found == peers_.end() ? 0 : found->second;
 }
 
 bool IdentityFile::knows_peers() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return !peers_.empty();
 }
 

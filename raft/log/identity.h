@@ -11,10 +11,10 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "raft/core/types.h"
 #include "raft/log/directory_lock.h"
@@ -113,7 +113,7 @@ class IdentityFile final : public BootMemory {
   Status load();
   Status create();
   Status load_peers();
-  Status store_peers(std::map<uint64_t, uint64_t> peers);
+  Status store_peers(std::map<uint64_t, uint64_t> peers) DQLITE_REQUIRES(writing_);
   Status find_location();
   [[nodiscard]] bool is_elsewhere(const Identity& identity) const;
 
@@ -131,10 +131,10 @@ class IdentityFile final : public BootMemory {
 
   // Lock order: writing_, then mutex_. `writing_` serialises writes of `peers`, and is held over their disk
   // calls.
-  std::mutex writing_;
-  mutable std::mutex mutex_;  // guards peers_; never held over a disk call
-  std::map<uint64_t, uint64_t> peers_;
-  uint64_t peers_sequence_ = 0;  // guarded by writing_
+  Mutex writing_;
+  mutable Mutex mutex_;  // never held over a disk call
+  std::map<uint64_t, uint64_t> peers_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t peers_sequence_ DQLITE_GUARDED_BY(writing_) = 0;
 };
 
 }  // namespace dqlite::raft

@@ -17,13 +17,13 @@ Log::State::State(Disk& the_disk, std::string the_directory, const LogOptions& o
       spares(disk, directory, options) {}
 
 Status Log::State::poison(const Status& cause) {
-  std::lock_guard lock(mutex);
+  MutexLock lock(mutex);
   if (!fault) fault = Status(Code::kPoisoned, cause.message());
   return cause;
 }
 
 Status Log::State::fault_status() const {
-  std::lock_guard lock(mutex);
+  MutexLock lock(mutex);
   return fault ? *fault : Status::ok();
 }
 
@@ -35,25 +35,33 @@ Result<std::unique_ptr<Log>> Log::open(Disk& disk, const std::string& directory,
                           kSegmentHeaderBytes * kSegmentHeaderBytes;
   if (Status status = ensure_directory(disk, directory); !status) return status;
   auto state = std::make_unique<State>(disk, directory, checked);
-  Result<bool> exists = state->state_file.load();
+  if (Status status = state->open(options); !status) return status;
+  if (options.on_damage == OnDamage::kKeepReadable && !state->damage.empty()) {
+    (void)state->poison({Code::kCorrupt, state->damage});
+  } else {
+    state->spares.start();
+  }
+  return std::unique_ptr<Log>(new Log(std::move(state)));
+}
+
+Status Log::State::open(const LogOptions& options) {
+  MutexLock writer_lock(writer);
+  MutexLock state_lock(state);
+  Result<bool> exists = state_file.load();
   if (!exists) return exists.status();
   if (!*exists) {
-    if (Status status = state->begin_new_log(); !status) return status;
+    if (Status status = begin_new_log(); !status) return status;
   }
   if (options.on_damage == OnDamage::kMoveAside) {
-    if (Status status = state->prepare_for_damage(options.raise_term_to); !status) return status;
+    if (Status status = prepare_for_damage(options.raise_term_to); !status) return status;
   }
-  Result<RecoveredLog> log = recover_log(disk, directory, state->state_file.current(), options);
+  Result<RecoveredLog> log = recover_log(disk, directory, state_file.current(), options);
   if (!log) return log.status();
   if (log->segment_wanted != 0) {
-    if (Status status = state->add_segment(*log); !status) return status;
+    if (Status status = add_segment(*log); !status) return status;
   }
-  state->adopt(std::move(*log));
-  if (options.on_damage == OnDamage::kKeepReadable && !state->damage.empty()) {
-    state->fault = Status(Code::kPoisoned, state->damage);
-  }
-  if (!state->fault) state->spares.start();
-  return std::unique_ptr<Log>(new Log(std::move(state)));
+  adopt(std::move(*log));
+  return Status::ok();
 }
 
 // The first segment is created before the state file. So a state file without segments is damage, and
@@ -105,6 +113,7 @@ Status Log::State::add_segment(RecoveredLog& log) {
 }
 
 void Log::State::adopt(RecoveredLog log) {
+  MutexLock lock(mutex);
   note = std::move(log.note);
   damage = std::move(log.damage);
   highest_term = std::max(
@@ -131,7 +140,9 @@ Log::~Log() = default;
 
 void Log::close() {
   state_->spares.end();
-  state_->segments.clear();
+  std::deque<std::shared_ptr<Segment>> segments;  // closed after the mutex is released
+  MutexLock lock(state_->mutex);
+  segments.swap(state_->segments);
   state_->active.reset();
 }
 
@@ -155,23 +166,23 @@ Term Log::highest_term() const {
 // --- reading ---
 
 Result<std::vector<Entry>> Log::read(Index from, Index to, size_t max_bytes) {
+  State& state = *state_;
   std::vector<EntryLocation> locations;
   {
-    std::lock_guard lock(state_->mutex);
-    const EntryIndex& index = state_->index;
-    if (!index.contains(from)) {
+    MutexLock lock(state.mutex);
+    if (!state.index.contains(from)) {
       return Status(Code::kNotFound, "entry " + std::to_string(from) +
                                          " is not in the log, which holds entries " +
-                                         std::to_string(index.start().index + 1) + " to " +
-                                         std::to_string(index.last_index()));
+                                         std::to_string(state.index.start().index + 1) + " to " +
+                                         std::to_string(state.index.last_index()));
     }
     size_t bytes = 0;
-    for (Index at = from; at <= std::min(to, index.last_index()); at++) {
-      EntryExtent place = index.place(at);
+    for (Index at = from; at <= std::min(to, state.index.last_index()); at++) {
+      EntryExtent place = state.index.place(at);
       bytes += place.record_bytes - kRecordHeaderBytes;
       if (at > from && bytes > max_bytes) break;
-      uint64_t position = static_cast<uint32_t>(place.segment - state_->segments.front()->sequence);
-      locations.push_back({state_->segments[position], {at, place.term}, place.offset, place.record_bytes});
+      uint64_t position = static_cast<uint32_t>(place.segment - state.segments.front()->sequence);
+      locations.push_back({state.segments[position], {at, place.term}, place.offset, place.record_bytes});
     }
   }
   return read_entries(locations);
@@ -190,11 +201,11 @@ Status Log::compact(const LogStart& start) {
   State& state = *state_;
   std::deque<std::shared_ptr<Segment>> dropped;
   {
-    std::lock_guard turn(state.state);
+    MutexLock state_lock(state.state);
     DurableState next = state.state_file.current();
     next.start = start;
     {
-      std::lock_guard lock(state.mutex);
+      MutexLock lock(state.mutex);
       if (state.fault) return *state.fault;
       if (start.last.index <= state.start.last.index) return Status::ok();
       if (state.index.term_at(start.last.index) != start.last.term) {
@@ -215,7 +226,7 @@ Status Log::compact(const LogStart& start) {
     if (Status status = state.state_file.save(next); !status) {
       return status.code() == Code::kFull ? status : state.poison(status);
     }
-    std::lock_guard lock(state.mutex);
+    MutexLock lock(state.mutex);
     const uint64_t before = state.index.size_bytes();
     state.index.drop_prefix(start.last);
     state.dropped_bytes += before - state.index.size_bytes();
@@ -232,8 +243,8 @@ Status Log::reset(const LogStart& start) {
   State& state = *state_;
   std::deque<std::shared_ptr<Segment>> dropped;
   {
-    std::lock_guard writer_lock(state.writer);
-    std::lock_guard turn(state.state);
+    MutexLock writer_lock(state.writer);
+    MutexLock state_lock(state.state);
     if (Status status = state.fault_status(); !status) return status;
     if (state.unfinished) return {Code::kFull, "an append before it waits for space on the disk"};
     Result<std::unique_ptr<Segment>> taken = state.spares.take(state.segment_bytes);
@@ -242,7 +253,7 @@ Status Log::reset(const LogStart& start) {
     // A crash before the state is saved leaves an empty segment after the old log; a crash after it leaves
     // old segments that the state no longer counts. Neither brings an entry back or loses one.
     fresh->first_batch = state.next_batch;
-    Status status = state.rename_live(*fresh, state.active->sequence + 1, start.last.index + 1);
+    Status status = state.rename_live(*fresh, state.tail().first->sequence + 1, start.last.index + 1);
     if (!status) return state.poison(status);
     DurableState next = state.state_file.current();
     next.start = start;
@@ -250,7 +261,7 @@ Status Log::reset(const LogStart& start) {
     next.first_batch = fresh->first_batch;
     if (status = state.state_file.save(next); !status) return state.poison(status);
     state.commit_known = state.commit_recorded = start.last.index;
-    std::lock_guard lock(state.mutex);
+    MutexLock lock(state.mutex);
     dropped.swap(state.segments);
     state.segments.push_back(fresh);
     state.active = fresh;
@@ -268,42 +279,42 @@ void Log::set_cluster_id(uint64_t high, uint64_t low) {
 // --- views ---
 
 LogStart Log::start() const {
-  std::lock_guard lock(state_->mutex);
+  MutexLock lock(state_->mutex);
   return state_->start;
 }
 
 HardState Log::hard_state() const {
-  std::lock_guard lock(state_->mutex);
+  MutexLock lock(state_->mutex);
   return state_->hard_state;
 }
 
 Index Log::last_index() const {
-  std::lock_guard lock(state_->mutex);
+  MutexLock lock(state_->mutex);
   return state_->index.last_index();
 }
 
 Term Log::term_at(Index index) const {
-  std::lock_guard lock(state_->mutex);
+  MutexLock lock(state_->mutex);
   return state_->index.term_at(index);
 }
 
 uint64_t Log::size_bytes() const {
-  std::lock_guard lock(state_->mutex);
+  MutexLock lock(state_->mutex);
   return state_->index.size_bytes();
 }
 
 uint64_t Log::dropped_bytes() const {
-  std::lock_guard lock(state_->mutex);
+  MutexLock lock(state_->mutex);
   return state_->dropped_bytes;
 }
 
 Index Log::tail_begin(uint64_t bytes) const {
-  std::lock_guard lock(state_->mutex);
+  MutexLock lock(state_->mutex);
   return state_->index.tail_begin(bytes);
 }
 
 uint64_t Log::bytes_between(Index from, Index to) const {
-  std::lock_guard lock(state_->mutex);
+  MutexLock lock(state_->mutex);
   return state_->index.bytes_between(from, to);
 }
 
@@ -325,7 +336,7 @@ Result<uint64_t> Log::free_bytes() const {
 
 uint64_t Log::reserved_bytes() const {
   uint64_t spare = state_->spares.ready_bytes();
-  std::lock_guard lock(state_->mutex);
+  MutexLock lock(state_->mutex);
   if (state_->fault || state_->is_stuck) return 0;
   uint64_t used = state_->end + kFooterBytes;
   return spare + (state_->active->header.size_bytes > used ? state_->active->header.size_bytes - used : 0);

@@ -14,7 +14,7 @@ constexpr uint64_t kMaxConfigurationPayload = 16 << 20;  // recovery holds confi
 }  // namespace
 
 Status Log::append(const std::vector<Persist>& persists) {
-  std::lock_guard turn(state_->writer);
+  MutexLock writer_lock(state_->writer);
   if (Status status = state_->fault_status(); !status) return status;
   const State::Call call{persists.empty() ? 0 : persists.back().token, persists.size()};
   if (state_->unfinished) return state_->go_on(call);
@@ -24,7 +24,7 @@ Status Log::append(const std::vector<Persist>& persists) {
 }
 
 Status Log::append_commit(Index commit) {
-  std::lock_guard turn(state_->writer);
+  MutexLock writer_lock(state_->writer);
   if (Status status = state_->fault_status(); !status) return status;
   if (state_->unfinished) return state_->go_on({});
   Index last = last_index();
@@ -40,7 +40,7 @@ Result<Log::State::Work> Log::State::collect(const std::vector<Persist>& persist
   Work work;
   HardState newest;
   {
-    std::lock_guard lock(mutex);
+    MutexLock lock(mutex);
     newest = hard_state;
     work.last = index.last_index();
     work.committed = std::max(commit_known, start.last.index);
@@ -96,7 +96,8 @@ Status Log::State::add_persist(const Persist& persist, Work& work) const {
 Status Log::State::write(Work work, const Call& call) {
   Batch batch{call, std::move(work.records), {}, {}, {}, 0};
   if (!batch.records.empty()) {
-    batch.parts = plan_batches(batch.records, {end, active->header.size_bytes}, segment_bytes);
+    const auto [segment, offset] = tail();
+    batch.parts = plan_batches(batch.records, {offset, segment->header.size_bytes}, segment_bytes);
   }
   Result<std::vector<std::unique_ptr<Segment>>> fresh = reserve(batch.parts);
   if (!fresh) return fresh.status().code() == Code::kFull ? fresh.status() : poison(fresh.status());
@@ -123,7 +124,8 @@ Status Log::State::go_on(const Call& call) {
   }
   Status status = make_live(batch);
   while (status && batch.next_part < batch.parts.size()) {
-    const std::shared_ptr<Segment> segment = batch.next_part == 0 ? active : batch.live[batch.next_part - 1];
+    const std::shared_ptr<Segment> segment =
+        batch.next_part == 0 ? tail().first : batch.live[batch.next_part - 1];
     status = write_part(batch.parts[batch.next_part], segment, batch.records);
     if (status) batch.next_part++;
   }
@@ -167,12 +169,12 @@ Status Log::State::make_live(Batch& batch) {
   if (batch.fresh.empty()) return Status::ok();
   for (size_t i = batch.live.size(); i < batch.fresh.size(); i++) {
     batch.fresh[i]->first_batch = next_batch + i + 1;
-    Status status = rename_live(*batch.fresh[i], active->sequence + i + 1, batch.parts[i + 1].next);
+    Status status = rename_live(*batch.fresh[i], tail().first->sequence + i + 1, batch.parts[i + 1].next);
     if (!status) return status;
     batch.live.push_back(std::move(batch.fresh[i]));
   }
   batch.fresh.clear();
-  std::lock_guard lock(mutex);
+  MutexLock lock(mutex);
   segments.insert(segments.end(), batch.live.begin(), batch.live.end());
   return Status::ok();
 }
@@ -181,7 +183,8 @@ Status Log::State::write_part(const BatchPart& part, const std::shared_ptr<Segme
                               const std::vector<NewRecord>& all) {
   auto records = std::span(all).subspan(part.first_record, part.record_count);
   BatchPosition position;
-  position.offset = segment == active ? end : kSegmentHeaderBytes;
+  const auto [last_segment, offset] = tail();
+  position.offset = segment == last_segment ? offset : kSegmentHeaderBytes;
   position.batch = next_batch;
   position.previous = previous;
   position.commit = durable_commit(std::span(all).subspan(part.first_record));
@@ -191,7 +194,7 @@ Status Log::State::write_part(const BatchPart& part, const std::shared_ptr<Segme
   next_batch++;
   previous = written->previous;
   commit_recorded = position.commit;
-  std::lock_guard lock(mutex);
+  MutexLock lock(mutex);
   active = segment;
   end = written->end;
   for (size_t i = 0; i < records.size(); i++) {
@@ -209,7 +212,7 @@ Status Log::State::write_part(const BatchPart& part, const std::shared_ptr<Segme
 // batch that names it [A8]. `to_come` reaches to the end of the append: if a later part truncates entries,
 // the commit index is about those that replace them.
 Index Log::State::durable_commit(std::span<const NewRecord> to_come) const {
-  std::lock_guard lock(mutex);
+  MutexLock lock(mutex);
   Index durable = index.last_index();
   for (const NewRecord& record : to_come) {
     if (record.type == RecordType::kTruncate) durable = std::min(durable, record.index - 1);
@@ -218,11 +221,11 @@ Index Log::State::durable_commit(std::span<const NewRecord> to_come) const {
 }
 
 Status Log::State::save_hard_state(const HardState& wanted) {
-  std::lock_guard turn(state);
+  MutexLock state_lock(state);
   DurableState next = state_file.current();
   next.hard_state = wanted;
   if (Status status = state_file.save(next); !status) return status;
-  std::lock_guard lock(mutex);
+  MutexLock lock(mutex);
   hard_state = wanted;
   return Status::ok();
 }

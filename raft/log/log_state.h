@@ -8,12 +8,12 @@
 #include <atomic>
 #include <deque>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "raft/log/batch_plan.h"
 #include "raft/log/entry_index.h"
 #include "raft/log/log.h"
@@ -28,19 +28,20 @@ struct Log::State {
   State(Disk& the_disk, std::string the_directory, const LogOptions& options);
 
   // --- opening ---
-  Status begin_new_log();
-  Status prepare_for_damage(Term term);
+  Status open(const LogOptions& options);
+  Status begin_new_log() DQLITE_REQUIRES(state);
+  Status prepare_for_damage(Term term) DQLITE_REQUIRES(state);
   Status add_segment(RecoveredLog& log);
-  void adopt(RecoveredLog log);
+  void adopt(RecoveredLog log) DQLITE_REQUIRES(writer) DQLITE_REQUIRES(state);
 
-  // --- appending, with `writer` held ---
+  // --- appending ---
   struct Work {
     std::optional<HardState> hard_state;
     std::vector<NewRecord> records;
     Index last = 0;       // last index of the log when all of this is written
     Index committed = 0;  // no entry up to here may be truncated
   };
-  Result<Work> collect(const std::vector<Persist>& persists) const;
+  Result<Work> collect(const std::vector<Persist>& persists) const DQLITE_REQUIRES(writer);
   Status add_persist(const Persist& persist, Work& work) const;
   using Segments = std::vector<std::shared_ptr<Segment>>;
   // Identifies a call, so that one that is made again after kFull is recognised.
@@ -58,17 +59,22 @@ struct Log::State {
     Segments live;                                // those that have their final names
     size_t next_part = 0;
   };
-  Status write(Work work, const Call& call);
-  Status go_on(const Call& call);
+  Status write(Work work, const Call& call) DQLITE_REQUIRES(writer);
+  Status go_on(const Call& call) DQLITE_REQUIRES(writer);
   Result<std::vector<std::unique_ptr<Segment>>> reserve(const std::vector<BatchPart>& parts);
-  Status make_live(Batch& batch);
+  Status make_live(Batch& batch) DQLITE_REQUIRES(writer);
   Status write_part(const BatchPart& part, const std::shared_ptr<Segment>& segment,
-                    const std::vector<NewRecord>& records);
-  [[nodiscard]] Index durable_commit(std::span<const NewRecord> to_come) const;
+                    const std::vector<NewRecord>& records) DQLITE_REQUIRES(writer);
+  [[nodiscard]] Index durable_commit(std::span<const NewRecord> to_come) const DQLITE_REQUIRES(writer);
   Status save_hard_state(const HardState& wanted);
   Status rename_live(Segment& segment, uint64_t sequence, Index first);
   Status remove(const std::deque<std::shared_ptr<Segment>>& dropped);
 
+  // Returns `active` and `end`. They change only with `writer` held, too, so they stay valid for its holder.
+  [[nodiscard]] std::pair<std::shared_ptr<Segment>, uint64_t> tail() const DQLITE_REQUIRES(writer) {
+    MutexLock lock(mutex);
+    return {active, end};
+  }
   Status poison(const Status& cause);
   [[nodiscard]] Status fault_status() const;
 
@@ -80,26 +86,27 @@ struct Log::State {
   std::string damage;     // immutable once open
   Term highest_term = 0;  // immutable once open
 
-  std::mutex writer;       // guards: the position after the last batch, and the order of batches
-  Index commit_known = 0;  // the newest that Persists told; recorded with the next batch
-  Index commit_recorded = 0;
-  uint64_t next_batch = 1;
-  uint32_t previous = 0;
-  std::optional<Batch> unfinished;  // an append for which the disk had no space
+  Mutex writer;  // also orders the batches
+  // The newest commit index of a Persist; it is recorded with the next batch.
+  Index commit_known DQLITE_GUARDED_BY(writer) = 0;
+  Index commit_recorded DQLITE_GUARDED_BY(writer) = 0;
+  uint64_t next_batch DQLITE_GUARDED_BY(writer) = 1;
+  uint32_t previous DQLITE_GUARDED_BY(writer) = 0;
+  std::optional<Batch> unfinished DQLITE_GUARDED_BY(writer);  // an append for which the disk had no space
 
-  std::mutex state;  // guards: the state file
-  StateFile state_file;
+  Mutex state;
+  StateFile state_file DQLITE_GUARDED_BY(state);
 
-  mutable std::mutex mutex;                       // guards: what readers see
-  std::deque<std::shared_ptr<Segment>> segments;  // ascending by sequence, without a gap
+  mutable Mutex mutex;
+  std::deque<std::shared_ptr<Segment>> segments DQLITE_GUARDED_BY(mutex);  // ascending, without a gap
   // The segment that takes the next batch. Segments after it were made live for an append that is under way.
-  std::shared_ptr<Segment> active;
-  uint64_t end = 0;  // where the records in `active` end
-  uint64_t dropped_bytes = 0;
-  EntryIndex index;
-  LogStart start;
-  HardState hard_state;
-  std::optional<Status> fault;
+  std::shared_ptr<Segment> active DQLITE_GUARDED_BY(mutex);
+  uint64_t end DQLITE_GUARDED_BY(mutex) = 0;  // where the records in `active` end
+  uint64_t dropped_bytes DQLITE_GUARDED_BY(mutex) = 0;
+  EntryIndex index DQLITE_GUARDED_BY(mutex);
+  LogStart start DQLITE_GUARDED_BY(mutex);
+  HardState hard_state DQLITE_GUARDED_BY(mutex);
+  std::optional<Status> fault DQLITE_GUARDED_BY(mutex);
 
   std::atomic<uint64_t> sync_count{0};
   std::atomic<bool> is_stuck{false};  // `unfinished` is set

@@ -43,7 +43,7 @@ SpareSegments::SpareSegments(Disk& disk, std::string directory, const LogOptions
 
 SpareSegments::~SpareSegments() {
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     stop_ = true;
   }
   changed_.notify_all();
@@ -51,19 +51,20 @@ SpareSegments::~SpareSegments() {
 }
 
 void SpareSegments::end() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   stop_ = true;
   ready_.clear();
   changed_.notify_all();
 }
 
 bool SpareSegments::wait_ended(Deadline deadline) {
-  std::unique_lock lock(mutex_);
-  return changed_.wait_until(lock, deadline, [this] { return stop_ && !making_; });
+  MutexLock lock(mutex_);
+  while ((!stop_ || making_) && changed_.wait_until(mutex_, deadline)) continue;
+  return stop_ && !making_;
 }
 
 void SpareSegments::start() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (count_ == 0 || stop_ || thread_.joinable()) return;
   is_started_ = true;
   try {
@@ -75,29 +76,30 @@ void SpareSegments::start() {
 }
 
 std::string SpareSegments::shortage() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return shortage_;
 }
 
 void SpareSegments::run() {
   base::wait_for_memory();
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (!stop_) {
     if (ready_.size() >= count_) {
-      changed_.wait(lock);
+      changed_.wait(mutex_);
       continue;
     }
     making_ = true;
-    lock.unlock();
+    mutex_.unlock();
     Result<std::unique_ptr<Segment>> made = make_in_background();
     is_short_ = made.status().code() == Code::kFull;
-    lock.lock();
+    mutex_.lock();
     making_ = false;
     attempts_++;
     shortage_ = made.status().message();
     if (made) ready_.push_back(std::move(*made));
     changed_.notify_all();
-    if (!made) changed_.wait_for(lock, kRetry, [this] { return stop_ || try_again_; });
+    const Deadline retry_at = Clock::now() + kRetry;
+    while (!made && !stop_ && !try_again_ && changed_.wait_until(mutex_, retry_at)) continue;
     try_again_ = false;
   }
   ready_.clear();
@@ -123,7 +125,7 @@ Result<std::unique_ptr<Segment>> SpareSegments::make(uint64_t size_bytes) {
   header.size_bytes = size_bytes;
   uint64_t number = 0;
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     number = next_number_++;
     header.cluster_id_high = cluster_id_high_;
     header.cluster_id_low = cluster_id_low_;
@@ -137,10 +139,10 @@ Result<std::unique_ptr<Segment>> SpareSegments::make(uint64_t size_bytes) {
 Result<std::unique_ptr<Segment>> SpareSegments::take(uint64_t size_bytes) {
   if (is_started_) start();
   {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     if (size_bytes <= segment_bytes_) {
       size_bytes = segment_bytes_;
-      changed_.wait(lock, [this] { return !ready_.empty() || !making_; });
+      while (ready_.empty() && making_) changed_.wait(mutex_);
     }
     auto fits = [size_bytes](const auto& segment) { return segment->header.size_bytes == size_bytes; };
     auto found = std::find_if(ready_.begin(), ready_.end(), fits);
@@ -156,31 +158,32 @@ Result<std::unique_ptr<Segment>> SpareSegments::take(uint64_t size_bytes) {
 
 void SpareSegments::taken_into_use(const Status& outcome) {
   if (outcome && !is_refused_) return;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   is_refused_ = !outcome;
   shortage_ = outcome.message();
 }
 
 void SpareSegments::space_came_back() {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   try_again_ = true;
   changed_.notify_all();
 }
 
 void SpareSegments::wait_for_next() {
-  constexpr std::chrono::seconds kTimeout{5};
-  std::unique_lock lock(mutex_);
+  const Deadline deadline = Clock::now() + std::chrono::seconds(5);
+  MutexLock lock(mutex_);
   if (!thread_.joinable()) return;
   try_again_ = true;
   changed_.notify_all();
   // An attempt that is under way may have begun before there was space.
   const uint64_t enough = attempts_ + (making_ ? 2 : 1);
-  changed_.wait_for(lock, kTimeout, [&] { return stop_ || ready_.size() >= count_ || attempts_ >= enough; });
+  while (!stop_ && ready_.size() < count_ && attempts_ < enough && changed_.wait_until(mutex_, deadline))
+    continue;
 }
 
 void SpareSegments::give_back(std::unique_ptr<Segment> segment) {
   {
-    std::lock_guard lock(mutex_);
+    MutexLock lock(mutex_);
     if (segment->header.size_bytes == segment_bytes_ && ready_.size() < kMaxReady) {
       ready_.push_back(std::move(segment));
       return;
@@ -190,14 +193,14 @@ void SpareSegments::give_back(std::unique_ptr<Segment> segment) {
 }
 
 void SpareSegments::set_cluster_id(uint64_t high, uint64_t low) {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   cluster_id_high_ = high;
   cluster_id_low_ = low;
 }
 
 uint64_t SpareSegments::ready_bytes() const {
   if (is_refused_) return 0;
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   uint64_t bytes = 0;
   for (const auto& segment : ready_) {
     bytes += segment->header.size_bytes - kSegmentHeaderBytes - kBeginBytes - kFooterBytes;

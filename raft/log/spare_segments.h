@@ -8,16 +8,15 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <thread>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "raft/log/log.h"
 #include "raft/log/segment.h"
@@ -68,17 +67,17 @@ class SpareSegments {
   const std::function<uint64_t()> leaves_free_;
   const uint64_t salt_seed_;
 
-  mutable std::mutex mutex_;  // guards all below but the thread; never held over a disk call
-  std::condition_variable changed_;
-  uint64_t cluster_id_high_;
-  uint64_t cluster_id_low_;
-  uint64_t next_number_ = 1;
-  std::vector<std::unique_ptr<Segment>> ready_;
-  std::string shortage_;
-  bool making_ = false;    // the thread is making one
-  uint64_t attempts_ = 0;  // how often the thread has tried
-  bool try_again_ = false;
-  bool stop_ = false;
+  mutable Mutex mutex_;  // never held over a disk call
+  Condition changed_;
+  uint64_t cluster_id_high_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t cluster_id_low_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t next_number_ DQLITE_GUARDED_BY(mutex_) = 1;
+  std::vector<std::unique_ptr<Segment>> ready_ DQLITE_GUARDED_BY(mutex_);
+  std::string shortage_ DQLITE_GUARDED_BY(mutex_);
+  bool making_ DQLITE_GUARDED_BY(mutex_) = false;    // the thread is making one
+  uint64_t attempts_ DQLITE_GUARDED_BY(mutex_) = 0;  // how often the thread has tried
+  bool try_again_ DQLITE_GUARDED_BY(mutex_) = false;
+  bool stop_ DQLITE_GUARDED_BY(mutex_) = false;
   std::atomic<bool> is_started_{false};  // `start` was called
 
   std::atomic<bool> is_short_{false};

@@ -12,11 +12,11 @@
 
 #include <ctime>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "raft/tls/chain_dates.h"
 #include "raft/tls/openssl.h"
@@ -96,8 +96,8 @@ class Credentials {
   bool is_node_ = false;
   bool is_of_cluster_key_ = false;
   bool is_own_authority_ = false;
-  mutable std::mutex mutex_;                // guards accepted_; taken within an OpenSslScope
-  mutable std::vector<Accepted> accepted_;  // the oldest first
+  mutable Mutex mutex_;                                               // taken within an OpenSslScope
+  mutable std::vector<Accepted> accepted_ DQLITE_GUARDED_BY(mutex_);  // the oldest first
 };
 
 }  // namespace dqlite::raft::tls

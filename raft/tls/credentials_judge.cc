@@ -94,7 +94,7 @@ Result<Peer> Credentials::judge(X509* certificate, STACK_OF(X509) * chain, const
 // Saves a node that connects again and again the check of its chain. Each handshake still proves that the
 // node has the certificate's key.
 std::optional<Peer> Credentials::recall(X509* certificate, time_t now) const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   for (const Accepted& each : accepted_) {
     if (each.from <= now && now < each.until && X509_cmp(each.certificate.get(), certificate) == 0)
       return each.peer;
@@ -108,7 +108,7 @@ void Credentials::remember(const Peer& peer, STACK_OF(X509) * verified, time_t n
   Accepted accepted{Certificate(certificate), peer, now, now + kRememberedSeconds};
   for (int i = 0; i < sk_X509_num(verified); i++)
     accepted.until = std::min(accepted.until, end_of(sk_X509_value(verified, i)));
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   if (accepted_.size() == kMostRemembered) accepted_.erase(accepted_.begin());
   accepted_.push_back(std::move(accepted));
 }

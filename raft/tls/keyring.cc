@@ -29,18 +29,19 @@ Result<std::shared_ptr<Keyring>> Keyring::open(const std::string& path, Credenti
   keyring->seen_stamp_ = keyring->taken_stamp_ = stamp_of_files(path);
   Result<std::shared_ptr<const Credentials>> read = Credentials::read(path, use);
   if (!read) return read.status();
+  MutexLock lock(keyring->mutex_);
   keyring->current_ = std::move(*read);
   return keyring;
 }
 
 std::shared_ptr<const Credentials> Keyring::current() const {
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return current_;
 }
 
 std::string Keyring::warning(time_t now) const {
   const std::string dates = current()->warning(now);
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   return dates + (dates.empty() || refusal_.empty() ? "" : "; ") + refusal_;
 }
 
@@ -65,17 +66,18 @@ void Keyring::look() {
   }
   taken_stamp_ = stamp;
   base::queue_log(path_ + " was read anew: the key in use is " + (*read)->fingerprint(), base::Level::kInfo);
-  std::lock_guard lock(mutex_);
+  MutexLock lock(mutex_);
   current_.swap(*read);  // the old ones are freed after the mutex
   refusal_.clear();
   generation_++;
 }
 
 void Keyring::set_refusal(const std::string& refusal) {
-  std::unique_lock lock(mutex_);
-  const bool is_new = std::exchange(refusal_, refusal) != refusal;
-  lock.unlock();
-  if (is_new && !refusal.empty()) base::queue_log(refusal);
+  {
+    MutexLock lock(mutex_);
+    if (std::exchange(refusal_, refusal) == refusal) return;
+  }
+  if (!refusal.empty()) base::queue_log(refusal);
 }
 
 }  // namespace dqlite::raft::tls

@@ -9,9 +9,9 @@
 #include <atomic>
 #include <ctime>
 #include <memory>
-#include <mutex>
 #include <string>
 
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "raft/tls/credentials.h"
 
@@ -45,9 +45,9 @@ class Keyring {
   std::string seen_stamp_;
   std::string taken_stamp_;
   std::atomic<uint64_t> generation_{1};
-  mutable std::mutex mutex_;  // guards what follows
-  std::shared_ptr<const Credentials> current_;
-  std::string refusal_;
+  mutable Mutex mutex_;
+  std::shared_ptr<const Credentials> current_ DQLITE_GUARDED_BY(mutex_);
+  std::string refusal_ DQLITE_GUARDED_BY(mutex_);
 };
 
 // How a node or a client speaks to others.
