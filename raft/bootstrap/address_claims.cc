@@ -23,9 +23,9 @@ void AddressClaims::heard(const net::Hello& hello, uint64_t now_ms) {
   if (hello.cluster_id != cluster_ || !is_claimed(now_ms)) claimants_.clear();
   cluster_ = hello.cluster_id;
   heard_ms_ = now_ms;
-  const auto place = std::lower_bound(claimants_.begin(), claimants_.end(), hello.address);
-  const bool is_known = place != claimants_.end() && *place == hello.address;
-  if (!is_known && claimants_.size() < kMaxClaimants) claimants_.insert(place, hello.address);
+  const auto position = std::lower_bound(claimants_.begin(), claimants_.end(), hello.address);
+  const bool is_known = position != claimants_.end() && *position == hello.address;
+  if (!is_known && claimants_.size() < kMaxClaimants) claimants_.insert(position, hello.address);
 }
 
 std::string AddressClaims::claim(const std::string& own_address) const {

@@ -20,18 +20,18 @@ void add_to(std::string& all, const std::string& one) {
 
 }  // namespace
 
-void Founding::set_list(std::vector<std::string> places, size_t least) {
+void Founding::set_list(std::vector<std::string> addresses, size_t least) {
   least_ = least;
-  if (places == places_) return;
-  places_ = std::move(places);
+  if (addresses == addresses_) return;
+  addresses_ = std::move(addresses);
   list_.clear();
-  for (const std::string& place : places_) list_ += (list_.empty() ? "" : ",") + place;
+  for (const std::string& position : addresses_) list_ += (list_.empty() ? "" : ",") + position;
   // Answers from other places no longer count, and promises that were asked for with another list are not
   // enough.
-  stage_ = Stage::kLooking;
+  stage_ = Stage::kIdentifying;
   round_++;
   waiting_for_.clear();
-  sightings_.assign(places_.size(), {});
+  sightings_.assign(addresses_.size(), {});
 }
 
 std::vector<Founding::Question> Founding::begin_round() {
@@ -39,32 +39,32 @@ std::vector<Founding::Question> Founding::begin_round() {
   is_joining_ = false;
   has_given_way_ = false;
   std::vector<Question> questions;
-  const bool looks = stage_ == Stage::kLooking;
+  const bool identifies = stage_ == Stage::kIdentifying;
   FoundingWish wish = is_forced_ ? FoundingWish::kForce : FoundingWish::kPromise;
-  if (looks) wish = FoundingWish::kLook;
+  if (identifies) wish = FoundingWish::kIdentify;
   waiting_for_.clear();
   asked_.clear();
-  for (size_t place = 0; place < places_.size(); place++) {
-    const Sighting& last = sightings_[place];
+  for (size_t position = 0; position < addresses_.size(); position++) {
+    const Sighting& last = sightings_[position];
     const bool can_promise =
         last.kind == Kind::kNew && last.instance != instance_ && !last.reply.list.empty();
-    if (!looks && !can_promise) continue;
-    waiting_for_.insert(place);
-    asked_.insert(place);
-    questions.push_back({place, {wish, instance_, address_, list_}});
+    if (!identifies && !can_promise) continue;
+    waiting_for_.insert(position);
+    asked_.insert(position);
+    questions.push_back({position, {wish, instance_, address_, list_}});
   }
-  if (looks) sightings_.assign(places_.size(), {});
+  if (identifies) sightings_.assign(addresses_.size(), {});
   return questions;
 }
 
-void Founding::heard(uint64_t round, size_t place, Sighting sighting) {
-  if (round != round_ || waiting_for_.erase(place) == 0) return;
+void Founding::heard(uint64_t round, size_t position, Sighting sighting) {
+  if (round != round_ || waiting_for_.erase(position) == 0) return;
   // A name may lead to several machines: a promise counts only if it comes from the one that was found there
   // before.
   const bool is_another = stage_ == Stage::kAskingPromises && sighting.kind != Kind::kSilent &&
-                          sighting.instance != sightings_[place].instance;
+                          sighting.instance != sightings_[position].instance;
   if (is_another) sighting = {Kind::kSilent, "another machine answers there"};
-  sightings_[place] = std::move(sighting);
+  sightings_[position] = std::move(sighting);
 }
 
 Founding::Step Founding::next() {
@@ -82,20 +82,20 @@ Founding::Step Founding::next() {
 
 std::optional<Founding::Step> Founding::join_if_found() {
   std::vector<size_t> members;
-  for (size_t place = 0; place < places_.size(); place++) {
-    if (sightings_[place].kind == Kind::kMember) members.push_back(place);
+  for (size_t position = 0; position < addresses_.size(); position++) {
+    if (sightings_[position].kind == Kind::kMember) members.push_back(position);
   }
   if (members.empty()) return std::nullopt;
   const Sighting& first = sightings_[members.front()];
-  for (size_t place : members) {
-    if (sightings_[place].cluster == first.cluster) continue;
-    return wait("the machines of join= belong to different clusters, " + places_[members.front()] + " to " +
-                first.cluster.text() + " and " + places_[place] + " to " + sightings_[place].cluster.text() +
-                ": name those of one cluster");
+  for (size_t position : members) {
+    if (sightings_[position].cluster == first.cluster) continue;
+    return wait("the machines of join= belong to different clusters, " + addresses_[members.front()] +
+                " to " + first.cluster.text() + " and " + addresses_[position] + " to " +
+                sightings_[position].cluster.text() + ": name those of one cluster");
   }
   is_joining_ = true;
   // Members are asked in turn: the one that was asked last may have no way to the leader.
-  return Step{Step::Kind::kJoin, members[turn_++ % members.size()]};
+  return Step{Step::Kind::kJoin, members[next_member_++ % members.size()]};
 }
 
 // Releases this node from its promise if an answer allows it, see (F3).
@@ -118,17 +118,17 @@ void Founding::maybe_release() {
   }
 }
 
-std::string Founding::name(size_t place) const {
-  const Sighting& seen = sightings_[place];
-  return places_[place] + (seen.failure.empty() ? "" : " (" + seen.failure + ")");
+std::string Founding::name(size_t position) const {
+  const Sighting& seen = sightings_[position];
+  return addresses_[position] + (seen.failure.empty() ? "" : " (" + seen.failure + ")");
 }
 
 std::string Founding::missing_machines() const {
   std::string silent;
   std::string older;
-  for (size_t place = 0; place < places_.size(); place++) {
-    if (sightings_[place].kind == Kind::kSilent) add_to(silent, name(place));
-    if (sightings_[place].kind == Kind::kOlder) add_to(older, places_[place]);
+  for (size_t position = 0; position < addresses_.size(); position++) {
+    if (sightings_[position].kind == Kind::kSilent) add_to(silent, name(position));
+    if (sightings_[position].kind == Kind::kOlder) add_to(older, addresses_[position]);
   }
   if (!silent.empty()) return "waiting for " + silent + kOrForce;
   if (!older.empty()) {
@@ -163,9 +163,9 @@ bool Founding::may_hear_promised() const {
 std::string Founding::obstacle() const {
   if (std::string copied = copies(); !copied.empty()) return copied;
   // Such a machine may be founding a cluster without a list, and is not asked for a promise.
-  for (size_t place = 0; place < places_.size(); place++) {
-    if (sightings_[place].reply.code != FoundingCode::kFounding) continue;
-    return "the node at " + places_[place] + " is becoming a member of a cluster at this moment";
+  for (size_t position = 0; position < addresses_.size(); position++) {
+    if (sightings_[position].reply.code != FoundingCode::kFounding) continue;
+    return "the node at " + addresses_[position] + " is becoming a member of a cluster at this moment";
   }
   const bool is_bound = promise_.instance != 0 && promise_.instance != instance_;
   if (is_forced_) {
@@ -174,11 +174,11 @@ std::string Founding::obstacle() const {
   }
   if (std::string missing = missing_machines(); !missing.empty()) return missing;
   std::set<uint64_t> machines;
-  for (size_t place = 0; place < places_.size(); place++) {
-    const Sighting& seen = sightings_[place];
+  for (size_t position = 0; position < addresses_.size(); position++) {
+    const Sighting& seen = sightings_[position];
     machines.insert(seen.instance);
     if (seen.reply.code != FoundingCode::kOtherList) continue;
-    return "the node at " + places_[place] +
+    return "the node at " + addresses_[position] +
            (seen.reply.list.empty() ? " was given no list of machines"
                                     : " was given join=" + seen.reply.list) +
            ", and this one join=" + list_ + ": give all the same, and open them again";
@@ -205,12 +205,13 @@ bool Founding::comes_first() const {
 }
 
 Founding::Step Founding::promises_counted() {
-  stage_ = Stage::kLooking;
+  stage_ = Stage::kIdentifying;
   if (has_given_way_) return wait("the node at " + promise_.address + " founds the cluster");
   std::string refused;
-  for (size_t place : asked_) {
-    const Sighting& seen = sightings_[place];
-    if (seen.kind != Kind::kNew || seen.reply.code != FoundingCode::kPromised) add_to(refused, name(place));
+  for (size_t position : asked_) {
+    const Sighting& seen = sightings_[position];
+    if (seen.kind != Kind::kNew || seen.reply.code != FoundingCode::kPromised)
+      add_to(refused, name(position));
   }
   if (!refused.empty()) return wait("waiting for the promise of " + refused + " to follow this node");
   is_founding_ = true;
@@ -235,7 +236,8 @@ Founding::Answer Founding::answer(const net::FoundingRequest& request) {
   const bool is_bound = promise_.instance != 0 && promise_.instance != request.instance;
   const bool is_void = request.wish == FoundingWish::kForce && !may_hear_promised();
   answer.reply.address = promise_.address;
-  if (request.wish == FoundingWish::kLook || request.instance == instance_) return say(FoundingCode::kNew);
+  if (request.wish == FoundingWish::kIdentify || request.instance == instance_)
+    return say(FoundingCode::kNew);
   if (is_bound && !is_void) return say(FoundingCode::kBound);
   if (seeks && instance_ < request.instance) return say(FoundingCode::kRival);
   has_given_way_ = true;  // promises to this node in its own round are void

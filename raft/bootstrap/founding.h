@@ -67,18 +67,18 @@ class Founding {
     net::FoundingReply reply{};
   };
   struct Question {
-    size_t place = 0;  // index in the list
+    size_t position = 0;  // index in the list
     net::FoundingRequest request;
   };
   struct Step {
     enum class Kind : uint8_t {
       kWait,      // look again after a while; `problem` says why
       kContinue,  // begin the next round at once
-      kJoin,      // the cluster of the machine at `place`
+      kJoin,      // the cluster of the machine at `position`
       kFound,     // found a cluster; after a failure `failed_to_found`
     };
     Kind kind = Kind::kWait;
-    size_t place = 0;
+    size_t position = 0;
   };
   struct Answer {
     net::FoundingReply reply;
@@ -90,13 +90,13 @@ class Founding {
       : instance_(instance), address_(std::move(address)), promise_(std::move(promise)) {}
 
   // `least`: the number of different machines that must be there.
-  void set_list(std::vector<std::string> places, size_t least);
-  [[nodiscard]] const std::vector<std::string>& places() const { return places_; }
+  void set_list(std::vector<std::string> addresses, size_t least);
+  [[nodiscard]] const std::vector<std::string>& addresses() const { return addresses_; }
 
   // Begins a round, and returns its questions. Answers to earlier rounds no longer count.
   std::vector<Question> begin_round();
   [[nodiscard]] uint64_t round() const { return round_; }
-  void heard(uint64_t round, size_t place, Sighting sighting);
+  void heard(uint64_t round, size_t position, Sighting sighting);
   // True if all machines that were asked have answered, or were given up.
   [[nodiscard]] bool is_round_over() const { return waiting_for_.empty(); }
   Step next();
@@ -113,11 +113,11 @@ class Founding {
   [[nodiscard]] const FoundingPromise& promise() const { return promise_; }
 
  private:
-  enum class Stage : uint8_t { kLooking, kAskingPromises };
+  enum class Stage : uint8_t { kIdentifying, kAskingPromises };
 
   [[nodiscard]] bool comes_first() const;
   [[nodiscard]] bool may_hear_promised() const;
-  [[nodiscard]] std::string name(size_t place) const;
+  [[nodiscard]] std::string name(size_t position) const;
   [[nodiscard]] std::string obstacle() const;
   [[nodiscard]] std::string missing_machines() const;
   [[nodiscard]] std::string copies() const;
@@ -128,12 +128,12 @@ class Founding {
 
   const uint64_t instance_;
   const std::string address_;
-  std::vector<std::string> places_;
+  std::vector<std::string> addresses_;
   std::string list_;
   size_t least_ = 2;
   bool is_forced_ = false;
 
-  Stage stage_ = Stage::kLooking;
+  Stage stage_ = Stage::kIdentifying;
   bool is_founding_ = false;
   bool is_joining_ = false;     // a cluster may count it as a member at any moment
   bool has_given_way_ = false;  // promised something during its own round
@@ -143,7 +143,7 @@ class Founding {
   std::vector<Sighting> sightings_;  // by index in the list
   std::set<uint64_t> heard_of_;      // instances that answered in the last round of looking
   uint64_t heard_in_round_ = 0;      // the number of that round; 0: none is over yet
-  size_t turn_ = 0;                  // picks one of several members to join, in turn
+  size_t next_member_ = 0;           // picks one of several members to join, in turn
 
   FoundingPromise promise_;
   uint64_t promised_in_round_ = 0;

@@ -61,7 +61,7 @@ void FoundingClient::tick() {
   if (is_resting_ && !is_stopped_ && uv_now(context_.loop) >= next_at_ms_) begin_round();
 }
 
-void FoundingClient::go_on() {
+void FoundingClient::resume() {
   founding_.failed_to_found();
   is_stopped_ = false;
   is_resting_ = true;
@@ -77,13 +77,13 @@ void FoundingClient::begin_round() {
   is_resting_ = false;
   rounds_++;
   if (!is_name()) {
-    places_ = list_;
+    addresses_ = list_;
     return ask_all();
   }
   lookup_ = std::make_unique<net::Lookup>([this](const Result<std::vector<net::Address>>& found) {
     lookup_problem_ = found.status().message();
-    if (found) places_ = net::as_list(*found);
-    places_.empty() ? rest() : ask_all();
+    if (found) addresses_ = net::as_list(*found);
+    addresses_.empty() ? rest() : ask_all();
   });
   if (const Status begun = lookup_->begin(context_.loop, list_.front()); !begun) {
     lookup_problem_ = begun.message();
@@ -93,22 +93,22 @@ void FoundingClient::begin_round() {
 
 void FoundingClient::ask_all() {
   std::vector<std::string> texts;
-  for (const net::Address& place : places_) texts.push_back(place.text());
+  for (const net::Address& position : addresses_) texts.push_back(position.text());
   founding_.set_list(std::move(texts), is_name() ? least_ : 2);
   const std::vector<Founding::Question> questions = founding_.begin_round();
   const uint64_t round = founding_.round();
   for (const Founding::Question& question : questions) {
-    const size_t place = question.place;
+    const size_t position = question.position;
     probes_.ask(
-        places_[place], rounds_, hello_, question.request,
-        [this, round, place](const Result<net::ProbeAnswer>& answer) { heard(round, place, answer); });
+        addresses_[position], rounds_, hello_, question.request,
+        [this, round, position](const Result<net::ProbeAnswer>& answer) { heard(round, position, answer); });
   }
   if (questions.empty()) decide();
 }
 
-void FoundingClient::heard(uint64_t round, size_t place, const Result<net::ProbeAnswer>& answer) {
+void FoundingClient::heard(uint64_t round, size_t position, const Result<net::ProbeAnswer>& answer) {
   if (round != founding_.round() || founding_.is_round_over()) return;
-  founding_.heard(round, place, sighting_of(answer, places_[place].text()));
+  founding_.heard(round, position, sighting_of(answer, addresses_[position].text()));
   if (founding_.is_round_over()) decide();
 }
 
@@ -129,7 +129,7 @@ void FoundingClient::decide() {
       return rest();
     case Founding::Step::Kind::kJoin:
       is_stopped_ = true;
-      return events_.join(places_[step.place]);
+      return events_.join(addresses_[step.position]);
     case Founding::Step::Kind::kFound:
       is_stopped_ = true;
       return events_.found();

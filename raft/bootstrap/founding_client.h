@@ -18,9 +18,9 @@ namespace dqlite::raft {
 class FoundingClient {
  public:
   struct Events {
-    // A member of a cluster was found there. Nothing more is asked until `go_on`.
+    // A member of a cluster was found there. Nothing more is asked until `resume`.
     std::function<void(const net::Address&)> join;
-    // All machines have promised: the callee founds the cluster. If that fails, it calls `go_on`.
+    // All machines have promised: the callee founds the cluster. If that fails, it calls `resume`.
     std::function<void()> found;
     // `problem` has changed.
     std::function<void()> held_up;
@@ -31,13 +31,13 @@ class FoundingClient {
                  FoundingPromise promise, size_t least, Events events);
 
   void tick();
-  void go_on();
+  void resume();
   Founding::Answer answer(const net::FoundingRequest& request) { return founding_.answer(request); }
   // See Founding::force.
   void force();
 
   [[nodiscard]] const std::vector<net::Address>& list() const { return list_; }
-  [[nodiscard]] const std::vector<net::Address>& places() const { return places_; }
+  [[nodiscard]] const std::vector<net::Address>& addresses() const { return addresses_; }
   [[nodiscard]] const std::string& problem() const {
     return founding_.problem().empty() ? lookup_problem_ : founding_.problem();
   }
@@ -46,13 +46,13 @@ class FoundingClient {
   [[nodiscard]] bool is_name() const { return list_.size() == 1; }
   void begin_round();
   void ask_all();
-  void heard(uint64_t round, size_t place, const Result<net::ProbeAnswer>& answer);
+  void heard(uint64_t round, size_t position, const Result<net::ProbeAnswer>& answer);
   void decide();
   void rest();
 
   net::Context& context_;
   const std::vector<net::Address> list_;
-  std::vector<net::Address> places_;  // the list, or what the name stands for
+  std::vector<net::Address> addresses_;  // the list, or what the name stands for
   const net::Hello hello_;
   const size_t least_;
   const Events events_;

@@ -101,7 +101,7 @@ void Joiner::founded(const Result<MemberFiles>& files) {
       events_.poison(reason);
     } else {
       phase_ = founding_client_ ? Phase::kJoining : Phase::kNew;
-      if (founding_client_) founding_client_->go_on();
+      if (founding_client_) founding_client_->resume();
     }
     for (const StatusCompletion& waiter : waiters) waiter->complete(reason);
     return;
@@ -212,9 +212,11 @@ void Joiner::ask_member(const net::Address& member, std::string list) {
 void Joiner::ask_all(const net::Addresses& list) {
   founding_client_ = std::make_unique<FoundingClient>(
       parts_.context, list, parts_.handshake.make_hello(), promise_, parts_.options.roles.voters,
-      FoundingClient::Events{
-          [this](const net::Address& member) { ask_member(member, net::text(founding_client_->places())); },
-          [this] { found(false); }, [this] { parts_.shared.set_warning(founding_client_->problem()); }});
+      FoundingClient::Events{[this](const net::Address& member) {
+                               ask_member(member, net::text(founding_client_->addresses()));
+                             },
+                             [this] { found(false); },
+                             [this] { parts_.shared.set_warning(founding_client_->problem()); }});
 }
 
 // Reports why the join has not succeeded yet. The client continues to ask unless it is replaced here.
@@ -232,7 +234,7 @@ void Joiner::join_held_up() {
     // deadline.
     if (!join_client_->is_without_effect()) join_may_have_effect_ = true;
     finished_join_client_ = std::move(join_client_);
-    return founding_client_->go_on();
+    return founding_client_->resume();
   }
   if (failure_class(problem.code()) != FailureClass::kCaller) return;
   if (!target_is_one_machine_ && may_be_list) return look_up_target();

@@ -8,32 +8,32 @@ namespace dqlite::raft {
 
 void EntryIndex::append(Term term, uint64_t segment, uint64_t offset, uint64_t record_bytes) {
   uint64_t end = end_of(last_index()) + record_bytes;
-  places_.push_back({static_cast<uint32_t>(segment), static_cast<uint32_t>(offset / kRecordAlignment), end});
+  slots_.push_back({static_cast<uint32_t>(segment), static_cast<uint32_t>(offset / kRecordAlignment), end});
   if (runs_.empty() || runs_.back().term != term) runs_.push_back({last_index(), term});
 }
 
 void EntryIndex::truncate(Index from) {
-  while (last_index() >= from && !places_.empty()) places_.pop_back();
+  while (last_index() >= from && !slots_.empty()) slots_.pop_back();
   while (!runs_.empty() && runs_.back().index > last_index()) runs_.pop_back();
 }
 
 void EntryIndex::drop_prefix(EntryId start) {
-  while (start_.index < start.index && !places_.empty()) {
-    base_ = places_.front().end;
-    places_.pop_front();
+  while (start_.index < start.index && !slots_.empty()) {
+    base_ = slots_.front().end;
+    slots_.pop_front();
     start_.index++;
   }
   start_ = start;
   while (runs_.size() > 1 && runs_[1].index <= start.index + 1) runs_.pop_front();
-  if (places_.empty()) {
+  if (slots_.empty()) {
     runs_.clear();
   } else if (!runs_.empty() && runs_.front().index <= start.index) {
     runs_.front().index = start.index + 1;
   }
 }
 
-EntryExtent EntryIndex::place(Index index) const {
-  const Place& found = places_[index - start_.index - 1];
+EntryExtent EntryIndex::extent(Index index) const {
+  const Slot& found = slots_[index - start_.index - 1];
   return {found.segment, uint64_t{found.offset_units} * kRecordAlignment, found.end - end_of(index - 1),
           term_at(index)};
 }

@@ -33,9 +33,9 @@ class EntryIndex {
   void drop_prefix(EntryId start);
 
   [[nodiscard]] EntryId start() const { return start_; }
-  [[nodiscard]] Index last_index() const { return start_.index + places_.size(); }
+  [[nodiscard]] Index last_index() const { return start_.index + slots_.size(); }
   [[nodiscard]] bool contains(Index index) const { return index > start_.index && index <= last_index(); }
-  [[nodiscard]] EntryExtent place(Index index) const;  // `index` must be contained
+  [[nodiscard]] EntryExtent extent(Index index) const;  // `index` must be contained
   // Returns 0 outside the log, and the start's own term for its index.
   [[nodiscard]] Term term_at(Index index) const;
   [[nodiscard]] std::vector<EntryId> term_runs() const { return {runs_.begin(), runs_.end()}; }
@@ -49,19 +49,19 @@ class EntryIndex {
   [[nodiscard]] Index tail_begin(uint64_t bytes) const;
 
  private:
-  struct Place {
+  struct Slot {
     uint32_t segment;       // the low half of the sequence number
     uint32_t offset_units;  // so a segment has at most 32 GiB
     uint64_t end;           // sum of the sizes of all records up to this one
   };
-  static_assert(sizeof(Place) == 16);
+  static_assert(sizeof(Slot) == 16);
   [[nodiscard]] uint64_t end_of(Index index) const {
-    return index <= start_.index ? base_ : places_[index - start_.index - 1].end;
+    return index <= start_.index ? base_ : slots_[index - start_.index - 1].end;
   }
 
   EntryId start_;
   uint64_t base_ = 0;  // `end` of the entry at the start
-  std::deque<Place> places_;
+  std::deque<Slot> slots_;
   std::deque<EntryId> runs_;  // the first index and the term of each run, ascending
 };
 

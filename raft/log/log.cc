@@ -178,11 +178,11 @@ Result<std::vector<Entry>> Log::read(Index from, Index to, size_t max_bytes) {
     }
     size_t bytes = 0;
     for (Index at = from; at <= std::min(to, state.index.last_index()); at++) {
-      EntryExtent place = state.index.place(at);
-      bytes += place.record_bytes - kRecordHeaderBytes;
+      EntryExtent extent = state.index.extent(at);
+      bytes += extent.record_bytes - kRecordHeaderBytes;
       if (at > from && bytes > max_bytes) break;
-      uint64_t position = static_cast<uint32_t>(place.segment - state.segments.front()->sequence);
-      locations.push_back({state.segments[position], {at, place.term}, place.offset, place.record_bytes});
+      uint64_t position = static_cast<uint32_t>(extent.segment - state.segments.front()->sequence);
+      locations.push_back({state.segments[position], {at, extent.term}, extent.offset, extent.record_bytes});
     }
   }
   return read_entries(locations);
@@ -217,7 +217,8 @@ Status Log::compact(const LogStart& start) {
       // If no entry is left, the log begins with the segment that takes the next batch, never with one that
       // an append under way has made live.
       uint64_t first = static_cast<uint32_t>(state.active->sequence);
-      if (state.index.contains(start.last.index + 1)) first = state.index.place(start.last.index + 1).segment;
+      if (state.index.contains(start.last.index + 1))
+        first = state.index.extent(start.last.index + 1).segment;
       const Segment& segment =
           *state.segments[static_cast<uint32_t>(first - state.segments.front()->sequence)];
       next.first_segment = segment.sequence;

@@ -17,7 +17,7 @@ Status Log::append(const std::vector<Persist>& persists) {
   MutexLock writer_lock(state_->writer);
   if (Status status = state_->fault_status(); !status) return status;
   const State::Call call{persists.empty() ? 0 : persists.back().token, persists.size()};
-  if (state_->unfinished) return state_->go_on(call);
+  if (state_->unfinished) return state_->write_unfinished(call);
   Result<State::Work> work = state_->collect(persists);
   if (!work) return state_->poison(work.status());
   return state_->write(std::move(*work), call);
@@ -26,7 +26,7 @@ Status Log::append(const std::vector<Persist>& persists) {
 Status Log::append_commit(Index commit) {
   MutexLock writer_lock(state_->writer);
   if (Status status = state_->fault_status(); !status) return status;
-  if (state_->unfinished) return state_->go_on({});
+  if (state_->unfinished) return state_->write_unfinished({});
   Index last = last_index();
   State::Work work;
   work.committed = std::max(state_->commit_known, commit);
@@ -111,13 +111,13 @@ Status Log::State::write(Work work, const Call& call) {
   commit_known = std::max(commit_known, work.committed);
   if (batch.parts.empty()) return Status::ok();
   unfinished = std::move(batch);
-  return go_on(call);
+  return write_unfinished(call);
 }
 
 // Writes the batch, or what is left of it after the disk ran out of space. That is no fault of the log, and
 // may happen even where the space was taken before: copy-on-write file systems need new space to overwrite.
 // Nothing after the last sync counts, and the same bytes go to the same place.
-Status Log::State::go_on(const Call& call) {
+Status Log::State::write_unfinished(const Call& call) {
   Batch& batch = *unfinished;
   if (call != batch.call) {
     return poison({Code::kInvalid, "asked to append something else than what the disk had no space for"});

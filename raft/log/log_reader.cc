@@ -10,7 +10,7 @@ namespace dqlite::raft {
 
 namespace {
 
-std::string place(const EntryLocation& location) {
+std::string location_text(const EntryLocation& location) {
   return "entry " + std::to_string(location.id.index) + " of term " + std::to_string(location.id.term) +
          " at " + location.segment->path + ", offset " + std::to_string(location.offset);
 }
@@ -38,10 +38,11 @@ Result<Entry> decode_entry(const EntryLocation& location, ByteView bytes) {
                bytes.size() >= location.record_bytes &&
                record_bytes(decoded->header.payload_length) == location.record_bytes;
   if (!is_it)
-    return Status(Code::kCorrupt, place(location) + ": no valid record of that entry is there any more");
+    return Status(Code::kCorrupt,
+                  location_text(location) + ": no valid record of that entry is there any more");
   ByteView payload = bytes.subspan(kRecordHeaderBytes, decoded->header.payload_length);
   if (payload_checksum(payload, salt) != decoded->header.payload_checksum) {
-    return Status(Code::kCorrupt, place(location) + ": the payload's checksum is wrong");
+    return Status(Code::kCorrupt, location_text(location) + ": the payload's checksum is wrong");
   }
   Entry entry{location.id.index, location.id.term, static_cast<EntryKind>(decoded->header.kind), nullptr};
   if (!payload.empty()) entry.payload = std::make_shared<const Bytes>(payload.begin(), payload.end());
@@ -60,7 +61,7 @@ Result<std::vector<Entry>> read_entries(const std::vector<EntryLocation>& locati
     const EntryLocation& first = run.front();
     scratch.resize(run.back().offset + run.back().record_bytes - first.offset);
     const Result<size_t> got = first.segment->file->read(first.offset, scratch);
-    if (!got && run.size() == 1) return got.status().in(place(first));
+    if (!got && run.size() == 1) return got.status().in(location_text(first));
     has_failed |= !got;
     if (!got) continue;
     left = left.subspan(run.size());

@@ -60,7 +60,7 @@ struct Log::State {
     size_t next_part = 0;
   };
   Status write(Work work, const Call& call) DQLITE_REQUIRES(writer);
-  Status go_on(const Call& call) DQLITE_REQUIRES(writer);
+  Status write_unfinished(const Call& call) DQLITE_REQUIRES(writer);
   Result<std::vector<std::unique_ptr<Segment>>> reserve(const std::vector<BatchPart>& parts);
   Status make_live(Batch& batch) DQLITE_REQUIRES(writer);
   Status write_part(const BatchPart& part, const std::shared_ptr<Segment>& segment,

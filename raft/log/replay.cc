@@ -8,7 +8,7 @@ namespace {
 
 constexpr uint32_t kMaxConfigurationBytes = 16 << 20;
 
-std::string place(const Segment& segment, uint64_t offset) {
+std::string location_text(const Segment& segment, uint64_t offset) {
   return segment.path + ", offset " + std::to_string(offset);
 }
 
@@ -56,7 +56,7 @@ Result<std::optional<Replay::Change>> Replay::read_record(const Segment& segment
                                                           uint64_t offset, Cursor& at) {
   if (offset + kRecordHeaderBytes > segment.header.size_bytes) return std::optional<Change>();
   Result<ByteView> bytes = reader.view(offset, kRecordHeaderBytes);
-  if (!bytes) return Status(Code::kCorrupt, place(segment, offset) + ": " + bytes.status().message());
+  if (!bytes) return Status(Code::kCorrupt, location_text(segment, offset) + ": " + bytes.status().message());
   std::optional<DecodedHeader> decoded = decode_record_header(*bytes, segment.header.salt);
   if (!decoded || !fits(decoded->header, segment, offset, at)) return std::optional<Change>();
   Change change;
@@ -66,7 +66,7 @@ Result<std::optional<Replay::Change>> Replay::read_record(const Segment& segment
               (change.record.type == RecordType::kEntry &&
                change.record.kind == static_cast<uint8_t>(EntryKind::kConfiguration));
   if (keep && change.record.payload_length > kMaxConfigurationBytes) {
-    return Status(Code::kCorrupt, place(segment, offset) + ": a configuration of " +
+    return Status(Code::kCorrupt, location_text(segment, offset) + ": a configuration of " +
                                       std::to_string(change.record.payload_length) +
                                       " bytes; no valid one exceeds " +
                                       std::to_string(kMaxConfigurationBytes));
@@ -115,7 +115,8 @@ Result<bool> Replay::check_payload(const Segment& segment, SegmentReader& reader
   for (uint32_t done = 0; done < record.payload_length;) {
     size_t size = std::min<size_t>(kPayloadPieceBytes, record.payload_length - done);
     Result<ByteView> piece = reader.view(offset + kRecordHeaderBytes + done, size);
-    if (!piece) return Status(Code::kCorrupt, place(segment, offset) + ": " + piece.status().message());
+    if (!piece)
+      return Status(Code::kCorrupt, location_text(segment, offset) + ": " + piece.status().message());
     running = payload_piece_checksum(*piece, running);
     if (kept != nullptr) kept->insert(kept->end(), piece->begin(), piece->end());
     done += static_cast<uint32_t>(size);
@@ -127,7 +128,7 @@ Result<bool> Replay::check_payload(const Segment& segment, SegmentReader& reader
 Status Replay::interpret(const Segment& segment, Change& change, ByteView payload, Cursor& at) {
   const RecordHeader& record = change.record;
   if (!is_known(record.type) || (record.type == RecordType::kEntry && !is_known_kind(record.kind))) {
-    return {Code::kUnsupported, place(segment, change.offset) + ": a record of type " +
+    return {Code::kUnsupported, location_text(segment, change.offset) + ": a record of type " +
                                     std::to_string(static_cast<int>(record.type)) + ", entry kind " +
                                     std::to_string(record.kind) +
                                     ", which this build does not know: use the newer build that wrote it"};
@@ -135,7 +136,7 @@ Status Replay::interpret(const Segment& segment, Change& change, ByteView payloa
   if (record.type == RecordType::kBegin) {
     uint64_t sequence = codec::Reader(payload).u64();
     if (sequence != segment.sequence) {
-      return {Code::kCorrupt, place(segment, change.offset) + ": the file holds segment " +
+      return {Code::kCorrupt, location_text(segment, change.offset) + ": the file holds segment " +
                                   std::to_string(sequence) + " of the log, its name says " +
                                   std::to_string(segment.sequence)};
     }
@@ -146,7 +147,7 @@ Status Replay::interpret(const Segment& segment, Change& change, ByteView payloa
     at.next = record.index + 1;
     if (record.kind == static_cast<uint8_t>(EntryKind::kConfiguration)) {
       Result<Configuration> configuration = decode_configuration(payload);
-      if (!configuration) return configuration.status().in(place(segment, change.offset));
+      if (!configuration) return configuration.status().in(location_text(segment, change.offset));
       change.configuration = std::move(*configuration);
     }
   }

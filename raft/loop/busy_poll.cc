@@ -16,7 +16,7 @@ void BusyPoll::ended(Clock::duration wait) {
       std::clamp(short_waits_ + (wait <= kShortWait ? 1 : -kShortWaitsInARow), 0, 2 * kShortWaitsInARow);
 }
 
-void BusyPoll::looked(Clock::time_point last, Clock::time_point now) {
+void BusyPoll::polled(Clock::time_point last, Clock::time_point now) {
   if (now - last < kKeptAway) return;
   sleeps_until_ = now + std::min<Clock::duration>(kSleepFactor * (now - last), kLongestSleep);
 }

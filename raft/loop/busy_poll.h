@@ -37,7 +37,7 @@ class BusyPoll {
   // Reports the duration of a wait, polling and asleep, including the time to handle what arrived.
   void ended(Clock::duration wait);
   // Reports a poll at `now`; the one before was at `last`.
-  void looked(Clock::time_point last, Clock::time_point now);
+  void polled(Clock::time_point last, Clock::time_point now);
 
  private:
   int short_waits_ = 0;

@@ -44,9 +44,9 @@ bool ThreadExecutor::work_here() {
 }
 
 void ThreadExecutor::run() {
-  bool goes_on = true;
-  while (goes_on) {
-    goes_on = wait_for_work();
+  bool is_running = true;
+  while (is_running) {
+    is_running = wait_for_work();
     if (thrown_) std::rethrow_exception(thrown_);
     body_.work();
   }

@@ -103,13 +103,13 @@ bool UvLoop::take_over() {
 // Runs the loop while this thread owns it. Ownership is never released inside uv_run, since the other thread
 // has to call that.
 void UvLoop::drive() {
-  bool goes_on = true;
-  while (goes_on) {
+  bool is_running = true;
+  while (is_running) {
     run_iteration();
     const IterationWork work = work_for_executors();
     if (work == IterationWork::kTookLong && !take_over()) return;
     // Results of the executors are sent at once, by another turn; the loop waits only if there are none.
-    if (work == IterationWork::kNone) goes_on = wait_for_events();
+    if (work == IterationWork::kNone) is_running = wait_for_events();
   }
   context_.descriptors.remove(uv_backend_fd(&loop_));
   uv_loop_close(&loop_);
@@ -124,7 +124,7 @@ bool UvLoop::wait_for_events() {
   const bool waits = uv_backend_timeout(&loop_) != 0;
   const Deadline end = began + busy_poll_.timeout(began);
   // A loop that gathers has several writers, which need the processor.
-  if (waits && end > began && !gathers_ && delegate_.may_poll()) look_out(began, end);
+  if (waits && end > began && !gathers_ && delegate_.may_poll()) poll_until(began, end);
   // Says first and looks then, as `wake` does the other way round: one of the two sees the other.
   may_sleep_ = true;
   const bool is_woken = is_woken_;
@@ -133,20 +133,20 @@ bool UvLoop::wait_for_events() {
     uv_update_time(&loop_);
     run_jobs();
   }
-  const bool goes_on = uv_run(&loop_, is_woken ? UV_RUN_NOWAIT : UV_RUN_ONCE) != 0;
+  const bool is_running = uv_run(&loop_, is_woken ? UV_RUN_NOWAIT : UV_RUN_ONCE) != 0;
   may_sleep_ = false;
   busy_poll_.ended(now() - began);
-  return goes_on;
+  return is_running;
 }
 
-void UvLoop::look_out(Deadline began, Deadline end) {
+void UvLoop::poll_until(Deadline began, Deadline end) {
   pollfd events{uv_backend_fd(&loop_), POLLIN, 0};
   for (Deadline last = began; last < end && !is_woken_;) {
     if (::poll(&events, 1, 0) != 0) return;
     ::sched_yield();
-    const Deadline looked = now();
-    busy_poll_.looked(last, looked);
-    last = looked;
+    const Deadline polled = now();
+    busy_poll_.polled(last, polled);
+    last = polled;
   }
 }
 

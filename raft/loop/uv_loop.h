@@ -80,7 +80,7 @@ class UvLoop final : public EventLoop {
   void run_iteration();
   IterationWork work_for_executors();
   bool wait_for_events();
-  void look_out(Deadline began, Deadline end);
+  void poll_until(Deadline began, Deadline end);
   bool queue(Job job, bool may_wait);
   void wake();
   void woken();

@@ -34,10 +34,10 @@ void HandshakePolicy::set_identity(const Identity& identity, const std::string& 
   address_ = address;
 }
 
-std::optional<Place> HandshakePolicy::place_of(NodeId id) const {
-  if (id == identity_.node_id) return place_;
-  const auto found = places_.find(id);
-  return found == places_.end() ? std::nullopt : std::optional<Place>(found->second);
+std::optional<Placement> HandshakePolicy::placement_of(NodeId id) const {
+  if (id == identity_.node_id) return placement_;
+  const auto found = placements_.find(id);
+  return found == placements_.end() ? std::nullopt : std::optional<Placement>(found->second);
 }
 
 std::optional<bool> HandshakePolicy::grants_leases(NodeId id) const {
@@ -67,9 +67,9 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
   hello.boot_counter = identity_.boot_counter;
   hello.boot_nonce = identity_.boot_nonce;
   hello.address = address_;
-  hello.failure_domain = place_.failure_domain;
-  hello.weight = place_.weight;
-  hello.url = place_.url;
+  hello.failure_domain = placement_.failure_domain;
+  hello.weight = placement_.weight;
+  hello.url = placement_.url;
   if (identity_.node_id != 0 && peer_records_.speak) {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
@@ -198,7 +198,7 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
                              "a copy, end this one and " +
                              kJoinAnew};
   }
-  places_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
+  placements_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
   libraries_[hello.node_id] = {
       hello.boot_counter, hello.release.empty() ? kUnannouncedVersion : hello.release, hello.grants_leases};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
@@ -215,9 +215,9 @@ Status HandshakePolicy::judge_again(const net::Hello& hello) const {
 
 bool HandshakePolicy::is_outdated(const net::Hello& hello) const {
   const Boot known = newest(hello.instance);
-  const bool is_other_life =
+  const bool is_other_process =
       hello.boot_counter == known.counter && known.nonce != 0 && hello.boot_nonce != known.nonce;
-  return hello.boot_counter < known.counter || is_other_life;
+  return hello.boot_counter < known.counter || is_other_process;
 }
 
 bool HandshakePolicy::runs_elsewhere(const net::Hello& hello) const {

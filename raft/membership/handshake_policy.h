@@ -28,7 +28,7 @@
 namespace dqlite::raft {
 
 // Location of a member, as its user configured it.
-struct Place {
+struct Placement {
   std::string failure_domain;
   uint64_t weight = 0;
   std::string url{};
@@ -56,9 +56,9 @@ class HandshakePolicy {
   [[nodiscard]] const std::string& address() const { return address_; }
   void set_configuration(const Configuration& configuration) { configuration_ = configuration; }
 
-  void set_place(const Place& place) { place_ = place; }
+  void set_placement(const Placement& placement) { placement_ = placement; }
   // Location that a member reported since this process started, or this node's own.
-  [[nodiscard]] std::optional<Place> place_of(NodeId id) const;
+  [[nodiscard]] std::optional<Placement> placement_of(NodeId id) const;
   // True if the version that a member runs lends the write turn. Unset: not heard since this process started.
   [[nodiscard]] std::optional<bool> grants_leases(NodeId id) const;
   // Version of the library that a member runs. Empty if its newest known start has not greeted this process.
@@ -142,8 +142,8 @@ class HandshakePolicy {
   Worker& reader_;
   Identity identity_;
   std::string address_;
-  Place place_;
-  std::map<NodeId, Place> places_;
+  Placement placement_;
+  std::map<NodeId, Placement> placements_;
   std::map<NodeId, Library> libraries_;
   Configuration configuration_;
   std::function<bool(NodeId)> was_removed_;

@@ -6,7 +6,7 @@ namespace dqlite::raft {
 
 namespace {
 
-constexpr uint64_t kLookLastsMs = 3000;
+constexpr uint64_t kProbeLastsMs = 3000;
 constexpr uint64_t kJoinerReturnsMs = 5000;
 
 std::string in_seconds(uint64_t ms) {
@@ -23,7 +23,7 @@ void MemberReplacement::note_alive(const net::BootReport& report) {
 
 const Member* MemberReplacement::predecessor(const net::JoinRequest& request) const {
   const bool has_list = request.target.find(',') != std::string::npos;
-  if (!services_.look || !has_list || core_.configuration().find_instance(request.instance) != nullptr)
+  if (!services_.identify || !has_list || core_.configuration().find_instance(request.instance) != nullptr)
     return nullptr;
   for (const Member& member : core_.configuration().members) {
     if (member.address == request.address && member.id != core_.self()) return &member;
@@ -45,9 +45,9 @@ Status MemberReplacement::make_room(const Member& predecessor, const net::JoinRe
                              " ago: a new node takes its place when it has been silent for " +
                              in_seconds(services_.grace_ms)};
   }
-  const bool was_looked_at = address_ == request.address && now_ms_ < looked_at_ms_ + kLookLastsMs;
-  if (!was_looked_at) look_at(request.address);
-  if (!was_looked_at || instance_ != request.instance) {
+  const bool was_probed = address_ == request.address && now_ms_ < probed_at_ms_ + kProbeLastsMs;
+  if (!was_probed) probe(request.address);
+  if (!was_probed || instance_ != request.instance) {
     return {Code::kBusy,
             text(predecessor) + " has this address, and the leader does not reach this node there yet"};
   }
@@ -59,13 +59,13 @@ Status MemberReplacement::make_room(const Member& predecessor, const net::JoinRe
                  : removed.status();
 }
 
-void MemberReplacement::look_at(const std::string& address) {
+void MemberReplacement::probe(const std::string& address) {
   const Result<net::Address> where = net::parse_address(address);
   if (!where) return;
   address_ = address;
   instance_ = 0;
-  looked_at_ms_ = now_ms_;
-  services_.look(*where, [this, address](const Result<net::ProbeAnswer>& answer) {
+  probed_at_ms_ = now_ms_;
+  services_.identify(*where, [this, address](const Result<net::ProbeAnswer>& answer) {
     if (answer && answer->hello.node_id == 0 && address == address_) instance_ = answer->hello.instance;
   });
 }

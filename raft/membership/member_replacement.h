@@ -23,7 +23,7 @@ class MemberReplacement {
  public:
   struct Services {
     // Finds out which node is at an address. Unset: no member is ever replaced.
-    std::function<void(const net::Address&, net::Probes::Done)> look{};
+    std::function<void(const net::Address&, net::Probes::Done)> identify{};
     std::function<uint64_t(NodeId)> silent_ms{};     // how long this leader has heard nothing of it
     std::function<Status(NodeId)> may_go_without{};  // ok: the cluster can do without this voter
     uint64_t grace_ms = 0;
@@ -44,7 +44,7 @@ class MemberReplacement {
   [[nodiscard]] bool expects_joiner() const { return now_ms_ < joiner_due_ms_; }
 
  private:
-  void look_at(const std::string& address);
+  void probe(const std::string& address);
   [[nodiscard]] uint64_t silence(const Member& member) const;
 
   Core& core_;
@@ -56,7 +56,7 @@ class MemberReplacement {
   // Newest probe of an address.
   std::string address_;
   uint64_t instance_ = 0;  // node that answered; 0: none yet, or a member
-  uint64_t looked_at_ms_ = 0;
+  uint64_t probed_at_ms_ = 0;
 };
 
 }  // namespace dqlite::raft

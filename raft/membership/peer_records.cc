@@ -22,13 +22,13 @@ void PeerRecords::listen(const net::Hello& hello) {
   process->second = hello.boot_nonce;
   services_.core.hello_received(hello.node_id, hello.peer_record, is_new_process);
   if (hello.ended_start && services_.handshake.is_older_than(*hello.ended_start)) succeed(*hello.ended_start);
-  if (hello.peer_record && is_new_process) look_for_lost_majority(hello.node_id, *hello.peer_record);
-  if (hello.peer_record) look_for_other_history(hello, *hello.peer_record);
+  if (hello.peer_record && is_new_process) check_for_lost_majority(hello.node_id, *hello.peer_record);
+  if (hello.peer_record) check_for_other_history(hello, *hello.peer_record);
 }
 
 // Warns of a member whose history differs from this node's. That member fails as soon as this one's leader
 // writes to it, or this one does. The one that goes on has to show the reason, too.
-void PeerRecords::look_for_other_history(const net::Hello& hello, const PeerRecord& peer_record) {
+void PeerRecords::check_for_other_history(const net::Hello& hello, const PeerRecord& peer_record) {
   if (!services_.core.contradicts(peer_record)) return;
   lost_ = "member " + std::to_string(hello.node_id) + " at " + hello.address + " came with entry " +
           text(peer_record.committed.entry) +
@@ -49,7 +49,7 @@ void PeerRecords::renumber() {
 
 // Warns if most voters have lost an entry. What was committed when this process started must be in the logs
 // of a majority for ever.
-void PeerRecords::look_for_lost_majority(NodeId member, const PeerRecord& peer_record) {
+void PeerRecords::check_for_lost_majority(NodeId member, const PeerRecord& peer_record) {
   const Configuration& members = services_.core.committed_configuration();
   if (peer_record.last.index >= committed_at_start_ || !members.is_voter(member)) return;
   shorter_.insert(member);

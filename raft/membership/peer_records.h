@@ -56,8 +56,8 @@ class PeerRecords {
 
  private:
   void listen(const net::Hello& hello);
-  void look_for_lost_majority(NodeId member, const PeerRecord& peer_record);
-  void look_for_other_history(const net::Hello& hello, const PeerRecord& peer_record);
+  void check_for_lost_majority(NodeId member, const PeerRecord& peer_record);
+  void check_for_other_history(const net::Hello& hello, const PeerRecord& peer_record);
   void succeed(const net::MemberStart& ended);
   void renumber();
   void note_restored();

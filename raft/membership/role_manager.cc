@@ -59,9 +59,9 @@ MemberHealth RoleManager::describe(const PeerStatus& peer) {
   } else {
     answers_since_.erase(peer.member.id);
   }
-  const Place place = handshake_.place_of(peer.member.id).value_or(Place{});
-  member.failure_domain = place.failure_domain;
-  member.weight = place.weight;
+  const Placement placement = handshake_.placement_of(peer.member.id).value_or(Placement{});
+  member.failure_domain = placement.failure_domain;
+  member.weight = placement.weight;
   return member;
 }
 

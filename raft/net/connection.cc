@@ -123,7 +123,7 @@ void Connection::resolve(const Address& address, unsigned choice) {
 }
 
 void Connection::begin_connect(const sockaddr* address) {
-  place_ = numeric_address(*address);
+  remote_address_ = numeric_address(*address);
   std::memmove(&socket_address_, address,
                address->sa_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in));
   connect_request_.data = this;
@@ -223,14 +223,14 @@ void Connection::received(ByteView bytes) {
   if (bytes.size() < kSmallRead && received_bytes_ % kSmallRead < bytes.size())
     delay_acknowledgements(descriptor_);
   received_bytes_ += bytes.size();
-  if (is_turned_away_) return;
+  if (is_rejected_) return;
   if (asks_for_tls && offers_tls_) begin_tls(tls::SecureChannel::Side::kAcceptor);
   channel_ ? received_encrypted(bytes) : received_plain(bytes);
 }
 
 void Connection::received_plain(ByteView bytes) {
   if (!std::exchange(has_first_bytes_, true) && owner_ != nullptr) owner_->on_first_bytes(*this, bytes);
-  if (closing_ || is_turned_away_) return;
+  if (closing_ || is_rejected_) return;
   reader_.append(bytes);
   deliver_frames();
 }

@@ -97,7 +97,7 @@ class Connection {
   [[nodiscard]] const tls::Peer* peer() const;
   // The numeric address to which it connects; empty while a name is looked up, and for an accepted
   // connection.
-  [[nodiscard]] const Address& place() const { return place_; }
+  [[nodiscard]] const Address& remote_address() const { return remote_address_; }
 
  private:
   struct WriteRequest;
@@ -142,7 +142,7 @@ class Connection {
   bool was_connected_ = false;  // the owner was told
   bool is_open_ = false;        // the socket is connected
   bool is_paused_ = false;
-  bool is_turned_away_ = false;
+  bool is_rejected_ = false;
   bool has_first_bytes_ = false;
   bool closing_ = false;
   bool close_when_sent_ = false;
@@ -157,8 +157,8 @@ class Connection {
   bool is_resolving_ = false;
   uint64_t began_ms_ = 0;
   std::string peer_text_;
-  Address place_;
-  sockaddr_storage socket_address_{};  // of `place_`
+  Address remote_address_;
+  sockaddr_storage socket_address_{};  // of `remote_address_`
 };
 
 }  // namespace dqlite::raft::net

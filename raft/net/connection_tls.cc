@@ -107,7 +107,7 @@ void Connection::flush_encrypted() {
 
 // A socket that is closed with unread bytes is reset, and the other side may lose the answer with it.
 void Connection::reject(Bytes answer) {
-  is_turned_away_ = true;
+  is_rejected_ = true;
   channel_.reset();
   std::vector<Bytes> wire;
   wire.push_back(std::move(answer));

@@ -11,22 +11,22 @@
 namespace dqlite::raft::net {
 
 enum class FoundingWish : uint8_t {
-  kLook = 1,     // asks who the node is; changes nothing
-  kPromise = 2,  // asks it to promise that it founds no cluster and follows the sender
-  kForce = 3,    // as kPromise, after a user's decision to go on without the machines that do not answer
+  kIdentify = 1,  // asks who the node is; changes nothing
+  kPromise = 2,   // asks it to promise that it founds no cluster and follows the sender
+  kForce = 3,     // as kPromise, after a user's decision to go on without the machines that do not answer
 };
 
 // A question to another new node.
 struct FoundingRequest {
   static constexpr FrameType kType = FrameType::kFoundingRequest;
   static constexpr const char* kName = "question about founding a cluster";
-  FoundingWish wish = FoundingWish::kLook;
+  FoundingWish wish = FoundingWish::kIdentify;
   uint64_t instance = 0;
   std::string address;  // the sender's
   std::string list;     // the sender's machines, as net::text writes them
   static void fields(auto& m, auto& each) {
     each(m.wish, m.instance, m.address, m.list);
-    each.require(m.wish >= FoundingWish::kLook && m.wish <= FoundingWish::kForce && m.instance != 0);
+    each.require(m.wish >= FoundingWish::kIdentify && m.wish <= FoundingWish::kForce && m.instance != 0);
   }
 };
 

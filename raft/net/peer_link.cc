@@ -81,16 +81,16 @@ void PeerLink::begin() {
 }
 
 void PeerLink::note_address(const Connection& connection) {
-  if (!connection.place().host.empty()) tried_at_ = connection.place();
+  if (!connection.remote_address().host.empty()) tried_at_ = connection.remote_address();
 }
 
 std::vector<Address> PeerLink::lost_at() const {
   const Code code = last_failure_.code();
   if (code != Code::kIo && code != Code::kTimeout && code != Code::kNoQuorum) return {};
-  std::vector<Address> places;
-  if (!found_at_.host.empty()) places.push_back(found_at_);
-  if (!tried_at_.host.empty() && tried_at_ != found_at_) places.push_back(tried_at_);
-  return places;
+  std::vector<Address> addresses;
+  if (!found_at_.host.empty()) addresses.push_back(found_at_);
+  if (!tried_at_.host.empty() && tried_at_ != found_at_) addresses.push_back(tried_at_);
+  return addresses;
 }
 
 void PeerLink::lose(const Status& why) {
@@ -142,7 +142,7 @@ void PeerLink::become_ready() {
   attempts_--;  // the next attempt takes the same one of a name's addresses
   backoff_ms_ = 0;
   last_failure_ = Status::ok();
-  found_at_ = connection_->place();
+  found_at_ = connection_->remote_address();
   shown_generation_ = offered_generation_;
   delegate_.note_key(peer_, connection_->peer());
   connection_->set_max_body(kMaxFrameBody);

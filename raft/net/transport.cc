@@ -276,7 +276,7 @@ void Transport::tick() {
 std::vector<std::pair<NodeId, Address>> Transport::lost_peers() const {
   std::vector<std::pair<NodeId, Address>> lost;
   for (const auto& [peer, link] : links_) {
-    for (const Address& place : link->lost_at()) lost.emplace_back(peer, place);
+    for (const Address& address : link->lost_at()) lost.emplace_back(peer, address);
   }
   return lost;
 }

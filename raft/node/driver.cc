@@ -54,7 +54,7 @@ void Driver::post_periodic_jobs() {
   periodic_due_in_ms_ = kPeriodicJobIntervalMs;
   runs_periodic_jobs_ = true;
   parts_.reader.post([this, &options] {
-    if (options.security.keyring) options.security.keyring->look();
+    if (options.security.keyring) options.security.keyring->check_files();
     if (options.each_second) options.each_second();
     loop_.post([this] { runs_periodic_jobs_ = false; });
   });

@@ -63,7 +63,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void recover(bool force, const NewClusterCompletion& completion);
   void set_corruption(const std::string& reason);
   void set_weight(uint64_t weight) {
-    handshake_.set_place({parts_.options.failure_domain, weight, parts_.options.url});
+    handshake_.set_placement({parts_.options.failure_domain, weight, parts_.options.url});
   }
   void shut_down();
   // Called when every thread of the node has ended.

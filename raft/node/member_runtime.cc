@@ -22,8 +22,8 @@ constexpr size_t kMaxApplierBacklog = 64 << 20;
 
 // Times for a member in doubt, in shortest election time-outs: how long it leaves it to others to lead, and
 // how often it tries to hand leadership over. No member can write during such an attempt.
-constexpr int kCorruptTimeoutFactor = 20;
-constexpr int kDoubtfulRetry = 60;
+constexpr int kLongestWithoutLeader = 20;
+constexpr int kHandOverRetryFactor = 60;
 
 // Times in shortest election time-outs: for which the applier may finish nothing, and for which a member may be
 // unfit to lead before it hands over. Shorter ones would move leadership for a large transaction, or for space
@@ -86,7 +86,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
           services.options.log_tail_bytes, [this] { return sender_.pinned(); },
           [this] { return has_followers(); }),
       replacement_(core_, services.handshake,
-                   {services.look, [this](NodeId id) { return role_manager_.silent_ms(id); },
+                   {services.identify, [this](NodeId id) { return role_manager_.silent_ms(id); },
                     [this](NodeId id) { return membership_handler_.check_majority_without(id); },
                     services.options.roles.grace_ms, static_cast<uint64_t>(services.options.tick_ms)}),
       handler_(core_, services.network, identity.cluster_id, &replacement_),
@@ -200,7 +200,7 @@ void MemberRuntime::admit_waiting() {
 }
 
 void MemberRuntime::propose_to_core(Origin origin, Proposal proposal) {
-  proposal.id = origin.ticket != 0 ? kTicketBit | origin.ticket : origin.machine_id;
+  proposal.id = origin.ticket != 0 ? kTicketBit | origin.ticket : origin.proposal_id;
   core_.propose(std::move(proposal));
 }
 
@@ -253,7 +253,7 @@ void MemberRuntime::tick() {
   replacement_.tick();
   quorum_probe_.tick();
   peer_records_.tick();
-  look_for_removal();
+  check_for_removal();
   if (space_.tick()) compactor_.ask();
   watch_progress();
   give_way();
@@ -422,7 +422,7 @@ void MemberRuntime::handle_boot_report(NodeId from, const net::BootReport& repor
 
 // Finds out whether this member was removed while it was away: any member that it greets says so. A member
 // without a vote greets nobody by itself, so it is made to.
-void MemberRuntime::look_for_removal() {
+void MemberRuntime::check_for_removal() {
   if (removed_) return;
   leaderless_ticks_ = core_.leader() == 0 ? leaderless_ticks_ + 1 : 0;
   // A member without a vote does not look for the next leader, which may look for it at an old address [C3].
@@ -432,10 +432,10 @@ void MemberRuntime::look_for_removal() {
   // learn it only from this member's, which must come before they have waited an election time-out [A13].
   const int timeout = services_.options.election_ticks;
   const bool warns = silent_ticks_ > timeout / 3 && silent_ticks_ < timeout;
-  const bool greets = warns || is_due(leaderless_ticks_) || is_due(silent_ticks_);
+  const bool sends_hellos = warns || is_due(leaderless_ticks_) || is_due(silent_ticks_);
   for (const Member& member : core_.configuration().members) {
     if (services_.network.link_failure(member.id).code() == Code::kNotFound) return become_removed();
-    if (greets) services_.network.wake(member.id);
+    if (sends_hellos) services_.network.wake(member.id);
   }
 }
 
@@ -472,11 +472,11 @@ void MemberRuntime::give_way() {
   const bool is_unfit = unfit_ticks_ > kLongestUnfit * services_.options.election_ticks;
   const bool gives_way = (!corruption_.empty() || is_unfit || space_.is_lasting()) && has_others;
   unled_ticks_ = gives_way && !hears_leader() ? unled_ticks_ + 1 : 0;
-  const bool nobody_leads = unled_ticks_ > kCorruptTimeoutFactor * services_.options.election_ticks;
+  const bool nobody_leads = unled_ticks_ > kLongestWithoutLeader * services_.options.election_ticks;
   core_.set_may_campaign(!removed_ && (!gives_way || nobody_leads));
   if (!gives_way) hands_over_at_ = 0;
   if (!gives_way || core_.role() != Role::kLeader || ticks_ < hands_over_at_) return;
-  hands_over_at_ = ticks_ + kDoubtfulRetry * services_.options.election_ticks;
+  hands_over_at_ = ticks_ + kHandOverRetryFactor * services_.options.election_ticks;
   membership_handler_.hand_over();
 }
 

@@ -52,7 +52,7 @@ struct MemberServices {
   std::function<void(const Status&)> poison;
   std::function<void()> removed;             // this node learned that the cluster removed it
   std::function<void(uint64_t)> renumber{};  // gives this start of the node that number
-  std::function<void(const net::Address&, net::Probes::Done)> look{};  // see MemberReplacement
+  std::function<void(const net::Address&, net::Probes::Done)> identify{};  // see MemberReplacement
 };
 
 class MemberRuntime {
@@ -146,7 +146,7 @@ class MemberRuntime {
   void tell_core_applied();
   void process(Output& output);
   void process_configuration();
-  void look_for_removal();
+  void check_for_removal();
   void watch_progress();
   void give_way();
   [[nodiscard]] bool hears_leader() const;

@@ -161,10 +161,10 @@ void MemberRuntime::fill(NodeStatus& status) const {
     member.boot_counter = services_.handshake.boot_counter_of(peer.member.instance);
     const int ticks = peer.ticks_since_contact;
     if (ticks >= 0) member.last_contact_ms = static_cast<int64_t>(ticks) * services_.options.tick_ms;
-    if (const std::optional<Place> place = services_.handshake.place_of(peer.member.id)) {
-      member.failure_domain = place->failure_domain;
-      member.weight = place->weight;
-      member.url = place->url;
+    if (const std::optional<Placement> placement = services_.handshake.placement_of(peer.member.id)) {
+      member.failure_domain = placement->failure_domain;
+      member.weight = placement->weight;
+      member.url = placement->url;
     }
     member.grants_leases = services_.handshake.grants_leases(peer.member.id);
     member.version = services_.handshake.version_of(peer.member);

@@ -362,8 +362,8 @@ Status RealNode::found_without_missing(Deadline deadline) {
 }
 
 void RealNode::set_discovery_addresses(const std::string& addresses) {
-  Result<net::Addresses> places = net::parse_address_list(addresses);
-  if (places) driver_.loop().post([this, where = *places] { driver_.discovery().set_addresses(where); });
+  Result<net::Addresses> parsed = net::parse_address_list(addresses);
+  if (parsed) driver_.loop().post([this, where = *parsed] { driver_.discovery().set_addresses(where); });
 }
 
 Result<MemberAnswer> RealNode::change_members(const MemberChange& change, Deadline deadline) {

@@ -79,9 +79,9 @@ Status Applier::apply_one(const Entry& entry) {
                                 std::to_string(applied_)};
   }
   const std::optional<Origin> own = decide(entry);
-  const bool is_machines = own && own->ticket == 0;
-  Status applied =
-      state_machine_.apply(entry, is_machines ? std::optional<ProposalId>(own->machine_id) : std::nullopt);
+  const bool is_of_state_machine = own && own->ticket == 0;
+  Status applied = state_machine_.apply(
+      entry, is_of_state_machine ? std::optional<ProposalId>(own->proposal_id) : std::nullopt);
   if (!applied) return applied.in("applying entry " + std::to_string(entry.index));
   applied_ = entry.index;
   if (gaining_ && entry.index == gaining_->noop) {
@@ -161,7 +161,7 @@ void Applier::drop(Origin origin, const Status& reason) {
   if (origin.ticket != 0) {
     events_.ticket_decided(origin.ticket, reason);
   } else {
-    state_machine_.proposal_dropped(origin.machine_id, reason);
+    state_machine_.proposal_dropped(origin.proposal_id, reason);
   }
 }
 

@@ -31,7 +31,7 @@ namespace dqlite::raft {
 // Origin of a proposal, which learns its fate: the state machine, by its own id, or the node itself, by a
 // ticket.
 struct Origin {
-  ProposalId machine_id = 0;
+  ProposalId proposal_id = 0;
   uint64_t ticket = 0;  // 0: the state machine's
 };
 

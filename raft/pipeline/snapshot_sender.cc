@@ -55,7 +55,7 @@ void SnapshotSender::begin(NodeId peer) {
 // False if this node no longer leads the stream's term. The core may have been told of a newer term in this
 // very turn, whose end brings `cancel_all`. Until then a chunk would claim that this node leads the newer
 // term, and its receiver would know of two leaders.
-bool SnapshotSender::may_go_on(const Stream& stream) const {
+bool SnapshotSender::may_continue(const Stream& stream) const {
   return core_.role() == Role::kLeader && core_.term() == stream.term;
 }
 
@@ -65,7 +65,7 @@ void SnapshotSender::opened(uint64_t id, std::shared_ptr<SnapshotSource> source,
   if (!status || core_.was_removed(found->second.peer)) return finish(found, false);
   Stream& stream = found->second;
   stream.source = std::move(source);
-  if (!may_go_on(stream)) return;
+  if (!may_continue(stream)) return;
   Result<LogStart> start = core_.log_start_at(stream.source->last().index);
   if (!start) return finish(found, false);
   stream.start = std::move(*start);
@@ -103,7 +103,7 @@ void SnapshotSender::piece_read(uint64_t id, uint64_t offset, Result<Bytes> piec
   if (found == streams_.end()) return;
   Stream& stream = found->second;
   stream.reading.pop_front();
-  if (!may_go_on(stream)) return;
+  if (!may_continue(stream)) return;
   if (!piece) return finish(found, false);
   if (offset != stream.next) return pump(id, stream);  // the receiver asked for another one
   // An empty stream has one piece, after which `next` is 1.

@@ -32,19 +32,19 @@ Status repair_interrupted_install(Disk& disk, const NodeOptions& options, Log& l
 // what it holds already [A5]. If the log is damaged, the state machine may stand beyond its end.
 Status check_agreement(const Log& log, EntryId durable, bool is_damaged) {
   const EntryId start = log.start().last;
-  const std::string stands = "the databases stand at entry " + std::to_string(durable.index) + " (term " +
-                             std::to_string(durable.term) + ")";
+  const std::string position = "the databases stand at entry " + std::to_string(durable.index) + " (term " +
+                               std::to_string(durable.term) + ")";
   if (durable.index != 0 && durable.index < start.index) {
-    return {Code::kCorrupt, stands + ", but the log begins behind entry " + std::to_string(start.index) +
+    return {Code::kCorrupt, position + ", but the log begins behind entry " + std::to_string(start.index) +
                                 ": a database was replaced by an older one; " + kJoinAnew};
   }
   if (is_damaged) return Status::ok();
   if (durable.index > log.last_index()) {
-    return {Code::kCorrupt, stands + ", but the log ends at entry " + std::to_string(log.last_index()) +
+    return {Code::kCorrupt, position + ", but the log ends at entry " + std::to_string(log.last_index()) +
                                 ": the log was replaced by an older one; " + kJoinAnew};
   }
   if (durable.index > 0 && log.term_at(durable.index) != durable.term) {
-    return {Code::kCorrupt, stands + ", but the log's entry there has term " +
+    return {Code::kCorrupt, position + ", but the log's entry there has term " +
                                 std::to_string(log.term_at(durable.index)) +
                                 ": log and databases are of different histories"};
   }

@@ -50,7 +50,7 @@ bool Keyring::is_up_to_date() const {
 }
 
 // Content that was refused is read again at each look: the reason may have been a lack of descriptors.
-void Keyring::look() {
+void Keyring::check_files() {
   const std::string stamp = stamp_of_files(path_);
   if (std::exchange(seen_stamp_, stamp) != stamp) return;
   if (stamp == taken_stamp_) return set_refusal("");

@@ -1,9 +1,9 @@
 // The credentials at a path, as they change while a node runs.
 //
-// `look` compares device, inode, size and time of the files, through symbolic links, since Kubernetes swaps
+// `check_files` compares device, inode, size and time of the files, through symbolic links, since Kubernetes swaps
 // one. Changed content is taken when it has stood still for one look, and only whole: if anything is wrong
 // with it, the old credentials go on and `warning` says why. Any thread; only `open`, `is_up_to_date` and
-// `look` block on the disk, and one thread at a time calls `look`.
+// `check_files` block on the disk, and one thread at a time calls `check_files`.
 #pragma once
 
 #include <atomic>
@@ -28,11 +28,11 @@ class Keyring {
   // Says what is wrong with the files or the certificate; empty if nothing is.
   [[nodiscard]] std::string warning(time_t now) const;
 
-  // True if the files are those that were read. Blocks on the disk; not beside `look`.
+  // True if the files are those that were read. Blocks on the disk; not beside `check_files`.
   [[nodiscard]] bool is_up_to_date() const;
 
   // To be called once a second.
-  void look();
+  void check_files();
 
  private:
   Keyring(std::string path, Credentials::Use use) : path_(std::move(path)), use_(use) {}

@@ -231,7 +231,7 @@ mutation("a batch tells the commit of what a later part replaces", APPEND,
          "    if (record.type == RecordType::kTruncate) durable = std::min(durable, record.index - 1);\n", "")
 mutation("a failed write does not poison the log", APPEND,
          'return status ? status : poison(status.in("writing the log"));', "return status;")
-mutation("an append that found no space begins anew", APPEND, "  if (state_->unfinished) return state_->go_on(call);\n", "")
+mutation("an append that found no space begins anew", APPEND, "  if (state_->unfinished) return state_->write_unfinished(call);\n", "")
 mutation("term and vote are not saved", APPEND,
          "if (Status status = save_hard_state(*work.hard_state); !status) {", "if (Status status; !status) {")
 mutation("the log takes a vote back", APPEND,
@@ -313,8 +313,8 @@ GREETER = "raft/membership/handshake_policy.cc"
 mutation("a member of another cluster is welcome", GREETER,
          "if (hello.cluster_id == identity_.cluster_id) return Status::ok();", "return Status::ok();")
 mutation("another directory may take a member's id", GREETER, "member != nullptr && member->instance != hello.instance", "member == nullptr && false")
-mutation("a directory restored from a backup is welcome", GREETER, "hello.boot_counter < known.counter || is_other_life", "is_other_life")
-mutation("two copies of one directory are welcome", GREETER, "hello.boot_counter < known.counter || is_other_life", "hello.boot_counter < known.counter")
+mutation("a directory restored from a backup is welcome", GREETER, "hello.boot_counter < known.counter || is_other_process", "is_other_process")
+mutation("two copies of one directory are welcome", GREETER, "hello.boot_counter < known.counter || is_other_process", "hello.boot_counter < known.counter")
 mutation("a copy of a running node's directory is welcome", GREETER, "if (runs_elsewhere(hello)) {", "if (false) {")
 mutation("what others know of a member's starts is not believed", GREETER,
          "((is_newer || names_it) && (from_leader", "(names_it && (from_leader")

@@ -48,7 +48,7 @@ class FoundingWorld {
         std::make_unique<Founding>(machine.disk.instance, machine.address, machine.disk.promise);
     machine.places = machine.list;
     std::vector<std::string> addresses;
-    for (size_t place : machine.places) addresses.push_back(machines_[place].address);
+    for (size_t position : machine.places) addresses.push_back(machines_[position].address);
     machine.founding->set_list(addresses, 2);
     if (machine.disk.cluster == 0) ask(at);
   }
@@ -136,13 +136,13 @@ class FoundingWorld {
     const std::vector<Founding::Question> questions = founding.begin_round();
     const uint64_t round = founding.round();
     for (const Founding::Question& question : questions) {
-      const size_t place = question.place;
-      const size_t to = machines_[at].places[place];
+      const size_t position = question.position;
+      const size_t to = machines_[at].places[position];
       deliver(at, to, [this, at, to, round, question, generation = machines_[at].generation] {
         respond(at, to, generation, round, question);
       });
-      later(at, kAnswerTimeoutMs, [this, at, round, place] {
-        heard(at, round, place, {Sighting::Kind::kSilent, "no answer"});
+      later(at, kAnswerTimeoutMs, [this, at, round, position] {
+        heard(at, round, position, {Sighting::Kind::kSilent, "no answer"});
       });
     }
     if (questions.empty()) start_next_round(at);
@@ -163,19 +163,19 @@ class FoundingWorld {
       promise = answer.promise;
       if (promise) disk_ms = delay();
     }
-    const size_t place = question.place;
-    later(self, disk_ms, [this, self, asker, generation, round, place, seen, promise] {
+    const size_t position = question.position;
+    later(self, disk_ms, [this, self, asker, generation, round, position, seen, promise] {
       if (promise) machines_[self].disk.promise = *promise;
-      deliver(self, asker, [this, asker, generation, round, place, seen] {
-        if (machines_[asker].generation == generation) heard(asker, round, place, seen);
+      deliver(self, asker, [this, asker, generation, round, position, seen] {
+        if (machines_[asker].generation == generation) heard(asker, round, position, seen);
       });
     });
   }
 
-  void heard(size_t at, uint64_t round, size_t place, const Sighting& sighting) {
+  void heard(size_t at, uint64_t round, size_t position, const Sighting& sighting) {
     Founding& founding = *machines_[at].founding;
     if (machines_[at].disk.cluster != 0 || round != founding.round() || founding.is_round_over()) return;
-    founding.heard(round, place, sighting);
+    founding.heard(round, position, sighting);
     if (founding.is_round_over()) start_next_round(at);
   }
 
@@ -188,7 +188,7 @@ class FoundingWorld {
       case Founding::Step::Kind::kWait:
         return later(at, 100 + random_.below(200), [this, at] { ask(at); });
       case Founding::Step::Kind::kJoin:
-        return join(at, step.place);
+        return join(at, step.position);
       case Founding::Step::Kind::kFound:
         // A crash before the write leaves a node that is new.
         return later(at, delay(), [this, at] { machines_[at].disk.cluster = ++founded_; });
@@ -213,8 +213,8 @@ class FoundingWorld {
     });
   }
 
-  void join(size_t at, size_t place) {
-    const size_t member = machines_[at].places[place];
+  void join(size_t at, size_t position) {
+    const size_t member = machines_[at].places[position];
     const auto ended = std::make_shared<bool>(false);
     deliver(at, member, [this, at, member, ended, generation = machines_[at].generation] {
       const uint64_t cluster = machines_[member].disk.cluster;

@@ -20,7 +20,7 @@ TEST_GROUP(AddressClaims) {
   }
 };
 
-TEST(AddressClaims, whoever_looks_for_a_member_is_named_once_and_in_order) {
+TEST(AddressClaims, whoever_expects_a_member_is_named_once_and_in_order) {
   CHECK_FALSE(claims.is_claimed(0));
   hear(5, 1, "db3:9001", 100);
   hear(5, 1, "db2:9001", 150);
@@ -46,14 +46,14 @@ TEST(AddressClaims, of_two_clusters_the_newest_is_named) {
   STRCMP_CONTAINS("there from old7:9001, but", claims.refusal("db1:9001", false).c_str());
 }
 
-TEST(AddressClaims, who_looks_for_nobody_here_claims_nothing) {
+TEST(AddressClaims, who_expects_nobody_here_claims_nothing) {
   hear(0, 1, "db2:9001", 0);  // a node that joins
   hear(5, 0, "db2:9001", 0);  // a member that asks at all addresses
   hear(5, 1, "db2", 0);       // an address without a port
   CHECK_FALSE(claims.is_claimed(0));
 }
 
-TEST(AddressClaims, strangers_cannot_make_the_sentence_long) {
+TEST(AddressClaims, outsiders_cannot_make_the_message_long) {
   for (int i = 0; i < 1000; i++) hear(5, 1, "db" + std::to_string(i) + ":9001", 0);
   CHECK(claims.refusal("db1:9001", false).size() < 2000);
 }

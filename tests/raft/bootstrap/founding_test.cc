@@ -51,7 +51,7 @@ TEST_GROUP(Founding) {
     CHECK(founding.is_round_over());
     return founding.next().kind;
   }
-  Step look() {
+  Step measure() {
     return round(new_node(30, "a:1"), new_node(40, "c:1"));
   }
   FoundingCode asked(uint64_t instance, const char* address, FoundingWish wish = FoundingWish::kPromise,
@@ -61,15 +61,15 @@ TEST_GROUP(Founding) {
 };
 
 TEST(Founding, it_founds_when_all_others_have_promised_in_one_round) {
-  CHECK(look() == Step::kContinue);
+  CHECK(measure() == Step::kContinue);
   const Founding::Sighting promised = new_node(30, "a:1", FoundingCode::kPromised);
   CHECK(round(promised, new_node(40, "c:1", FoundingCode::kBound)) == Step::kWait);
   STRCMP_CONTAINS("promise of c:1", founding.problem().c_str());
-  CHECK(look() == Step::kContinue);
+  CHECK(measure() == Step::kContinue);
   CHECK(round(promised, silent()) == Step::kWait);
-  CHECK(look() == Step::kContinue);
+  CHECK(measure() == Step::kContinue);
   CHECK(round(promised, new_node(41, "c:1", FoundingCode::kPromised)) == Step::kWait);  // another node
-  CHECK(look() == Step::kContinue);
+  CHECK(measure() == Step::kContinue);
   CHECK(round(promised, new_node(40, "c:1", FoundingCode::kPromised)) == Step::kFound);
   CHECK(asked(10, "a:1") == FoundingCode::kFounding);
 }
@@ -113,7 +113,7 @@ TEST(Founding, copies_of_one_directory_found_nothing_also_by_force) {
     STRCMP_CONTAINS("the nodes at a:1 and c:1 have the same identity", founding.problem().c_str());
     founding.force();
   }
-  CHECK(look() == Step::kContinue);
+  CHECK(measure() == Step::kContinue);
 }
 
 TEST(Founding, a_member_is_joined_and_two_clusters_are_not_chosen_from) {
@@ -129,7 +129,7 @@ TEST(Founding, a_member_is_joined_and_two_clusters_are_not_chosen_from) {
   STRCMP_CONTAINS("belong to different clusters", founding.problem().c_str());
 }
 
-TEST(Founding, a_promise_binds_to_one_node_also_in_the_next_life) {
+TEST(Founding, a_promise_binds_to_one_node_also_after_a_restart) {
   CHECK(asked(30, "a:1") == FoundingCode::kPromised);
   CHECK(asked(40, "c:1") == FoundingCode::kBound);
   CHECK(asked(30, "a:1") == FoundingCode::kPromised);
@@ -139,7 +139,7 @@ TEST(Founding, a_promise_binds_to_one_node_also_in_the_next_life) {
 }
 
 TEST(Founding, who_promises_gives_up_its_own_round) {
-  CHECK(look() == Step::kContinue);
+  CHECK(measure() == Step::kContinue);
   founding.begin_round();
   CHECK(asked(30, "a:1") == FoundingCode::kRival);  // node 30 comes later in the order
   CHECK(asked(10, "a:1") == FoundingCode::kPromised);
@@ -158,7 +158,7 @@ TEST(Founding, a_promise_ends_when_its_owner_is_seen_not_to_count_on_it) {
   Founding::Sighting seeking = new_node(30, "a:1");
   seeking.reply.seeks = true;
   CHECK(round(seeking, new_node(40, "c:1")) == Step::kWait);
-  CHECK(look() == Step::kContinue);
+  CHECK(measure() == Step::kContinue);
 }
 
 TEST(Founding, a_promise_ends_when_another_new_node_is_at_its_owners_address) {
@@ -176,7 +176,7 @@ TEST(Founding, by_force_those_that_answer_are_enough) {
   CHECK(founding.next().kind == Step::kFound);
 }
 
-TEST(Founding, force_voids_no_promise_to_a_node_that_started_during_the_look_that_missed_it) {
+TEST(Founding, force_voids_no_promise_to_a_node_that_started_during_the_round_that_missed_it) {
   founding.force();
   founding.begin_round();
   founding.heard(founding.round(), 0, silent());
@@ -190,7 +190,7 @@ TEST(Founding, force_voids_no_promise_to_a_node_that_started_during_the_look_tha
   CHECK(round(silent(), new_node(40, "c:1")) == Step::kContinue);
 }
 
-TEST(Founding, force_voids_no_promise_that_is_newer_than_the_last_look) {
+TEST(Founding, force_voids_no_promise_that_is_newer_than_the_last_round) {
   CHECK(round(silent(), new_node(40, "c:1")) == Step::kWait);
   CHECK(asked(30, "a:1") == FoundingCode::kPromised);
   CHECK(asked(40, "c:1", FoundingWish::kForce) == FoundingCode::kBound);

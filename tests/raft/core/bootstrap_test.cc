@@ -49,7 +49,7 @@ TEST(Bootstrap, bootstrap_is_refused_on_a_log_that_is_not_new) {
   CHECK(first.core->bootstrap(0, "here:1").code() == Code::kInvalid);
 }
 
-TEST(Bootstrap, C2_a_member_that_goes_on_alone_keeps_its_tail_in_a_new_term) {
+TEST(Bootstrap, C2_a_member_that_continues_alone_keeps_its_tail_in_a_new_term) {
   Cluster cluster(3, kBase);
   cluster.elect(1);
   cluster.cut(1, 3);
@@ -76,13 +76,13 @@ TEST(Bootstrap, C2_a_member_that_goes_on_alone_keeps_its_tail_in_a_new_term) {
   CHECK(cluster.core(2).check_invariants().is_ok());
 }
 
-TEST(Bootstrap, C2_who_leads_or_has_no_state_of_its_own_does_not_go_on_alone) {
+TEST(Bootstrap, C2_who_leads_or_has_no_state_of_its_own_does_not_continue_alone) {
   Cluster cluster(3, kBase);
   cluster.elect(1);
   CHECK(cluster.core(1).force_new_cluster(101, "here:1").status().code() == Code::kRefused);
   TestMember& blank = cluster.add_blank(9);
   CHECK(blank.core->force_new_cluster(909, "here:9").status().code() == Code::kRefused);
-  cluster.member(3).disk.rot(kBase + 1);
+  cluster.member(3).disk.corrupt(kBase + 1);
   cluster.restart(3);
   CHECK(cluster.core(3).is_vote_suspended());
   CHECK(cluster.core(3).force_new_cluster(303, "here:3").status().code() == Code::kBusy);

@@ -16,7 +16,7 @@ struct DamagedAcknowledgement : Cluster {
     settle();
     CHECK_EQUAL(committed.index, core(1).commit_index());
     crash(3);
-    member(3).disk.rot(committed.index);
+    member(3).disk.corrupt(committed.index);
   }
   EntryId committed;
 };
@@ -62,7 +62,8 @@ TEST(DamagedMember, C4_D3_a_damaged_member_makes_a_leader_of_before_step_down_an
   CHECK(cluster.core(3).last().term > before);
 }
 
-TEST(DamagedMember, D3_a_damaged_member_stays_mute_through_a_restart_in_the_middle_of_its_repair) {
+TEST(DamagedMember,
+     D3_a_damaged_member_keeps_its_vote_suspended_through_a_restart_in_the_middle_of_its_repair) {
   DamagedAcknowledgement cluster;
   cluster.heal();
   cluster.restart(3);
@@ -77,7 +78,7 @@ TEST(DamagedMember, D3_a_damaged_member_does_not_campaign_when_it_is_asked_to_or
   Cluster cluster(3);
   cluster.elect(1);
   cluster.crash(3);
-  cluster.member(3).disk.rot(1);
+  cluster.member(3).disk.corrupt(1);
   cluster.restart(3);
   const Term term = cluster.core(3).term();
   cluster.deliver({1, 3, term, TimeoutNow{}});
@@ -87,7 +88,7 @@ TEST(DamagedMember, D3_a_damaged_member_does_not_campaign_when_it_is_asked_to_or
   Cluster alone(1);
   alone.elect(1);
   alone.crash(1);
-  alone.member(1).disk.rot(1);
+  alone.member(1).disk.corrupt(1);
   alone.restart(1);
   alone.tick_all(100);
   CHECK_EQUAL(0, alone.leader());

@@ -354,7 +354,7 @@ TEST(Election, R15_a_leader_with_a_hung_disk_falls_silent_and_another_one_leads)
   CHECK(cluster.core(1).role() != Role::kLeader);
 }
 
-TEST(Election, R15_a_leader_whose_disk_takes_longer_than_an_election_goes_on) {
+TEST(Election, R15_a_leader_whose_disk_takes_longer_than_an_election_continues) {
   Cluster cluster(3);
   cluster.set_options([](CoreOptions& options) { options.disk_timeout_ticks = 100; });
   cluster.elect(1);
@@ -382,7 +382,7 @@ TEST(Election, C13_a_leader_that_commits_nothing_steps_down) {
   CHECK(cluster.core(1).role() != Role::kLeader || cluster.core(1).term() > term);
 }
 
-TEST(Election, C13_a_leader_whose_followers_store_a_little_from_time_to_time_goes_on) {
+TEST(Election, C13_a_leader_whose_followers_store_a_little_from_time_to_time_continues) {
   Cluster cluster(3);
   cluster.elect(1);
   const Term term = cluster.core(1).term();

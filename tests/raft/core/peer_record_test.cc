@@ -147,7 +147,7 @@ TEST(PeerRecord, A13_a_member_from_another_history_is_told_from_one_that_lags_or
 
 // If all members were set back to different moments and start one after another, a term could otherwise be
 // used twice.
-TEST(PeerRecord, A13_the_first_campaign_of_a_life_leaves_terms_out) {
+TEST(PeerRecord, A13_the_first_campaign_of_a_process_leaves_terms_out) {
   Cluster cluster(3);
   cluster.member(1).options.skipped_terms = 7;
   cluster.restart(1);

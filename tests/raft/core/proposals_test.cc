@@ -45,7 +45,7 @@ TEST(Proposals, a_content_that_depends_on_nothing_is_accepted_in_any_term) {
   CHECK_EQUAL(2, cluster.member(1).proposals.front().entry.index);
 }
 
-TEST(Proposals, A1_each_entry_of_a_stream_stands_on_the_one_before) {
+TEST(Proposals, A1_each_entry_of_a_stream_depends_on_the_one_before) {
   Pipeline p(1);
   p.cluster.settle();
   CHECK(p.propose({0, 0}).is_ok());
@@ -125,7 +125,7 @@ TEST(Proposals, A1_ii_after_one_refusal_everything_built_on_it_is_refused) {
   CHECK(propose(e12).is_ok());  // computed again on the newest entry
 }
 
-TEST(Proposals, A1_ii_a_pipeline_names_the_proposals_it_stands_on) {
+TEST(Proposals, A1_ii_a_pipeline_names_the_proposals_it_depends_on) {
   Cluster cluster(3);
   cluster.elect(1);
   cluster.tick_all(3);

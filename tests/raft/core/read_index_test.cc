@@ -205,7 +205,7 @@ TEST(ReadIndex, Q4_retry_uses_new_round_id) {
   for (const ReadOutcome& outcome : cluster.member(2).reads) CHECK_EQUAL(newer.index, outcome.index);
 }
 
-TEST(ReadIndex, Q5_an_answer_to_an_earlier_life_confirms_nothing) {
+TEST(ReadIndex, Q5_an_answer_to_an_earlier_process_confirms_nothing) {
   Cluster cluster(3);
   cluster.elect(1);
   cluster.tick_all(3);

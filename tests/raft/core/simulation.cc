@@ -49,7 +49,7 @@ Simulation::Simulation(uint64_t seed)
   shape_.wake = 3 + static_cast<int>(random_.below(40));
   shape_.storm = rate(60);
   shape_.network_speed = 1 + static_cast<int>(random_.below(3 * members.size() + 1));
-  shape_.rot = chance(500) ? 0 : static_cast<int>(random_.below(600));
+  shape_.corrupt = chance(500) ? 0 : static_cast<int>(random_.below(600));
   if (chance(300)) {
     // Leaders change faster than messages arrive, and each one leaves some uncommitted entries.
     shape_.storm = 50 + static_cast<int>(random_.below(150));
@@ -150,18 +150,18 @@ bool Simulation::is_any_damaged() const {
 
 // Damages a member's log while the member is down: it loses the end, some of which it may have acknowledged.
 // Only one member at a time, and only one that the others can do without.
-void Simulation::rot(TestMember& m) {
+void Simulation::corrupt(TestMember& m) {
   const bool others_live = std::any_of(members.begin(), members.end(),
                                        [](const auto& member) { return member.second->core != nullptr; });
   if (is_any_damaged() || !others_live || !can_spare(m.id)) return;
   const Index kept = std::max(m.durable_state_machine.last.index, m.disk.start.last.index);
-  m.disk.rot(kept + 1 + random_.below(m.disk.last_index() - kept + 1));
+  m.disk.corrupt(kept + 1 + random_.below(m.disk.last_index() - kept + 1));
   counts_.rots++;
 }
 
 void Simulation::restart_now(TestMember& m) {
-  lives_[m.id]++;
-  if (chance(shape_.rot)) rot(m);
+  generations_[m.id]++;
+  if (chance(shape_.corrupt)) corrupt(m);
   m.poisoned.reset();
   m.leadership.clear();
   m.proposals.clear();
@@ -232,7 +232,7 @@ void Simulation::client() {
   if (chance(shape_.propose)) propose_stream(*m);
   if (chance(shape_.read)) {
     const uint64_t id = next_id_++;
-    reads_[id] = {m->id, lives_[m->id], observer.highest_commit};
+    reads_[id] = {m->id, generations_[m->id], observer.highest_commit};
     m->core->read(id, chance(500) ? m->core->term() : 0);
     counts_.reads++;
     if (chance(500)) collect(*m);
@@ -405,7 +405,7 @@ bool Simulation::can_spare(NodeId frozen) const {
 void Simulation::calm() {
   heal();
   frozen_.clear();
-  shape_.rot = 0;
+  shape_.corrupt = 0;
   for (auto& [id, m] : members) {
     if (!m->core) restart_now(*m);
   }

@@ -33,11 +33,11 @@ class Simulation : private Cluster {
  private:
   struct Shape {
     int loss = 0, duplicate = 0, disk_speed = 0, crash = 0, partition = 0, membership = 0, transfer = 0,
-        read = 0, compact = 0, propose = 0, pause = 0, wake = 0, storm = 0, network_speed = 0, rot = 0;
+        read = 0, compact = 0, propose = 0, pause = 0, wake = 0, storm = 0, network_speed = 0, corrupt = 0;
   };
   struct Read {
     NodeId member;
-    uint64_t life;
+    uint64_t generation;
     Index committed_before;
   };
 
@@ -52,7 +52,7 @@ class Simulation : private Cluster {
   void storm();
   void crash_now(TestMember& m);
   void restart_now(TestMember& m);
-  void rot(TestMember& m);
+  void corrupt(TestMember& m);
   [[nodiscard]] bool is_any_damaged() const;
   void client();
   void propose_stream(TestMember& m);
@@ -72,7 +72,7 @@ class Simulation : private Cluster {
   Counts counts_;
   std::map<uint64_t, Read> reads_;
   uint64_t next_id_ = 1;
-  std::map<NodeId, uint64_t> lives_;
+  std::map<NodeId, uint64_t> generations_;
   std::map<NodeId, int> clock_speed_;  // ticks in a thousand steps
   std::set<NodeId> frozen_;
   std::set<NodeId> retired_;

@@ -18,7 +18,7 @@ Message message(NodeId to) {
 
 TEST_GROUP(StorageQueue){};
 
-TEST(StorageQueue, changes_of_one_turn_share_one_persist) {
+TEST(StorageQueue, changes_of_one_iteration_share_one_persist) {
   StorageQueue queue({1, 0}, 4);
   CHECK_TRUE(queue.is_idle());
   queue.set_hard_state({2, 3});

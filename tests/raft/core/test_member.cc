@@ -19,7 +19,7 @@ void TestDisk::write(const Persist& persist) {
   commit = std::max(commit, std::min(persist.commit, last_index()));
 }
 
-void TestDisk::rot(Index from) {
+void TestDisk::corrupt(Index from) {
   entries.resize(from - start.last.index - 1);
   commit = std::min(commit, last_index());
   vote_suspended_below = hard_state.term + 1;

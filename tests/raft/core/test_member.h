@@ -24,7 +24,7 @@ struct TestDisk {
   [[nodiscard]] Term term_at(Index index) const;
   void write(const Persist& persist);
   // Removes the entries from `from` on, as damage that the member has noticed.
-  void rot(Index from);
+  void corrupt(Index from);
   [[nodiscard]] Recovered recovered() const;
 };
 

@@ -58,7 +58,7 @@ TEST(BatchPlan, a_full_segment_gets_its_footer_alone) {
                plan(kSize - kFooterBytes).c_str());
 }
 
-TEST(BatchPlan, a_large_payload_gets_a_segment_of_its_own_size_and_the_next_one_goes_on) {
+TEST(BatchPlan, a_large_payload_gets_a_segment_of_its_own_size_and_the_next_one_continues) {
   entry(1, 100);
   entry(2, 1 << 20);
   entry(3, 100);

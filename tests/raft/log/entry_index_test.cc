@@ -22,7 +22,7 @@ TEST(EntryIndex, knows_where_an_entry_is_and_of_which_term) {
   add(1, 2);
   add(4, 2);
   LONGS_EQUAL(4, index.last_index());
-  EntryExtent third = index.place(3);
+  EntryExtent third = index.extent(3);
   LONGS_EQUAL(3, third.segment);
   LONGS_EQUAL(4096 + 2 * 104, third.offset);
   LONGS_EQUAL(104, third.record_bytes);
@@ -62,7 +62,7 @@ TEST(EntryIndex, a_dropped_prefix_leaves_its_last_term) {
   CHECK(index.term_runs().empty());
   add(6, 1);
   LONGS_EQUAL(6, index.last_index());
-  LONGS_EQUAL(104, index.place(6).record_bytes);
+  LONGS_EQUAL(104, index.extent(6).record_bytes);
 }
 
 TEST(EntryIndex, a_drop_at_the_border_of_two_terms_keeps_the_second_run_whole) {

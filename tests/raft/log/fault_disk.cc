@@ -308,9 +308,9 @@ void FaultDisk::power_loss(Survival survival, uint64_t seed) {
   std::lock_guard lock(mutex_);
   uint64_t random = seed;
   for (const NameChange& change : pending_) {
-    bool lives =
+    bool survives =
         survival == Survival::kEverything || (survival == Survival::kRandom && next_random(random) % 2 == 0);
-    if (lives) apply(change, durable_names_);
+    if (survives) apply(change, durable_names_);
   }
   pending_.clear();
   // Files are lost if the name of their directory did not survive.

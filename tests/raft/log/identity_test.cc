@@ -52,9 +52,9 @@ TEST(Identity, a_new_directory_gets_an_instance_that_it_keeps) {
 
 TEST(Identity, B7_the_boot_counter_rises_with_every_open_and_the_nonce_differs) {
   std::set<uint64_t> nonces;
-  for (uint64_t life = 1; life <= 4; life++) {
+  for (uint64_t generation = 1; generation <= 4; generation++) {
     OK(try_open());
-    LONGS_EQUAL(life, file->identity().boot_counter);
+    LONGS_EQUAL(generation, file->identity().boot_counter);
     nonces.insert(file->identity().boot_nonce);
   }
   LONGS_EQUAL(4, nonces.size());
@@ -81,7 +81,7 @@ TEST(Identity, what_is_saved_comes_back) {
   CHECK(file->identity().forces_new_cluster);
 }
 
-TEST(Identity, B7_a_copied_directory_is_found_out_until_its_place_is_accepted) {
+TEST(Identity, B7_a_copied_directory_is_found_out_until_its_location_is_accepted) {
   OK(try_open());
   CHECK_FALSE(file->was_copied());
   file.reset();
@@ -216,7 +216,7 @@ TEST(Identity, a_power_failure_in_the_first_open_leaves_a_new_directory_or_a_who
   }
 }
 
-TEST(Identity, one_rotten_copy_is_repaired_and_two_are_refused) {
+TEST(Identity, one_corrupt_copy_is_repaired_and_two_are_refused) {
   FaultDisk disk;
   prepare(disk);
   OK(try_open(disk));

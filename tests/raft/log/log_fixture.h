@@ -63,7 +63,7 @@ class LogFixture {
   [[nodiscard]] std::map<std::string, Bytes> contents() const;  // of each segment, by its path
 
   // --- damage ---
-  void rot(const FoundRecord& record, uint64_t offset_in_record) {
+  void corrupt(const FoundRecord& record, uint64_t offset_in_record) {
     disk.flip_bit(record.path, record.offset + offset_in_record);
   }
   // Overwrites a record with zeros, as if the disk had never got it.

@@ -141,14 +141,14 @@ TEST(Log, D13_EIO_on_read_of_old_entry_is_told_and_harms_nothing_else) {
   OK(node.write(1));
 }
 
-TEST(Log, a_rotten_entry_is_never_given_out) {
+TEST(Log, a_corrupt_entry_is_never_given_out) {
   OK(node.write(3));
   FoundRecord second = node.record_of(2);
   for (uint64_t byte = 0; byte < kRecordHeaderBytes + 100; byte++) {
-    node.rot(second, byte);
+    node.corrupt(second, byte);
     LONGS_EQUAL(static_cast<long>(Code::kCorrupt),
                 static_cast<long>(node.log->read(2, 2, 1000).status().code()));
-    node.rot(second, byte);
+    node.corrupt(second, byte);
   }
   STRCMP_EQUAL("2 ", read(2, 2).c_str());
 }
@@ -264,7 +264,7 @@ TEST(Log, compaction_may_leave_truncated_entries_without_those_before_them) {
   LOG_IS("start 2/1 | vote 0/0 | 3@2#100 4@2#100 5@2#100 6@2#100");
 }
 
-TEST(Log, compaction_to_the_end_leaves_an_empty_log_that_goes_on) {
+TEST(Log, compaction_to_the_end_leaves_an_empty_log_that_continues) {
   OK(node.write(5));
   OK(node.compact_to(5));
   LOG_IS("start 5/1 | vote 0/0 |");
@@ -361,7 +361,7 @@ TEST(Log, D12_write_ENOSPC_no_partial_ack) {
   LOG_IS("start 0/0 | vote 0/0 | 1@1#100");
 }
 
-TEST(Log, D12_after_a_write_without_space_the_same_call_goes_on) {
+TEST(Log, D12_after_a_write_without_space_the_same_call_continues) {
   OK(node.write(1));
   node.disk.fail_call(1, Code::kFull);
   FAILS(Code::kFull, "injected", node.write(2));
@@ -375,7 +375,7 @@ TEST(Log, D12_after_a_write_without_space_the_same_call_goes_on) {
   LOG_IS("start 0/0 | vote 0/0 | 1@1#100 2@1#100 3@1#100 4@1#100");
 }
 
-TEST(Log, D12_after_a_write_without_space_no_other_call_may_take_its_place) {
+TEST(Log, D12_after_a_write_without_space_no_other_call_may_replace_it) {
   OK(node.write(1));
   node.disk.fail_call(1, Code::kFull);
   FAILS(Code::kFull, "injected", node.write(2));

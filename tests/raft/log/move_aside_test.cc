@@ -32,7 +32,7 @@ TEST_GROUP(MoveAside) {
     node.options.on_damage = OnDamage::kRefuse;
   }
   // The log takes new entries, and they survive a power failure.
-  void goes_on() {
+  void accepts_appends() {
     node.term = 4;
     OK(node.write(2));
     const std::string before = node.text();
@@ -42,19 +42,19 @@ TEST_GROUP(MoveAside) {
   }
 };
 
-TEST(MoveAside, D3_the_readable_part_stays_and_the_log_goes_on_from_there) {
+TEST(MoveAside, D3_the_readable_part_stays_and_the_log_continues_from_there) {
   OK(node.write(2));
   OK(node.write(1));
   OK(node.write(2));
   const FoundRecord third = node.record_of(3);
-  node.rot(third, kRecordHeaderBytes + 7);
+  node.corrupt(third, kRecordHeaderBytes + 7);
   const Bytes damaged = node.disk.content(third.path);
   move_aside();
   LOG_IS("start 0/0 | vote 4/0 | 1@1#100 2@1#100");
   STRCMP_CONTAINS("entries 3 to 5 are in doubt", node.log->damage().c_str());
   LONGS_EQUAL(1, files_moved_aside(node).size());
   CHECK(damaged == node.disk.content(files_moved_aside(node)[0]));
-  goes_on();
+  accepts_appends();
 }
 
 TEST(MoveAside, D3_a_second_damage_of_the_same_segment_is_kept_beside_the_first) {
@@ -63,12 +63,12 @@ TEST(MoveAside, D3_a_second_damage_of_the_same_segment_is_kept_beside_the_first)
     OK(node.write(1));
     const Index first = node.log->last_index() - 1;
     OK(node.log->append_commit(first + 1));
-    node.rot(node.record_of(first), kRecordHeaderBytes);
+    node.corrupt(node.record_of(first), kRecordHeaderBytes);
     move_aside();
     LONGS_EQUAL(first - 1, node.log->last_index());
     LONGS_EQUAL(round, files_moved_aside(node).size());
   }
-  goes_on();
+  accepts_appends();
 }
 
 TEST(MoveAside, D4_damage_below_the_start_leaves_an_empty_log_behind_the_start) {
@@ -76,11 +76,11 @@ TEST(MoveAside, D4_damage_below_the_start_leaves_an_empty_log_behind_the_start) 
   OK(node.write(1));
   OK(node.write(1));
   OK(node.compact_to(2));
-  node.rot(node.record_of(1), kRecordHeaderBytes);
+  node.corrupt(node.record_of(1), kRecordHeaderBytes);
   move_aside();
   LOG_IS("start 2/1 | vote 4/0 |");
   LONGS_EQUAL(2, node.log->recovered().commit);
-  goes_on();
+  accepts_appends();
 }
 
 TEST(MoveAside, D13_a_sector_that_cannot_be_read_costs_what_lies_behind_it) {
@@ -90,7 +90,7 @@ TEST(MoveAside, D13_a_sector_that_cannot_be_read_costs_what_lies_behind_it) {
   node.disk.fail_reads(last.path, last.offset + kRecordHeaderBytes, 8);
   move_aside();
   LOG_IS("start 0/0 | vote 4/0 | 1@1#100");
-  goes_on();
+  accepts_appends();
 }
 
 TEST(MoveAside, D14_a_missing_segment_costs_what_lies_behind_it) {
@@ -102,7 +102,7 @@ TEST(MoveAside, D14_a_missing_segment_costs_what_lies_behind_it) {
   move_aside();
   LONGS_EQUAL(last_of_first, node.log->last_index());
   LONGS_EQUAL(segments.size() - 2, files_moved_aside(node).size());
-  goes_on();
+  accepts_appends();
 }
 
 TEST(MoveAside, B12_a_bad_header_costs_its_segment_and_what_lies_behind_it) {
@@ -110,7 +110,7 @@ TEST(MoveAside, B12_a_bad_header_costs_its_segment_and_what_lies_behind_it) {
   for (const std::string& path : node.segments()) node.disk.flip_bit(path, 20);
   move_aside();
   LOG_IS("start 0/0 | vote 4/0 |");
-  goes_on();
+  accepts_appends();
 }
 
 TEST(MoveAside, a_sound_log_loses_nothing_but_takes_the_term) {
@@ -124,7 +124,7 @@ TEST(MoveAside, what_is_kept_readable_is_never_written) {
   OK(node.write(1));
   OK(node.write(1));
   OK(node.write(1));
-  node.rot(node.record_of(2), kRecordHeaderBytes);
+  node.corrupt(node.record_of(2), kRecordHeaderBytes);
   const auto before = node.contents();
   node.options.on_damage = OnDamage::kKeepReadable;
   OPENS(node.open());
@@ -146,7 +146,7 @@ TEST(MoveAside, S5_a_crash_at_every_call_loses_no_file_and_can_be_gone_on_from) 
     OPENS(each.open());
     for (int i = 0; i < 8; i++) OK(each.write(1, 4000));
     const FoundRecord fifth = each.record_of(5);
-    each.rot(fifth, kRecordHeaderBytes);
+    each.corrupt(fifth, kRecordHeaderBytes);
     const Bytes damaged = each.disk.content(fifth.path);
     each.close();
     each.options.on_damage = OnDamage::kMoveAside;

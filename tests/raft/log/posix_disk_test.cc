@@ -109,10 +109,10 @@ TEST(PosixDisk, the_log_keeps_its_promises_on_it) {
   options.segment_bytes = 64 << 10;
   std::string node = path("node");
   std::string text;
-  for (int life = 0; life < 3; life++) {
+  for (int generation = 0; generation < 3; generation++) {
     Result<std::unique_ptr<Log>> log = Log::open(disk, node, options);
     OK(log.status());
-    if (life > 0) STRCMP_EQUAL(text.c_str(), describe(**log).c_str());
+    if (generation > 0) STRCMP_EQUAL(text.c_str(), describe(**log).c_str());
     for (int i = 0; i < 40; i++) {
       Persist persist;
       for (int k = 0; k < 5; k++)

@@ -95,7 +95,7 @@ TEST(Recovery, D1_torn_last_record_truncated) {
   OK(node.write(2));
   OK(node.write(1));
   FoundRecord last = node.record_of(3);
-  node.rot(last, kRecordHeaderBytes + 50);
+  node.corrupt(last, kRecordHeaderBytes + 50);
   OPENS(node.open());
   LOG_IS("start 0/0 | vote 0/0 | 1@1#100 2@1#100");
   STRCMP_CONTAINS("cut 168 bytes of an unfinished batch", node.log->recovery_note().c_str());
@@ -121,7 +121,7 @@ TEST(Recovery, A8_what_was_cut_is_zeros_afterwards) {
   OK(node.write(1));
   OK(node.write(3, 1000));
   FoundRecord second = node.record_of(2);
-  node.rot(second, 0);
+  node.corrupt(second, 0);
   OPENS(node.open());
   OPENS(node.reopen_after_power_loss());
   Bytes content = node.disk.content(second.path);
@@ -169,7 +169,7 @@ TEST(Recovery, A8_a_footer_before_a_truncation_does_not_count_what_replaces_its_
 TEST(Recovery, A8_a_batch_whose_last_record_is_torn_leaves_no_part_of_itself) {
   OK(node.write(1));
   OK(node.write(3));
-  node.rot(node.record_of(4), 20);
+  node.corrupt(node.record_of(4), 20);
   OPENS(node.open());
   LOG_IS("start 0/0 | vote 0/0 | 1@1#100");
 }
@@ -196,7 +196,7 @@ TEST(Recovery, A8_a_torn_replacement_leaves_what_it_would_have_replaced) {
   OK(node.write(3));
   node.term = 2;
   OK(node.replace_from(2, 1));
-  node.rot(node.record_of(2), kRecordHeaderBytes);
+  node.corrupt(node.record_of(2), kRecordHeaderBytes);
   OPENS(node.open());
   LOG_IS("start 0/0 | vote 0/0 | 1@1#100 2@1#100 3@1#100");
 }
@@ -206,7 +206,7 @@ TEST(Recovery, D3_bit_flip_in_middle_not_truncated) {
   OK(node.write(1));
   OK(node.write(2));
   FoundRecord third = node.record_of(3);
-  node.rot(third, kRecordHeaderBytes + 7);
+  node.corrupt(third, kRecordHeaderBytes + 7);
   DAMAGED("entries 3 to 5 are in doubt");
   DAMAGED((third.path + ", offset " + std::to_string(third.offset)).c_str());
 }
@@ -228,15 +228,15 @@ TEST(Recovery, D3_every_bit_of_a_record_is_guarded) {
 TEST(Recovery, D4_bit_flip_in_last_committed_record) {
   OK(node.write(2));
   OK(node.log->append_commit(2));
-  node.rot(node.record_of(2), kRecordHeaderBytes);
+  node.corrupt(node.record_of(2), kRecordHeaderBytes);
   DAMAGED("entries 1 to 2 are in doubt");  // both entries are in one batch
 }
 
-TEST(Recovery, D4_an_entry_below_the_logs_start_is_not_needed_but_its_rot_is_told) {
+TEST(Recovery, D4_an_entry_below_the_logs_start_is_not_needed_but_its_corruption_is_reported) {
   OK(node.write(1));
   OK(node.write(1));
   OK(node.compact_to(2));
-  node.rot(node.record_of(2), kRecordHeaderBytes);
+  node.corrupt(node.record_of(2), kRecordHeaderBytes);
   DAMAGED("entry 2 is known to be committed");
 }
 

@@ -115,7 +115,7 @@ TEST(StateFile, D9_every_byte_at_which_a_save_can_be_torn_leaves_the_state_befor
   }
 }
 
-TEST(StateFile, D9_one_rotten_sector_of_the_newest_slot_forgets_no_vote) {
+TEST(StateFile, D9_one_corrupt_sector_of_the_newest_slot_forgets_no_vote) {
   OK(save_term(1));
   OK(save_term(2));
   disk.put(path(1), 0, Bytes(512, 0xFF));

@@ -17,14 +17,14 @@ TEST_GROUP(LoopOwnership) {
 };
 
 TEST(LoopOwnership, what_lies_for_a_moment_is_still_the_holders) {
-  LoopOwnership patient{std::chrono::hours(1)};
-  patient.begin();
-  std::thread other([&] { CHECK_FALSE(patient.take_over()); });
+  LoopOwnership slow{std::chrono::hours(1)};
+  slow.begin();
+  std::thread other([&] { CHECK_FALSE(slow.take_over()); });
   for (int i = 0; i < 1000; i++) {
-    const Deadline since = patient.release();
-    CHECK(patient.reclaim(since));
+    const Deadline since = slow.release();
+    CHECK(slow.reclaim(since));
   }
-  patient.end();
+  slow.end();
   other.join();
 }
 

@@ -46,19 +46,19 @@ TEST(ThreadExecutor, it_works_after_every_wake_whatever_it_does_at_that_moment) 
 
 TEST(ThreadExecutor, many_wakes_are_one_call) {
   std::atomic<bool> entered{false};
-  std::atomic<bool> go_on{false};
+  std::atomic<bool> resume{false};
   in_work = [&] {
     entered = true;
     entered.notify_all();
-    go_on.wait(false);
+    resume.wait(false);
   };
   start();
   executor.wake();
   entered.wait(false);
   for (int i = 0; i < 100; i++) executor.wake();
   asked = 1;
-  go_on = true;
-  go_on.notify_all();
+  resume = true;
+  resume.notify_all();
   CHECK(eventually([this] { return calls == 2; }));
   executor.close();
   CHECK(executor.wait_ended(timeout()));

@@ -124,7 +124,7 @@ TEST(UvLoop, gathered_jobs_keep_their_order_and_run_without_another_job) {
   STRCMP_EQUAL("ababab", order.c_str());
 }
 
-TEST(UvLoop, one_that_looks_out_for_what_comes_misses_nothing) {
+TEST(UvLoop, a_loop_that_polls_misses_nothing) {
   iterations.is_among_others = true;
   start();
   std::binary_semaphore ran{0};

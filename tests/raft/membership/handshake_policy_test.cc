@@ -15,14 +15,14 @@ TEST_GROUP(HandshakePolicy) {
 
   void setup() override {
     WORKS(reader.start("reader", [](const Status&) {}));
-    begin_life();
+    start_process();
   }
   void teardown() override {
     reader.close();
     CHECK(reader.wait_ended(timeout()));
   }
   // Starts this node again, as member 1 of cluster 5.
-  void begin_life() {
+  void start_process() {
     handshake.reset();
     file.reset();
     Result<std::unique_ptr<IdentityFile>> opened = IdentityFile::open(posix_disk(), directory.path() + "/n");
@@ -144,7 +144,7 @@ TEST(HandshakePolicy, M11_another_instance_under_a_members_id_is_refused) {
   FAILS_WITH(Code::kRefused, "is not the node that joined under this id", handshake->judge_hello(hello));
 }
 
-TEST(HandshakePolicy, M9_one_that_was_removed_is_told_so_whomever_it_looks_for) {
+TEST(HandshakePolicy, M9_one_that_was_removed_is_told_so_whomever_it_expects) {
   handshake->set_removed([](NodeId id) { return id == 2; });
   FAILS_WITH(Code::kNotFound, "was removed from the cluster", handshake->judge_hello(of_member_2()));
   net::Hello hello = of_member_2();
@@ -160,7 +160,7 @@ TEST(HandshakePolicy, M13_this_nodes_own_id_is_refused) {
   FAILS_WITH(Code::kRefused, "one of the two directories is a copy", handshake->judge_hello(hello));
 }
 
-TEST(HandshakePolicy, one_who_looks_for_another_member_is_told) {
+TEST(HandshakePolicy, one_who_expects_another_member_is_told) {
   net::Hello hello = of_member_2();
   hello.expected_id = 9;
   FAILS_WITH(Code::kRefused, "member 9 was expected", handshake->judge_hello(hello));
@@ -172,7 +172,7 @@ TEST(HandshakePolicy, B7_a_boot_counter_that_goes_back_is_refused_also_after_a_r
   WORKS(handshake->judge_hello(of_member_2(7, 1)));
   FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_hello(of_member_2(6, 2)));
   settle();
-  begin_life();
+  start_process();
   FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_hello(of_member_2(6, 2)));
   WORKS(handshake->judge_hello(of_member_2(8, 3)));
 }
@@ -205,7 +205,7 @@ TEST(HandshakePolicy, B7_what_another_member_knows_of_a_start_is_believed_also_a
   WORKS(handshake->learn({{{22, 5, 5, false}}}, true));
   LONGS_EQUAL(7, handshake->boot_counter_of(22));
   settle();
-  begin_life();
+  start_process();
   FAILS_WITH(Code::kRefused, "copied or restored directory", handshake->judge_hello(of_member_2(6, 2)));
   const net::BootReport report = handshake->report();
   LONGS_EQUAL(2, report.starts.size());
@@ -262,7 +262,7 @@ TEST(HandshakePolicy, A13_who_was_started_from_an_older_directory_learns_which_s
   // An earlier start of this node has heard member 2. This start may only not have heard it yet, so it does
   // not report that member 2 has ended.
   settle();
-  begin_life();
+  start_process();
   handshake->set_peer_record_hooks({[](NodeId) { return PeerRecord(); }, [](const net::Hello&) {}});
   CHECK_FALSE(handshake->make_hello(2).ended_start.has_value());
   handshake->set_has_listened();

@@ -15,7 +15,7 @@ constexpr NodeId kHandler = 1;
 constexpr NodeId kOther = 2;
 
 // Passes all join requests on to the handler.
-class GuestListener final : public NullDelegate {
+class JoinDelegate final : public NullDelegate {
  public:
   void handle_request(net::ConnectionId from, net::Request request) override {
     handler->handle(from, std::get<net::JoinRequest>(request));
@@ -48,7 +48,7 @@ CoreOptions options_of_handler() {
 TEST_GROUP(JoinHandler) {
   uv_loop_t loop;
   net::Context context;
-  GuestListener door;
+  JoinDelegate delegate;
   net::Address address;
   std::unique_ptr<net::Transport> transport;
   Core core{options_of_handler(), of_two_voters()};
@@ -59,11 +59,11 @@ TEST_GROUP(JoinHandler) {
   void setup() override {
     uv_loop_init(&loop);
     context.loop = &loop;
-    transport = std::make_unique<net::Transport>(context, door);
+    transport = std::make_unique<net::Transport>(context, delegate);
     const net::Address any = *net::parse_address("127.0.0.1:0");
     WORKS(transport->listen(any, net::resolve_blocking(any)->front(), address));
     handler = std::make_unique<JoinHandler>(core, *transport, ClusterId{7, 7});
-    door.handler = handler.get();
+    delegate.handler = handler.get();
   }
   void teardown() override {
     exchange.reset();
@@ -114,7 +114,7 @@ TEST_GROUP(JoinHandler) {
     exchange =
         std::make_unique<net::Exchange>(context, address, 0, net::Hello{}, request, 10000,
                                         [this](Result<net::JoinReply> reply) { answer = std::move(reply); });
-    CHECK(run_until([this] { return door.asked == 1 || answer; }));
+    CHECK(run_until([this] { return delegate.asked == 1 || answer; }));
   }
   net::JoinReply answered() {
     handler->answer_committed();

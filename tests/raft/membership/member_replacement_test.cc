@@ -29,7 +29,7 @@ TEST_GROUP(MemberReplacement) {
   Status may_go_without;
   uint64_t at_address = 77;
   NodeId member_there = 0;
-  int looks = 0;
+  int probes = 0;
   std::unique_ptr<MemberReplacement> replacement;
   net::JoinRequest request{77, "host3:1", "host1:1,host3:1"};
 
@@ -38,8 +38,8 @@ TEST_GROUP(MemberReplacement) {
     cluster.settle();
     request.address = cluster.core(1).configuration().find(3)->address;
     MemberReplacement::Services services;
-    services.look = [this](const net::Address&, const net::Probes::Done& done) {
-      looks++;
+    services.identify = [this](const net::Address&, const net::Probes::Done& done) {
+      probes++;
       net::ProbeAnswer answer;
       answer.hello.instance = at_address;
       answer.hello.node_id = member_there;
@@ -68,7 +68,7 @@ TEST_GROUP(MemberReplacement) {
   }
 };
 
-TEST(MemberReplacement, the_place_of_a_member_that_is_gone_is_cleared_for_the_node_at_its_address) {
+TEST(MemberReplacement, a_member_that_is_gone_is_removed_for_the_node_at_its_address) {
   STRCMP_EQUAL("free", asked().c_str());
   CHECK(cluster.core(1).configuration().find(3) == nullptr);
   LONGS_EQUAL(2, cluster.core(1).configuration().members.size());
@@ -77,7 +77,7 @@ TEST(MemberReplacement, the_place_of_a_member_that_is_gone_is_cleared_for_the_no
 TEST(MemberReplacement, one_that_was_heard_within_the_grace_period_stays) {
   silent_ms = kGraceMs - 1000;
   STRCMP_CONTAINS("was heard of 9 s ago", asked().c_str());
-  LONGS_EQUAL(0, looks);
+  LONGS_EQUAL(0, probes);
 }
 
 TEST(MemberReplacement, one_that_only_other_members_hear_stays) {

@@ -56,7 +56,7 @@ TEST_GROUP(Listener) {
 
 // UndefinedBehaviorSanitizer needs descriptors itself.
 #ifndef DQLITE_ADDRESS_SANITIZER
-TEST(Listener, without_a_descriptor_it_pauses_and_goes_on_with_the_next_tick) {
+TEST(Listener, without_a_descriptor_it_pauses_and_continues_with_the_next_tick) {
   Listener listener(context, [this](int descriptor) { arrived.push_back(descriptor); });
   Address bound;
   sockaddr_storage any{};

@@ -40,7 +40,7 @@ TEST(Transport, a_message_to_nobody_we_know_is_dropped) {
   CHECK(!a.send_to(b, TimeoutNow{}));
 }
 
-TEST(Transport, M12_another_cluster_is_refused_and_the_sentence_comes_back) {
+TEST(Transport, M12_another_cluster_is_refused_and_the_message_comes_back) {
   End a(*context, 1, 7), b(*context, 2, 8);
   a.know(b);
   a.send_to(b, TimeoutNow{});
@@ -72,7 +72,7 @@ TEST(Transport, a_peer_that_cannot_be_reached_refuses_nothing) {
   CHECK(a.transport.link_refusal(2).is_ok());
 }
 
-TEST(Transport, a_peer_that_is_lost_has_a_place_as_a_number) {
+TEST(Transport, a_peer_that_is_lost_has_a_numeric_address) {
   End a(*context, 1, 7);
   auto b = std::make_unique<End>(*context, 2, 7);
   const Address number = b->address;
@@ -117,7 +117,7 @@ TEST(Transport, N7_a_peer_that_comes_back_is_found_again) {
   CHECK(eventually([&] { return !again.messages.empty(); }, {&a.transport, &again.transport}));
 }
 
-TEST(Transport, B13_each_part_of_a_long_message_is_a_sign_of_life_in_both_directions) {
+TEST(Transport, B13_each_part_of_a_long_message_counts_as_contact_in_both_directions) {
   End a(*context, 1, 7), b(*context, 2, 7);
   a.know(b);
   b.know(a);
@@ -223,7 +223,7 @@ TEST(Transport, the_socket_of_a_client_that_is_no_node_can_be_taken_with_what_it
   close(a.client);
 }
 
-TEST(Transport, N6_a_stranger_cannot_make_us_wait_for_a_long_message) {
+TEST(Transport, N6_an_unauthenticated_peer_cannot_make_us_wait_for_a_long_message) {
   End a(*context, 1, 7);
   UnauthenticatedPeer outsider(a.address);
   Bytes frame = seal_frame(FrameType::kHello, Bytes(kFrameHeaderSize + kMaxUnauthenticatedBody + 1));
@@ -247,7 +247,7 @@ TEST(Transport, a_node_without_a_cluster_may_only_ask_to_join) {
   CHECK(eventually([&] { return forwards.is_closed(); }, {&a.transport}));
 }
 
-TEST(Transport, N6_a_stranger_that_asks_and_never_reads_loses_its_connection) {
+TEST(Transport, N6_an_unauthenticated_peer_that_asks_and_never_reads_loses_its_connection) {
   End a(*context, 1, 7);
   Hello hello;
   hello.cluster_id = {7, 1};
@@ -272,7 +272,7 @@ TEST(Transport, N6_a_stranger_that_asks_and_never_reads_loses_its_connection) {
   CHECK_FALSE(is_open);
 }
 
-TEST(Transport, N6_a_stranger_that_greets_and_falls_silent_loses_its_connection) {
+TEST(Transport, N6_an_unauthenticated_peer_that_says_hello_and_falls_silent_loses_its_connection) {
   End a(*context, 1, 7);
   Hello hello;
   hello.cluster_id = {7, 1};
@@ -303,7 +303,7 @@ TEST(Transport, a_member_may_be_silent) {
   LONGS_EQUAL(0, a.lost);
 }
 
-TEST(Transport, N8_a_node_of_another_version_is_refused_with_a_sentence) {
+TEST(Transport, N8_a_node_of_another_version_is_refused_with_a_message) {
   End a(*context, 1, 7);
   Hello hello;
   hello.min_version = 5;

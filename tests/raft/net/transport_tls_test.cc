@@ -38,14 +38,14 @@ TEST_GROUP_BASE(TransportTls, TransportFixture) {
     own.security = {name.empty() ? nullptr : keys.open(name), allows_plaintext};
     return ends.emplace_back(own, ends.size() + 1, 7);
   }
-  void turn() {
+  void iterate() {
     for (Context& each : contexts) each.flush_all();
     uv_run(&loop, UV_RUN_NOWAIT);
   }
   bool comes(const std::function<bool()>& condition, bool ticks = true) {
     std::vector<Transport*> transports;
     for (End& each : ends) transports.push_back(&each.transport);
-    return eventually([&] { return turn(), condition(); }, ticks ? transports : std::vector<Transport*>());
+    return eventually([&] { return iterate(), condition(); }, ticks ? transports : std::vector<Transport*>());
   }
   // Sends a message until one arrives.
   void check_reaches(End & from, End & to) {
@@ -72,7 +72,7 @@ TEST_GROUP_BASE(TransportTls, TransportFixture) {
                                  const std::string& from, int count) {
     for (int i = 0; i < count; i++) {
       outsiders.emplace_back(at.address, from);
-      turn();
+      iterate();
     }
   }
 };
@@ -161,15 +161,15 @@ TEST(TransportTls, K13_plaintext_lets_a_node_meet_both_kinds) {
 
 TEST(TransportTls, K13_a_link_may_end_at_any_step_of_its_way_to_plain_text) {
   End &a = add("key", true), &b = add("");
-  for (int turns = 0; b.messages.empty(); turns++) {
+  for (int iterations = 0; b.messages.empty(); iterations++) {
     a.know(b);
     a.send_to(b, SnapshotAck{});
-    for (int i = 0; i < turns; i++) turn();
+    for (int i = 0; i < iterations; i++) iterate();
     a.transport.keep_peers({});
   }
 }
 
-TEST(TransportTls, K9_K14_a_clients_key_cannot_greet_as_a_node) {
+TEST(TransportTls, K9_K14_a_clients_key_cannot_say_hello_as_a_node) {
   keys.make_client_key("client", "key", tls::Rights::kClient);
   End &client = add("client"), &node = add("key");
   CHECK_EQUAL(node.address.text() + ": 127.0.0.1 showed a client's key: a node needs the cluster's",
@@ -197,7 +197,7 @@ TEST(TransportTls, K12_links_are_renewed_with_a_new_key_and_end_with_the_old_one
   check_reaches(a, b);
   const auto replace = [&](const std::string& content) {
     keys.write("own", content);
-    for (int look = 0; look < 2; look++) contexts.front().security.keyring->look();
+    for (int i = 0; i < 2; i++) contexts.front().security.keyring->check_files();
   };
   const std::string newest = keys.make_key("new");
   replace(keys.read("new") + keys.read("key"));
@@ -219,16 +219,16 @@ TEST(TransportTls, K27_frames_of_every_size_arrive_in_order_with_little_encrypte
     CHECK(a.replies[i].request_id == sizes[i] && a.replies[i].index == sizes[i]);
   CHECK(a.transport.send_forward(2, {1, Bytes(largest, 7)}));
   size_t most_ahead = 0;
-  const auto look = [](uv_handle_t* handle, void* most) {
+  const auto measure = [](uv_handle_t* handle, void* most) {
     if (handle->type != UV_TCP) return;
     const size_t queued = uv_stream_get_write_queue_size(reinterpret_cast<uv_stream_t*>(handle));
     *static_cast<size_t*>(most) = std::max(*static_cast<size_t*>(most), queued);
   };
-  CHECK(comes([&] { return uv_walk(&loop, look, &most_ahead), a.replies.size() > sizes.size(); }, false));
+  CHECK(comes([&] { return uv_walk(&loop, measure, &most_ahead), a.replies.size() > sizes.size(); }, false));
   CHECK(a.replies.back().index == largest && most_ahead <= 1 << 20);
 }
 
-TEST(TransportTls, K17_strangers_who_say_too_little_are_gone_after_three_seconds) {
+TEST(TransportTls, K17_unauthenticated_peers_who_say_too_little_are_gone_after_three_seconds) {
   End &a = add("key"), &b = add("key");
   std::list<UnauthenticatedPeer> outsiders;
   add_unauthenticated_peers(outsiders, b, "127.0.0.2", 3);
@@ -240,14 +240,14 @@ TEST(TransportTls, K17_strangers_who_say_too_little_are_gone_after_three_seconds
   a.send_to(b, SnapshotAck{});
   CHECK(comes([&] { return b.messages.size() == 1; }));  // a slow handshake goes on with the next tick
   outsiders.back().send({3});
-  turn();
+  iterate();
   CHECK_EQUAL(0, count_closed(outsiders));
   tick_after(b.transport, UnauthenticatedLimits::kTimeoutMs);
   CHECK(comes([&] { return count_closed(outsiders) == 3; }, false));
   CHECK_EQUAL(0, a.lost);
 }
 
-TEST(TransportTls, K18_strangers_push_out_each_other_and_no_member) {
+TEST(TransportTls, K18_unauthenticated_peers_push_out_each_other_and_no_member) {
   End& node = add("key");
   node.transport.set_peer(2, {"127.0.0.3", 1});
   std::list<UnauthenticatedPeer> member, oldest, newest;
@@ -258,7 +258,7 @@ TEST(TransportTls, K18_strangers_push_out_each_other_and_no_member) {
   CHECK_EQUAL(0, count_closed(newest) + count_closed(member));
 }
 
-TEST(TransportTls, K19_strangers_have_a_share_of_each_tick_and_members_another) {
+TEST(TransportTls, K19_unauthenticated_peers_have_a_share_of_each_tick_and_members_another) {
   End &a = add("key"), &b = add("key");
   b.know(a);
   std::list<UnauthenticatedPeer> outsiders;
@@ -276,7 +276,7 @@ TEST(TransportTls, K19_strangers_have_a_share_of_each_tick_and_members_another) 
   CHECK(comes([&] { return answered() == 128; }));
 }
 
-TEST(TransportTls, K20_a_stranger_is_read_up_to_a_limit) {
+TEST(TransportTls, K20_an_unauthenticated_peer_is_read_up_to_a_limit) {
   End& node = add("key");
   UnauthenticatedPeer outsider(node.address);
   // Records of 16 KB, whose first one announces a ClientHello of 100 KB.

@@ -140,7 +140,7 @@ TEST(Wire, an_append_keeps_each_field) {
   CHECK(append.entries[0].payload == nullptr);
 }
 
-TEST(Wire, A13_a_greeting_keeps_the_testimony_and_one_of_an_older_version_has_none) {
+TEST(Wire, A13_a_hello_keeps_the_peer_record_and_one_of_an_older_version_has_none) {
   Hello hello;
   CHECK_FALSE(decode_hello(body_of(encode(hello)))->peer_record.has_value());
   hello.peer_record = PeerRecord{9, {8, 7}, {{6, 5}, 2}, {4, 3}};
@@ -150,7 +150,7 @@ TEST(Wire, A13_a_greeting_keeps_the_testimony_and_one_of_an_older_version_has_no
   CHECK(decode_hello(body_of(encode(hello)))->ended_start == hello.ended_start);
 }
 
-TEST(Wire, a_greeting_that_ends_before_the_features_offers_none) {
+TEST(Wire, a_hello_that_ends_before_the_features_offers_none) {
   Hello hello;
   hello.peer_record = PeerRecord();
   hello.peer_record->takes_entries_back = true;
@@ -163,7 +163,7 @@ TEST(Wire, a_greeting_that_ends_before_the_features_offers_none) {
   CHECK(decode_hello(body)->peer_record == PeerRecord());
 }
 
-TEST(Wire, a_greeting_has_the_release_after_the_url_and_one_of_an_older_release_has_none) {
+TEST(Wire, a_hello_has_the_release_after_the_url_and_one_of_an_older_release_has_none) {
   for (const char* url : {"", "https://db1.example"}) {
     Hello hello;
     hello.peer_record = PeerRecord();
@@ -187,7 +187,7 @@ TEST(Wire, A13_a_report_of_promises_keeps_each_field) {
   CHECK(report.promises == (std::vector<std::pair<NodeId, Promise>>{{1, {2, 5}}, {3, {1, 4}}}));
 }
 
-TEST(Wire, greetings_and_answers_keep_each_field) {
+TEST(Wire, hellos_and_answers_keep_each_field) {
   Hello hello;
   hello.cluster_id = {1, 2};
   hello.node_id = 3;
@@ -382,7 +382,7 @@ TEST(Frame, N6_a_claimed_length_is_not_allocated) {
   CHECK(reader.buffered_bytes() < 1000);
 }
 
-TEST(Frame, N8_an_unknown_version_is_refused_with_a_sentence) {
+TEST(Frame, N8_an_unknown_version_is_refused_with_a_message) {
   Bytes newer = pong;
   newer[4] = 9;
   const uint32_t checksum = codec::checksum32(ByteView(newer).first(12));

@@ -66,7 +66,7 @@ class KeepingNetwork final : public net::Network {
   [[nodiscard]] bool hears(uint64_t, uint64_t) const override { return false; }
   [[nodiscard]] bool answers(NodeId peer) const override { return answering.contains(peer); }
   void refuse_members(const std::function<Status(const net::Hello&)>& judge) override {
-    std::erase_if(hello_received, [&](const net::Hello& hello) { return !judge(hello); });
+    std::erase_if(accepted_hellos, [&](const net::Hello& hello) { return !judge(hello); });
   }
   void reply(net::ConnectionId, const net::JoinReply&) override {}
   void reply(net::ConnectionId, const net::ForwardReply&) override {}
@@ -80,7 +80,7 @@ class KeepingNetwork final : public net::Network {
 
   std::deque<Message> sent;
   std::optional<std::vector<NodeId>> kept;
-  std::vector<net::Hello> hello_received;
+  std::vector<net::Hello> accepted_hellos;
   std::vector<NodeId> asked;  // to change the members
   std::vector<net::MemberReply> replies;
   std::map<NodeId, std::string> addresses;

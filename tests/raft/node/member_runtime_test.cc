@@ -137,7 +137,7 @@ TEST(MemberRuntime, the_loop_applies_the_last_entry_of_a_leader_itself) {
   CHECK(loop.attended == std::set<const SerialExecutor*>{applier_executor});
 }
 
-TEST(MemberRuntime, C2_a_member_that_goes_on_alone_hears_and_tells_the_old_cluster_nothing_more) {
+TEST(MemberRuntime, C2_a_member_that_continues_alone_hears_and_tells_the_old_cluster_nothing_more) {
   member->step(append(2, 1, 5, {0, 0}, {command_entry(1, 5)}, 0));
   iterate();
   CHECK_TRUE(writer_executor->run());
@@ -149,12 +149,12 @@ TEST(MemberRuntime, C2_a_member_that_goes_on_alone_hears_and_tells_the_old_clust
   net::Hello old;
   old.cluster_id = {5, 5};
   old.node_id = 2;
-  network.hello_received = {old};
+  network.accepted_hellos = {old};
   const Result<Index> at = member->force_new_cluster(alone);
   WORKS(at.status());
   LONGS_EQUAL(2, *at);
   CHECK(network.kept.has_value() && network.kept->empty());
-  CHECK(network.hello_received.empty());
+  CHECK(network.accepted_hellos.empty());
   iterate();
   CHECK_TRUE(writer_executor->run());
   LONGS_EQUAL(2, log->last_index());

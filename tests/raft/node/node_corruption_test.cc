@@ -12,7 +12,7 @@ TEST_GROUP(NodeCorruption) {
   }
 };
 
-TEST(NodeCorruption, B9_a_leader_in_doubt_hands_over_and_the_doubt_is_shown) {
+TEST(NodeCorruption, B9_a_corrupt_leader_hands_over_and_the_corruption_is_shown) {
   found_three(a, b, c);
   CHECK(a.leads());
   a.node->set_corruption("page 7 is rotten");
@@ -24,7 +24,7 @@ TEST(NodeCorruption, B9_a_leader_in_doubt_hands_over_and_the_doubt_is_shown) {
   CHECK(eventually([this] { return warns(a, ""); }));
 }
 
-TEST(NodeCorruption, B9_a_follower_in_doubt_does_not_campaign) {
+TEST(NodeCorruption, B9_a_corrupt_follower_does_not_campaign) {
   found_three(a, b, c);
   b.node->set_corruption("rot");
   CHECK(eventually([this] { return warns(b, "rot"); }));
@@ -35,7 +35,7 @@ TEST(NodeCorruption, B9_a_follower_in_doubt_does_not_campaign) {
   CHECK(b.state_machine->wait_commands(1));
 }
 
-TEST(NodeCorruption, B9_a_leader_in_doubt_hands_over_to_the_one_that_is_in_none) {
+TEST(NodeCorruption, B9_a_corrupt_leader_hands_over_to_the_member_that_is_healthy) {
   found_three(a, b, c);
   b.node->set_corruption("rot");
   CHECK(eventually([this] { return warns(b, "rot"); }));
@@ -44,7 +44,7 @@ TEST(NodeCorruption, B9_a_leader_in_doubt_hands_over_to_the_one_that_is_in_none)
   CHECK_FALSE(b.leads());
 }
 
-TEST(NodeCorruption, B9_a_leader_in_doubt_like_all_others_hands_over_when_one_of_them_is_well) {
+TEST(NodeCorruption, B9_a_leader_that_is_corrupt_like_all_others_hands_over_when_one_of_them_is_well) {
   for (TestNode* each : {&a, &b, &c}) each->options.tick_ms = 10;  // this takes hundreds of ticks
   found_three(a, b, c);
   for (TestNode* each : {&b, &c, &a}) each->node->set_corruption("rot");
@@ -55,7 +55,7 @@ TEST(NodeCorruption, B9_a_leader_in_doubt_like_all_others_hands_over_when_one_of
   CHECK(eventually([this] { return c.leads(); }));
 }
 
-TEST(NodeCorruption, B9_where_all_are_in_doubt_one_leads_after_a_while) {
+TEST(NodeCorruption, B9_where_all_are_corrupt_one_leads_after_a_while) {
   for (TestNode* each : {&a, &b, &c}) each->options.tick_ms = 10;  // this takes hundreds of ticks
   found_three(a, b, c);
   for (TestNode* each : {&b, &c}) each->node->set_corruption("rot");

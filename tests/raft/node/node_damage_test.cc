@@ -64,9 +64,9 @@ void flip_byte(const std::string& path, uint64_t offset) {
 }
 
 // Damages the payload of the entry with this command.
-void rot(const TestNode& node, const std::string& command) {
-  const RecordLocation place = record_of(node, command);
-  flip_byte(place.path, place.offset + kRecordHeaderBytes);
+void corrupt(const TestNode& node, const std::string& command) {
+  const RecordLocation location = record_of(node, command);
+  flip_byte(location.path, location.offset + kRecordHeaderBytes);
 }
 
 }  // namespace
@@ -102,7 +102,7 @@ TEST(NodeDamage, D3_damaged_follower_repairs_itself_and_votes_again) {
   found_three(a, b, c);
   write_many(20);
   c.stop();
-  rot(c, name(10));
+  corrupt(c, name(10));
   heals(c, a);
   LONGS_EQUAL(1, files_of(c, "damaged-log-").size());
   // Two votes of three elect a leader. Without the present leader, one of them must come from c.
@@ -130,7 +130,7 @@ TEST(NodeDamage, D4_faulty_node_does_not_vote_until_repaired) {
   CHECK(c.state_machine->wait_event("applied on a and c only"));
   c.stop();
   a.kill();
-  rot(c, "on a and c only");
+  corrupt(c, "on a and c only");
   const std::string path = record_of(c, "everywhere").path;
   b.start();
   c.start();
@@ -167,7 +167,7 @@ TEST(NodeDamage, D7_a_follower_whose_disk_lost_a_write_repairs_itself) {
   heals(c, a);
 }
 
-TEST(NodeDamage, D8_a_follower_with_a_write_in_the_wrong_place_repairs_itself) {
+TEST(NodeDamage, D8_a_follower_with_a_write_at_the_wrong_offset_repairs_itself) {
   found_three(a, b, c);
   write_many(20);
   c.stop();
@@ -204,7 +204,7 @@ TEST(NodeDamage, D3_a_node_that_led_repairs_itself_from_its_successor) {
   write_many(20);
   TestNode& leader = leader_of({&a, &b, &c});
   leader.stop();
-  rot(leader, name(3));
+  corrupt(leader, name(3));
   heals(leader, &leader == &a ? b : a);
 }
 
@@ -213,7 +213,7 @@ TEST(NodeDamage, D3_damage_below_the_checkpoint_takes_nothing_from_what_readers_
   write_many(20);
   c.checkpoint();
   c.stop();
-  rot(c, name(4));
+  corrupt(c, name(4));
   a.kill();
   b.kill();
   c.start();
@@ -239,7 +239,7 @@ TEST(NodeDamage, S1_D3_a_damaged_node_that_holds_more_than_the_leaders_snapshot_
   write_many(40);
   c.checkpoint();
   c.stop();
-  rot(c, name(4));
+  corrupt(c, name(4));
   c.start();
   CHECK(eventually([this] { return c.node->status().warning.empty(); }));
   CHECK(c.state_machine->has_event("kept newer"));
@@ -254,22 +254,22 @@ TEST(NodeDamage, D3_a_node_that_is_alone_shows_what_is_readable_and_says_what_ca
   a.found();
   for (int i = 0; i < 10; i++) a.write(name(i));
   a.stop();
-  const RecordLocation place = record_of(a, name(6));
-  rot(a, name(6));
-  const Bytes before = content_of(place.path);
+  const RecordLocation location = record_of(a, name(6));
+  corrupt(a, name(6));
+  const Bytes before = content_of(location.path);
   a.start();
   CHECK(a.node->node_state() == NodeState::kPoisoned);
   const std::string fault = a.node->status().fault;
-  STRCMP_CONTAINS((place.path + ", offset " + std::to_string(place.offset)).c_str(), fault.c_str());
+  STRCMP_CONTAINS((location.path + ", offset " + std::to_string(location.offset)).c_str(), fault.c_str());
   STRCMP_CONTAINS("No other member could repair it", fault.c_str());
   STRCMP_CONTAINS(".backup", fault.c_str());
   LONGS_EQUAL(6, a.state_machine->commands().size());
   FAILS_WITH(Code::kPoisoned, "the log is damaged", a.node->confirm_leadership(0, timeout()));
   a.stop();
-  CHECK(before == content_of(place.path));
+  CHECK(before == content_of(location.path));
   CHECK(files_of(a, "damaged-").empty() && files_of(a, "repairing").empty());
   // With the file repaired, all entries are there again.
-  flip_byte(place.path, place.offset + kRecordHeaderBytes);
+  flip_byte(location.path, location.offset + kRecordHeaderBytes);
   a.start();
   leader_of({&a}).write("more");
   LONGS_EQUAL(11, a.state_machine->commands().size());

@@ -92,7 +92,7 @@ TEST(NodeJoin, B7_a_join_once_begun_forbids_to_found_a_cluster) {
   FAILS_WITH(Code::kRefused, "began to join", b.node->bootstrap(false, soon()));
 }
 
-TEST(NodeJoin, B7_a_join_cut_off_by_a_crash_goes_on_by_itself) {
+TEST(NodeJoin, B7_a_join_cut_off_by_a_crash_continues_by_itself) {
   a.start();
   b.start();
   FAILS_WITH(Code::kTimeout, a.address().c_str(), b.node->join(a.address(), soon()));
@@ -188,7 +188,7 @@ TEST(NodeJoin, M12_a_member_of_another_cluster_is_refused) {
   LONGS_EQUAL(1, a.node->status().members.size());
 }
 
-TEST(NodeJoin, M11_a_new_directory_cannot_take_the_place_of_a_member) {
+TEST(NodeJoin, M11_a_new_directory_cannot_replace_a_member) {
   a.start();
   a.found();
   b.start();
@@ -281,7 +281,7 @@ TEST(NodeJoin, B7_a_copy_gets_no_vote_also_from_a_member_that_never_met_the_orig
   FAILS_WITH(Code::kNoQuorum, "", b.node->wait_leader(soon()));
 }
 
-TEST(NodeJoin, M13_a_copy_of_a_running_nodes_directory_is_refused_and_the_original_goes_on) {
+TEST(NodeJoin, M13_a_copy_of_a_running_nodes_directory_is_refused_and_the_original_continues) {
   found_three(a, b, c);
   TestNode copy;
   copy.options.directory = copy_of(c);

@@ -23,7 +23,7 @@ std::vector<std::string> paths_of(const TestNode& node, const std::string& begin
 }
 
 // Damages the first place in the log that has this command.
-void rot_command(const TestNode& node, const std::string& command) {
+void corrupt_command(const TestNode& node, const std::string& command) {
   for (const std::string& path : paths_of(node, "log-")) {
     std::fstream file(path, std::ios::binary | std::ios::in | std::ios::out);
     const std::string bytes{std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()};
@@ -37,7 +37,7 @@ void rot_command(const TestNode& node, const std::string& command) {
   FAIL("the command is not in the log");
 }
 
-void rot_votes(const TestNode& node) {
+void corrupt_votes(const TestNode& node) {
   for (const std::string& path : paths_of(node, "state-")) {
     std::fstream file(path, std::ios::binary | std::ios::in | std::ios::out);
     for (std::streamoff at = 40; at < static_cast<std::streamoff>(std::filesystem::file_size(path));
@@ -179,7 +179,7 @@ TEST(NodeRecovery, C2_a_node_that_holds_nothing_is_not_recovered) {
   FAILS_WITH(Code::kRefused, "was removed from its cluster", b.node->recover(true, timeout()).status());
 }
 
-TEST(NodeRecovery, C2_a_standby_whose_only_voter_is_lost_goes_on_alone) {
+TEST(NodeRecovery, C2_a_standby_whose_only_voter_is_lost_continues_alone) {
   a.start();
   a.found();
   b.start();
@@ -198,7 +198,7 @@ TEST(NodeRecovery, C2_a_damaged_log_without_other_members_is_cut_at_the_damage) 
   a.found();
   for (int i = 0; i < 10; i++) a.write("command " + std::to_string(i));
   a.stop();
-  rot_command(a, "command 6");
+  corrupt_command(a, "command 6");
   a.start();
   CHECK(a.node->node_state() == NodeState::kPoisoned);
   STRCMP_CONTAINS("dqlite_recover('force')", a.node->status().fault.c_str());
@@ -225,7 +225,7 @@ TEST(NodeRecovery, A5_C2_a_log_cut_below_the_databases_begins_anew_behind_them) 
   for (int i = 0; i < 10; i++) a.write("command " + std::to_string(i));
   a.checkpoint();
   a.stop();
-  rot_command(a, "command 2");
+  corrupt_command(a, "command 2");
   a.start();
   STRCMP_CONTAINS("everything up to entry 12", recovered_text(a, true).c_str());
   a.stop();
@@ -266,7 +266,7 @@ TEST(NodeRecovery, B7_a_copy_beside_its_original_is_a_cluster_of_its_own) {
   CHECK(cluster_of(a) != own);
 }
 
-TEST(NodeRecovery, B7_a_node_that_is_alone_goes_on_under_another_machine_id) {
+TEST(NodeRecovery, B7_a_node_that_is_alone_continues_under_another_machine_id) {
   a.start();
   a.found();
   const std::string before = cluster_of(a);
@@ -300,12 +300,12 @@ TEST(NodeRecovery, B7_a_copy_on_another_machine_does_not_lead_until_it_is_told) 
   CHECK(cluster_of(a) != cluster_of(b));
 }
 
-TEST(NodeRecovery, D10_a_node_without_term_and_vote_goes_on_alone_with_its_log) {
+TEST(NodeRecovery, D10_a_node_without_term_and_vote_continues_alone_with_its_log) {
   found_three(a, b, c);
   for (int i = 0; i < 10; i++) write_everywhere("command " + std::to_string(i));
   const Term before = c.node->status().term;
   for (TestNode* node : {&a, &b, &c}) node->stop();
-  rot_votes(c);
+  corrupt_votes(c);
   c.start();
   STRCMP_CONTAINS("term and vote cannot be read", c.node->status().fault.c_str());
   STRCMP_CONTAINS("make sure that none runs", recovered_text(c, false).c_str());
@@ -320,11 +320,11 @@ TEST(NodeRecovery, D10_a_node_without_term_and_vote_goes_on_alone_with_its_log) 
   leader_of({&c}).write("again");
 }
 
-TEST(NodeRecovery, D3_C2_a_damaged_survivor_goes_on_with_what_it_can_read) {
+TEST(NodeRecovery, D3_C2_a_damaged_survivor_continues_with_what_it_can_read) {
   found_three(a, b, c);
   for (int i = 0; i < 10; i++) write_everywhere("command " + std::to_string(i));
   for (TestNode* node : {&a, &b, &c}) node->stop();
-  rot_command(c, "command 6");
+  corrupt_command(c, "command 6");
   c.start();
   const std::string report = recovered_text(c, true);
   STRCMP_CONTAINS("takes effect at the next start", report.c_str());

@@ -120,7 +120,7 @@ TEST(NodeRestart, a_follower_that_was_away_catches_up_from_the_log) {
   LONGS_EQUAL(0, c.state_machine->count_events("installed"));
 }
 
-TEST(NodeRestart, S1_a_follower_behind_the_log_gets_a_snapshot_and_goes_on_from_there) {
+TEST(NodeRestart, S1_a_follower_behind_the_log_gets_a_snapshot_and_continues_from_there) {
   leave_behind_with_large_snapshot();
   c.start();
   CHECK(c.state_machine->wait_event("installed"));

@@ -85,7 +85,7 @@ TEST(NodeRestored, A13_it_gives_no_vote_until_it_has_everything_again) {
 }
 
 // The backups come from different moments; that of b is the newest.
-TEST(NodeRestored, A13_where_all_are_set_back_the_newest_log_goes_on_and_says_so) {
+TEST(NodeRestored, A13_where_all_are_restored_the_newest_log_continues_and_says_so) {
   found_three(a, b, c);
   write_all(2, "first");
   settles({&a, &b, &c}, "first 1");

@@ -141,7 +141,7 @@ TEST(Applier, R2_an_entry_that_was_overwritten_and_comes_back_is_own) {
   CHECK(state_machine.events() == (Events{"applied x", "own 7", "applied y", "own 8", "dropped 9"}));
 }
 
-TEST(Applier, an_entry_in_the_place_of_one_that_was_overwritten_has_its_own_fate) {
+TEST(Applier, an_entry_in_the_place_of_one_that_was_overwritten_has_its_own_outcome) {
   applier.appended({1, 1}, {7, 0});
   applier.truncated(1);
   applier.appended({1, 3}, {8, 0});
@@ -163,7 +163,7 @@ TEST(Applier, a_ticket_is_the_nodes_own_business) {
   LONGS_EQUAL(1, *decided[1].second);
 }
 
-TEST(Applier, a_snapshot_leaves_the_fate_of_what_it_covers_unknown) {
+TEST(Applier, a_snapshot_leaves_the_outcome_of_what_it_covers_unknown) {
   Checkpoint state{{10, 2}, {"a", "b"}};
   Result<std::unique_ptr<SnapshotSink>> sink = state_machine.begin_install(state.last, 0);
   WORKS((*sink)->write(0, encode(state)));

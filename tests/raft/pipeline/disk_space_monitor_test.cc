@@ -89,7 +89,7 @@ TEST(DiskSpaceMonitor, B5_what_it_admits_finds_room_to_the_last_byte) {
   CHECK(log->reserved_bytes() < options.segment_bytes / 8);
 }
 
-TEST(DiskSpaceMonitor, D12_with_space_again_it_goes_on_by_itself) {
+TEST(DiskSpaceMonitor, D12_with_space_again_it_continues_by_itself) {
   fill();
   CHECK_TRUE(space->tick());
   CHECK_FALSE(space->tick());  // not again at once

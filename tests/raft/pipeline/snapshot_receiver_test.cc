@@ -267,7 +267,7 @@ TEST(SnapshotReceiver, S3_the_last_piece_alone_after_a_restart_lets_entries_in_a
   takes_entries();
 }
 
-TEST(SnapshotReceiver, S4_a_snapshot_of_another_stream_takes_the_place_of_the_first) {
+TEST(SnapshotReceiver, S4_a_snapshot_of_another_stream_replaces_the_first) {
   arrives(piece(0));
   for (size_t number = 0; number < 3; number++) {
     SnapshotChunk chunk = piece(number);

@@ -93,14 +93,14 @@ TEST_GROUP(SnapshotSender) {
     reader.post([done] { done->complete(Status::ok()); });
     CHECK(done->wait(timeout()).has_value());
   }
-  void turn() {
+  void iterate() {
     loop.context().flush_all();
     uv_run(loop.context().loop, UV_RUN_NOWAIT);
   }
   // Handles one more answer of the reader thread.
   void step() {
     settle_reader();
-    turn();
+    iterate();
   }
   void be_deposed() {
     core.step({3, kSender, core.term() + 1, AppendRequest{}});
@@ -113,7 +113,7 @@ TEST_GROUP(SnapshotSender) {
   void all_arrives() {
     run_on();
     CHECK(eventually([this] {
-      turn();
+      iterate();
       return mirror.messages.size() == transport.messages_sent();
     }));
   }

@@ -34,7 +34,7 @@ TEST_GROUP(ForceNewCluster) {
     options.segment_bytes = 64 << 10;
     options.spare_segments = 0;
   }
-  void begin_life() {
+  void start_process() {
     identity.reset();
     state_machine = std::make_unique<FakeStateMachine>(file);
     Result<std::unique_ptr<IdentityFile>> opened = IdentityFile::open(*disk, directory.path());
@@ -56,7 +56,7 @@ TEST_GROUP(ForceNewCluster) {
          slash = directory.path().find('/', slash + 1)) {
       WORKS(disk->sync_directory(directory.path().substr(0, slash)));
     }
-    begin_life();
+    start_process();
     Result<MemberFiles> files = enter_cluster(*disk, options, *identity, kOldCluster, kSelf, *state_machine);
     WORKS(files.status());
     for (Index index = 1; index <= kLast; index++) {
@@ -98,7 +98,7 @@ TEST_GROUP(ForceNewCluster) {
         disk->crash_at(0);
         identity.reset();
         disk->power_loss(FaultDisk::Survival::kRandom, seed * 1000 + cut_at);
-        begin_life();
+        start_process();
         const bool is_new = !(identity->identity().cluster_id == kOldCluster);
         CHECK(is_new || !through);
         // The member is unchanged, so the operator repeats the command.
@@ -125,12 +125,12 @@ TEST_GROUP(ForceNewCluster) {
     LONGS_EQUAL(files.recovered.last_index, files.recovered.configurations.back().first);
     CHECK(files.log->term_at(files.recovered.last_index) > kTerm);
   }
-  void rot_logs(uint64_t offset) {
+  void corrupt_logs(uint64_t offset) {
     for (const std::string& path : disk->files()) {
       if (path.find("/log-") != std::string::npos) disk->flip_bit(path, offset);
     }
   }
-  void rot_state_files() {
+  void corrupt_state_files() {
     for (const std::string& path : disk->files()) {
       if (path.find("/state-") == std::string::npos) continue;
       for (uint64_t at = 40; at < disk->content(path).size(); at += 4096) disk->flip_bit(path, at);
@@ -150,7 +150,7 @@ TEST(ForceNewCluster, C2_cut_off_anywhere_leaves_the_member_as_it_was_or_alone_w
 
 TEST(ForceNewCluster, C2_cut_off_anywhere_with_a_damaged_log_keeps_what_is_in_front_of_the_damage) {
   constexpr uint64_t kSixth = 4096 + 6 * 128;
-  cut_everywhere([this] { rot_logs(kSixth); },
+  cut_everywhere([this] { corrupt_logs(kSixth); },
                  [](const MemberFiles& files) {
                    LONGS_EQUAL(kTerm, files.log->term_at(3));
                    CHECK(files.log->term_at(kLast) != kTerm);
@@ -159,7 +159,7 @@ TEST(ForceNewCluster, C2_cut_off_anywhere_with_a_damaged_log_keeps_what_is_in_fr
 }
 
 TEST(ForceNewCluster, D10_cut_off_anywhere_without_term_and_vote_keeps_the_log) {
-  cut_everywhere([this] { rot_state_files(); },
+  cut_everywhere([this] { corrupt_state_files(); },
                  [](const MemberFiles& files) {
                    for (Index index = 1; index <= kLast; index++)
                      LONGS_EQUAL(kTerm, files.log->term_at(index));
@@ -168,9 +168,9 @@ TEST(ForceNewCluster, D10_cut_off_anywhere_without_term_and_vote_keeps_the_log) 
 
 TEST(ForceNewCluster, A5_cut_off_anywhere_with_a_log_that_lost_what_the_databases_hold_begins_behind_them) {
   const auto harm = [this] {
-    rot_logs(4096 + 6 * 128);
+    corrupt_logs(4096 + 6 * 128);
     file.last = {10, kTerm};
-    begin_life();
+    start_process();
   };
   cut_everywhere(harm, [](const MemberFiles& files) {
     LONGS_EQUAL(10, files.recovered.start.last.index);
@@ -179,7 +179,7 @@ TEST(ForceNewCluster, A5_cut_off_anywhere_with_a_log_that_lost_what_the_database
   });
 }
 
-TEST(ForceNewCluster, C2_a_member_that_is_being_repaired_is_mute_no_more) {
+TEST(ForceNewCluster, C2_a_member_that_is_being_repaired_may_vote_again) {
   make_member();
   Result<MemberFiles> before = open();
   WORKS(before.status());
@@ -209,7 +209,7 @@ TEST(ForceNewCluster, C2_twice_alone_reads_the_segments_of_both_clusters_before)
     WORKS(open().status());
   }
   LONGS_EQUAL(2, identity->identity().former_clusters.size());
-  begin_life();
+  start_process();
   Result<MemberFiles> files = open();
   WORKS(files.status());
   LONGS_EQUAL(kLast + 2, files->recovered.last_index);
@@ -220,7 +220,7 @@ TEST(ForceNewCluster, C2_the_peers_of_the_old_cluster_are_forgotten) {
   WORKS(identity->remember_peer(101, 4));
   WORKS(decide_and_open());
   CHECK(!identity->knows_peers());
-  begin_life();
+  start_process();
   CHECK(!identity->knows_peers());
 }
 
@@ -235,15 +235,15 @@ TEST(ForceNewCluster, ids_of_members_stay_below_the_entries_to_come) {
   CHECK(files->recovered.last_index > kSelf);
 }
 
-TEST(ForceNewCluster, B7_a_decision_accepts_the_place_of_the_directory) {
+TEST(ForceNewCluster, B7_a_decision_accepts_the_location_of_the_directory) {
   make_member();
   Identity elsewhere = identity->identity();
   elsewhere.inode++;
   WORKS(identity->save(elsewhere));
-  begin_life();
+  start_process();
   CHECK(identity->was_copied());
   WORKS(decide_and_open());
   CHECK(!identity->was_copied());
-  begin_life();
+  start_process();
   CHECK(!identity->was_copied());
 }

@@ -43,7 +43,7 @@ TEST_GROUP(MemberFiles) {
     return *disk_memory;
   }
 
-  Status begin_life() {
+  Status start_process() {
     identity.reset();
     state_machine = std::make_unique<FakeStateMachine>(file);
     Result<std::unique_ptr<IdentityFile>> opened = IdentityFile::open(disk(), directory.path());
@@ -59,13 +59,13 @@ TEST_GROUP(MemberFiles) {
       for (cut_at = 1; !through; cut_at++) {
         CHECK(cut_at < 500);
         new_disk();
-        WORKS(begin_life());
+        WORKS(start_process());
         disk().crash_at(cut_at);
         through = step().is_ok();
         disk().crash_at(0);
         identity.reset();
         disk().power_loss(FaultDisk::Survival::kRandom, seed * 1000 + cut_at);
-        WORKS(begin_life());
+        WORKS(start_process());
         check(through);
       }
     }
@@ -73,7 +73,7 @@ TEST_GROUP(MemberFiles) {
 
   // Leaves a log with entries of `term` up to 10, and the marker of an unfinished installation at {5, 4}.
   void leave_note_beside_log(Term term) {
-    WORKS(begin_life());
+    WORKS(start_process());
     {
       Result<MemberFiles> files = found_cluster(disk(), options, *identity, "here:1", false, *state_machine);
       WORKS(files.status());
@@ -112,7 +112,7 @@ TEST(MemberFiles, a_founding_that_failed_leaves_no_founder_unless_it_says_that_i
   for (uint64_t call = 1; !through; call++) {
     CHECK(call < 500);
     new_disk();
-    WORKS(begin_life());
+    WORKS(start_process());
     disk().fail_call(call, Code::kIo);
     const Status founded =
         found_cluster(disk(), options, *identity, "here:1", false, *state_machine).status();
@@ -121,7 +121,7 @@ TEST(MemberFiles, a_founding_that_failed_leaves_no_founder_unless_it_says_that_i
     const bool knows_it = identity->identity().node_id != 0;
     identity.reset();
     disk().power_loss(FaultDisk::Survival::kEverything);
-    WORKS(begin_life());
+    WORKS(start_process());
     const bool is_founder = identity->identity().node_id != 0;
     if (!is_founder || knows_it) continue;
     CHECK(founded.code() == Code::kPoisoned);
@@ -168,7 +168,7 @@ TEST(MemberFiles, B7_an_entry_cut_off_anywhere_leaves_a_joining_node_or_a_member
 }
 
 TEST(MemberFiles, B7_a_join_cut_off_does_not_bind_the_node_to_that_cluster) {
-  WORKS(begin_life());
+  WORKS(start_process());
   Identity half_way = identity->identity();
   half_way.cluster_id = {7, 7};
   WORKS(identity->save(half_way));
@@ -184,7 +184,7 @@ TEST(MemberFiles, a_log_that_is_not_of_this_nodes_making_is_never_removed) {
   log_options.cluster_id_high = log_options.cluster_id_low = 7;
   {
     // This log belongs to a member that has lost its identity file. Without the log the node would be new.
-    WORKS(begin_life());
+    WORKS(start_process());
     Result<std::unique_ptr<Log>> log = Log::open(disk(), directory.path(), log_options);
     WORKS(log.status());
     Persist persist;
@@ -224,7 +224,7 @@ TEST(MemberFiles, S5_an_install_cut_off_anywhere_leaves_state_and_log_in_agreeme
 TEST(MemberFiles, a_log_that_reached_a_snapshot_by_itself_outlives_the_note_of_its_install) {
   leave_note_beside_log(4);
   file.last = {7, 4};
-  WORKS(begin_life());
+  WORKS(start_process());
   Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);
   WORKS(files.status());
   LONGS_EQUAL(0, files->recovered.start.last.index);
@@ -236,14 +236,15 @@ TEST(MemberFiles, a_log_that_reached_a_snapshot_by_itself_outlives_the_note_of_i
 TEST(MemberFiles, a_log_with_another_entry_where_an_installed_snapshot_stands_gives_way_to_it) {
   leave_note_beside_log(3);
   file.last = {5, 4};
-  WORKS(begin_life());
+  WORKS(start_process());
   Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);
   WORKS(files.status());
   LONGS_EQUAL(5, files->recovered.start.last.index);
   LONGS_EQUAL(5, files->recovered.last_index);
 }
 
-TEST(MemberFiles, D3_a_repair_cut_off_anywhere_leaves_the_damage_as_it_was_or_a_mute_member) {
+TEST(MemberFiles,
+     D3_a_repair_cut_off_anywhere_leaves_the_damage_as_it_was_or_a_member_with_a_suspended_vote) {
   const auto open = [this] { return open_member_files(disk(), options, *identity, *state_machine); };
   const auto damage_and_open = [&]() -> Status {
     const uint64_t cut = cut_at;
@@ -277,7 +278,7 @@ TEST(MemberFiles, D3_a_repair_cut_off_anywhere_leaves_the_damage_as_it_was_or_a_
 }
 
 TEST(MemberFiles, D13_a_sector_that_can_be_read_again_has_cost_nothing) {
-  WORKS(begin_life());
+  WORKS(start_process());
   WORKS(enter_cluster(disk(), options, *identity, {7, 7}, 5, *state_machine).status());
   WORKS(write_repair_marker(disk(), directory.path(), {9, "unreadable for a while"}));
   Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);

@@ -30,8 +30,8 @@ TEST_GROUP(Keyring) {
 
   // Returns the key in use after the files have stood still.
   std::string settled() const {
-    keyring->look();
-    keyring->look();
+    keyring->check_files();
+    keyring->check_files();
     return keyring->current()->fingerprint();
   }
   void check_not_taken(const std::string& reason) const {
@@ -45,15 +45,15 @@ TEST_GROUP(Keyring) {
   }
 };
 
-TEST(Keyring, K15_content_is_taken_when_it_has_stood_still_for_a_look) {
+TEST(Keyring, K15_content_is_taken_when_it_has_not_changed_between_two_checks) {
   CHECK_EQUAL(old_key, settled());
   CHECK_EQUAL(1, keyring->generation());
   keys.write("key", keys.read("new"));
-  keyring->look();
+  keyring->check_files();
   keys.write("key", keys.read("new") + keys.read("old"));
-  keyring->look();
+  keyring->check_files();
   CHECK_EQUAL(old_key, keyring->current()->fingerprint());
-  keyring->look();
+  keyring->check_files();
   CHECK_EQUAL(new_key, keyring->current()->fingerprint());
   CHECK_EQUAL(2, keyring->generation());
 }
@@ -102,7 +102,7 @@ TEST(Keyring, K15_a_folder_that_is_replaced_file_by_file) {
   CHECK_EQUAL(keys.open("next")->current()->fingerprint(), settled());
 }
 
-TEST(Keyring, K12_nothing_passes_to_or_from_a_key_that_was_withdrawn) {
+TEST(Keyring, K12_nothing_passes_to_or_from_a_key_that_was_revoked) {
   keys.make_client_key("client", "old", Rights::kClient);
   ChannelPair reading(keys.open("client"), keyring), writing(keys.open("client"), keyring);
   CHECK(reading.meet() && writing.meet());

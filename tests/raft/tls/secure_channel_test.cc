@@ -68,13 +68,13 @@ TEST(SecureChannel, K21_no_byte_of_a_handshake_can_be_flipped_cut_or_doubled) {
   const size_t step = std::getenv("DQLITE_LONG") != nullptr ? 1 : 7;
   size_t total = 0;
   ChannelPair(keyring, keyring).shake_hands([&](Bytes& flight) { total += flight.size(); });
-  for (size_t place = 0; place < total; place += step) {
+  for (size_t offset = 0; offset < total; offset += step) {
     for (const std::string change : {"flip", "cut", "double"}) {
       ChannelPair both(keyring, keyring);
       size_t before = 0;
       bool is_version = false;
       both.shake_hands([&](Bytes& flight) {
-        const size_t at = place - std::exchange(before, before + flight.size());
+        const size_t at = offset - std::exchange(before, before + flight.size());
         if (at >= flight.size()) return;
         // The version in the header of a record in plain text has no meaning (RFC 8446, section 5.1).
         is_version = flight.front() == kHandshakeRecord && at == 2 && change == "flip";
@@ -83,7 +83,7 @@ TEST(SecureChannel, K21_no_byte_of_a_handshake_can_be_flipped_cut_or_doubled) {
         if (change == "cut") flight.erase(byte);
         if (change == "double") flight.insert(byte, *byte);
       });
-      CHECK_TEXT(is_version || !both.talk(), (change + " byte " + std::to_string(place)).c_str());
+      CHECK_TEXT(is_version || !both.talk(), (change + " byte " + std::to_string(offset)).c_str());
     }
   }
 }
