@@ -5,7 +5,7 @@
 // thread may call every public method. None of them runs the core itself: they post to the loop and, where
 // they say so, wait with a deadline. Nothing here throws, writes to stdout or stderr, or calls SQLite. A
 // fault poisons the node: it stops acknowledging, tells the state machine, and every later call fails with
-// that sentence.
+// that message.
 #pragma once
 
 #include <chrono>
@@ -101,7 +101,7 @@ struct MemberStatus {
   uint64_t weight = 0;
   std::string problem;                  // why one of the two refuses to talk to the other, or empty
   std::string key{};                    // fingerprint of the key that it showed last; empty for plain text
-  std::optional<bool> grants_leases{};  // its version lends the write turn; unset: this node has not heard
+  std::optional<bool> grants_leases{};  // true if its version grants leases; unset: this node has not heard
   std::string url{};
   bool is_refused = false;  // `problem` is about the link to it
   // Time for which it has not answered this node: its entries if this node leads, else its pings.
@@ -134,7 +134,7 @@ struct NodeStatus {
   std::string address;             // at which others reach this node; empty without network
   std::string listening_on;        // the bound address; empty without network
   bool is_on_network = false;      // that is no loopback address
-  std::string fault;               // the poisoning sentence, or empty
+  std::string fault;               // the poisoning message, or empty
   std::string warning;             // what is in the way just now (a join that waits, a full disk), or empty
   // Parts of `warning` that make reads or writes fail: see Node::set_corruption, and a log without space.
   std::string corruption;
@@ -172,10 +172,10 @@ class Node {
   static Result<std::unique_ptr<Node>> open(const NodeOptions& options,
                                             std::unique_ptr<IdentityFile> identity,
                                             StateMachine& state_machine);
-  // Destroyed by tests alone, after `stop`: a host process leaks its nodes on purpose.
+  // Destroyed by tests alone, after `stop`: the library leaks its nodes on purpose.
   virtual ~Node() = default;
 
-  // --- life of the cluster; each waits until done or `deadline` ---
+  // --- membership; each waits until done or `deadline` ---
   // Called before a new node founds a cluster by itself. Returns kNotLeader, with what to do, if members of
   // another cluster miss one at this node's address. Waits until they had time to say so, some 300 ms from
   // the start of the node, and not at all after that. `has_data`: a file is there that would be the first
@@ -194,7 +194,7 @@ class Node {
   virtual Status join(const std::string& address, Deadline deadline) = 0;
   // Founds the cluster of a list without the machines that do not answer. Ok when this node is a member.
   virtual Status found_without_missing(Deadline deadline) = 0;
-  // Addresses where a member looks for the others while it hears of no leader. Never waits.
+  // Addresses where a member searches for the others while it hears of no leader. Never waits.
   virtual void set_discovery_addresses(const std::string& addresses) = 0;
   // Asks the leader, whichever node that is, to remove a member, to change its role or to hand leadership
   // over. Returns when the cluster has agreed and this node knows. What may succeed in a moment (another
@@ -208,7 +208,7 @@ class Node {
   // Hands leadership over if this node leads, and ends the threads as far as the deadline allows. Safe at
   // process exit and from inside a statement: never joins a thread past the deadline.
   virtual void stop(Deadline deadline) = 0;
-  // Ends the node like `stop`, for another process that goes on with its directory: leadership is not handed
+  // Ends the node like `stop`, for another process that continues with its directory: leadership is not handed
   // over. True: all threads have ended, nothing is written any more, and all sockets are closed.
   virtual bool leave(Deadline deadline) = 0;
   // Gives up the lock on the directory, if `stop` or `leave` saw all threads end. Otherwise one of them may
@@ -216,7 +216,7 @@ class Node {
   virtual void release_directory() = 0;
 
   // --- the state machine's proposals ---
-  // Proposes an entry, and never waits. Its fate comes through `StateMachine::apply` or `proposal_dropped`.
+  // Proposes an entry, and never waits. Its outcome comes through `StateMachine::apply` or `proposal_dropped`.
   // Ids are the caller's own, unique in this process.
   virtual void propose(Proposal proposal) = 0;
   // Makes a leader send its commit index at once to the followers that do not know it. Never waits.
@@ -239,9 +239,9 @@ class Node {
   // take any time: only a member that has been silent for `silence` is given up, with kTimeout.
   virtual std::unique_ptr<PendingAnswer> inquire(NodeId member, SharedBytes question,
                                                  Clock::duration silence) = 0;
-  // Called when the state machine doubts a part of its state, and with an empty text when it no longer does.
-  // This node then hands leadership over, and campaigns only if no other member can lead for long. `reason`
-  // is shown as a warning [B9].
+  // Called when the state machine finds a part of its state corrupt, and with an empty text when that is
+  // repaired. This node then hands leadership over, and campaigns only if no other member can lead for long.
+  // `reason` is shown as a warning [B9].
   virtual void set_corruption(const std::string& reason) = 0;
   // Says whether the state machine could commit the transactions of other members. A leader that cannot for
   // seconds tells its followers. Never waits.
@@ -255,7 +255,7 @@ class Node {
   // Drops what can be dropped of the log's prefix, and waits for that. Returns NodeStatus::log_bytes_dropped.
   virtual Result<uint64_t> drop_log_prefix(Deadline deadline) = 0;
 
-  // --- waiting and looking ---
+  // --- waiting and status ---
   // Returns committed entries of this node's log from `from` on, about `max_bytes` of them; none if it has no
   // more. kNotFound: `from` was dropped with the log's prefix.
   virtual Result<std::vector<Entry>> read_committed(Index from, size_t max_bytes, Deadline deadline) = 0;

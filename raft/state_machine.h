@@ -3,7 +3,7 @@
 // Implemented by the extension over the databases of a node (extension/node/replicated_databases.h), and by fakes
 // in tests. The node's applier calls the methods, one at a time and in log order, on whichever thread it
 // runs; those for snapshots and those that allow any thread are exceptions. Entries, changes of leadership
-// and fates of proposals arrive in ONE ordered queue [A1 iv].
+// and outcomes of proposals arrive in ONE ordered queue [A1 iv].
 #pragma once
 
 #include <functional>
@@ -55,7 +55,7 @@ class StateMachine {
   virtual void leadership_gained(Term term) = 0;
   virtual void leadership_lost() = 0;
   // Called for a proposal that became no entry, or an entry that was overwritten. It certainly has no effect,
-  // and the code says why. The exception is kUnknown: a snapshot replaced the state before the entry's fate
+  // and the code says why. The exception is kUnknown: a snapshot replaced the state before the entry's outcome
   // was known here.
   virtual void proposal_dropped(ProposalId id, const Status& reason) = 0;
   // Called when the node has stopped acknowledging for good: every waiter must be woken.
@@ -77,7 +77,7 @@ class StateMachine {
   // the bytes mean. Loop thread: never waits. `answer` is called once, by any thread, at any time, or never
   // if the node ends.
   virtual void inquire(Bytes question, std::function<void(Result<Bytes>)> answer) = 0;
-  // Removes what `keep` or a killed process left of an installation that nobody goes on with.
+  // Removes what `keep` or a killed process left of an installation that nobody continues.
   virtual void discard_kept_install() = 0;
 };
 

@@ -8,7 +8,7 @@ namespace dqlite::raft {
 
 namespace {
 
-constexpr size_t kMaxClaimants = 16;  // limited, since anybody can greet
+constexpr size_t kMaxClaimants = 16;  // limited, because anybody can send a hello
 
 std::string listed(const std::vector<std::string>& addresses, const char* between) {
   std::string all;

@@ -1,10 +1,10 @@
-// Claims of other clusters on this node's address. Members that miss a member at this address keep greeting
-// it there (PeerDiscovery); a link of an older version does so once a second. A node without a
-// cluster that gets such greetings is a machine that lost its disk, or one that was given a used address. If
+// Claims of other clusters on this node's address. Members that miss a member at this address keep
+// sending hellos there (PeerDiscovery); a link of an older version does so once a second. A node without a
+// cluster that gets such hellos is a machine that lost its disk, or one that was given a used address. If
 // it founded a cluster without a warning, there would be two where there was one.
 //
-// A node that founded a cluster before the greetings reached it gets them, too. If several clusters claim the
-// address, the newest greeting counts. No I/O.
+// A node that founded a cluster before the hellos reached it gets them, too. If several clusters claim the
+// address, the newest hello counts. No I/O.
 #pragma once
 
 #include <string>
@@ -16,10 +16,10 @@ namespace dqlite::raft {
 
 class AddressClaims {
  public:
-  // A claim expires after this time: longer than the longest pause between two greetings of one link.
+  // A claim expires after this time: longer than the longest pause between two hellos of one link.
   static constexpr uint64_t kLastsMs = 3000;
 
-  // Called for every greeting; ignores those that expect no member at this address.
+  // Called for every hello; ignores those that expect no member at this address.
   void heard(const net::Hello& hello, uint64_t now_ms);
   [[nodiscard]] bool is_claimed(uint64_t now_ms) const {
     return !claimants_.empty() && now_ms < heard_ms_ + kLastsMs;

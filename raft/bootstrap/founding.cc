@@ -26,7 +26,7 @@ void Founding::set_list(std::vector<std::string> addresses, size_t least) {
   addresses_ = std::move(addresses);
   list_.clear();
   for (const std::string& position : addresses_) list_ += (list_.empty() ? "" : ",") + position;
-  // Answers from other places no longer count, and promises that were asked for with another list are not
+  // Answers from other addresses no longer count, and promises that were asked for with another list are not
   // enough.
   stage_ = Stage::kIdentifying;
   round_++;
@@ -153,8 +153,8 @@ std::string Founding::copies() const {
   return {};
 }
 
-// False if the node that has the promise is lost. A round of looking that began before the promise cannot
-// show that: the node may have started during that round.
+// False if the node that has the promise is lost. A round of identification that began before the promise
+// cannot show that: the node may have started during that round.
 bool Founding::may_hear_promised() const {
   return promised_in_round_ >= heard_in_round_ || heard_of_.contains(promise_.instance);
 }

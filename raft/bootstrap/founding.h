@@ -4,12 +4,12 @@
 // A node asks all machines of its list, round by round (`begin_round`, `heard`, `next`), and answers when it
 // is asked (`answer`). A node that finds a member of a cluster joins that cluster. Otherwise:
 //
-//   1. LOOK     Every machine answers that it is new and has the same list. The node with the lowest instance
-//               goes on; the others keep looking.
+//   1. IDENTIFY Every machine answers that it is new and has the same list. The node with the lowest instance
+//               continues; the others keep asking.
 //   2. PROMISE  That node asks each of the others to found nothing and to follow it. A promise is durable
 //               before it is given.
 //   3. FOUND    All have promised in one round: the node founds the cluster, and the others find a member
-//               when they look again.
+//               in their next round.
 //
 // Why there is never a second cluster:
 //   (F1) A node that founds has promises of all machines of its list. They are of one round, which began
@@ -23,8 +23,8 @@
 // So if a machine is in the lists of two nodes, only one of them can have its promise at a time.
 //
 // A user may declare the machines that do not answer lost (`force`). Then the promises of the others are
-// enough, and a promise given to a node is void once a whole round of looking has passed without a word from
-// that node.
+// enough, and a promise given to a node is void once a whole round of identification has passed without a
+// word from that node.
 //
 // A machine of an older version knows no list and may found a cluster with its next write. It is never asked
 // for a promise, and counts as missing.
@@ -72,7 +72,7 @@ class Founding {
   };
   struct Step {
     enum class Kind : uint8_t {
-      kWait,      // look again after a while; `problem` says why
+      kWait,      // ask again after a while; `problem` says why
       kContinue,  // begin the next round at once
       kJoin,      // the cluster of the machine at `position`
       kFound,     // found a cluster; after a failure `failed_to_found`
@@ -103,12 +103,12 @@ class Founding {
 
   Answer answer(const net::FoundingRequest& request);
 
-  // Goes on without the machines that do not answer, because a user said so. Holds until there is a cluster.
+  // Continues without the machines that do not answer, because a user said so. Holds until there is a cluster.
   void force() { is_forced_ = true; }
   [[nodiscard]] bool is_forced() const { return is_forced_; }
   void failed_to_found() { is_founding_ = false; }
 
-  // Sentence on what is in the way; empty before the first round is over.
+  // Message about what is in the way; empty before the first round is over.
   [[nodiscard]] const std::string& problem() const { return problem_; }
   [[nodiscard]] const FoundingPromise& promise() const { return promise_; }
 
@@ -141,7 +141,7 @@ class Founding {
   std::set<size_t> waiting_for_;
   std::set<size_t> asked_;
   std::vector<Sighting> sightings_;  // by index in the list
-  std::set<uint64_t> heard_of_;      // instances that answered in the last round of looking
+  std::set<uint64_t> heard_of_;      // instances that answered in the last round of identification
   uint64_t heard_in_round_ = 0;      // the number of that round; 0: none is over yet
   size_t next_member_ = 0;           // picks one of several members to join, in turn
 

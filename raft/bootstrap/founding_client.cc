@@ -16,10 +16,10 @@ constexpr uint64_t kSoonestMs = 100;
 constexpr uint64_t kLatestMs = 1000;
 constexpr unsigned kSoonRounds = 50;
 
-// Removes the address from a failure's sentence, since the text in front of it names the address already.
+// Removes the address from a failure's message, since the text in front of it names the address already.
 std::string without_address(const std::string& message, const std::string& address) {
   const size_t at = message.find(address);
-  // In quotes it is a part of the sentence.
+  // In quotes it is a part of the message.
   if (at == std::string::npos || (at > 0 && message[at - 1] == '\'')) return message;
   const size_t rest = message.find_first_not_of(": ", at + address.size());
   return rest == std::string::npos ? message : message.substr(rest);

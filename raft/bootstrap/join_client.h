@@ -1,5 +1,5 @@
 // Asks a cluster to take this node in: asks the target, follows redirects to the leader, and repeats the
-// request until the node is a member. A join that was begun goes on after a restart, too [B7]. `problem` says
+// request until the node is a member. A join that was begun continues after a restart, too [B7]. `problem` says
 // why the node is not a member yet. Loop thread.
 #pragma once
 

@@ -83,7 +83,7 @@ void Core::State::step(const Message& message) {
   const bool is_overtaken =
       role == Role::kLeader && message.term > term && std::holds_alternative<AppendResponse>(message.body);
   if (message.term > term) become_follower(message.term, from_leader ? message.from : 0);
-  // The higher term came from a follower that did not campaign, such as one that was set back. Most often
+  // The higher term came from a follower that did not campaign, such as one that was restored. Most often
   // nobody else leads and this log is the longest, so this member campaigns soon; if another one leads, its
   // heartbeat arrives first.
   if (is_overtaken) election_timeout = static_cast<uint64_t>(options.heartbeat_ticks) + 1;

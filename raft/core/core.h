@@ -69,7 +69,7 @@ struct CoreOptions {
   // this member has used; a random number will do.
   uint64_t first_question = 1;
   // The number of terms that the first campaign of this process skips, drawn at random. Members that were all
-  // set back to different moments, and start one after another, could otherwise use a term a second time with
+  // restored to different moments, and start one after another, could otherwise use a term a second time with
   // other entries, and nobody could tell the two apart [A13].
   Term skipped_terms = 0;
   // A member that was just started neither votes nor campaigns until all others had the chance to tell it
@@ -92,12 +92,13 @@ struct Recovered {
   std::vector<std::pair<Index, Configuration>> configurations;
   // The highest commit index found on the disk, at least start.last.index.
   Index commit = 0;
-  // 0, unless the disk lost entries that this member may have acknowledged. Then the member is mute until its
-  // log holds an entry of this term or a later one; see `Core::State::maybe_resume_voting`. This term is above
-  // every term in which the member took part, and is stored as its current term already.
+  // 0, unless the disk lost entries that this member may have acknowledged. Then the member's vote is
+  // suspended until its log holds an entry of this term or a later one; see
+  // `Core::State::maybe_resume_voting`. This term is above every term in which the member took part, and is
+  // stored as its current term already.
   Term vote_suspended_below = 0;
-  // True if the member is mute because it was set back (raft/core/peer_record.h), not because its disk lost
-  // entries.
+  // True if the vote is suspended because the member was restored (raft/core/peer_record.h), not because its
+  // disk lost entries.
   bool was_restored = false;
   HeardCommit heard{};  // may be beyond the end of the log
 };
@@ -190,7 +191,7 @@ struct Output {
   std::vector<Message> snapshot_acks;    // from followers, for the snapshot that this node sends them
   std::optional<Status> transfer;        // how a transfer that this node began has ended
   bool configuration_changed = false;    // see `configuration()`
-  // This member was set back: store that, then call `core.restore_recorded`; set once.
+  // This member was restored: store that, then call `core.restore_recorded`; set once.
   std::optional<Restored> restored;
   bool repaired =
       false;  // the entry that `Recovered::vote_suspended_below` requires is on the disk; set once
@@ -269,25 +270,25 @@ class Core {
   // Makes this member a cluster of its own. No message of another member may be passed in from then on. The
   // member keeps its whole log, including what may not be committed, appends a configuration of itself alone
   // in a new term, and leads soon after. Returns the index of that entry. Refused while this member leads,
-  // installs a snapshot or is mute.
+  // installs a snapshot or its vote is suspended.
   Result<Index> force_new_cluster(uint64_t instance, const std::string& address);
-  // False: the node votes and stores entries but does not campaign, as with a database in doubt, or before it
+  // False: the node votes and stores entries but does not campaign, as with a corrupt database, or before it
   // has a cluster id of its own.
   void set_may_campaign(bool may_campaign);
   // Tells that the connection to `peer` is gone: messages in flight are probably lost.
   void peer_unreachable(NodeId peer);
 
-  // --- greetings; see raft/core/peer_record.h ---
-  // The record that this member sends when it greets `peer`; 0: a stranger.
+  // --- hellos; see raft/core/peer_record.h ---
+  // The record that this member sends in its hello to `peer`; 0: any node.
   [[nodiscard]] PeerRecord peer_record_for(NodeId peer) const;
   // Tells that a connection with `peer` was made, before any message that arrives over it. `is_new_process`:
   // the peer was restarted since the last one.
   void hello_received(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process);
   // Tells that the driver found this member's directory to be older than what the member had confirmed.
   void found_restored(const std::string& reason);
-  // Tells that the disk records this member as mute below this term.
+  // Tells that the disk records this member's vote as suspended below this term.
   void restore_recorded(Term vote_suspended_below);
-  // Members that should be greeted soon: until then this member gives no vote.
+  // Members that should get a hello soon: until then this member gives no vote.
   [[nodiscard]] std::vector<NodeId> unheard() const;
   // The newest entry that other members said is committed, if it may be missing here.
   [[nodiscard]] HeardCommit heard_commit() const;
@@ -315,7 +316,7 @@ class Core {
   [[nodiscard]] Index durable_index() const;  // entries at or below are on this node's disk
   [[nodiscard]] EntryId last() const;
   [[nodiscard]] bool is_vote_suspended()
-      const;                                 // its log is damaged or was set back, and is not repaired yet
+      const;                                 // its log is damaged or was restored, and is not repaired yet
   [[nodiscard]] bool is_installing() const;  // a snapshot is replacing its log
   [[nodiscard]] const Configuration& configuration() const;  // the newest in the log
   [[nodiscard]] const Configuration& committed_configuration() const;

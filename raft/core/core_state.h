@@ -212,7 +212,7 @@ struct Core::State {
 
   // Elections.
   bool may_campaign = true;
-  Term vote_suspended_below = 0;  // see `maybe_resume_voting`; 0: not mute
+  Term vote_suspended_below = 0;  // see `maybe_resume_voting`; 0: not suspended
   uint64_t leader_heard_at = 0;
   uint64_t election_began_at = 0;  // the tick at which the present time-out began
   uint64_t election_timeout = 0;
@@ -226,12 +226,12 @@ struct Core::State {
   std::map<NodeId, Promise> promises;       // promises of other members, as heard since this process started
   Promise kept;                             // this member's promises from before this process started
   std::map<Term, Index> made;               // its promises since then: the highest index in each term
-  std::map<NodeId, EntryId> told_ends;      // the end of each member's log, as of its last greeting
-  std::set<NodeId> attended;                // members that were greeted since this process started
+  std::map<NodeId, EntryId> told_ends;      // the end of each member's log, as of its last hello
+  std::set<NodeId> attended;                // members whose hello has arrived since this process started
   std::map<NodeId, Message> held_requests;  // vote requests, held back until `is_settled`
   HeardCommit heard;
   bool is_restored = false;  // found out, but not recorded on the disk yet
-  bool may_consent = false;  // mute because it was set back
+  bool may_consent = false;  // the vote is suspended because of a restore
 
   // A snapshot is being installed, and no entry is accepted. Its last chunk is held back until no entry is
   // being written.
@@ -248,7 +248,7 @@ struct Core::State {
   uint64_t progress_at = 0;  // the last tick with progress towards a commit, or with nothing to commit
   size_t uncommitted_bytes = 0;
   std::deque<Index> prefaces;              // the newest of this term, ascending
-  AppendPrecondition append_precondition;  // refuses proposals that do not stand on the newest entries [A1]
+  AppendPrecondition append_precondition;  // refuses proposals that do not depend on the newest entries [A1]
   ReadRounds reads;
   std::map<NodeId, VoteCheck> vote_checks;  // by the member whose vote is to change
 

@@ -36,17 +36,17 @@ void Core::State::become_follower(Term new_term, NodeId new_leader) {
   }
 }
 
-// A member whose disk lost entries that it may have acknowledged is mute: it neither votes nor campaigns
-// [C4]. With its vote a candidate could win that lacks a committed entry, one that was stored only by this
-// member and by others outside that majority.
+// A member whose disk lost entries that it may have acknowledged has its vote suspended: it neither votes nor
+// campaigns [C4]. With its vote a candidate could win that lacks a committed entry, one that was stored only
+// by this member and by others outside that majority.
 //
 // When may it vote again? Let M be `vote_suspended_below`. M is above every term in which this member ever acknowledged
-// or voted: it is the term that was stored when the damage was found, plus one (for a member that was set
-// back: plus kUnheardTerms). The member adopted term M itself at that moment, so it never follows a leader of
-// a lower term again; such a leader, if it still lives, steps down when it hears of M. The condition is one
-// durable entry of a term T >= M in this member's log (or a snapshot that ends with one):
+// or voted: it is the term that was stored when the damage was found, plus one (for a member that was
+// restored: plus kUnheardTerms). The member adopted term M itself at that moment, so it never follows a
+// leader of a lower term again; such a leader, if it still runs, steps down when it hears of M. The condition
+// is one durable entry of a term T >= M in this member's log (or a snapshot that ends with one):
 //   1. The leader of T was elected without this member's vote: before the damage it took part in no term as
-//      high as M, and since then it has been mute. So the majority that elected the leader overlaps every
+//      high as M, and since then its vote has been suspended. So the majority that elected the leader overlaps every
 //      majority that ever stored an entry with this member's help in ANOTHER member, which had the entry when
 //      it voted. Hence the leader of T holds everything that was committed in a term below T, and whatever an
 //      old acknowledgement of this member may still help to commit (dissertation 3.6.3, where the member in
@@ -58,10 +58,10 @@ void Core::State::become_follower(Term new_term, NodeId new_leader) {
 // believed it to hold: acknowledgements from before the damage are of terms below M, and do not count for a
 // leader of M or later.
 //
-// A mute member stores entries and acknowledges them. That acknowledgement counts like any other: it is about
-// what is on the disk now, and a leader of T counts it for entries of its own term only, so beyond the point
-// where this member is repaired. Tests: `faulty_node_does_not_vote_until_repaired`, and the simulation, whose
-// disks rot.
+// A member whose vote is suspended stores entries and acknowledges them. That acknowledgement counts like any
+// other: it is about what is on the disk now, and a leader of T counts it for entries of its own term only,
+// so beyond the point where this member is repaired. Tests: `faulty_node_does_not_vote_until_repaired`, and
+// the simulation, whose disks corrupt data.
 void Core::State::maybe_resume_voting() {
   if (!is_vote_suspended() || log.term_at(storage.durable_index()).value_or(0) < vote_suspended_below) return;
   vote_suspended_below = 0;
@@ -216,7 +216,7 @@ void Core::State::handle_vote_request(const Message& message, const VoteRequest&
   const bool withheld = !request.transfer && hears_leader() && leader != message.from;
   const bool is_longer = request.last.term > log.last().term ||
                          (request.last.term == log.last().term && request.last.index >= log.last_index());
-  // A mute member has forgotten entries, and cannot tell whether the candidate has them.
+  // A member whose vote is suspended has forgotten entries, and cannot tell whether the candidate has them.
   const bool up_to_date = is_longer && vouches_for(request.last);
   const bool consents_only =
       is_longer && !up_to_date && told_ends.contains(message.from) && consents_to(request.last);

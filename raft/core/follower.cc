@@ -132,7 +132,7 @@ void Core::State::handle_chunk(const Message& message, const SnapshotChunk& chun
   if (replaces_committed(chunk.last)) return poison(lost_committed(chunk.last, message.from));
   if (chunk.last.index <= commit || log.holds(chunk.last)) {
     // The log already reaches the snapshot: everything up to there is committed and equal, so replication can
-    // go on.
+    // continue.
     commit_to(chunk.last.index);
     const Index match = std::max(chunk.last.index, std::min(commit, storage.durable_index()));
     return answer(message.from, term, match, AppendResponse{.match = match, .last = log.last_index()});

@@ -41,7 +41,7 @@ struct AppendResponse {
   EntryId hint{};  // rejected: the largest entry at or below `previous` that may match
   Index last = 0;  // the follower's newest index
   uint64_t read_round = 0;
-  // True if the member would not campaign even when asked to: it is in doubt of its data, has a full disk, or
+  // True if the member would not campaign even when asked to: it has corrupt data, has a full disk, or
   // has a log that is not repaired yet.
   bool cannot_lead = false;
 };

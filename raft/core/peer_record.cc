@@ -68,7 +68,7 @@ PeerRecord Core::State::peer_record_for(NodeId peer) const {
 }
 
 // The leader tells its followers what it remembers, so that those who outlive it can recognise a member that
-// was set back. The leader's own log is included: it counts for a majority when it is durable.
+// was restored. The leader's own log is included: it counts for a majority when it is durable.
 void Core::State::tell_promises() {
   PromiseReport report{.committed = newest_committed()};
   made[term] = std::max(made[term], storage.durable_index());
@@ -135,7 +135,7 @@ bool Core::State::contradicts(const PeerRecord& told) const {
 }
 
 // Checks a promise that another member remembers against what this member knows to have promised. Promises of
-// this very process are checked, too: a virtual machine may have been set back together with its memory.
+// this very process are checked, too: a virtual machine may have been restored together with its memory.
 void Core::State::check_promise(const Promise& promise, NodeId heard_by) {
   if (is_restored || !(kept < promise)) return;
   const auto own = made.find(promise.term);

@@ -1,6 +1,6 @@
-// What members remember of each other's promises. It reveals a member that was set back: its directory is
-// older than what the member had confirmed, because a snapshot of its disk or machine, or a backup, was
-// restored [A13].
+// What members remember of each other's promises. It reveals a member that was restored from an older copy:
+// its directory is older than what the member had confirmed, because a snapshot of its disk or machine, or a
+// backup, was restored [A13].
 //
 // Such a member has forgotten acknowledgements and votes, and cannot know it. The others can: every message
 // carries a term that its sender had stored before, and an acknowledgement an index that was durable in that
@@ -8,7 +8,7 @@
 // if a member's disk is behind a (term, index) that somebody heard from it, the member has lost what it
 // promised, and nothing else can be the cause.
 //
-// Members exchange these records in the greeting of each connection (raft/net/wire.h), before any other
+// Members exchange these records in the hello of each connection (raft/net/wire.h), before any other
 // message. A member that sends none runs an older version, and nothing is known then. Plain data.
 #pragma once
 
@@ -47,12 +47,12 @@ struct PeerRecord {
   Term term = 0;
   EntryId last;                     // the end of its log on disk
   HeardCommit committed;            // the newest that it knows of; its log may lack it
-  Promise promised;                 // what the greeted member had promised; zeros: nothing was heard
+  Promise promised;                 // what the receiver had promised; zeros: nothing was heard
   bool takes_entries_back = false;  // its version knows ReturnedEntries
   bool operator==(const PeerRecord&) const = default;
 };
 
-// Tells that this member was found to be set back. It stops voting at once, and becomes mute below
+// Tells that this member was found to be restored. It stops voting at once, and its vote is suspended below
 // `vote_suspended_below` as soon as its disk records that.
 struct Restored {
   Term vote_suspended_below = 0;

@@ -51,8 +51,8 @@ bool Progress::accept(Index acknowledged) {
   const bool news = acknowledged > match;
   match = std::max(match, acknowledged);
   if (state == State::kProbe) {
-    // The answer to a heartbeat proves life, but not where the logs differ. Only the probe's own answer ends
-    // probing; otherwise entries that the follower has would be sent again.
+    // The answer to a heartbeat proves that the follower runs, but not where the logs differ. Only the
+    // probe's own answer ends probing; otherwise entries that the follower has would be sent again.
     if (match + 1 >= next) {
       become_replicate();
       return true;

@@ -75,7 +75,7 @@ struct Progress {
   // logs agree.
   bool accept(Index acknowledged);
   // Handles a refusal of the entries after `refused`. Returns false if it is outdated; otherwise probing
-  // goes on from `hint_next`.
+  // continues from `hint_next`.
   bool reject(Index refused, Index hint_next);
 };
 

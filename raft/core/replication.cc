@@ -173,7 +173,7 @@ void Core::State::snapshot_sent(NodeId id, EntryId last, bool ok) {
   Progress& peer = found->second;
   if (peer.state != Progress::State::kSnapshot) return;
   peer.become_probe(ok ? last.index + 1 : peer.match + 1);
-  // After a failure the follower must show a sign of life before the next try.
+  // After a failure the follower must answer before the next try.
   peer.probe_sent = !ok;
   peer.probe_sent_at = now;
 }
@@ -190,7 +190,7 @@ void Core::State::handle_append_response(const Message& message, const AppendRes
   if (role != Role::kLeader || found == peers.end()) return;
   Progress& peer = found->second;
   note_contact(peer);
-  // An answer from beyond this leader's rounds or log comes only after a member was set back: this leader to
+  // An answer from beyond this leader's rounds or log comes only after a member was restored: this leader to
   // before a term that it led, or a majority to before what is committed at the follower. One answer proves
   // nothing against the majority that elected this leader.
   if (response.read_round > reads.round()) return;

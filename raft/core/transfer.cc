@@ -1,7 +1,7 @@
 // Leadership transfer (dissertation 3.10).
 //
 // The leader refuses proposals, sends the rest of its log to the target, and then asks it to campaign at
-// once. If the target does not lead within an election time-out, this leader goes on. Voters answer the
+// once. If the target does not lead within an election time-out, this leader continues. Voters answer the
 // target although they hear a leader; nobody votes twice.
 #include "raft/core/core_state.h"
 

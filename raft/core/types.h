@@ -45,7 +45,7 @@ struct Entry {
   [[nodiscard]] size_t size_bytes() const { return payload ? payload->size() : 0; }
 };
 
-// The id of a cluster, drawn at random when the cluster begins. Every greeting and every segment of the log
+// The id of a cluster, drawn at random when the cluster begins. Every hello and every segment of the log
 // carries it.
 struct ClusterId {
   uint64_t high = 0;

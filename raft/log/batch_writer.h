@@ -1,7 +1,7 @@
 // Writes one batch into one segment, in one write if it is small, and syncs it.
 //
 // Used by Log on the log-writer thread. After a failure the bytes after `offset` are unknown. After kFull
-// the same batch may be written to the same place again; after any other failure the caller poisons the log.
+// the same batch may be written to the same offset again; after any other failure the caller poisons the log.
 #pragma once
 
 #include <cstdint>

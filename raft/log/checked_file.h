@@ -1,9 +1,9 @@
 // Small files whose content is either right or known to be wrong: each holds two copies of it with checksums.
 //
-// Used for term and vote, the identity, the peers' boot counters and other small facts of a node. If one
-// sector rots, the other copy remains. A torn write may leave no valid copy, which the callers prevent by
-// alternating slots or a rename. A copy begins at a multiple of 4096 at which its magic stands; of several
-// valid ones the highest sequence number counts. Calls block, and may come from any thread.
+// Used for term and vote, the identity, the peers' boot counters and other small facts of a node. If
+// one sector is corrupted, the other copy remains. A torn write may leave no valid copy, which the callers
+// prevent by alternating slots or a rename. A copy begins at a multiple of 4096 at which its magic stands; of
+// several valid ones the highest sequence number counts. Calls block, and may come from any thread.
 //
 //   offset  bytes  field
 //        0      4  magic: what file this is

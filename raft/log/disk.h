@@ -3,7 +3,7 @@
 // Everything in raft/log opens, reads, writes, syncs, renames and unlinks files through this interface.
 // `PosixDisk` is the real disk; a test's disk keeps unsynced bytes apart and drops, tears or damages them.
 // Calls block, and may come from any thread. On one file, reads may run in parallel with each other and with
-// one write or sync. Codes: kFull (no space, quota, permission or descriptors: somebody can mend that while
+// one write or sync. Codes: kFull (no space, quota, permission or descriptors: somebody can fix that while
 // the node runs), kNotFound, kRefused (a file to be created exists), otherwise kIo.
 #pragma once
 

@@ -1,4 +1,4 @@
-// The place of every log entry on disk, in 16 bytes of memory for each, whatever its payload.
+// The location of every log entry on disk, in 16 bytes of memory for each, whatever its payload.
 //
 // Filled by recovery and Log::append, read by Log::read. Holds the entries above `start`; those up to it were
 // compacted. Offsets are stored in units of 8 bytes, terms as runs. Not synchronised: Log guards it.

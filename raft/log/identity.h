@@ -46,7 +46,7 @@ struct Identity {
   // True if it was decided that this node becomes a cluster of one, and its log does not say so yet
   // (raft/recovery/force_new_cluster.h).
   bool forces_new_cluster = false;
-  // The place of the directory when it was created or last accepted. Another inode now means that it was
+  // The location of the directory when it was created or last accepted. Another inode now means that it was
   // copied or moved. The machine-id only tells whether that was on the same machine: containers and read-only
   // roots draw a new one at each start. The device is stored for people who read the file: its number changes
   // with a reboot or another order of mounts, and a copy on another file system has another inode, too.
@@ -69,7 +69,7 @@ class BootMemory {
  public:
   virtual ~BootMemory() = default;
   // Remembers the highest boot counter that this peer has shown. It is durable on return, and written only
-  // when raised, which is rare. A greeting with a lower counter, or an equal one and another nonce, comes
+  // when raised, which is rare. A hello with a lower counter, or an equal one and another nonce, comes
   // from a copied or restored directory [B7].
   virtual Status remember_peer(uint64_t instance, uint64_t boot_counter) = 0;
   [[nodiscard]] virtual uint64_t peer_boot_counter(uint64_t instance) const = 0;  // 0: never seen
@@ -86,12 +86,12 @@ class IdentityFile final : public BootMemory {
   [[nodiscard]] const Identity& identity() const { return identity_; }
   // True if the directory has another inode than when it was created or last accepted. Also true if the node
   // belongs to no cluster and is on another machine: an image of a disk keeps the inodes, and the machines
-  // made from it are many new nodes. It stays true from start to start until the place is accepted, since a
+  // made from it are many new nodes. It stays true from start to start until the location is accepted, since a
   // second start must not make a copy pass for the original [B7].
   [[nodiscard]] bool was_copied() const { return was_copied_; }
   // True if the directory was copied, and lies on the machine where it was created or last accepted.
   [[nodiscard]] bool was_copied_here() const { return was_copied_ && identity_.machine_id == machine_id_; }
-  // The present identity with the directory's present place. To save it is to accept that place.
+  // The present identity with the directory's current location. To save it is to accept that location.
   [[nodiscard]] Identity at_current_location() const;
   // Accepts this directory as the original, wherever it lies now. Durable on return.
   Status accept_location() { return save(at_current_location()); }

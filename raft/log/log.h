@@ -16,8 +16,8 @@
 // only while a hard state is being saved, `reset` for the whole append.
 //
 // Failures: a failed write or sync poisons the log. Every later call that would promise durability then fails
-// with the text of the first failure, for the life of the object. A call that would break the log poisons it,
-// too: a gap, a truncation of committed entries, a vote taken back. Only after kFull may the same call be
+// with the text of the first failure, for the lifetime of the object. A call that would break the log poisons
+// it, too: a gap, a truncation of committed entries, a vote taken back. Only after kFull may the same call be
 // made again, and it continues where it stopped. The space for all segments that an append needs is taken
 // before its first byte is written [B5], but a copy-on-write file system, or one without room for another
 // name, can still run out.
@@ -40,7 +40,7 @@ namespace dqlite::raft {
 enum class OnDamage : uint8_t {
   kRefuse,        // returns kCorrupt, and names file, offset and index range; changes nothing
   kKeepReadable,  // keeps what can be read in front of the damage; every call that would write fails
-  kMoveAside,     // keeps that part as the log, which goes on, and renames the rest (raft/log/salvage.h)
+  kMoveAside,     // keeps that part as the log, which continues, and renames the rest (raft/log/salvage.h)
 };
 
 struct LogOptions {
@@ -76,9 +76,9 @@ class Log {
 
   // What recovery found, for the core and the state machine.
   [[nodiscard]] const Recovered& recovered() const;
-  // The unfinished batch of a crash that recovery cut off, as text for the host's log; empty: none.
+  // The unfinished batch of a crash that recovery cut off, as text for the application's log; empty: none.
   [[nodiscard]] const std::string& recovery_note() const;
-  // Where and how the log was damaged, and which entries are in doubt; empty: not damaged.
+  // Where and how the log was damaged, and which entries may be lost; empty: not damaged.
   [[nodiscard]] const std::string& damage() const;
   // The highest of the stored term and the terms of all valid records that recovery saw, in front of the
   // damage or after it.

@@ -116,7 +116,7 @@ Status Log::State::write(Work work, const Call& call) {
 
 // Writes the batch, or what is left of it after the disk ran out of space. That is no fault of the log, and
 // may happen even where the space was taken before: copy-on-write file systems need new space to overwrite.
-// Nothing after the last sync counts, and the same bytes go to the same place.
+// Nothing after the last sync counts, and the same bytes go to the same offset.
 Status Log::State::write_unfinished(const Call& call) {
   Batch& batch = *unfinished;
   if (call != batch.call) {

@@ -29,7 +29,7 @@
 //   06 00 00 00 00 00 00 00   02 03 01 00 00 00 00 00   commit, type, kind, end of batch
 //   68 65 6C 6C 6F 00 00 00                             payload, padding
 //
-// Header and payload have separate checksums, so that a record with a rotten payload can still be named, and
+// Header and payload have separate checksums, so that a record with a corrupt payload can still be named, and
 // a length is trusted only after the header's checksum was right.
 #pragma once
 
@@ -95,7 +95,7 @@ struct DecodedHeader {
 // with another salt.
 std::optional<DecodedHeader> decode_record_header(ByteView bytes, uint64_t salt);
 
-// A quick check, for a search that looks at every aligned offset.
+// A quick check, for a search that checks every aligned offset.
 bool has_record_magic(ByteView bytes);
 
 }  // namespace dqlite::raft

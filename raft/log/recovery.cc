@@ -11,7 +11,7 @@ namespace dqlite::raft {
 
 namespace {
 
-// What was found after the place where the stream of batches stops.
+// What was found after the offset where the stream of batches stops.
 struct Evidence {
   uint64_t batch = 0;    // highest batch number in a valid record header
   std::string where;     // where that record is
@@ -157,8 +157,8 @@ Status Recovery::judge(size_t stopped) {
   return Status::ok();
 }
 
-// Looks for a valid record header at every aligned offset, whatever lies between. A header alone is proof: it
-// cannot have been written before the batches below its own were synced. Returns the end of the last byte
+// Searches for a valid record header at every aligned offset, whatever lies between. A header alone is proof:
+// it cannot have been written before the batches below its own were synced. Returns the end of the last byte
 // that is not zero.
 Result<uint64_t> Recovery::survey(const Segment& segment, uint64_t from, Evidence& evidence) {
   // A header may begin in one view and end in the next.

@@ -1,11 +1,11 @@
-// Keeps the readable part of a damaged log and puts the rest aside, without deleting anything.
+// Keeps the readable part of a damaged log and moves the rest aside, without deleting anything.
 //
-// Called by recover_log alone, if it was told to put damage aside (LogOptions::on_damage). The segments
+// Called by recover_log alone, if it was told to move damage aside (LogOptions::on_damage). The segments
 // after the readable part are renamed: `log-7-120` becomes `damaged-log-7-120`, or `damaged-log-7-120-2` if
 // that name is taken. The segment in which the readable part ends is copied up to there into a new file,
 // which takes its name. It is never truncated in place, since the medium under it may be what failed. The
 // damaged segment gets its new name before the copy takes the old one. So after a crash at any point the log
-// ends, or is damaged, in the same place, and the next recovery puts the rest aside.
+// ends, or is damaged, at the same offset, and the next recovery moves the rest aside.
 #pragma once
 
 #include <cstdint>

@@ -40,7 +40,7 @@ class SpareSegments {
   // Sets the id for segments that are made from now on. Ready ones keep theirs: those of a node that was new
   // have none.
   void set_cluster_id(uint64_t high, uint64_t low);
-  // Tells whether a spare could take its place in the log. While that fails, spares do not count as a
+  // Tells whether a spare could be added to the log. While that fails, spares do not count as a
   // reserve.
   void taken_into_use(const Status& outcome);
   // Tells that a part of the log was removed: if there was no space, there may be now.
@@ -48,7 +48,7 @@ class SpareSegments {
   // Waits until the thread has made a spare, or failed to, in an attempt that began after this call; for some
   // seconds at most.
   void wait_for_next();
-  // True if there was no space for a spare when the thread last tried, or none for its place in the log.
+  // True if there was no space for a spare when the thread last tried, or none for adding it to the log.
   [[nodiscard]] bool is_short_of_space() const { return is_short_ || is_refused_; }
   // The reason for the shortage.
   [[nodiscard]] std::string shortage() const;

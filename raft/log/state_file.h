@@ -37,7 +37,7 @@ class StateFile {
 
   // Loads the newest valid slot into `current()`, and makes it durable, since what survived `kill -9` in the
   // page cache is not durable yet [A12]. Returns false if there is no slot: this is a new directory. Returns
-  // kCorrupt if no slot is valid: a vote may be forgotten, so the node must not go on under its identity.
+  // kCorrupt if no slot is valid: a vote may be forgotten, so the node must not continue under its identity.
   Result<bool> load();
   // Durable on return.
   Status save(const DurableState& state);

@@ -20,8 +20,8 @@ class EventLoop {
   // Calls `MemberRuntime::soon` after `delay_ms`. A call that is already due stays as it is. Loop thread.
   virtual void call_soon(int delay_ms) = 0;
   // Has `executor` do its pending work, at a moment when the loop has nothing else to do before that is done.
-  // So the loop thread may do the work itself at the end of the turn, which saves waking another thread. Loop
-  // thread.
+  // So the loop thread may do the work itself at the end of the iteration, which saves waking another thread.
+  // Loop thread.
   virtual void attend(SerialExecutor& executor) { executor.wake(); }
   [[nodiscard]] virtual Deadline now() const = 0;
 };

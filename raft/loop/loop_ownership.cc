@@ -15,7 +15,7 @@ Clock::time_point LoopOwnership::release() {
   const Clock::time_point now = Clock::now();
   state_.store(now.time_since_epoch().count());
   if (is_polled_.load()) return now;
-  MutexLock lock(mutex_);  // the standby thread sleeps, or looks once more before it does
+  MutexLock lock(mutex_);  // the standby thread sleeps, or checks once more before it does
   changed_.notify_all();
   return now;
 }

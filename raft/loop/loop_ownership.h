@@ -1,8 +1,8 @@
 // Ownership of the event loop. The owning thread releases it while it may block; if it has not reclaimed it
 // after `timeout`, a standby thread takes the loop over.
 //
-// So the loop thread can do blocking work between two turns without holding up the loop for long. Each owner
-// sees everything that the owner before it did until the release.
+// So the loop thread can do blocking work between two iterations without holding up the loop for long. Each
+// owner sees everything that the owner before it did until the release.
 #pragma once
 
 #include <atomic>

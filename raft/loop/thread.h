@@ -1,6 +1,6 @@
-// Thread of the node inside a host process. It blocks every signal, so that no handler of the host runs on it
-// and SIGPIPE kills nobody. When memory is short it waits (codec/base/memory_retry.h). Any number of
-// threads can wait for its end, with a deadline.
+// Thread of the node inside the application's process. It blocks every signal, so that no handler of the
+// application runs on it and SIGPIPE kills nobody. When memory is short it waits (codec/base/memory_retry.h).
+// Any number of threads can wait for its end, with a deadline.
 #pragma once
 
 #include <functional>

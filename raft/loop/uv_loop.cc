@@ -70,7 +70,7 @@ Status UvLoop::open_handles() {
 Status UvLoop::start(int tick_ms, Thread::Failed failed) {
   const auto ticked = [](uv_timer_t* handle) {
     static_cast<UvLoop*>(handle->data)->delegate_.on_tick();
-    uv_stop(handle->loop);  // ends the turn before the loop waits again
+    uv_stop(handle->loop);  // ends the iteration before the loop waits again
   };
   // One tick is counted for each call, however late it is: after a pause of the whole process, the messages
   // that wait are read before time is believed to have passed [W1].
@@ -108,7 +108,7 @@ void UvLoop::drive() {
     run_iteration();
     const IterationWork work = work_for_executors();
     if (work == IterationWork::kTookLong && !take_over()) return;
-    // Results of the executors are sent at once, by another turn; the loop waits only if there are none.
+    // Results of the executors are sent at once, by another iteration; the loop waits only if there are none.
     if (work == IterationWork::kNone) is_running = wait_for_events();
   }
   context_.descriptors.remove(uv_backend_fd(&loop_));
@@ -125,7 +125,8 @@ bool UvLoop::wait_for_events() {
   const Deadline end = began + busy_poll_.timeout(began);
   // A loop that gathers has several writers, which need the processor.
   if (waits && end > began && !gathers_ && delegate_.may_poll()) poll_until(began, end);
-  // Says first and looks then, as `wake` does the other way round: one of the two sees the other.
+  // Writes first and then reads, as `wake` does with the other flag, so that at least one thread sees the
+  // other.
   may_sleep_ = true;
   const bool is_woken = is_woken_;
   if (is_woken) {

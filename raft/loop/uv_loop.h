@@ -1,13 +1,13 @@
-// libuv loop of the node: its threads, its inbox, its ticks, and the end of each turn.
+// libuv loop of the node: its threads, its inbox, its ticks, and the end of each iteration.
 //
-// It touches nothing of the host's: not the default loop, not the thread pool, no signal handle. The thread
-// that opens the node calls `open` and `start`, any thread posts and pokes, and the loop thread everything
-// else.
+// It touches nothing of the application's: not the default loop, not the thread pool, no signal handle. The
+// thread that opens the node calls `open` and `start`, any thread posts and pokes, and the loop thread
+// everything else.
 //
-// The loop thread is one of two. Between two turns it may do the work of an executor (`attend`), which saves
-// the two wake-ups that the executor's own thread would cost an entry. If a disk takes long over that, the
-// other thread takes the loop over and is the loop thread from then on (raft/loop/loop_ownership.h). Before
-// the loop thread sleeps, it may poll for a moment (raft/loop/busy_poll.h).
+// The loop thread is one of two. Between two iterations it may do the work of an executor (`attend`), which
+// saves the two wake-ups that the executor's own thread would cost an entry. If a disk takes long over that,
+// the other thread takes the loop over and is the loop thread from then on (raft/loop/loop_ownership.h).
+// Before the loop thread sleeps, it may poll for a moment (raft/loop/busy_poll.h).
 #pragma once
 
 #include <uv.h>
@@ -32,7 +32,7 @@ class LoopDelegate {
   virtual void on_soon() = 0;  // due after `call_soon`
   // Called when everything that arrived was handed out, and the loop is about to wait.
   virtual void on_iteration_end() = 0;
-  // Called when the turn's messages are with the kernel.
+  // Called when the iteration's messages are with the kernel.
   virtual void on_iteration_sent() = 0;
   // True if the loop waits for the answers of other nodes, and no bulk work needs the processor.
   [[nodiscard]] virtual bool may_poll() const { return false; }
@@ -48,10 +48,10 @@ class UvLoop final : public EventLoop {
   Status open();
   // `failed`: an exception has ended the thread. No job is taken, and none is left, when it is called.
   Status start(int tick_ms, Thread::Failed failed);
-  // Like `post`, but does not wake a loop whose delegate is gathering: the job then runs with the next turn, at
-  // the next tick at the latest. Jobs of both kinds keep their order.
+  // Like `post`, but does not wake a loop whose delegate is gathering: the job then runs with the next
+  // iteration, at the next tick at the latest. Jobs of both kinds keep their order.
   bool post_gathered(Job job) { return queue(std::move(job), true); }
-  // Wakes the loop for a turn, after a change that the delegate looks for by itself.
+  // Wakes the loop for an iteration, after a change that the delegate checks for by itself.
   void poke();
   // Closes the loop's handles, which ends it. Everything else on the loop must be closing already.
   void end();
@@ -97,10 +97,10 @@ class UvLoop final : public EventLoop {
   uv_timer_t soon_{};
   bool is_open_ = false;
   net::Context context_;
-  std::vector<SerialExecutor*> attended_;  // to be done at the end of this turn
+  std::vector<SerialExecutor*> attended_;  // to be done at the end of this iteration
   Deadline executors_alone_until_;         // after one of them took long
   BusyPoll busy_poll_;
-  // True from the end of a turn after which the delegate was gathering, until the jobs are taken.
+  // True from the end of an iteration after which the delegate was gathering, until the jobs are taken.
   std::atomic<bool> gathers_{false};
   std::atomic<bool> is_woken_{false};  // since the jobs were taken; changes under mutex_
   std::atomic<bool> may_sleep_{true};  // else the loop sees `is_woken_` without a system call

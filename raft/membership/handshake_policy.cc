@@ -6,7 +6,7 @@ namespace dqlite::raft {
 
 namespace {
 
-// Every release that sends no version in its greeting has this one.
+// Every release that sends no version in its hello has this one.
 constexpr const char* kUnannouncedVersion = "0.1.0";
 
 std::string name_of(const net::Hello& hello) {
@@ -79,9 +79,9 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
   return hello;
 }
 
-// Newest start of the member that is greeted, if that process has ended. A process that was started from an
-// older directory learns from it that it may take that one's place, as a member that was set back: with a
-// higher number, and mute until it is repaired.
+// Newest start of the receiver, if that process has ended. A process that was started from an
+// older directory learns from it that it may replace that process, as a member that was restored: with a
+// higher number, and with its vote suspended until it is repaired.
 std::optional<net::MemberStart> HandshakePolicy::ended_start(NodeId id) const {
   const Member* member = configuration_.find(id);
   if (member == nullptr) return std::nullopt;
@@ -100,7 +100,7 @@ bool HandshakePolicy::is_older_than(const net::MemberStart& start) const {
 }
 
 Status HandshakePolicy::judge_hello(const net::Hello& hello) {
-  // A node without an id wants to join. A member greets like this, too, but with its cluster's id, to ask
+  // A node without an id wants to join. A member sends such a hello, too, but with its cluster's id, to ask
   // whether this node is of the same cluster.
   if (hello.node_id == 0) return hello.cluster_id.is_set() ? judge_cluster(hello) : Status::ok();
   if (identity_.node_id == 0) return not_a_member();
@@ -132,7 +132,7 @@ Status HandshakePolicy::judge_answer(NodeId peer, const net::Hello& answer) {
   return welcome(answer);
 }
 
-// Judges a greeting that was meant for this very member, so its peer record counts.
+// Judges a hello that was meant for this very member, so its peer record counts.
 Status HandshakePolicy::welcome(const net::Hello& hello) {
   Status judged = judge_member(hello);
   if (judged && peer_records_.listen) peer_records_.listen(hello);

@@ -1,11 +1,11 @@
-// Decides who may talk to this node: judges every greeting, and the answers to this node's own greetings.
+// Decides who may talk to this node: judges every hello, and the answers to this node's own hellos.
 //
-// A greeting is refused, with a sentence, if it comes from another cluster, if its member id belongs to
+// A hello is refused, with a message, if it comes from another cluster, if its member id belongs to
 // another instance or is this node's own, or if another member was expected. It is also refused if its boot
 // counter went back, or stands still with another nonce: that is the sign of a directory that was copied or
 // restored from a backup, and such a member could vote twice [B7]. A start is refused, too, while another
 // process of the same member is heard [M13]. The identity file keeps the boot counters of peers durably; their
-// nonces are known only while this process lives.
+// nonces are known only while this process runs.
 //
 // Members tell each other which starts they know, and at which addresses. So all of them refuse a copied
 // directory, even if only some have met the original, and the leader finds a member that has moved. Each
@@ -38,8 +38,8 @@ struct Placement {
 Status refusal_to_removed(const std::string& name);
 Status refusal_of_removed();
 
-// Connects greetings with the member's core (raft/core/peer_record.h). `speak` makes the record for the
-// member that is greeted. `listen` takes the greeting of each member that is accepted, before any message of
+// Connects hellos with the member's core (raft/core/peer_record.h). `speak` makes the record for the
+// receiver. `listen` takes the hello of each member that is accepted, before any message of
 // that connection.
 struct PeerRecordHooks {
   std::function<PeerRecord(NodeId)> speak{};
@@ -59,11 +59,13 @@ class HandshakePolicy {
   void set_placement(const Placement& placement) { placement_ = placement; }
   // Location that a member reported since this process started, or this node's own.
   [[nodiscard]] std::optional<Placement> placement_of(NodeId id) const;
-  // True if the version that a member runs lends the write turn. Unset: not heard since this process started.
+  // True if the version that a member runs grants leases on the write lock. Unset: not heard since this
+  // process started.
   [[nodiscard]] std::optional<bool> grants_leases(NodeId id) const;
-  // Version of the library that a member runs. Empty if its newest known start has not greeted this process.
+  // Version of the library that a member runs. Empty if its newest known start has sent no hello to this
+  // process.
   [[nodiscard]] std::string version_of(const Member& member) const;
-  // True if the leader hears a start of the member that has not exchanged greetings with this process.
+  // True if the leader hears a start of the member that has not exchanged hellos with this process.
   [[nodiscard]] bool needs_hello(const Member& member) const;
 
   // `was_removed` knows the members that were removed. They are refused with kNotFound, from which they learn
@@ -80,7 +82,7 @@ class HandshakePolicy {
   // True for another cluster, unless it is one that this node has left.
   [[nodiscard]] bool is_of_another_cluster(const net::Hello& hello) const;
 
-  // `to`: the member that is greeted; 0: anybody.
+  // `to`: the receiver; 0: anybody.
   [[nodiscard]] net::Hello make_hello(NodeId to = 0) const;
   Status judge_hello(const net::Hello& hello);
   Status judge_answer(NodeId peer, const net::Hello& answer);

@@ -21,7 +21,7 @@ class JoinHandler {
 
   void set_cluster(const ClusterId& cluster) { cluster_ = cluster; }
   void handle(net::ConnectionId from, const net::JoinRequest& request);
-  // Answers the requests whose configuration is committed. Called once per turn.
+  // Answers the requests whose configuration is committed. Called once per iteration.
   void answer_committed();
   // Changes the addresses of members that report another one, this node included: one at a time. Called once
   // per tick.

@@ -1,5 +1,5 @@
-// Lets a machine that lost its disk take its place again. It comes back as a new node, at the address of the
-// member that it was, and the leader removes that member, so that no operator has to.
+// Lets a machine that lost its disk replace its former member. It comes back as a new node, at the address of
+// the member that it was, and the leader removes that member, so that no operator has to.
 //
 // A living member is never replaced. It has been silent for the grace period, to the leader and to all
 // members that report to the leader. The leader itself reaches the new node at the member's address (if two
@@ -34,7 +34,7 @@ class MemberReplacement {
       : core_(core), handshake_(handshake), services_(std::move(services)) {}
 
   void tick() { now_ms_ += services_.tick_ms; }
-  // Takes a report of any member on who lives.
+  // Takes a report of any member on which members are running.
   void note_alive(const net::BootReport& report);
   // Member that the joiner may replace sooner or later, or null.
   [[nodiscard]] const Member* predecessor(const net::JoinRequest& request) const;

@@ -31,7 +31,7 @@ class MembershipHandler {
   [[nodiscard]] Status check_majority_without(NodeId id) const;
   // Takes the outcome of a transfer that the core had begun.
   void transfer_ended(const Status& outcome);
-  // Answers the requests whose change is committed. Called once per turn.
+  // Answers the requests whose change is committed. Called once per iteration.
   void answer_committed();
 
  private:

@@ -14,7 +14,7 @@ void PeerLinks::tick() {
 
 void PeerLinks::configuration_changed() {
   link_members();
-  // A node that was removed, or does not know its cluster yet, goes on answering whoever talks to it.
+  // A node that was removed, or does not know its cluster yet, continues to answer whoever talks to it.
   has_leavers_ = core_.configuration().find(core_.self()) != nullptr;
 }
 
@@ -73,7 +73,7 @@ Status PeerLinks::learn(NodeId from, const net::BootReport& report) {
   Status learned = handshake_.learn(report, is_leader);
   if (!learned) return learned;
   link_members();
-  // Raft gives followers no reason to connect to each other, but only a greeting tells a member's version.
+  // Raft gives followers no reason to connect to each other, but only a hello tells a member's version.
   for (const Member& member : core_.configuration().members) {
     if (is_leader && handshake_.needs_hello(member)) network_.wake(member.id);
   }

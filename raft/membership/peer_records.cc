@@ -27,7 +27,7 @@ void PeerRecords::listen(const net::Hello& hello) {
 }
 
 // Warns of a member whose history differs from this node's. That member fails as soon as this one's leader
-// writes to it, or this one does. The one that goes on has to show the reason, too.
+// writes to it, or this one does. The one that continues has to show the reason, too.
 void PeerRecords::check_for_other_history(const net::Hello& hello, const PeerRecord& peer_record) {
   if (!services_.core.contradicts(peer_record)) return;
   lost_ = "member " + std::to_string(hello.node_id) + " at " + hello.address + " came with entry " +

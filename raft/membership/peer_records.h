@@ -1,8 +1,8 @@
 // Carries peer records, which are what members remember of each other's promises (raft/core/peer_record.h),
-// between the core, the greetings and the disk. Reports what is wrong where a directory was set back.
+// between the core, the hellos and the disk. Reports what is wrong where a directory was restored.
 //
-// A member that finds out that it was set back has to be mute after a restart, too. A crash between any of
-// these steps leaves a member that finds it out again, or a mute one:
+// A member that finds out that it was restored must not vote after a restart, too. A crash between any of
+// these steps leaves a member that finds it out again, or one whose vote is suspended:
 //   1. It gives no vote from the moment at which it knows.
 //   2. It writes the marker `repairing` (raft/recovery/repair_marker.h).
 //   3. It raises its term, by way of the core.
@@ -36,7 +36,7 @@ class PeerRecords {
     Disk& disk;
     HandshakePolicy& handshake;
     const std::string& directory;
-    // Called when the member is mute, durably.
+    // Called when the suspension of the vote is durable.
     std::function<void(const RepairMarker&)> is_vote_suspended;
     // Gives this start of the member a higher number, durably.
     const std::function<void(uint64_t)>& renumber;
@@ -50,7 +50,7 @@ class PeerRecords {
   void found_out(const Restored& restored);
   void elected();
   void change_cluster(const ClusterId& cluster);
-  // Sentence for the status on what keeps this member from leading, or was lost before it led; empty:
+  // Message for the status on what keeps this member from leading, or was lost before it led; empty:
   // nothing.
   [[nodiscard]] std::string trouble() const;
 

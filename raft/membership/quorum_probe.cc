@@ -48,7 +48,7 @@ Status QuorumProbe::judge() const {
   // links have tried to connect.
   if (ticks_ < election_ticks_) return judged;
   if (judged) judged = judge_voters(core_.configuration());
-  // The newest configuration may not be committed, and then the others may go on with the committed one.
+  // The newest configuration may not be committed, and then the others may continue with the committed one.
   if (judged) judged = judge_voters(core_.committed_configuration());
   return judged;
 }

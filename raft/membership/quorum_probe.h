@@ -2,7 +2,7 @@
 // leaves its cluster (raft/recovery/force_new_cluster.h).
 //
 // A voter counts as answering if it is connected, in either direction, and something arrived lately. It also
-// does if it refused this member's greeting: whatever the reason is, it runs. A voter that hangs or cannot be
+// does if it refused this member's hello: whatever the reason is, it runs. A voter that hangs or cannot be
 // reached does not answer. All members are tried at once and several times; the probe ends early with the
 // first sign of a leader or of a majority. Loop thread.
 #pragma once
@@ -32,7 +32,7 @@ class QuorumProbe {
  private:
   void wake_all();
   [[nodiscard]] bool answers(const Member& member) const;
-  // Ok while the members that answer could not go on without this member's consent.
+  // Ok while the members that answer could not continue without this member's consent.
   [[nodiscard]] Status judge() const;
   [[nodiscard]] Status judge_leader() const;
   [[nodiscard]] Status judge_voters(const Configuration& configuration) const;

@@ -15,7 +15,7 @@ namespace dqlite::raft::net {
 
 using Addresses = std::vector<Address>;
 
-// Returns the addresses in ascending order of their text, each completed by `complete_address`. Empty places
+// Returns the addresses in ascending order of their text, each completed by `complete_address`. Empty items
 // between two commas are skipped. Returns kInvalid if one of them is no address; the message names it.
 Result<std::vector<Address>> parse_address_list(std::string_view text);
 

@@ -146,7 +146,7 @@ void Connection::begin_connect(const sockaddr* address) {
   fail_later({Code::kIo, "cannot connect to " + peer_text_ + ": " + uv_strerror(code)});
 }
 
-// Reports a failure in the loop's next turn: inside `connect` the owner does not have the pointer yet.
+// Reports a failure in the loop's next iteration: inside `connect` the owner does not have the pointer yet.
 void Connection::fail_later(const Status& why) {
   struct Later {
     uv_timer_t timer{};

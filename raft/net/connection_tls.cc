@@ -62,7 +62,7 @@ void Connection::fail_handshake(const Status& why) {
   if (owner != nullptr) owner->on_closed(*this, why);
 }
 
-// The owner notices nothing: its frames go on waiting, for the next socket.
+// The owner notices nothing: its frames continue to wait, for the next socket.
 void Connection::reconnect_in_plain_text() {
   channel_.reset();
   offers_tls_ = false;

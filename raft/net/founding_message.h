@@ -13,7 +13,7 @@ namespace dqlite::raft::net {
 enum class FoundingWish : uint8_t {
   kIdentify = 1,  // asks who the node is; changes nothing
   kPromise = 2,   // asks it to promise that it founds no cluster and follows the sender
-  kForce = 3,     // as kPromise, after a user's decision to go on without the machines that do not answer
+  kForce = 3,     // as kPromise, after a user's decision to continue without the machines that do not answer
 };
 
 // A question to another new node.

@@ -54,7 +54,7 @@ enum class FrameType : uint16_t {
   kRaft = 16,  // a raft::Message
   kInquiry = 17,
   kInquiryReply = 18,
-  // Types of version 2, sent only to nodes whose greeting says that they know it.
+  // Types of version 2, sent only to nodes whose hello says that they know it.
   kFoundingRequest = 32,
   kFoundingReply = 33,
 };

@@ -9,8 +9,8 @@ namespace dqlite::raft::net {
 
 namespace {
 
-constexpr uint64_t kHelloDeadlineMs = 10000;  // time to send a greeting to a node without TLS
-// Silence of a node without a cluster after its greeting; a join is answered sooner.
+constexpr uint64_t kHelloDeadlineMs = 10000;  // time to send a hello to a node without TLS
+// Silence of a node without a cluster after its hello; a join is answered sooner.
 constexpr uint64_t kUnauthenticatedIdleMs = 60000;
 // Limits for answers that the other side does not read.
 constexpr size_t kMaxUnreadUnauthenticated = 1 << 20;
@@ -171,7 +171,7 @@ void Transport::Inbound::handle_member_frame(const Frame& frame) {
     case FrameType::kRaft: {
       Result<Message> message = decode_message(frame.body);
       if (!message) return refuse(message.status());
-      // The greeting has settled who speaks, so a message in another member's name is dropped.
+      // The hello has settled who speaks, so a message in another member's name is dropped.
       if (message->from == hello_.node_id) transport_.delegate_.handle_message(std::move(*message));
       return;
     }

@@ -21,7 +21,7 @@ class Transport::Inbound final : public ConnectionOwner {
   void refuse(const Status& reason);
   void tick(uint64_t now_ms);
   [[nodiscard]] ConnectionId id() const { return id_; }
-  // 0: no greeting yet, or a node without a cluster.
+  // 0: no hello yet, or a node without a cluster.
   [[nodiscard]] NodeId node_id() const { return hello_.node_id; }
   [[nodiscard]] const Hello& hello() const { return hello_; }
   [[nodiscard]] bool is_open() const { return connection_ != nullptr; }

@@ -15,7 +15,7 @@ namespace dqlite::raft::net {
 namespace {
 
 constexpr int kBacklog = 128;
-constexpr int kAcceptedAtOnce = 64;  // the loop then goes on with its other work
+constexpr int kAcceptedAtOnce = 64;  // the loop then continues with its other work
 // The time that the node's previous process may take to end. It closes its files one after the other: the
 // lock on the directory first, the listening socket later.
 constexpr std::chrono::seconds kOthersEnd{2};

@@ -26,7 +26,7 @@ class Network {
   [[nodiscard]] virtual std::vector<NodeId> peers() const = 0;
   // Returns where the link to `peer` leads, or an empty text if there is none.
   [[nodiscard]] virtual std::string address_of(NodeId peer) const = 0;
-  // Queues a message, which leaves at the end of the loop's turn. Returns false if it was dropped.
+  // Queues a message, which leaves at the end of the loop's iteration. Returns false if it was dropped.
   virtual bool send(const Message& message) = 0;
   virtual bool send_forward(NodeId peer, const ForwardRequest& request) = 0;
   // Returns false if there is no connection, too: then one is begun, and the request is not queued. So if a
@@ -34,7 +34,7 @@ class Network {
   virtual bool send_member_request(NodeId peer, const MemberRequest& request) = 0;
   // Behaves like `send_member_request`.
   virtual bool send_inquiry(NodeId peer, const Inquiry& inquiry) = 0;
-  // Connects to the peer if there is no connection. The greeting tells it where this node is.
+  // Connects to the peer if there is no connection. The hello tells it where this node is.
   virtual void wake(NodeId peer) = 0;
   // Returns false if the report was dropped.
   virtual bool send_boot_report(NodeId peer, const BootReport& report) = 0;

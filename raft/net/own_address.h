@@ -23,7 +23,7 @@ bool is_wildcard(const std::string& address);
 //   2. `earlier`, the last guess, if that is still this machine,
 //   3. the address from which packets to the first of `members` would leave,
 //   4. this machine's only IPv4 address beside the loopback, or that of its default route.
-// kInvalid: the sentence asks for `advertise=`.
+// kInvalid: the message asks for `advertise=`.
 Result<std::string> guess_own_host(uint16_t port, const std::vector<Address>& members,
                                    const std::string& earlier);
 

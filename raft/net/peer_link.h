@@ -1,7 +1,7 @@
 // The outbound connection to one member. All requests and messages of this node to it go this way; the
 // member's own go over its connection to this node.
 //
-//   idle ──send──► greeting ──ack──► ready ──lost──► waiting ──back-off over──► greeting …
+//   idle ──send──► hello ──ack──► ready ──lost──► waiting ──back-off over──► hello …
 //
 // A message for a member that cannot be reached now is dropped, and so is one that would make the queue too
 // long: Raft repeats what matters. `send` returns false then. The back-off doubles up to a second, and ends
@@ -25,7 +25,7 @@ class PeerLinkDelegate {
   virtual void link_frame(NodeId peer, const Frame& frame) = 0;
   // The link is gone. What was sent and not answered may or may not have arrived.
   virtual void link_lost(NodeId peer) = 0;
-  // The member has answered the greeting. `proof` is null in plain text.
+  // The member has answered the hello. `proof` is null in plain text.
   virtual void note_key(NodeId peer, const tls::Peer* proof) = 0;
 };
 
@@ -51,15 +51,15 @@ class PeerLink final : private ConnectionOwner {
   // Why the last attempt failed, or ok.
   [[nodiscard]] const Status& last_failure() const { return last_failure_; }
   [[nodiscard]] bool is_ready() const { return state_ == State::kReady; }
-  // True if the member has not been greeted with the keyring's newest credentials, and no attempt is under
+  // True if the member has not had a hello with the keyring's newest credentials, and no attempt is under
   // way.
   [[nodiscard]] bool has_shown_older_key() const;
   // True if `host` is a numeric address of the member.
   [[nodiscard]] bool is_at(const std::string& host) const {
     return host == address_.host || host == found_at_.host || host == tried_at_.host;
   }
-  // Where to look for a member that cannot be reached, or in whose place a node without a cluster answers:
-  // the numeric addresses at which it was last found and last looked for. For a name these may differ.
+  // Where to search for a member that cannot be reached, or at whose address a node without a cluster answers:
+  // the numeric addresses at which it was last found and last dialled. For a name these may differ.
   [[nodiscard]] std::vector<Address> lost_at() const;
   // When the peer last took or sent something.
   [[nodiscard]] uint64_t progress_ms() const { return progress_ms_; }
@@ -81,13 +81,13 @@ class PeerLink final : private ConnectionOwner {
   PeerLinkDelegate& delegate_;
   const NodeId peer_;
   Address address_;
-  // Numeric addresses: that of the newest greeting that was answered, and that of the newest attempt that is
+  // Numeric addresses: that of the newest hello that was answered, and that of the newest attempt that is
   // over.
   Address found_at_;
   Address tried_at_;
   State state_ = State::kIdle;
   Connection* connection_ = nullptr;
-  std::deque<Bytes> queue_;  // messages that wait for the answer to the greeting
+  std::deque<Bytes> queue_;  // messages that wait for the answer to the hello
   size_t queue_bytes_ = 0;
   unsigned attempts_ = 0;
   uint64_t backoff_ms_ = 0;

@@ -1,4 +1,4 @@
-// Finds out who is at an address, by a greeting and its answer on a connection of its own. A node without a
+// Finds out who is at an address, by a hello and its answer on a connection of its own. A node without a
 // cluster may also be asked about founding one; nothing else changes on the other side.
 //
 // Loop thread only. `done` is called exactly once, never from inside `ask`, unless the probes are cancelled

@@ -1,6 +1,6 @@
 // Finds out whether other nodes can connect to this one.
 //
-// A member that accepts a greeting connects back at once (Transport::hello_received). So if members answer this
+// A member that accepts a hello connects back at once (Transport::hello_received). So if members answer this
 // node for a while and none has a connection to it, its address does not lead to this process. That is the
 // case in a container that publishes no port, behind a firewall, and with a wrong `advertise=`.
 //

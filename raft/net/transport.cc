@@ -13,7 +13,8 @@ constexpr size_t kMaxInbound = 1024;
 constexpr uint64_t kReceivingIntervalMs = 50;
 constexpr uint64_t kHeardMs = 2500;  // more than twice the interval at which members ping each other
 constexpr uint64_t kRenewalIntervalMs = 1000;
-// Strangers must not fill the host's log: a refusal is noted this long after another one, and after itself.
+// Unauthenticated peers must not fill the application's log: a refusal is noted this long after another one,
+// and after itself.
 constexpr uint64_t kNextRefusalMs = 1000;
 constexpr uint64_t kSameRefusalMs = 60000;
 

@@ -2,7 +2,7 @@
 // members.
 //
 // Used by the node on its loop thread only; no call blocks. Messages may be lost (a member that cannot be
-// reached, a full queue), and Raft repeats what matters. Every connection begins with a greeting that the
+// reached, a full queue), and Raft repeats what matters. Every connection begins with a hello that the
 // delegate judges: another cluster, an unknown version or a copied directory is refused with a message. A
 // hostile or broken sender costs its own connection and nothing else. With a keyring in the context, every
 // connection begins with a TLS handshake before that (raft/net/unauthenticated_limits.h).
@@ -25,7 +25,7 @@ namespace dqlite::raft::net {
 class TransportDelegate {
  public:
   virtual ~TransportDelegate() = default;
-  // Returns this node's greeting for the member `peer`; 0: for any node.
+  // Returns this node's hello for the member `peer`; 0: for any node.
   virtual Hello make_hello(NodeId peer) = 0;
   // Decides whether that node may talk to this one. A failure is sent back as a refusal.
   virtual Status judge_hello(const Hello& hello) = 0;
@@ -38,7 +38,7 @@ class TransportDelegate {
   virtual void handle_reply(NodeId from, Reply reply) = 0;
   virtual void handle_boot_report(NodeId from, const BootReport& report) = 0;
   virtual void handle_lag_report(NodeId /*from*/, const LagReport& /*report*/) {}
-  // A question about founding a cluster, from a node that has none. Members do not answer: their greeting has
+  // A question about founding a cluster, from a node that has none. Members do not answer: their hello has
   // said enough.
   virtual void handle_founding(ConnectionId /*from*/, const FoundingRequest& /*request*/) {}
   // Connections that do not begin like a node's may be those of clients. If this returns true,
@@ -59,8 +59,8 @@ class Transport final : public Network, private PeerLinkDelegate {
   Status listen(const Address& address, const sockaddr_storage& socket_address, Address& bound);
   // Stops listening and closes every connection. Nothing is sent or received afterwards.
   void close();
-  // Closes every connection, but goes on listening: a request of HTTP still reaches the delegate, and any other
-  // connection is closed at its first bytes. `tick` must still be called.
+  // Closes every connection, but continues to listen: a request of HTTP still reaches the delegate, and any
+  // other connection is closed at its first bytes. `tick` must still be called.
   void close_except_http();
 
   void reply(ConnectionId to, const FoundingReply& reply);
@@ -88,7 +88,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   [[nodiscard]] Status link_failure(NodeId peer) const override;
   [[nodiscard]] Status link_refusal(NodeId peer) const override;
 
-  // Members whose links are down, and where to look for them; see PeerLink::lost_at.
+  // Members whose links are down, and where to search for them; see PeerLink::lost_at.
   [[nodiscard]] std::vector<std::pair<NodeId, Address>> lost_peers() const;
 
   // Returns the fingerprint of the key that a member showed last; empty for plain text, or if it showed none.

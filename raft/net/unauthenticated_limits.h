@@ -1,9 +1,9 @@
 // What connections to a node may cost before they have said, and with TLS proved, who made them.
 //
 // They are counted in three pools: those from the addresses of members or of earlier good certificates; those
-// from hosts that have made many handshakes in vain; and all others. So strangers can neither push a member's
-// connection out nor use up the time for its handshake, and a flood of wrong certificates delays few COMMITs.
-// Loop thread only.
+// from hosts that have made many failed handshakes; and all others. So unauthenticated peers can neither push
+// a member's connection out nor use up the time for its handshake, and a flood of wrong certificates delays
+// few COMMITs. Loop thread only.
 #pragma once
 
 #include <array>

@@ -20,8 +20,8 @@ constexpr size_t kMaxCommandBytes = 256 << 20;
 // Most bytes of entries that the applier gets with their payloads; it reads those that follow from the log.
 constexpr size_t kMaxApplierBacklog = 64 << 20;
 
-// Times for a member in doubt, in shortest election time-outs: how long it leaves it to others to lead, and
-// how often it tries to hand leadership over. No member can write during such an attempt.
+// Times for a member with corrupt data, in shortest election time-outs: how long it leaves it to others to
+// lead, and how often it tries to hand leadership over. No member can write during such an attempt.
 constexpr int kLongestWithoutLeader = 20;
 constexpr int kHandOverRetryFactor = 60;
 
@@ -116,7 +116,8 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
   damage_ = files.damage;
   lost_ = files.lost;
   held_ = files.held;
-  // A mute member does not know what it acknowledged, so it has not caught up before it is repaired.
+  // A member whose vote is suspended does not know what it acknowledged, so it has not caught up before it is
+  // repaired.
   if (core_.is_vote_suspended()) caught_up_at_ = std::numeric_limits<Index>::max();
   services_.writer.begin(log_);
   services_.applier.begin(log_, apply_sent_);
@@ -320,7 +321,7 @@ bool MemberRuntime::leads_others() const {
   return core_.role() == Role::kLeader && core_.configuration().members.size() > 1;
 }
 
-// Called when this turn's messages, for which other members wait, are on the wire. The log writer of a
+// Called when this iteration's messages, for which other members wait, are on the wire. The log writer of a
 // leader that has followers was woken before that, by `iterate`.
 void MemberRuntime::wake_threads() {
   if (!leads_others()) services_.writer.wake_by(services_.loop);
@@ -420,15 +421,15 @@ void MemberRuntime::handle_boot_report(NodeId from, const net::BootReport& repor
   if (!learned) services_.poison(learned);
 }
 
-// Finds out whether this member was removed while it was away: any member that it greets says so. A member
-// without a vote greets nobody by itself, so it is made to.
+// Finds out whether this member was removed while it was away: any member that gets its hello says so. A member
+// without a vote sends no hello by itself, so it is made to.
 void MemberRuntime::check_for_removal() {
   if (removed_) return;
   leaderless_ticks_ = core_.leader() == 0 ? leaderless_ticks_ + 1 : 0;
-  // A member without a vote does not look for the next leader, which may look for it at an old address [C3].
+  // A member without a vote does not search for the next leader, which may dial it at an old address [C3].
   silent_ticks_ = core_.role() == Role::kLeader ? 0 : silent_ticks_ + 1;
   const auto is_due = [&](int ticks) { return ticks > 0 && ticks % services_.options.election_ticks == 0; };
-  // A silent leader may have been set back together with others. Their greetings are refused here, so they
+  // A silent leader may have been restored together with others. Their hellos are refused here, so they
   // learn it only from this member's, which must come before they have waited an election time-out [A13].
   const int timeout = services_.options.election_ticks;
   const bool warns = silent_ticks_ > timeout / 3 && silent_ticks_ < timeout;
@@ -464,9 +465,9 @@ void MemberRuntime::watch_progress() {
   blocked_ticks_ = is_unfit || fitness == Fitness::kWaiting ? blocked_ticks_ + 1 : 0;
 }
 
-// Leaves it to others to lead while this member is in doubt or unfit, or has long been short of disk space. Its
-// entries are sound, as it cannot spread what it cannot read, so this is only about which member serves best.
-// A cluster whose voters are all in doubt goes on after a while [B9].
+// Leaves it to others to lead while this member has corrupt data, is unfit, or has long been short of disk
+// space. Its entries are sound, as it cannot spread what it cannot read, so this is only about which member
+// serves best. A cluster whose voters all have corrupt data continues after a while [B9].
 void MemberRuntime::give_way() {
   const bool has_others = core_.configuration().voter_count() > 1;
   const bool is_unfit = unfit_ticks_ > kLongestUnfit * services_.options.election_ticks;
@@ -561,8 +562,8 @@ void MemberRuntime::restored(const RepairMarker& marker) {
   caught_up_at_ = std::numeric_limits<Index>::max();
 }
 
-// Ends the repair. The marker goes last: if the process ends before that, the next start finds the member
-// mute, and repaired at once.
+// Ends the repair. The marker goes last: if the process ends before that, the next start finds
+// the vote suspended, and resumes voting at once.
 void MemberRuntime::repaired() {
   damage_.clear();
   lost_.clear();

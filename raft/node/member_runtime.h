@@ -96,8 +96,8 @@ class MemberRuntime {
   // Finds out whether a majority answers. Ok: none does.
   void probe_quorum(QuorumProbe::Done done) { quorum_probe_.begin(std::move(done)); }
   [[nodiscard]] NewClusterPlan new_cluster_plan() const;
-  // False for a member that is mute or installs a snapshot: what its log lacks can only be settled when its
-  // files are opened again.
+  // False for a member whose vote is suspended or that installs a snapshot: what its log lacks can only be
+  // settled when its files are opened again.
   [[nodiscard]] bool can_force_new_cluster() const {
     return !core_.is_vote_suspended() && !core_.is_installing();
   }
@@ -111,10 +111,10 @@ class MemberRuntime {
   void tick();
   // Does what could wait for a moment (`EventLoop::call_soon`).
   void soon();
-  // Carries out what follows from all that arrived in this turn.
+  // Carries out what follows from all that arrived in this iteration.
   void iterate();
-  // Wakes the log writer and the applier for what the turn left to them. Called when the turn's messages are
-  // sent.
+  // Wakes the log writer and the applier for what the iteration left to them. Called when the iteration's
+  // messages are sent.
   void wake_threads();
   // Answers everybody who waits for this member: the node has failed, or stops.
   void fail_all(const Status& reason);
@@ -204,10 +204,10 @@ class MemberRuntime {
   Index apply_sent_ = 0;               // last entry handed to the applier, or installed
   Index applied_told_ = 0;             // last entry that the core knows to be applied
   Index caught_up_at_ = 0;             // see Node::wait_caught_up
-  std::string damage_;                 // sentence on the damaged log, while this member is mute
-  std::string lost_;                   // sentence on the damage alone
+  std::string damage_;                 // message about the damaged log, while the vote is suspended
+  std::string lost_;                   // message about the damage alone
   Index held_ = 0;                     // newest entry that the state machine held at the start
-  std::string corruption_;             // reason why the state machine doubts its state
+  std::string corruption_;             // reason why the state machine's state is corrupt
   int unled_ticks_ = 0;                // without a leader, while others should lead
   int unfit_ticks_ = 0;                // for which this member could not have committed as the leader
   int blocked_ticks_ = 0;              // the same, and also while it waits (Fitness::kWaiting)

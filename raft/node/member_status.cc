@@ -1,4 +1,4 @@
-// What a member shows of itself: its standing, for the threads of the application, and the rows of its status.
+// What a member shows of itself: its NodeState, for the threads of the application, and the rows of its status.
 
 #include <algorithm>
 #include <utility>
@@ -56,7 +56,7 @@ void MemberRuntime::update_shared_state() {
 }
 
 // Index at which the applier wakes the loop. The loop needs to know at once when the node has caught up, and
-// when the no-op of its term is applied; anything else it learns with its next turn.
+// when the no-op of its term is applied; anything else it learns with its next iteration.
 Index MemberRuntime::report_at() const {
   constexpr Index kUnreported = 64;
   if (!services_.shared.caught_up.load()) return 0;

@@ -81,7 +81,7 @@ class RealNode final : public Node {
         driver_({options_, posix_disk(), *file_, state_machine, shared_, reader_, writer_, applier_}),
         state_machine_(state_machine) {}
 
-  // Called by tests alone: a host process leaks its nodes. Waits for every thread.
+  // Called by tests alone: the library leaks its nodes. Waits for every thread.
   ~RealNode() override {
     RealNode::stop(Clock::now());
     wait_for_threads(Deadline::max());
@@ -227,7 +227,7 @@ class RealNode final : public Node {
   bool is_on_network_ = false;
   Index replay_to_ = 0;                        // last entry that `open` waits for
   Status failed_;                              // why this node fails right after its start; ok: it does not
-  std::optional<NewClusterPlan> failed_plan_;  // if it could go on alone
+  std::optional<NewClusterPlan> failed_plan_;  // if it could continue alone
   std::atomic<bool> stopping_{false};
   std::atomic<bool> is_log_closed_{false};
   std::atomic<bool> threads_ended_{false};
@@ -325,7 +325,7 @@ Status RealNode::start_threads() {
   return started;
 }
 
-// --- the life of the cluster ---
+// --- membership ---
 
 Status RealNode::join(const std::string& address, Deadline deadline) {
   Result<net::Addresses> targets = net::parse_address_list(address);
@@ -521,7 +521,7 @@ Status RealNode::wait_leader(Deadline deadline) {
 
 NodeStatus RealNode::status() const {
   // The loop refreshes the details first, so that a node that just joined shows who leads. If the loop has
-  // ended or is busy, they are those of its last turn.
+  // ended or is busy, they are those of its last iteration.
   constexpr std::chrono::milliseconds kStatusTimeout{100};
   auto refreshed = std::make_shared<Completion<bool>>();
   const bool posted = driver_.loop().post([this, refreshed] {

@@ -96,14 +96,14 @@ Status Applier::apply_one(const Entry& entry) {
   return Status::ok();
 }
 
-// Returns the origin of a committed entry if it is this node's own proposal. The entry also decides the fate
+// Returns the origin of a committed entry if it is this node's own proposal. The entry also decides the outcome
 // of own proposals that can no longer be committed: those at its index or before it, and those of an older
 // term, since terms only rise along a log that holds this entry.
 std::optional<Origin> Applier::decide(const Entry& entry) {
   std::optional<Origin> own;
   std::vector<Origin> without_effect;
   if (!pending_.empty() && pending_.front().first.index == entry.index) {
-    // This proposal was not overwritten. It joins the list so that one loop decides all fates.
+    // This proposal was not overwritten. It joins the list so that one loop decides all outcomes.
     overwritten_.insert(overwritten_.begin(), pending_.front());
     pending_.pop_front();
   }

@@ -1,14 +1,14 @@
 // Delivers everything to the state machine, on an executor of its own and in ONE order [A1 iv]: committed
-// entries, changes of leadership, fates of proposals, arriving snapshots.
+// entries, changes of leadership, outcomes of proposals, arriving snapshots.
 //
 // The loop thread fills the queue. The executor alone calls `StateMachine`, except for its methods that allow
-// any thread. Beside the queue the applier keeps this node's appended proposals whose fate is open.
+// any thread. Beside the queue the applier keeps this node's appended proposals whose outcome is open.
 // Guarantees:
 //   1. `leadership_gained` is delivered after the no-op of its term was applied and before any later entry;
 //      `leadership_lost` only after a `leadership_gained` that was delivered.
-//   2. Every proposal gets exactly one fate: applied as `own`, or dropped. An entry that is cut from this
+//   2. Every proposal gets exactly one outcome: applied as `own`, or dropped. An entry that is cut from this
 //      node's log may still be committed by another leader. It is dropped only when another entry is
-//      committed at its index, or one of a later term before it. No fate follows after `poisoned`.
+//      committed at its index, or one of a later term before it. No outcome follows after `poisoned`.
 //   3. Entries arrive once and without a gap.
 // A failed apply is reported once, and nothing is applied after it.
 #pragma once
@@ -28,7 +28,7 @@
 
 namespace dqlite::raft {
 
-// Origin of a proposal, which learns its fate: the state machine, by its own id, or the node itself, by a
+// Origin of a proposal, which learns its outcome: the state machine, by its own id, or the node itself, by a
 // ticket.
 struct Origin {
   ProposalId proposal_id = 0;
@@ -63,10 +63,11 @@ class Applier {
   void apply(std::vector<Entry> entries);
   void wake() { mailbox_.wake(); }
   void wake_by(EventLoop& loop) { mailbox_.wake_by(loop); }
-  // Queues entries that are read from the log when their turn comes: they must be durable here.
+  // Queues entries that are read from the log when they are due: they must be durable here.
   void apply_from_log(Index from, Index to) { put(Range{from, to}); }
   void change_leadership(const LeadershipEvent& event) { put(event); }
-  // Announces the entry of an own proposal. The executor is not woken: only a later call can decide the fate.
+  // Announces the entry of an own proposal. The executor is not woken: only a later call can decide the
+  // outcome.
   void appended(EntryId entry, Origin origin) { mailbox_.put_quietly(Appended{entry, origin}); }
   void truncated(Index from) { put(Truncated{from}); }
   void dropped(Origin origin, const Status& reason) { put(Dropped{origin, reason}); }

@@ -36,7 +36,7 @@ class Compactor {
   void ask(BytesCompletion completion);
   // Like `ask()`. `done` is called when the log can use the freed space.
   void ask(std::function<void()> done);
-  // Called once per turn.
+  // Called once per iteration.
   void maybe_begin();
   void tick();
   void fail_all(const Status& reason);

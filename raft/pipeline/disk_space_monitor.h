@@ -29,7 +29,7 @@ class DiskSpaceMonitor {
   [[nodiscard]] bool is_lasting() const;
   // True if space is short, and the last transaction was refused or not even a small one would fit.
   [[nodiscard]] bool is_full() const;
-  [[nodiscard]] std::string trouble() const;  // a sentence, or empty
+  [[nodiscard]] std::string trouble() const;  // a message, or empty
 
  private:
   [[nodiscard]] bool fits(size_t bytes) const;

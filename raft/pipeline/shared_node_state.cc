@@ -66,7 +66,7 @@ NodeStatus SharedNodeState::details() const {
   NodeStatus status = details_;
   status.node_state = node_state.load();
   status.age_ms = static_cast<uint64_t>((Clock::now() - details_at_) / std::chrono::milliseconds(1));
-  // The standing changes within a turn of the loop, and the details at its end.
+  // The NodeState changes within an iteration of the loop, and the details at its end.
   const bool names_another = status.leader != 0 && status.leader != status.identity.node_id;
   if (status.node_state == NodeState::kFollower && !names_another) status.node_state = NodeState::kLeaderless;
   return status;

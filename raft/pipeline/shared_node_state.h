@@ -1,7 +1,7 @@
 // State of the node that application threads can read, and wait for, without the loop.
 //
 // The numbers are atomics, each written by one thread. A waiter registers before it checks its condition, and
-// a writer looks for waiters after it wrote. So no change is missed, and a change that no thread waits for
+// a writer checks for waiters after it wrote. So no change is missed, and a change that no thread waits for
 // takes no lock.
 #pragma once
 
@@ -34,7 +34,7 @@ class SharedNodeState {
   // Wakes the waiters. Called after one of the atomics has changed.
   void changed();
   // Waits until `condition` holds, or the node has failed or stopped. Returns kTimeout, with `what` in its
-  // sentence, if the deadline comes first. `condition` reads only the atomics.
+  // message, if the deadline comes first. `condition` reads only the atomics.
   Status wait(const std::function<bool()>& condition, Deadline deadline, const std::string& what);
 
   // Called when the node fails or stops, for good. Every waiter gets `reason`.
@@ -42,12 +42,12 @@ class SharedNodeState {
   // Ok, or the reason given to `end`.
   [[nodiscard]] Status ended() const;
 
-  // Sentence on what is in the way just now; empty: nothing.
+  // Message about what is in the way just now; empty: nothing.
   void set_warning(const std::string& warning);
   [[nodiscard]] std::string warning() const;
 
   void set_details(const NodeStatus& details);
-  // Returns the details with the present standing. A node counts as follower once they name its leader.
+  // Returns the details with the current NodeState. A node counts as follower once they name its leader.
   [[nodiscard]] NodeStatus details() const;
 
  private:

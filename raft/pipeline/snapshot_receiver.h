@@ -34,7 +34,7 @@ class SnapshotReceiver {
   struct Events {
     // Called after step 4.
     std::function<void(const LogStart&)> installed;
-    // Called if the node cannot go on.
+    // Called if the node cannot continue.
     std::function<void(const Status&)> failed;
   };
 

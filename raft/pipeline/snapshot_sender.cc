@@ -53,7 +53,7 @@ void SnapshotSender::begin(NodeId peer) {
 }
 
 // False if this node no longer leads the stream's term. The core may have been told of a newer term in this
-// very turn, whose end brings `cancel_all`. Until then a chunk would claim that this node leads the newer
+// very iteration, whose end brings `cancel_all`. Until then a chunk would claim that this node leads the newer
 // term, and its receiver would know of two leaders.
 bool SnapshotSender::may_continue(const Stream& stream) const {
   return core_.role() == Role::kLeader && core_.term() == stream.term;
@@ -74,7 +74,7 @@ void SnapshotSender::opened(uint64_t id, std::shared_ptr<SnapshotSource> source,
   pump(id, stream);
 }
 
-// Reads the next pieces as far as the window has space for them. Reads for a place that the receiver has left
+// Reads the next pieces as far as the window has space for them. Reads for an offset that the receiver has left
 // end first.
 void SnapshotSender::pump(uint64_t id, Stream& stream) {
   if (!stream.source || (!stream.reading.empty() && stream.reading.front() != stream.next)) return;

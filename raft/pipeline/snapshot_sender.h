@@ -1,7 +1,7 @@
 // Sends snapshots to members that lag behind this leader's log.
 //
 // A stream is cut into pieces of 64 KiB: small ones, since a COMMIT waits while the loop sends one. At most 2
-// MiB are under way. The receiver reports how far it has stored, and after a loss the stream goes on from
+// MiB are under way. The receiver reports how far it has stored, and after a loss the stream continues from
 // there.
 //
 // At the beginning the receiver reports the checksums of the pieces that it holds already, from a stream that
@@ -11,7 +11,7 @@
 //   chain(n) = checksum(checksum of piece n, seed chain(n-1))
 //
 // While a stream makes progress, and for a while after it, the log after the snapshot is pinned, so that the
-// receiver can go on from there. A receiver that is silent for ten election time-outs is given up, and with
+// receiver can continue from there. A receiver that is silent for ten election time-outs is given up, and with
 // it the pin. Loop thread; the reader thread reads.
 #pragma once
 

@@ -1,17 +1,18 @@
 // Opens a member's log, which may be damaged: decides what is kept and whether the node can repair itself,
 // and words what it reports about that.
 //
-// The damaged part of a log is put aside (renamed), and the member goes on from the readable part in front of
-// it. It is mute, with a raised term (see `Core::State::maybe_resume_voting`), until a leader has brought it up to
-// date. A crash between any of these steps leaves either the damage as it was found, or a mute member:
-//   1. write the marker `repairing`, with the term below which the member stays mute
+// The damaged part of a log is moved aside (renamed), and the member continues from the readable part in
+// front of it. Its vote is suspended, with a raised term (see `Core::State::maybe_resume_voting`), until a
+// leader has brought it up to date. A crash between any of these steps leaves either the damage as it was
+// found, or a member whose vote is suspended:
+//   1. write the marker `repairing`, with the term below which the vote stays suspended
 //      (raft/recovery/repair_marker.h)
 //   2. store that term as the member's own, in the state file
-//   3. put the damaged files aside (raft/log/salvage.h)
-// Step 3 is left out for a member that was set back (raft/membership/peer_records.h): its log is sound.
+//   3. move the damaged files aside (raft/log/salvage.h)
+// Step 3 is left out for a member that was restored (raft/membership/peer_records.h): its log is sound.
 //
 // A log that nobody could repair stays as it is. A member that is alone shows what is readable and has
-// failed, since going on would silently lose acknowledged transactions. A member whose term and vote are gone
+// failed, since continuing would silently lose acknowledged transactions. A member whose term and vote are gone
 // never takes part under its id again [D10].
 //
 // Blocking: the thread that opens the node, or its reader.
@@ -35,9 +36,9 @@ struct OpenedLog {
   bool is_alone = false;
   Term vote_suspended_below = 0;  // see `Recovered::vote_suspended_below`
   bool was_restored = false;
-  // Sentence on what is damaged and what is being done about it; empty if nothing is.
+  // Message about what is damaged and what is being done about it; empty if nothing is.
   std::string damage;
-  // Sentence on the damage alone: file, offset, entries in doubt.
+  // Message about the damage alone: file, offset, entries that may be lost.
   std::string lost;
 };
 
@@ -45,7 +46,7 @@ struct OpenedLog {
 // `seen`: the highest term known of.
 Result<OpenedLog> open_restored_log(Disk& disk, const NodeOptions& options, const Identity& identity,
                                     Term seen, const std::string& reason);
-// Sentence that a mute member shows in its status.
+// Message for the status of a member whose vote is suspended.
 std::string being_repaired(const RepairMarker& marker);
 
 LogOptions log_options(const NodeOptions& options, const Identity& identity);

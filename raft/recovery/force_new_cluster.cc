@@ -13,7 +13,7 @@ namespace dqlite::raft {
 
 namespace {
 
-// Opens the log with everything of it that can be read, ready to go on.
+// Opens the log with everything of it that can be read, ready to continue.
 Result<std::unique_ptr<Log>> open_what_is_left(Disk& disk, const NodeOptions& options,
                                                const Identity& identity) {
   LogOptions with = log_options(options, identity);

@@ -3,15 +3,15 @@
 // other member can judge that [B7, C2]. A node that is alone and was copied on its own machine does it
 // without being asked (raft/recovery/member_files.h).
 //
-// The result is a new cluster, with an id of its own, that begins with what this member holds. The greeting
+// The result is a new cluster, with an id of its own, that begins with what this member holds. The hello
 // refuses members of the old one (raft/membership/handshake_policy.h), so neither cluster can take an entry or a
 // vote of the other. A crash between any of these steps leaves either the member as it was, with all of its
 // data, or the new cluster:
 //   1. The identity gets the new cluster id, the old one among the former (segments of the log bear it), the
-//      present place of the directory, and `forces_new_cluster`. This one save is the decision.
+//      current location of the directory, and `forces_new_cluster`. This one save is the decision.
 //   2. The log gets a term above every one that was seen, and in it the configuration of this member alone.
 //      All earlier entries stay, known to be committed or not: the lost majority may have acknowledged them.
-//      What is damaged is put aside (raft/log/salvage.h).
+//      What is damaged is moved aside (raft/log/salvage.h).
 //   3. The identity loses `forces_new_cluster`.
 // A healthy member does step 2 in its running core (`Core::force_new_cluster`). Any other member, and one
 // whose process ended before step 3, does it when it is next opened. Step 2 may be repeated: it then appends
@@ -44,7 +44,7 @@ struct NewClusterPlan {
   Index kept = 0;       // last entry, in the log or in the databases
   Index committed = 0;  // last entry that is known to be committed
   std::vector<Member> forgotten;
-  std::string lost;  // what was damaged and cannot be kept, as a sentence, or empty
+  std::string lost;  // what was damaged and cannot be kept, as a message, or empty
 };
 
 // Plan for a member whose files were opened and that takes no part.

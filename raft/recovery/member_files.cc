@@ -12,7 +12,7 @@ namespace dqlite::raft {
 namespace {
 
 // Completes the install of a snapshot that was cut off: if the state machine has the snapshot, the log must
-// start after it. A log that has got there by itself stays as it is, since it goes on with entries that this
+// start after it. A log that has got there by itself stays as it is, since it continues with entries that this
 // node may have acknowledged.
 Status repair_interrupted_install(Disk& disk, const NodeOptions& options, Log& log, EntryId durable) {
   Result<std::optional<LogStart>> note = read_install_marker(disk, options.directory);
@@ -27,9 +27,9 @@ Status repair_interrupted_install(Disk& disk, const NodeOptions& options, Log& l
   return remove_install_marker(disk, options.directory);
 }
 
-// Checks that the state machine can go on from the log: it must stand between the log's start and its end, on
-// the same entries. A state machine that cannot tell where it stands goes on from the log's start, and skips
-// what it holds already [A5]. If the log is damaged, the state machine may stand beyond its end.
+// Checks that the state machine can continue from the log: it must stand between the log's start and its end,
+// on the same entries. A state machine that cannot tell where it stands continues from the log's start, and
+// skips what it holds already [A5]. If the log is damaged, the state machine may stand beyond its end.
 Status check_agreement(const Log& log, EntryId durable, bool is_damaged) {
   const EntryId start = log.start().last;
   const std::string position = "the databases stand at entry " + std::to_string(durable.index) + " (term " +
@@ -52,7 +52,7 @@ Status check_agreement(const Log& log, EntryId durable, bool is_damaged) {
 }
 
 // Finds databases, log, term and vote of different moments, as in a copy that was made while the node ran:
-// the newest of them shows that the others are older than what the node had confirmed. Returns a sentence.
+// the newest of them shows that the others are older than what the node had confirmed. Returns a message.
 // Empty: they agree, or no other member could send what is missing.
 std::string find_mixture(const NodeOptions& options, const Log& log, EntryId durable) {
   if (newest_configuration(log.recovered()).members.size() < 2 || durable.index < log.start().last.index)

@@ -38,7 +38,7 @@ struct MemberFiles {
 // cluster of one was interrupted, that is completed (raft/recovery/force_new_cluster.h).
 //
 // A member that is alone, in a directory that was copied or moved, has no other member to judge whether the
-// original lives [B7]. On the same machine it goes on as a new cluster; on another one it has failed.
+// original is running [B7]. On the same machine it continues as a new cluster; on another one it has failed.
 Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, IdentityFile& file,
                                       StateMachine& state_machine);
 // Opens the files for an identity that is in no file, as that of a simulation. `knows_peers`: see

@@ -1,13 +1,14 @@
 // Marker of a member that lost entries: the file `<node directory>/repairing`. Its log was damaged, or its
-// whole directory was set back to an older state (raft/core/peer_record.h).
+// whole directory was restored from an older copy (raft/core/peer_record.h).
 //
 // The marker is written before anything of a damaged log is touched, and removed when the member may vote
-// again (see `Core::State::maybe_resume_voting`). While it is there the member is mute, also after a restart.
+// again (see `Core::State::maybe_resume_voting`). While it is there the vote is suspended, also after a
+// restart.
 //
 // Body of the checked file (raft/log/checked_file.h), with the term 9 and "log-1 is damaged" as an example:
-//   u64   term below which the member stays mute   09 00 00 00 00 00 00 00
+//   u64   term below which the vote is suspended   09 00 00 00 00 00 00 00
 //   text  what was damaged                         10 00 00 00 "log-1 is damaged"
-// The file's sequence number says what happened: 1 for damage, 2 for a member that was set back. Older
+// The file's sequence number says what happened: 1 for damage, 2 for a member that was restored. Older
 // versions ignore it. Blocking: the reader thread, or the thread that opens the node.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Makes the certificates that stand on a cluster key, and reads what any certificate says.
+// Makes the certificates that are derived from a cluster key, and reads what any certificate says.
 //
 //   kind     subject                       signed by                    usage
 //   cluster  dqlite cluster <fingerprint>  its own key, or an older one  keyCertSign

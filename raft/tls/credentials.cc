@@ -20,8 +20,8 @@ bool is_folder(const std::string& path) {
   return std::filesystem::is_directory(path, ignored);
 }
 
-// There are no tickets and no session cache, so a key that is withdrawn ends at once. Of the groups those are
-// left out with which a stranger could make one handshake take long.
+// There are no tickets and no session cache, so a key that is revoked ends at once. Of the groups those are
+// left out with which an unauthenticated peer could make one handshake take long.
 Owned<SSL_CTX> make_context() {
   Owned<SSL_CTX> made(SSL_CTX_new(TLS_method()));
   SSL_CTX* context = made.get();

@@ -31,7 +31,7 @@ struct Peer {
   std::string key;  // fingerprint
 };
 
-// Takes the place of OpenSSL's own check of certificates in every handshake. SecureChannel defines it.
+// Replaces OpenSSL's own check of certificates in every handshake. SecureChannel defines it.
 int judge_in_handshake(x509_store_ctx_st* shown, void*);
 
 class Credentials {
@@ -62,10 +62,10 @@ class Credentials {
   //   2. The certificate has a DNS name in common with the own one. That keeps out whatever else a company's
   //      authority has signed. The host that was dialled and IP addresses play no part.
   //   3. If it may be a server's it is a node, else a client.
-  // Returns kRefused, with a sentence about `other`.
+  // Returns kRefused, with a message about `other`.
   Result<Peer> judge(x509_st* certificate, stack_st_X509* chain, const std::string& other,
                      std::optional<time_t> now) const;
-  // Returns "this node" or "this client", for sentences.
+  // Returns "this node" or "this client", for messages.
   [[nodiscard]] const char* self() const { return is_node_ ? "this node" : "this client"; }
 
  private:

@@ -21,7 +21,7 @@ int forgive_slow_clock(int is_good, X509_STORE_CTX* verification) {
   return begin_of(X509_STORE_CTX_get_current_cert(verification)) <= now + kClockToleranceSeconds ? 1 : 0;
 }
 
-// Returns a text from a stranger's certificate in a form that may stand in a sentence.
+// Returns a text from an unauthenticated peer's certificate in a form that may stand in a message.
 std::string printable(std::string text) {
   constexpr size_t kLongest = 200;
   if (text.size() > kLongest) text.replace(kLongest, text.npos, "...");

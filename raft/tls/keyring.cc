@@ -49,7 +49,7 @@ bool Keyring::is_up_to_date() const {
   return stamp_of_files(path_) == taken_stamp_;
 }
 
-// Content that was refused is read again at each look: the reason may have been a lack of descriptors.
+// Content that was refused is read again at each check: the reason may have been a lack of descriptors.
 void Keyring::check_files() {
   const std::string stamp = stamp_of_files(path_);
   if (std::exchange(seen_stamp_, stamp) != stamp) return;

@@ -1,9 +1,9 @@
 // The credentials at a path, as they change while a node runs.
 //
 // `check_files` compares device, inode, size and time of the files, through symbolic links, since Kubernetes swaps
-// one. Changed content is taken when it has stood still for one look, and only whole: if anything is wrong
-// with it, the old credentials go on and `warning` says why. Any thread; only `open`, `is_up_to_date` and
-// `check_files` block on the disk, and one thread at a time calls `check_files`.
+// one. Changed content is taken when it has not changed between two checks, and only whole: if anything is
+// wrong with it, the old credentials stay in use and `warning` says why. Any thread; only `open`,
+// `is_up_to_date` and `check_files` block on the disk, and one thread at a time calls `check_files`.
 #pragma once
 
 #include <atomic>
@@ -41,7 +41,7 @@ class Keyring {
 
   const std::string path_;
   const Credentials::Use use_;
-  // The state of the files when they were last looked at, and when they were last taken.
+  // The state of the files when they were last checked, and when they were last taken.
   std::string seen_stamp_;
   std::string taken_stamp_;
   std::atomic<uint64_t> generation_{1};

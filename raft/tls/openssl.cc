@@ -6,7 +6,7 @@
 namespace dqlite::raft::tls {
 namespace {
 
-#ifdef DQLITE_SHARED_LIBS  // the host may use the same OpenSSL, and needs its configuration
+#ifdef DQLITE_SHARED_LIBS  // the application may use the same OpenSSL, and needs its configuration
 constexpr uint64_t kStartOptions = OPENSSL_INIT_NO_ATEXIT;
 #else
 constexpr uint64_t kStartOptions = OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_NO_LOAD_CONFIG;

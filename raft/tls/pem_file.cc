@@ -74,7 +74,7 @@ bool decode_base64(std::string_view body, FileText& decoded) {
   return true;
 }
 
-// Decodes the block itself, since OpenSSL's readers ask for a pass phrase on the host's terminal.
+// Decodes the block itself, since OpenSSL's readers ask for a pass phrase on the application's terminal.
 Status add_block(const std::string& path, const PemBlock& block, PemFile& file) {
   const std::string_view label = block.label;
   if (label == PEM_STRING_PKCS7 || label == PEM_STRING_X509_TRUSTED) {

@@ -18,7 +18,7 @@ struct PemFile {
   std::vector<Certificate> certificates;
 };
 
-// kNotFound: there is no such file. `advice` ends that sentence.
+// kNotFound: there is no such file. `advice` ends that message.
 Result<PemFile> read_pem_file(const std::string& path, const std::string& advice);
 // Writes a new file that only its owner may read, durably. Returns kBusy if the name is taken.
 Status write_pem_file(const std::string& path, const PemFile& content);

@@ -213,7 +213,7 @@ Status SecureChannel::read_records(Bytes& plain) {
   return Status::ok();
 }
 
-// OpenSSL appends to `wire` itself, which takes the place of `output_` meanwhile.
+// OpenSSL appends to `wire` itself, which replaces `output_` meanwhile.
 Status SecureChannel::encrypt(ByteView plain, Bytes& wire) {
   wire.insert(wire.end(), output_.begin(), output_.end());
   output_ = Bytes();

@@ -37,7 +37,7 @@ class SecureChannel final : public base::Cipher {
  public:
   enum class Side : uint8_t { kConnector, kAcceptor };
 
-  // `other` names the other side in sentences.
+  // `other` names the other side in messages.
   SecureChannel(std::shared_ptr<const Keyring> keyring, Side side, std::string other,
                 const ChannelOptions& options = {});
   SecureChannel(const SecureChannel&) = delete;

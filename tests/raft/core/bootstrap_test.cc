@@ -1,4 +1,4 @@
-// The first configuration of a cluster: that of a new member, and that of one that goes on alone.
+// The first configuration of a cluster: that of a new member, and that of one that continues alone.
 #include <CppUTest/TestHarness.h>
 
 #include "tests/raft/core/membership_verbs.h"

@@ -341,7 +341,7 @@ TEST(Membership, a_removed_follower_is_told_that_its_removal_is_committed) {
   CHECK_EQUAL(0, cluster.in_flight([](const Message& m) { return m.to == 3; }).size());
 }
 
-// A removed member goes on showing the state at its removal, and nothing that came a moment later.
+// A removed member continues to show the state at its removal, and nothing that came a moment later.
 TEST(Membership, a_removed_follower_gets_nothing_that_is_proposed_after_its_removal_is_committed) {
   Cluster cluster(3, kBase);
   cluster.elect(1);

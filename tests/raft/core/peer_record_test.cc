@@ -129,7 +129,7 @@ TEST(PeerRecord, A13_a_member_that_went_back_to_an_older_version_is_told_no_prom
   for (const NodeId id : told) CHECK_EQUAL(3, id);
 }
 
-// Members 1 and 2 were set back and went on with an entry of term 3. Member 3 knows what was committed
+// Members 1 and 2 were restored and continued with an entry of term 3. Member 3 knows what was committed
 // before, in term 2.
 TEST(PeerRecord, A13_a_member_from_another_history_is_told_from_one_that_lags_or_has_only_heard) {
   Cluster cluster(3);
@@ -145,7 +145,7 @@ TEST(PeerRecord, A13_a_member_from_another_history_is_told_from_one_that_lags_or
   CHECK_FALSE(contradicts({5, 3}, {5, 3}, 3));
 }
 
-// If all members were set back to different moments and start one after another, a term could otherwise be
+// If all members were restored to different moments and start one after another, a term could otherwise be
 // used twice.
 TEST(PeerRecord, A13_the_first_campaign_of_a_process_leaves_terms_out) {
   Cluster cluster(3);

@@ -27,7 +27,7 @@ TEST(Promotion, M10_a_joiner_is_promoted_when_it_has_caught_up) {
   cluster.settle();
   const Index id = *add(cluster, 1, 77);
   cluster.tick_all(60);
-  // The new member does not run yet, so it gets no vote, and commits go on without it.
+  // The new member does not run yet, so it gets no vote, and commits continue without it.
   CHECK(role_of(cluster, 1, id) == MemberRole::kStandby);
   CHECK_EQUAL(cluster.core(1).last().index, cluster.core(1).commit_index());
   cluster.add_blank(id);

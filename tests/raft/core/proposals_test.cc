@@ -92,7 +92,7 @@ TEST(Proposals, A1_i_reelected_with_uncommitted_entries_a_proposal_of_the_old_te
         1, {.id = 2, .term = old_term, .bases = {{kStream, base}}, .payload = command("late")});
     CHECK(refused.code() == Code::kNotCommitted);
   }
-  // A proposal that is computed after the no-op stands on the last of these entries.
+  // A proposal that is computed after the no-op depends on the last of these entries.
   CHECK(
       cluster
           .try_propose(1, {.id = 3, .term = new_term, .bases = {{kStream, newest}}, .payload = command("b")})
@@ -138,7 +138,7 @@ TEST(Proposals, A1_ii_a_pipeline_names_the_proposals_it_depends_on) {
   CHECK(propose(12, 11, term).is_ok());
   const EntryId of_12 = cluster.member(1).proposals.front().entry;
   CHECK(propose(13, 11, term).code() == Code::kNotCommitted);  // proposal 12 is newer
-  CHECK(propose(14, 13, term).code() == Code::kNotCommitted);  // stands on a refused proposal
+  CHECK(propose(14, 13, term).code() == Code::kNotCommitted);  // depends on a refused proposal
   CHECK(propose(15, 12, term).is_ok());
   cluster.settle();
   // The entry has an index by now. A proposal may name either that or the earlier proposal.

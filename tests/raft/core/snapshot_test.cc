@@ -80,7 +80,7 @@ TEST(Snapshot, none_is_asked_for_a_follower_that_does_not_answer) {
   }
   CHECK_EQUAL(0, cluster.member(1).snapshots.size());
   // No snapshot begins either when the connection is known to be lost and the leader looks for the entry from
-  // which to go on.
+  // which to continue.
   cluster.core(1).peer_unreachable(3);
   cluster.collect(cluster.member(1));
   CHECK_EQUAL(0, cluster.member(1).snapshots.size());
@@ -101,7 +101,7 @@ TEST(Snapshot, while_one_is_sent_only_heartbeats_go_and_a_failure_tries_again) {
   CHECK_EQUAL(1, leader.snapshots.size());
   leader.core->snapshot_sent(3, {}, false);
   cluster.collect(leader);
-  CHECK_EQUAL(1, leader.snapshots.size());  // not at once, but after a sign of life and a heartbeat
+  CHECK_EQUAL(1, leader.snapshots.size());  // not at once, but after an answer and a heartbeat
   cluster.tick(1, leader.options.heartbeat_ticks);
   cluster.drop_all();
   cluster.deliver(to_3.front());

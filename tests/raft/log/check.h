@@ -20,14 +20,14 @@
 #include <CppUTest/TestHarness.h>
 // clang-format on
 
-// Fails the test if the call fails; the message is the sentence.
+// Fails the test if the call fails; the message is the message.
 #define OK(expression)                                                \
   do {                                                                \
     dqlite::Status status_of_it = (expression);                       \
     CHECK_TEXT(status_of_it.is_ok(), status_of_it.message().c_str()); \
   } while (false)
 
-// Fails the test unless the call fails with this code and a sentence that contains `words`.
+// Fails the test unless the call fails with this code and a message that contains `words`.
 #define FAILS(expected_code, words, expression)                                                \
   do {                                                                                         \
     dqlite::Status status_of_it = (expression);                                                \

@@ -335,7 +335,7 @@ void FaultDisk::kill() {
   crash_call_ = fail_call_ = 0;
 }
 
-// --- rot ---
+// --- corruption ---
 
 void FaultDisk::flip_bit(const std::string& path, uint64_t offset, int bit) {
   std::lock_guard lock(mutex_);

@@ -7,7 +7,7 @@
 // not, any subset may survive. A failed sync leaves the pages clean but not durable, so that a second sync
 // does not write them either, as on Linux.
 //
-// `crash_at` and `fail_call` count only calls that change something; reads fail by their place in the
+// `crash_at` and `fail_call` count only calls that change something; reads fail by their offset in the
 // file. Thread-safe.
 #pragma once
 
@@ -60,7 +60,7 @@ class FaultDisk : public Disk {
   void power_loss(Survival survival, uint64_t seed = 0);
   void kill();  // as by kill -9: the page cache survives, and is still not durable
 
-  // --- rot: changes the disk and the cache alike ---
+  // --- corruption: changes the disk and the cache alike ---
   void flip_bit(const std::string& path, uint64_t offset, int bit = 0);
   void put(const std::string& path, uint64_t offset, ByteView bytes);
   void resize(const std::string& path, uint64_t size);

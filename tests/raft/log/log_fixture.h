@@ -25,7 +25,7 @@ Entry make_entry(Index index, Term term, size_t size);
 // Entries are read back; a wrong payload or a failed read appears in the text.
 std::string describe(Log& log);
 
-// A record and its place in the files.
+// A record and its location in the files.
 struct FoundRecord {
   std::string path;
   uint64_t offset = 0;

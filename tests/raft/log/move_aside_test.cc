@@ -1,4 +1,4 @@
-// A damaged log that is put aside: what is readable stays, and the rest is kept under another name.
+// A damaged log that is moved aside: what is readable stays, and the rest is kept under another name.
 #include "raft/log/segment.h"
 #include "tests/raft/log/check.h"
 #include "tests/raft/log/log_fixture.h"

@@ -9,7 +9,7 @@ using namespace dqlite;
 using namespace dqlite::raft;
 using namespace dqlite::raft::test;
 
-// Opening must fail with kCorrupt and a sentence that contains `words`, and must change nothing in the log.
+// Opening must fail with kCorrupt and a message that contains `words`, and must change nothing in the log.
 #define DAMAGED(words)                             \
   do {                                             \
     auto before = node.contents();                 \

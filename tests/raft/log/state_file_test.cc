@@ -179,5 +179,5 @@ TEST(StateFile, another_format_version_is_refused_not_forgotten) {
   content[4] = 2;
   disk.put(path(0), 0, content);
   StateFile flipped(disk, kDirectory);
-  CHECK(flipped.load().is_ok());  // one changed byte is rot, and the second copy is valid
+  CHECK(flipped.load().is_ok());  // one changed byte is corruption, and the second copy is valid
 }

@@ -39,7 +39,7 @@ struct BusyExecutor {
 TEST_GROUP(UvLoop) {
   class Iterations final : public LoopDelegate {
    public:
-    std::string order;  // t: turn ended, s: sent, p: posted job
+    std::string order;  // t: iteration ended, s: sent, p: posted job
     void on_tick() override {}
     void on_soon() override {}
     void on_iteration_end() override { order += 't'; }
@@ -78,7 +78,7 @@ TEST(UvLoop, one_that_failed_takes_no_more_jobs_and_keeps_none) {
   auto kept = std::make_shared<int>(1);
   const std::weak_ptr<int> is_kept = kept;
   CHECK(loop.post([this, kept] {
-    loop.post([kept] {});  // this job waits for a turn that never comes
+    loop.post([kept] {});  // this job waits for an iteration that never comes
     throw std::bad_alloc();
   }));
   kept.reset();
@@ -168,7 +168,7 @@ TEST(UvLoop, no_wake_of_many_threads_is_lost) {
 
 TEST(UvLoop, what_its_thread_does_for_a_lane_holds_it_up_for_a_moment_only) {
   BusyExecutor busy;
-  // Only the loop's thread uses it; in the first turns the second thread may not be ready.
+  // Only the loop's thread uses it; in the first iterations the second thread may not be ready.
   int iterations_before = 5;
   iterations.at_sent = [&] {
     if (--iterations_before == 0) loop.attend(busy.executor);

@@ -1,4 +1,4 @@
-// Which node may take the place of a member at its address.
+// Which node may replace a member at its address.
 #include "raft/membership/member_replacement.h"
 
 #include "tests/raft/core/cluster.h"

@@ -1,4 +1,4 @@
-// No member may leave its cluster by force while the members that answer could go on [C2].
+// No member may leave its cluster by force while the members that answer could continue [C2].
 #include "raft/membership/quorum_probe.h"
 
 #include "tests/raft/core/cluster.h"
@@ -96,7 +96,7 @@ TEST(QuorumProbe, C2_a_leader_that_stays_one_is_refused) {
 }
 
 TEST(QuorumProbe, C2_a_majority_of_the_configuration_that_is_agreed_on_counts_too) {
-  // Member 2 is removed, but only member 1 has that entry in its log. So members 2 and 3 may go on without
+  // Member 2 is removed, but only member 1 has that entry in its log. So members 2 and 3 may continue without
   // knowing.
   cluster.elect(1);
   cluster.isolate(1);

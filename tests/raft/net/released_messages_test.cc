@@ -90,7 +90,7 @@ std::map<std::string, Body> bodies() {
       {"promise_report", PromiseReport{{{0x57, 0x58}, 0x5c}, {{0x59, {0x5a, 0x5b}}}}}};
 }
 
-// Returns the frames by name. A greeting may become longer: its reader takes the fields that it knows.
+// Returns the frames by name. A hello may become longer: its reader takes the fields that it knows.
 std::map<std::string, Bytes> present_frames() {
   const Status later(Code::kBusy, "later");
   std::map<std::string, Bytes> frames = {

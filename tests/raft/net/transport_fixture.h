@@ -15,7 +15,7 @@ namespace dqlite::raft::net::fixtures {
 
 constexpr std::chrono::seconds kLoopTimeout{30};
 
-// One member: greets others, accepts those of its cluster, and keeps what arrives.
+// One member: sends hellos to others, accepts those of its cluster, and keeps what arrives.
 class End final : public TransportDelegate {
  public:
   End(Context& context, NodeId id, uint64_t cluster)

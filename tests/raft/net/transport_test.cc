@@ -89,7 +89,7 @@ TEST(Transport, a_peer_that_is_lost_has_a_numeric_address) {
   CHECK(eventually([&] { return !a.transport.lost_peers().empty(); }, {&a.transport}));
   LONGS_EQUAL(2, a.transport.lost_peers().front().first);
   STRCMP_EQUAL(number.text().c_str(), a.transport.lost_peers().front().second.text().c_str());
-  a.transport.set_peer(2, {"127.0.0.1", 1});  // the member was not looked for at this address yet
+  a.transport.set_peer(2, {"127.0.0.1", 1});  // the member was not dialled at this address yet
   CHECK(a.transport.lost_peers().empty());
 }
 

@@ -1,4 +1,4 @@
-// Transports with keys: among each other, beside those without, and with strangers.
+// Transports with keys: among each other, beside those without, and with unauthenticated peers.
 #include <CppUTest/TestHarness.h>
 
 #include <algorithm>
@@ -67,7 +67,7 @@ TEST_GROUP_BASE(TransportTls, TransportFixture) {
     return static_cast<size_t>(
         std::ranges::count_if(outsiders, [](UnauthenticatedPeer& each) { return each.is_closed(); }));
   }
-  // Lets the loop take each stranger in, since the listener's queue is short.
+  // Lets the loop take each unauthenticated peer in, since the listener's queue is short.
   void add_unauthenticated_peers(std::list<UnauthenticatedPeer> & outsiders, const End& at,
                                  const std::string& from, int count) {
     for (int i = 0; i < count; i++) {
@@ -238,7 +238,7 @@ TEST(TransportTls, K17_unauthenticated_peers_who_say_too_little_are_gone_after_t
   outsiders.back().send({tls::kHandshakeRecord});
   a.know(b);
   a.send_to(b, SnapshotAck{});
-  CHECK(comes([&] { return b.messages.size() == 1; }));  // a slow handshake goes on with the next tick
+  CHECK(comes([&] { return b.messages.size() == 1; }));  // a slow handshake continues with the next tick
   outsiders.back().send({3});
   iterate();
   CHECK_EQUAL(0, count_closed(outsiders));

@@ -67,7 +67,7 @@ Bytes body_of(const Bytes& frame) {
 struct Sample {
   Bytes body;
   std::function<Status(ByteView)> decode;
-  bool may_grow = false;  // a greeting of a later version may say more
+  bool may_grow = false;  // a hello of a later version may say more
 };
 
 std::vector<Sample> all_samples() {
@@ -318,7 +318,7 @@ TEST_GROUP(Frame) {
   }
 };
 
-// Nodes of version 1 accept no other version, whatever a greeting offers them.
+// Nodes of version 1 accept no other version, whatever a hello offers them.
 TEST(Frame, each_type_carries_the_version_that_brought_it) {
   const std::vector<std::pair<Bytes, int>> frames{{pong, 1},
                                                   {long_one, 1},

@@ -179,7 +179,7 @@ TEST(MemberRuntime, A1_a_proposal_that_the_next_leader_cut_off_at_once_hides_non
   lead(2, 6);                                           // appends entry 2
   for (ProposalId id = 10; id < 14; id++) propose(id);  // appends entries 3 to 6
   settle();
-  // Both happen in one turn of the loop.
+  // Both happen in one iteration of the loop.
   propose(14);
   member->step(append(3, 1, 7, {2, 6}, {command_entry(3, 7, "theirs")}, 2));
   settle();

@@ -1,4 +1,4 @@
-// A node that is in doubt about its own copy does not lead.
+// A node that has found its own copy corrupt does not lead.
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;

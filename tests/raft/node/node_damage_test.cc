@@ -143,7 +143,7 @@ TEST(NodeDamage, D4_faulty_node_does_not_vote_until_repaired) {
   STRCMP_CONTAINS("neither votes nor campaigns", warning.c_str());
   CHECK(c.state_machine->has_event("applied everywhere"));  // readable entries are applied
   CHECK(!c.node->is_caught_up());
-  // The member stays mute after a restart, although its log does not look damaged any more.
+  // The vote stays suspended after a restart, although its log does not look damaged any more.
   c.kill();
   c.start();
   FAILS_WITH(Code::kNoQuorum, "", b.node->wait_leader(a_while()));

@@ -126,7 +126,7 @@ TEST(NodeJoin, B7_two_new_nodes_that_join_each_other_are_told_so) {
   b.start();
   CHECK(times_out_with(b, a.address(), "yet: write there first"));
   // If two new nodes join each other, the first to ask is told so. It gives up, unless a cluster may count it
-  // as a member already. After its restart `b` no longer knows that, and goes on. So the test asks `a`.
+  // as a member already. After its restart `b` no longer knows that, and continues. So the test asks `a`.
   b.kill();
   b.start();
   FAILS_WITH(Code::kRefused, "are both new and join each other", a.node->join(b.address(), timeout()));

@@ -84,7 +84,7 @@ TEST(NodeMembers, C10_one_that_was_removed_while_it_was_away_is_told_and_remembe
   c.start();
   CHECK(is_removed(c));
   CHECK(c.node->is_caught_up());  // readers on `c` need not wait
-  // The removal was stored when a greeting was answered with it.
+  // The removal was stored when a hello was answered with it.
   c.stop();
   a.stop();
   b.stop();

@@ -22,7 +22,7 @@ std::vector<std::string> paths_of(const TestNode& node, const std::string& begin
   return found;
 }
 
-// Damages the first place in the log that has this command.
+// Damages the first record in the log that has this command.
 void corrupt_command(const TestNode& node, const std::string& command) {
   for (const std::string& path : paths_of(node, "log-")) {
     std::fstream file(path, std::ios::binary | std::ios::in | std::ios::out);

@@ -35,7 +35,7 @@ TEST_GROUP(NodeRestart) {
     for (int i = 0; i < count; i++) leader.propose("command " + std::to_string(i));
     CHECK(leader.state_machine->wait_commands(static_cast<size_t>(count)));
   }
-  // Creates three members and kills `c`. No log has the entries any more that `c` needs to go on.
+  // Creates three members and kills `c`. No log has the entries any more that `c` needs to continue.
   void leave_behind_with_large_snapshot() {
     a.options.log_tail_bytes = b.options.log_tail_bytes = 0;
     found_two();

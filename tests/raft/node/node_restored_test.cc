@@ -23,7 +23,7 @@ Backup back_up(const TestNode& node) {
   return backup;
 }
 
-// Restores a backup. The directory keeps its inode, as on a disk that was set back.
+// Restores a backup. The directory keeps its inode, as on a disk that was restored.
 void put_back(TestNode& node, const Backup& backup) {
   for (const auto& item : std::filesystem::directory_iterator(node.options.directory))
     std::filesystem::remove_all(item.path());

@@ -1,4 +1,4 @@
-// Delegate that accepts every greeting and ignores every message. A test overrides what it is about.
+// Delegate that accepts every hello and ignores every message. A test overrides what it is about.
 #pragma once
 
 #include "raft/net/transport.h"

@@ -48,7 +48,7 @@ class TestNode {
   void write(const std::string& command);
   // Like `write`. False: the command was dropped.
   bool try_write(const std::string& command);
-  // Proposes a command, whose fate comes later.
+  // Proposes a command, whose outcome comes later.
   ProposalId propose(const std::string& command, Term term = 0);
   void checkpoint();
 
@@ -79,14 +79,14 @@ TestNode& leader_of(const std::vector<TestNode*>& nodes);
 // Writes through whichever node leads, and tries again while leadership changes.
 void write_somewhere(const std::vector<TestNode*>& nodes, const std::string& command);
 
-// Checks that the call succeeds; the message is its sentence.
+// Checks that the call succeeds; the message is its message.
 #define WORKS(expression)                                             \
   do {                                                                \
     dqlite::Status status_of_it = (expression);                       \
     CHECK_TEXT(status_of_it.is_ok(), status_of_it.message().c_str()); \
   } while (false)
 
-// Checks that the call fails with this code, and that its sentence contains `words`.
+// Checks that the call fails with this code, and that its message contains `words`.
 #define FAILS_WITH(expected_code, words, expression)                                           \
   do {                                                                                         \
     dqlite::Status status_of_it = (expression);                                                \

@@ -1,4 +1,4 @@
-// What the threads of an application see of a node in the middle of a turn of its loop.
+// What the threads of an application see of a node in the middle of an iteration of its loop.
 #include "raft/pipeline/shared_node_state.h"
 
 #include "tests/raft/node/test_node.h"

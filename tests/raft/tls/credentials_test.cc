@@ -25,7 +25,7 @@ TEST_GROUP(Credentials) {
     CHECK_EQUAL(forth, pair(other, one).meet());
     return forth;
   }
-  // Returns the sentences of the connector and of the acceptor.
+  // Returns the messages of the connector and of the acceptor.
   std::pair<std::string, std::string> refusals(const std::string& connector, const std::string& acceptor,
                                                const ChannelOptions& options = {}) const {
     ChannelPair both = pair(connector, acceptor, options);

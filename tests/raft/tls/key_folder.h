@@ -41,14 +41,14 @@ class KeyFolder {
   }
 
   [[nodiscard]] std::shared_ptr<Keyring> open(const std::string& name) const;
-  // Returns the sentence with which a node refuses the file or folder; empty if it does not.
+  // Returns the message with which a node refuses the file or folder; empty if it does not.
   [[nodiscard]] std::string refusal_of(const std::string& name) const;
 
  private:
   TemporaryDirectory directory_{TemporaryDirectory::Place::kMemory};
 };
 
-// One side of a connection. Sentences call the connector "10.0.0.9", and the acceptor "db1:9001".
+// One side of a connection. Messages call the connector "10.0.0.9", and the acceptor "db1:9001".
 struct ChannelEnd {
   ChannelEnd(const std::shared_ptr<Keyring>& keyring, SecureChannel::Side side,
              const ChannelOptions& options);
