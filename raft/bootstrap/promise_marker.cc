@@ -12,10 +12,7 @@ constexpr char kPromiseName[] = "promised";
 }  // namespace
 
 Status write_promise_marker(Disk& disk, const std::string& directory, const FoundingPromise& promise) {
-  Bytes body;
-  codec::Writer writer(body);
-  writer.u64(promise.instance);
-  writer.text(promise.address);
+  const Bytes body = write_fields(promise.instance, promise.address);
   return replace_file(disk, directory, kPromiseName, encode_checked(kPromiseMagic, 1, body));
 }
 
@@ -24,11 +21,8 @@ Result<FoundingPromise> read_promise_marker(Disk& disk, const std::string& direc
   const Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, kPromiseMagic, path);
   if (!content) return content.status();
   if (!*content) return FoundingPromise{};
-  codec::Reader reader((*content)->body);
   FoundingPromise promise;
-  promise.instance = reader.u64();
-  promise.address = reader.text();
-  if (!reader.finished() || promise.instance == 0) {
+  if (!read_fields((*content)->body, promise.instance, promise.address) || promise.instance == 0) {
     return Status(Code::kCorrupt,
                   path +
                       ": the promise to follow another node is malformed: this node has no data "

@@ -23,9 +23,8 @@
 #include <optional>
 #include <string>
 
-#include "codec/base/status.h"
-#include "codec/bytes.h"
 #include "raft/log/disk.h"
+#include "raft/log/fields.h"
 
 namespace dqlite::raft {
 

@@ -14,6 +14,12 @@
 
 namespace dqlite::raft {
 
+void fields(Is<Identity> auto& m, auto& each) {
+  each(m.instance, m.node_id, m.cluster_id, m.boot_counter, m.listen, m.join_target, m.timeout_ms, m.voters,
+       m.standbys, m.grace_ms, m.failure_domain, m.weight, m.removed, m.former_clusters, m.forces_new_cluster,
+       m.machine_id, m.device, m.inode);
+}
+
 namespace {
 
 constexpr uint32_t kIdentityMagic = 0x49514C44;  // "DLQI"
@@ -21,62 +27,9 @@ constexpr uint32_t kPeersMagic = 0x50514C44;     // "DLQP"
 constexpr const char* kIdentityName = "identity";
 constexpr const char* kPeersName = "peers";
 
-Bytes encode_identity(const Identity& identity) {
-  Bytes bytes;
-  codec::Writer writer(bytes);
-  writer.u64(identity.instance);
-  writer.u64(identity.node_id);
-  writer.u64(identity.cluster_id.high);
-  writer.u64(identity.cluster_id.low);
-  writer.u64(identity.boot_counter);
-  writer.text(identity.listen);
-  writer.text(identity.join_target);
-  writer.u32(static_cast<uint32_t>(identity.timeout_ms));
-  writer.u32(identity.voters);
-  writer.u32(identity.standbys);
-  writer.u32(identity.grace_ms);
-  writer.text(identity.failure_domain);
-  writer.u32(identity.weight);
-  writer.u8(identity.removed ? 1 : 0);
-  writer.u32(static_cast<uint32_t>(identity.former_clusters.size()));
-  for (const ClusterId& former : identity.former_clusters) {
-    writer.u64(former.high);
-    writer.u64(former.low);
-  }
-  writer.u8(identity.forces_new_cluster ? 1 : 0);
-  writer.text(identity.machine_id);
-  writer.u64(identity.device);
-  writer.u64(identity.inode);
-  return bytes;
-}
-
 Result<Identity> decode_identity(ByteView bytes, const std::string& path) {
-  codec::Reader reader(bytes);
   Identity identity;
-  identity.instance = reader.u64();
-  identity.node_id = reader.u64();
-  identity.cluster_id.high = reader.u64();
-  identity.cluster_id.low = reader.u64();
-  identity.boot_counter = reader.u64();
-  identity.listen = reader.text();
-  identity.join_target = reader.text();
-  identity.timeout_ms = static_cast<int>(reader.u32());
-  identity.voters = reader.u32();
-  identity.standbys = reader.u32();
-  identity.grace_ms = reader.u32();
-  identity.failure_domain = reader.text();
-  identity.weight = reader.u32();
-  identity.removed = reader.u8() == 1;
-  const uint32_t former = reader.u32();
-  for (uint32_t i = 0; i < former && !reader.failed(); i++) {
-    const uint64_t high = reader.u64();
-    identity.former_clusters.push_back({high, reader.u64()});
-  }
-  identity.forces_new_cluster = reader.u8() == 1;
-  identity.machine_id = reader.text();
-  identity.device = reader.u64();
-  identity.inode = reader.u64();
-  if (!reader.finished()) {
+  if (!read_fields(bytes, identity)) {
     return Status(Code::kCorrupt, path + ": an identity of " + std::to_string(bytes.size()) +
                                       " bytes with a right checksum has the wrong length");
   }
@@ -189,7 +142,7 @@ Status IdentityFile::create() {
 }
 
 Status IdentityFile::save(const Identity& identity) {
-  Bytes bytes = encode_checked(kIdentityMagic, sequence_ + 1, encode_identity(identity));
+  Bytes bytes = encode_checked(kIdentityMagic, sequence_ + 1, write_fields(identity));
   Status status = bytes.size() == in_place_size_
                       ? rewrite_copies(disk_, directory_ + "/" + kIdentityName, bytes)
                       : replace_file(disk_, directory_, kIdentityName, bytes);

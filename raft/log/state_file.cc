@@ -6,36 +6,24 @@
 
 namespace dqlite::raft {
 
+// The encoded configuration follows.
+void fields(Is<DurableState> auto& m, auto& each) {
+  each(m.hard_state.term, m.hard_state.vote, m.start.last, m.start.configuration_index, m.first_segment,
+       m.first_batch);
+}
+
 namespace {
 
 constexpr uint32_t kStateMagic = 0x53514C44;  // "DLQS"
 
 Bytes encode_state(const DurableState& state) {
-  Bytes bytes;
-  codec::Writer writer(bytes);
-  writer.u64(state.hard_state.term);
-  writer.u64(state.hard_state.vote);
-  writer.u64(state.start.last.index);
-  writer.u64(state.start.last.term);
-  writer.u64(state.start.configuration_index);
-  writer.u64(state.first_segment);
-  writer.u64(state.first_batch);
-  writer.blob(encode(state.start.configuration));
-  return bytes;
+  return write_fields(state, encode(state.start.configuration));
 }
 
 Result<DurableState> decode_state(ByteView bytes, const std::string& path) {
-  codec::Reader reader(bytes);
   DurableState state;
-  state.hard_state.term = reader.u64();
-  state.hard_state.vote = reader.u64();
-  state.start.last.index = reader.u64();
-  state.start.last.term = reader.u64();
-  state.start.configuration_index = reader.u64();
-  state.first_segment = reader.u64();
-  state.first_batch = reader.u64();
-  ByteView encoded = reader.blob();
-  if (!reader.finished()) {
+  Bytes encoded;
+  if (!read_fields(bytes, state, encoded)) {
     return Status(Code::kCorrupt, path + ": a state of " + std::to_string(bytes.size()) +
                                       " bytes with a right checksum has the wrong length");
   }

@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <string>
 
-#include "raft/net/fields.h"
+#include "raft/net/frame.h"
 
 namespace dqlite::raft::net {
 

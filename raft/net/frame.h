@@ -25,8 +25,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "codec/base/status.h"
-#include "codec/bytes.h"
+#include "raft/log/fields.h"
 
 namespace dqlite::raft::net {
 
@@ -68,6 +67,31 @@ FirstWord classify_first_word(ByteView bytes);
 Bytes begin_frame(size_t expected_body);
 // Fills in the header of a frame from `begin_frame`, after which the body was appended.
 Bytes seal_frame(FrameType type, Bytes frame);
+
+constexpr size_t kSmallBodyBytes = 128;
+
+inline Status malformed(const char* name) {
+  return {Code::kCorrupt, std::string("a malformed ") + name + " arrived"};
+}
+
+// Returns the complete frame of type `M::kType`. Trusts its caller.
+template <typename M, FrameType kType = M::kType>
+Bytes encode(const M& message) {
+  Bytes frame = begin_frame(kSmallBodyBytes);
+  FieldWriter writer(frame);
+  writer(message);
+  return seal_frame(kType, std::move(frame));
+}
+
+// Returns kCorrupt, with `M::kName` in the message, unless the body is well-formed.
+template <typename M>
+Result<M> decode(ByteView body) {
+  FieldReader reader(body);
+  M message;
+  reader(message);
+  if (!reader.is_well_formed()) return malformed(M::kName);
+  return message;
+}
 
 struct Frame {
   FrameType type = FrameType::kPing;

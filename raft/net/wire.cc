@@ -10,8 +10,7 @@ constexpr uint64_t kFeatureLeases = 1;
 constexpr uint64_t kFeatureTakesEntriesBack = 2;
 
 void peer_record_fields(auto& m, auto& each) {
-  each(m.term, m.last.index, m.last.term, m.committed.entry.index, m.committed.entry.term, m.committed.in,
-       m.promised.term, m.promised.index);
+  each(m.term, m.last, m.committed.entry, m.committed.in, m.promised.term, m.promised.index);
 }
 
 Bytes hello_frame(FrameType type, const Hello& hello) {

@@ -1,7 +1,7 @@
 // The bodies of the frames that nodes exchange: their fields, and their bytes.
 //
-// `fields` gives the order of the bytes, and what a reader checks (raft/net/fields.h, with `encode` and
-// `decode`). Bytes that are left over are an error, except in a hello. Pure functions; any thread may call
+// `fields` gives the order of the bytes, and what a reader checks (raft/log/fields.h, and `encode` and
+// `decode` in frame.h). Bytes that are left over are an error, except in a hello. Pure functions; any thread may call
 // them. tests/released/messages.txt has an example of each body in bytes.
 //
 // A connection begins with a Hello from the side that connects, and a HelloAck or Refusal from the side that
@@ -17,7 +17,7 @@
 #include "raft/core/message.h"
 #include "raft/core/peer_record.h"
 #include "raft/log/identity.h"
-#include "raft/net/fields.h"
+#include "raft/net/frame.h"
 
 namespace dqlite::raft::net {
 
@@ -53,8 +53,8 @@ struct Hello {
   std::string url{};           // as the user gave it, see NodeOptions
   std::string release{};       // version of the sender's library, such as "0.2.0"; empty before that version
   static void fields(auto& m, auto& each) {
-    each(m.min_version, m.max_version, m.cluster_id.high, m.cluster_id.low, m.node_id, m.expected_id,
-         m.instance, m.boot_counter, m.boot_nonce, m.address, m.failure_domain, m.weight);
+    each(m.min_version, m.max_version, m.cluster_id, m.node_id, m.expected_id, m.instance, m.boot_counter,
+         m.boot_nonce, m.address, m.failure_domain, m.weight);
   }
 };
 
@@ -114,7 +114,7 @@ struct JoinReply {
   Index commit = 0;  // the leader's commit index; the joiner has joined when it has applied this
   std::string message;
   static void fields(auto& m, auto& each) {
-    each(m.code, m.redirect, m.node_id, m.cluster_id.high, m.cluster_id.low, m.leader, m.commit, m.message);
+    each(m.code, m.redirect, m.node_id, m.cluster_id, m.leader, m.commit, m.message);
     each.require(m.code >= JoinCode::kMember && m.code <= JoinCode::kRefused);
     each.require(m.code != JoinCode::kMember || (m.node_id != 0 && m.cluster_id.is_set()));
   }

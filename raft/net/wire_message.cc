@@ -1,13 +1,10 @@
 // The field lists of raft::Message. They stand here because raft/core knows nothing about the network.
 #include "raft/net/wire.h"
 
-namespace dqlite::raft::net {
+namespace dqlite::raft {
 
 // The field lists are not in an anonymous namespace, because FieldWriter and FieldReader find them by
 // argument-dependent lookup.
-void fields(Is<EntryId> auto& m, auto& each) {
-  each(m.index, m.term);
-}
 void fields(Is<Entry> auto& m, auto& each) {
   each(m.index, m.term, m.kind, m.payload);
 }
@@ -51,6 +48,10 @@ void fields(Is<PromiseReport> auto& m, auto& each) {
 void fields(Is<ReturnedEntries> auto& m, auto& each) {
   each(m.previous);  // the entries follow
 }
+
+}  // namespace dqlite::raft
+
+namespace dqlite::raft::net {
 
 namespace {
 

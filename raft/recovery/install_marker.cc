@@ -12,12 +12,7 @@ constexpr char kName[] = "installing";
 }  // namespace
 
 Status write_install_marker(Disk& disk, const std::string& directory, const LogStart& start) {
-  Bytes body;
-  codec::Writer writer(body);
-  writer.u64(start.last.index);
-  writer.u64(start.last.term);
-  writer.u64(start.configuration_index);
-  writer.blob(encode(start.configuration));
+  const Bytes body = write_fields(start.last, start.configuration_index, encode(start.configuration));
   return replace_file(disk, directory, kName, encode_checked(kMarkerMagic, 1, body));
 }
 
@@ -26,15 +21,12 @@ Result<std::optional<LogStart>> read_install_marker(Disk& disk, const std::strin
   const Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, kMarkerMagic, path);
   if (!content) return content.status();
   if (!*content) return std::optional<LogStart>();
-  codec::Reader reader((*content)->body);
   LogStart start;
-  start.last.index = reader.u64();
-  start.last.term = reader.u64();
-  start.configuration_index = reader.u64();
-  Result<Configuration> configuration = decode_configuration(reader.blob());
+  Bytes encoded;
+  const bool is_whole = read_fields((*content)->body, start.last, start.configuration_index, encoded);
+  Result<Configuration> configuration = decode_configuration(encoded);
   if (!configuration) return configuration.status().in(path);
-  if (!reader.finished())
-    return Status(Code::kCorrupt, path + ": the note of a snapshot's install is malformed");
+  if (!is_whole) return Status(Code::kCorrupt, path + ": the note of a snapshot's install is malformed");
   start.configuration = std::move(*configuration);
   return std::optional<LogStart>(std::move(start));
 }

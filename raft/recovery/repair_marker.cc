@@ -14,10 +14,7 @@ constexpr uint64_t kRestored = 2;
 }  // namespace
 
 Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& marker) {
-  Bytes body;
-  codec::Writer writer(body);
-  writer.u64(marker.vote_suspended_below);
-  writer.text(marker.damage);
+  const Bytes body = write_fields(marker.vote_suspended_below, marker.damage);
   return replace_file(disk, directory, kRepairName,
                       encode_checked(kRepairMagic, marker.is_restored ? kRestored : kDamaged, body));
 }
@@ -27,12 +24,10 @@ Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::st
   const Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, kRepairMagic, path);
   if (!content) return content.status();
   if (!*content) return std::optional<RepairMarker>();
-  codec::Reader reader((*content)->body);
   RepairMarker marker;
-  marker.vote_suspended_below = reader.u64();
-  marker.damage = reader.text();
   marker.is_restored = (*content)->sequence == kRestored;
-  if (!reader.finished() || marker.vote_suspended_below == 0)
+  if (!read_fields((*content)->body, marker.vote_suspended_below, marker.damage) ||
+      marker.vote_suspended_below == 0)
     return Status(Code::kCorrupt, path + ": the note of a damaged log is malformed");
   return std::optional<RepairMarker>(std::move(marker));
 }

@@ -1,4 +1,4 @@
-// Writes and reads the bodies of frames from field lists, so that each format is stated once.
+// Writes and reads the bodies of small files and of frames from field lists, so that each format is stated once.
 //
 // A field list is a function `fields(message, each)`: a static member of the message, or a free function for a
 // type of another folder. It passes the fields to `each` in the order of their bytes. `each.require` states
@@ -18,9 +18,9 @@
 
 #include "codec/base/status.h"
 #include "codec/bytes.h"
-#include "raft/net/frame.h"
+#include "raft/core/types.h"
 
-namespace dqlite::raft::net {
+namespace dqlite::raft {
 
 template <typename S>
 struct StatusCode {
@@ -43,6 +43,14 @@ auto fields(M& message, Each& each) -> decltype(M::fields(message, each)) {
   M::fields(message, each);
 }
 
+void fields(Is<EntryId> auto& m, auto& each) {
+  each(m.index, m.term);
+}
+
+void fields(Is<ClusterId> auto& m, auto& each) {
+  each(m.high, m.low);
+}
+
 class FieldWriter : public codec::Writer {
  public:
   using Writer::Writer;
@@ -55,6 +63,7 @@ class FieldWriter : public codec::Writer {
  private:
   void write(bool value) { u8(value ? 1 : 0); }
   void write(uint16_t value) { u16(value); }
+  void write(int32_t value) { u32(static_cast<uint32_t>(value)); }
   void write(uint32_t value) { u32(value); }
   void write(uint64_t value) { u64(value); }
   void write(const std::string& value) { text(value); }
@@ -101,6 +110,7 @@ class FieldReader : public codec::Reader {
     require(byte <= 1);
   }
   void read(uint16_t& value) { value = u16(); }
+  void read(int32_t& value) { value = static_cast<int32_t>(u32()); }
   void read(uint32_t& value) { value = u32(); }
   void read(uint64_t& value) { value = u64(); }
   void read(std::string& value) { value = text(); }
@@ -137,29 +147,18 @@ class FieldReader : public codec::Reader {
   bool is_valid_ = true;
 };
 
-constexpr size_t kSmallBodyBytes = 128;
-
-inline Status malformed(const char* name) {
-  return {Code::kCorrupt, std::string("a malformed ") + name + " arrived"};
+Bytes write_fields(const auto&... values) {
+  Bytes bytes;
+  FieldWriter writer(bytes);
+  writer(values...);
+  return bytes;
 }
 
-// Returns the complete frame of type `M::kType`. Trusts its caller.
-template <typename M, FrameType kType = M::kType>
-Bytes encode(const M& message) {
-  Bytes frame = begin_frame(kSmallBodyBytes);
-  FieldWriter writer(frame);
-  writer(message);
-  return seal_frame(kType, std::move(frame));
+// Returns true if `bytes` has exactly the length of these fields.
+bool read_fields(ByteView bytes, auto&... values) {
+  FieldReader reader(bytes);
+  reader(values...);
+  return reader.finished();
 }
 
-// Returns kCorrupt, with `M::kName` in the message, unless the body is well-formed.
-template <typename M>
-Result<M> decode(ByteView body) {
-  FieldReader reader(body);
-  M message;
-  reader(message);
-  if (!reader.is_well_formed()) return malformed(M::kName);
-  return message;
-}
-
-}  // namespace dqlite::raft::net
+}  // namespace dqlite::raft
