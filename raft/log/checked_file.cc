@@ -1,6 +1,5 @@
 #include "raft/log/checked_file.h"
 
-#include <algorithm>
 #include <optional>
 
 #include "codec/checksum.h"

@@ -1,6 +1,5 @@
 // Log: appending, from Persists to records, to batches, to synced bytes.
 #include <algorithm>
-#include <iterator>
 
 #include "raft/log/batch_writer.h"
 #include "raft/log/log_state.h"

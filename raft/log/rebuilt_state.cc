@@ -1,6 +1,5 @@
 #include "raft/log/rebuilt_state.h"
 
-#include <algorithm>
 #include <map>
 #include <optional>
 

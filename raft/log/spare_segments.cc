@@ -1,10 +1,7 @@
 #include "raft/log/spare_segments.h"
 
-#include <pthread.h>
-
 #include <algorithm>
 #include <chrono>
-#include <csignal>
 #include <new>
 #include <system_error>
 

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "codec/base/clock.h"
-
 namespace dqlite::raft {
 
 Clock::duration BusyPoll::timeout(Clock::time_point now) const {

@@ -1,7 +1,5 @@
 #include "raft/loop/loop_ownership.h"
 
-#include "codec/base/clock.h"
-
 namespace dqlite::raft {
 
 namespace {

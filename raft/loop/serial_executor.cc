@@ -1,7 +1,5 @@
 #include "raft/loop/serial_executor.h"
 
-#include "codec/base/mutex.h"
-
 namespace dqlite::raft {
 
 Status ThreadExecutor::start(const char* name, Body body, Thread::Failed failed) {

@@ -4,7 +4,6 @@
 #include <system_error>
 #include <thread>
 
-#include "codec/base/clock.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 

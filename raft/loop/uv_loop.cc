@@ -7,8 +7,6 @@
 
 #include <cerrno>
 
-#include "codec/base/clock.h"
-
 namespace dqlite::raft {
 
 namespace {

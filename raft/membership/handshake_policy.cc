@@ -267,10 +267,7 @@ Status HandshakePolicy::learn(const net::BootReport& report, bool from_leader) {
   if (from_leader) alive_.clear();
   for (const net::BootReport::Start& start : report.starts) {
     if (start.instance == identity_.instance) {
-      const bool is_other = start.nonce != 0 && start.nonce != identity_.boot_nonce;
-      const bool is_newer =
-          start.counter > identity_.boot_counter || (start.counter == identity_.boot_counter && is_other);
-      if (!from_leader || !is_newer) continue;
+      if (!from_leader || !is_older_than({start.counter, start.nonce})) continue;
       return {Code::kPoisoned,
               "this node was started from a copied or restored directory, or a copy of its directory was "
               "started: this is start " +

@@ -1,8 +1,6 @@
 #include "raft/membership/member_client.h"
 
-#include "codec/base/clock.h"
 #include "raft/membership/known_leader.h"
-#include "raft/node.h"
 
 namespace dqlite::raft {
 

@@ -1,9 +1,6 @@
 #include "raft/net/resolver.h"
 
-#include <pthread.h>
-
 #include <atomic>
-#include <csignal>
 #include <memory>
 #include <string>
 #include <system_error>

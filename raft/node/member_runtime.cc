@@ -2,12 +2,9 @@
 
 #include <algorithm>
 #include <limits>
-#include <tuple>
 #include <utility>
 #include <variant>
 
-#include "codec/base/clock.h"
-#include "raft/node.h"
 #include "raft/recovery/damaged_log.h"
 #include "raft/recovery/repair_marker.h"
 

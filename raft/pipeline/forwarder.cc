@@ -1,7 +1,5 @@
 #include "raft/pipeline/forwarder.h"
 
-#include "codec/base/clock.h"
-
 namespace dqlite::raft {
 
 namespace {

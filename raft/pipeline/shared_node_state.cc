@@ -1,7 +1,5 @@
 #include "raft/pipeline/shared_node_state.h"
 
-#include "codec/base/clock.h"
-
 namespace dqlite::raft {
 
 void SharedNodeState::changed() {

@@ -1,7 +1,5 @@
 #include "raft/pipeline/state_queries.h"
 
-#include "codec/base/clock.h"
-
 namespace dqlite::raft {
 
 namespace {

@@ -319,7 +319,7 @@ mutation("a copy of a running node's directory is welcome", GREETER, "if (runs_e
 mutation("what others know of a member's starts is not believed", GREETER,
          "((is_newer || names_it) && (from_leader", "(names_it && (from_leader")
 mutation("where others heard that a member is now is not believed", GREETER, "if (says_where || (", "if ((")
-mutation("a process that another one has replaced goes on", GREETER, "if (!from_leader || !is_newer) continue;", "continue;")
+mutation("a process that another one has replaced goes on", GREETER, "if (!from_leader || !is_older_than({start.counter, start.nonce})) continue;", "continue;")
 RECEIVER = "raft/pipeline/snapshot_receiver.cc"
 mutation("a broken piece of a snapshot is stored", RECEIVER,
          "codec::checksum(*chunk.data) == chunk.data_checksum &&", "")
