@@ -79,6 +79,9 @@ def from_the_sources():
             if name in NUMBERS:
                 found.add(name)
                 yield from (f"{NUMBERS[name]} {number} {each}" for each, number in numbers_of(body))
+        # The number of a Raft message is its position in this variant.
+        for body in re.findall(r"^using Body =\s*std::variant<(.*?)>;", text, re.M | re.S):
+            yield from (f"{NUMBERS['Kind']} {number + 1} k{each}" for each, number in numbers_of(body))
         for name, primary, extension in re.findall(r"int (k\w+)\s*=\s*(SQLITE_\w+) \| \((\d+) << 8\);", text):
             yield f"error {PRIMARY[primary] | int(extension) << 8} {name}"
     assert found == set(NUMBERS), f"not in the sources: {set(NUMBERS) - found}"
