@@ -25,13 +25,13 @@ constexpr sqlite3_int64 kSizeWithoutState = 2 * codec::kMaxPageSize;
 
 }  // namespace
 
-Connection::Connection(DatabaseAccess access, const ConnectionOptions& options, OpenRequest request)
-    : node_(access.node),
-      state_(std::move(access.state)),
-      writer_(access.write),
+Connection::Connection(const sqlite3_file* file, DatabaseAccess access, const ConnectionOptions& options,
+                       OpenRequest request)
+    : access_(std::move(access)),
       options_(options),
+      handle_(file),
       last_thread_(std::this_thread::get_id()),
-      pending_(node_->frame_list()),
+      pending_(access_.node->frame_list()),
       request_(std::move(request)) {
   ConnectionRegistry::add(this);
 }
@@ -42,7 +42,7 @@ Connection::~Connection() {
   if (is_inherited()) {
     leak_inherited();
   } else {
-    writer_->release(this);
+    access_.write->release(this);
   }
 }
 
@@ -55,16 +55,9 @@ Deadline Connection::deadline() const {
 uint32_t Connection::page_size() const {
   if (shown_.view.page_size != 0) return shown_.view.page_size;
   if (pending_page_size_ != 0) return pending_page_size_;
-  uint32_t known = state_->committed().page_size;
+  uint32_t known = access_.state->committed().page_size;
   if (known != 0) return known;
   return options_.page_size != 0 ? options_.page_size : kDefaultPageSize;
-}
-
-// Keeps `message` for dqlite_last_error(), and returns `code`.
-int Connection::fail(int code, const std::string& message) {
-  has_failed_ = true;
-  report_error(handle(), code, message);
-  return code;
 }
 
 int Connection::read(void* out, int amount, sqlite3_int64 offset) {
@@ -78,12 +71,12 @@ int Connection::read(void* out, int amount, sqlite3_int64 offset) {
     touch_lease();
     rc = read_page(shown_.view, bytes, offset, done);
   } else {
-    rc = read_page(state_->committed(), bytes, offset, done);
+    rc = read_page(access_.state->committed(), bytes, offset, done);
   }
   if (rc != SQLITE_OK || done == bytes.size()) return rc;
   std::fill(bytes.begin() + static_cast<ptrdiff_t>(done), bytes.end(), uint8_t{0});
   if (schema_.cookie != 0 && read_held_) return read_without_state(bytes, offset);
-  const uint32_t known = state_->committed().page_size;
+  const uint32_t known = access_.state->committed().page_size;
   const uint32_t wanted = known != 0 ? known : options_.page_size;
   if (done == 0 && offset == 0 && wanted != 0 && amount >= 18) {
     // sqlite3BtreeOpen (btree.c) reads the page size from here, and creates a new database with it.
@@ -102,8 +95,8 @@ int Connection::read_page(const DatabaseView& view, std::span<uint8_t> out, sqli
   const std::span<uint8_t> part = out.first(std::min<size_t>(out.size(), view.page_size - within));
   int rc = SQLITE_OK;
   if (!read_held_) {
-    Result<SharedPage> page = state_->newest_page(page_number);
-    if (!page) return fail(SQLITE_IOERR_READ, page.status().message());
+    Result<SharedPage> page = access_.state->newest_page(page_number);
+    if (!page) return handle_.fail(SQLITE_IOERR_READ, page.status().message());
     if (*page == nullptr) return SQLITE_OK;
     std::memcpy(part.data(), (*page)->data() + within, part.size());
   } else if (shown_.cached_pages.add(page_number); deferred_.by_number_until != 0) {
@@ -122,19 +115,19 @@ int Connection::read_file(const DatabaseView& view, uint32_t page_number, size_t
                           std::span<uint8_t> out) {
   Status status;
   if (out.size() == view.page_size) {
-    status = state_->read_file(view, page_number, out);
+    status = access_.state->read_file(view, page_number, out);
   } else {
     Bytes page(view.page_size);
-    status = state_->read_file(view, page_number, page);
+    status = access_.state->read_file(view, page_number, page);
     std::memcpy(out.data(), page.data() + within, out.size());
   }
   if (status) return SQLITE_OK;
-  return fail(status.code() == Code::kBusy ? kSnapshotLost : SQLITE_IOERR_READ, status.message());
+  return handle_.fail(status.code() == Code::kBusy ? kSnapshotLost : SQLITE_IOERR_READ, status.message());
 }
 
 // Returns the size as of the snapshot; without one, that of the newest commit.
 int Connection::file_size(sqlite3_int64* size) {
-  DatabaseView view = read_held_ ? shown_.view : state_->committed();
+  DatabaseView view = read_held_ ? shown_.view : access_.state->committed();
   if (view.mark.page_count > 0) {
     *size = static_cast<sqlite3_int64>(view.mark.page_count) * view.page_size;
   } else {
@@ -153,7 +146,7 @@ int Connection::file_size(sqlite3_int64* size) {
 // it, but is not called for `PRAGMA locking_mode` if the main database is a plain file.
 int Connection::refuse_exclusive() {
   if (is_mapped_) return SQLITE_BUSY;
-  return fail(
+  return handle_.fail(
       SQLITE_CANTOPEN,
       "this connection is in exclusive locking mode, in which it cannot use a replicated database: run PRAGMA "
       "locking_mode = normal before the ATTACH, or use a SQLite that was built without "
@@ -184,10 +177,10 @@ int Connection::pragma(char** arguments) {
 int Connection::file_control(int operation, void* argument) {
   switch (operation) {
     case SQLITE_FCNTL_PDB:
-      handle_.store(static_cast<sqlite3**>(argument), std::memory_order_release);
+      handle_.set_handle(static_cast<sqlite3**>(argument));
       return SQLITE_OK;
     case SQLITE_FCNTL_BUSYHANDLER:
-      busy_handler_ = static_cast<void**>(argument);
+      handle_.set_busy_handler(static_cast<void**>(argument));
       return SQLITE_OK;
     case SQLITE_FCNTL_COMMIT_PHASETWO:
       return commit_phase_two();
@@ -221,7 +214,7 @@ int Connection::shm_map(int region, int, int, void volatile** out) {
   if (!is_mapped_) {
     shown_.must_rebuild = true;
     // The header is valid from the beginning, so that SQLite never runs WAL recovery.
-    DatabaseView view = state_->begin_read();
+    DatabaseView view = access_.state->begin_read();
     try {
       show(view);
     } catch (const std::bad_alloc&) {

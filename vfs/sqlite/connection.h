@@ -36,6 +36,7 @@
 #include "vfs/os/sqlite_api.h"
 #include "vfs/pages/frame_list.h"
 #include "vfs/pages/wal_index.h"
+#include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::vfs {
 
@@ -48,7 +49,8 @@ struct ConnectionOptions {
 
 class Connection : public LockOwner {
  public:
-  Connection(DatabaseAccess access, const ConnectionOptions& options, OpenRequest request = {});
+  Connection(const sqlite3_file* file, DatabaseAccess access, const ConnectionOptions& options,
+             OpenRequest request);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -87,9 +89,6 @@ class Connection : public LockOwner {
   // neither.
   static bool sleep(int microseconds);
 
-  // Calls the application's busy handler, which sleeps for a moment. False: there is none, or it gives up.
-  bool ask_busy_handler();
-
   // Notes that SQLite opens a super-journal on this thread: several plain files take part in its transaction.
   static void super_journal_opened(const char* name);
   // Called before SQLite deletes a super-journal for good, which is its commit point. Commits what the
@@ -99,12 +98,10 @@ class Connection : public LockOwner {
 
   // Any thread may call this, since ConnectionRegistry searches for the connections of a handle. Null:
   // unknown.
-  [[nodiscard]] sqlite3* handle() const {
-    sqlite3** pointer = handle_.load(std::memory_order_acquire);
-    return pointer != nullptr ? *pointer : nullptr;
-  }
-  [[nodiscard]] NodeAccess& node() { return *node_; }
-  [[nodiscard]] const std::string& name() const { return writer_->name(); }
+  [[nodiscard]] sqlite3* handle() const { return handle_.get(); }
+  bool ask_busy_handler() { return handle_.call_busy_handler(); }
+  [[nodiscard]] NodeAccess& node() { return *access_.node; }
+  [[nodiscard]] const std::string& name() const { return access_.write->name(); }
   // Makes writes fail unless this node leads, as the clients of the gateway expect.
   void write_on_leader_only() { may_lease_ = false; }
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
@@ -229,11 +226,10 @@ class Connection : public LockOwner {
   // Private methods are explained at their definitions, in the file that stands above their group.
 
   // connection.cc
-  [[nodiscard]] const LockTimings& timings() const { return node_->timings(); }
+  [[nodiscard]] const LockTimings& timings() const { return access_.node->timings(); }
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] uint32_t page_size() const;
   int pragma(char** arguments);
-  int fail(int code, const std::string& message);
   int read_page(const DatabaseView& view, std::span<uint8_t> out, sqlite3_int64 offset, size_t& done);
   int read_file(const DatabaseView& view, uint32_t page_number, size_t within, std::span<uint8_t> out);
 
@@ -329,11 +325,6 @@ class Connection : public LockOwner {
   int lock_checkpoint();
   int checkpoint_now();
   int unlock_checkpoint();
-  [[nodiscard]] bool transaction_is_open() const;
-  [[nodiscard]] sqlite3_stmt* writing_statement() const;
-  [[nodiscard]] bool statement_runs_pragma() const;
-  [[nodiscard]] bool main_is_ours() const;
-  [[nodiscard]] const char* schema_name() const;
 
   // connection_commit.cc: COMMIT
   enum class CommitPlace : uint8_t { kPhaseTwo, kPhaseOne, kNone };
@@ -358,17 +349,14 @@ class Connection : public LockOwner {
   int confirm_leadership();
   CommitPart commit_part(std::vector<PageImage> frames);
   void committed(const CommitMark& mark);
-  int fail(const Status& status);
+  int fail_commit(const Status& status);
 
-  NodeAccess* node_;
-  std::unique_ptr<StateAccess> state_;
-  WriteAccess* writer_;
+  DatabaseAccess access_;
   bool may_lease_ = true;  // the write turn from the leader, on a follower
   std::atomic<bool> is_inherited_{false};
   const ConnectionOptions options_;
-  std::atomic<sqlite3**> handle_{nullptr};    // from SQLITE_FCNTL_PDB; SQLite may change what it points to
+  SqliteHandle handle_;
   std::atomic<std::thread::id> last_thread_;  // that took or released a lock
-  void** busy_handler_ = nullptr;             // function and argument, in SQLite's memory: it may change them
 
   WalIndex index_;
   bool is_mapped_ = false;  // SQLite has mapped the wal-index
@@ -383,7 +371,6 @@ class Connection : public LockOwner {
   uint32_t pending_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
   uint64_t committed_index_ = 0;    // of the last COMMIT, which a follower may not have applied yet [G47]
   bool lacks_own_write_ = false;
-  bool has_failed_ = false;  // dqlite_last_error() tells of something else than an ordinary wait
   CheckpointState checkpoint_;
   const OpenRequest request_;  // with which a forked child opens the database again
 };

@@ -27,8 +27,7 @@ thread_local SuperJournal super_journal;
 bool uses_wal(sqlite3* handle, const char* schema) {
   constexpr sqlite3_int64 kReadVersion = 19;
   constexpr uint8_t kWal = 2;
-  sqlite3_file* file = nullptr;
-  sqlite3_file_control(handle, schema, SQLITE_FCNTL_FILE_POINTER, &file);
+  sqlite3_file* file = file_of(handle, schema);
   uint8_t version = 0;
   return file != nullptr && file->pMethods != nullptr &&
          file->pMethods->xRead(file, &version, 1, kReadVersion) == SQLITE_OK && version == kWal;
@@ -40,7 +39,7 @@ bool uses_wal(sqlite3* handle, const char* schema) {
 CommitPart Connection::commit_part(std::vector<PageImage> frames) {
   const DatabaseView& base = write_.tip ? *write_.tip : shown_.view;
   const uint32_t page_count = write_.tip ? base.mark.page_count : write_.sealed_page_count;
-  return {writer_,
+  return {access_.write,
           {write_.grant.term, std::move(write_.grant.lease)},
           {nullptr, this, base, std::move(frames), page_count}};
 }
@@ -60,7 +59,8 @@ void Connection::committed(const CommitMark& mark) {
     shown_.is_lost = shown_.has_own_frames = true;
     return;
   }
-  const std::optional<DatabaseView> now = mark.sequence != 0 ? state_->committed_by(mark) : std::nullopt;
+  const std::optional<DatabaseView> now =
+      mark.sequence != 0 ? access_.state->committed_by(mark) : std::nullopt;
   if (!now) {
     shown_.is_lost = shown_.must_rebuild = true;
     return;
@@ -93,9 +93,9 @@ int Connection::commit_group(const std::vector<Connection*>& group, const std::v
   if (status) {
     status = propose_group(group, unchanged, parts);
   } else {
-    for (Connection* sibling : group) sibling->writer_->release(sibling);
+    for (Connection* sibling : group) sibling->access_.write->release(sibling);
   }
-  int rc = status ? SQLITE_OK : fail(status);
+  int rc = status ? SQLITE_OK : fail_commit(status);
   for (size_t i = 0; i < group.size(); i++) {
     Connection* sibling = group[i];
     sibling->write_.grant.lease.reset();
@@ -131,7 +131,7 @@ Status Connection::propose_group(const std::vector<Connection*>& group,
     }
   }
   if (!status) {
-    for (Connection* sibling : group) sibling->writer_->release(sibling);
+    for (Connection* sibling : group) sibling->access_.write->release(sibling);
     return status;
   }
   parts.reserve(group.size() + unchanged.size());
@@ -148,12 +148,12 @@ Status Connection::propose_group(const std::vector<Connection*>& group,
     if (sibling->write_.named.name != 0) named = sibling->write_.named;
     parts.push_back(sibling->commit_part({}));
   }
-  const AppThreads::Waiting waiting(node_->app_threads());
+  const AppThreads::Waiting waiting(access_.node->app_threads());
   return commit_parts(parts, named);
 }
 
 Status Connection::commit_parts(std::span<CommitPart> parts, const TransactionName& named) {
-  Status status = node_->commit(
+  Status status = access_.node->commit(
       parts, {.timeout_ms = options_.timeout_ms, .name = named.name, .named_after = named.after});
   // A named transaction gets kBusy while leadership is handed over, and only a borrower repeats it.
   if (named.name != 0 && status.code() == Code::kBusy) return {Code::kNotCommitted, status.message()};
@@ -168,13 +168,13 @@ TransactionName Connection::transaction_name() {
 }
 
 uint64_t Connection::position() {
-  return std::max(committed_index_, state_->committed().mark.index);
+  return std::max(committed_index_, access_.state->committed().mark.index);
 }
 
 // Answers COMMIT_PHASETWO, which SQLite sends for one database after the other. The first call commits all of
 // them, and the others return its outcome.
 int Connection::commit_phase_two() {
-  node_->app_threads().called();
+  access_.node->app_threads().called();
   checkpoint_.follows_commit = true;
   if (!write_.is_decided) commit_transaction();
   write_.is_decided = false;
@@ -190,7 +190,7 @@ void Connection::commit_transaction() {
   std::vector<Connection*> unchanged;  // what it locked for writing, and only read
   Status precondition;
   for (Connection* sibling : writing_connections()) {
-    if (sibling->node_ != node_) {
+    if (sibling->access_.node != access_.node) {
       precondition = {Code::kNotCommitted,
                       "this process took over the node while the transaction was open: do it again"};
     }
@@ -221,8 +221,8 @@ Status Connection::wait_for_what_was_read(const std::vector<Connection*>& group)
     if (!sibling->read_held_ || sibling->deferred_.only_committed || !sibling->shown_.view.mark.is_proposed())
       continue;
     if (std::find(group.begin(), group.end(), sibling) != group.end()) continue;
-    if (sibling->state_->wait_committed(deadline())) continue;
-    return {Code::kNotCommitted, "what the transaction read of " + sibling->writer_->name() +
+    if (sibling->access_.state->wait_committed(deadline())) continue;
+    return {Code::kNotCommitted, "what the transaction read of " + sibling->access_.write->name() +
                                      " was not committed, or not in time: so neither was the transaction"};
   }
   return Status::ok();
@@ -232,7 +232,7 @@ Status Connection::wait_for_what_was_read(const std::vector<Connection*>& group)
 std::vector<Connection*> Connection::writing_connections() {
   std::vector<Connection*> siblings;
   for (Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (sibling->node_->directory() != node_->directory() || sibling->write_.is_early) continue;
+    if (sibling->access_.node->directory() != access_.node->directory() || sibling->write_.is_early) continue;
     if (sibling->write_.phase == WritePhase::kOpen || sibling->write_.phase == WritePhase::kSealed)
       siblings.push_back(sibling);
   }
@@ -243,18 +243,19 @@ std::vector<Connection*> Connection::writing_connections() {
 // has to be committed.
 int Connection::confirm_leadership() {
   CommitPart part = commit_part({});
-  Status status = node_->commit({&part, 1}, {options_.timeout_ms});
-  if (status && shown_.view.mark.is_proposed() && !state_->wait_committed(deadline())) {
+  Status status = access_.node->commit({&part, 1}, {options_.timeout_ms});
+  if (status && shown_.view.mark.is_proposed() && !access_.state->wait_committed(deadline())) {
     status = {Code::kNotCommitted, "what it stood on is not committed"};
   }
   if (status) return SQLITE_OK;
-  return fail(kNotCommitted,
-              "the transaction changed nothing, but the leader could not confirm that it leads, so what was "
-              "read may be old: " +
-                  status.message());
+  return handle_.fail(
+      kNotCommitted,
+      "the transaction changed nothing, but the leader could not confirm that it leads, so what was "
+      "read may be old: " +
+          status.message());
 }
 
-int Connection::fail(const Status& status) {
+int Connection::fail_commit(const Status& status) {
   // COMMIT may fail only with SQLITE_IOERR, SQLITE_FULL or their extended codes. After plain SQLITE_BUSY
   // SQLite keeps the transaction, and the next COMMIT returns OK without having asked the cluster [A11,
   // V-A6].
@@ -276,7 +277,7 @@ int Connection::fail(const Status& status) {
       code = SQLITE_IOERR_READ;
       break;
   }
-  return fail(code, status.message());
+  return handle_.fail(code, status.message());
 }
 
 // --- beside databases of other VFSes ---
@@ -309,7 +310,7 @@ int Connection::commit_early_if_needed() {
     case CommitPlace::kNone:
       break;
   }
-  return fail(
+  return handle_.fail(
       kNotCommitted,
       "this transaction writes to several plain files and to several replicated databases, which could "
       "not be undone together: nothing was committed; open a replicated database as main, or write to "
@@ -331,7 +332,8 @@ int Connection::commit_early_if_needed() {
 // first one would be committed before the second one has its frames, but both belong into one log entry.
 Connection::CommitPlace Connection::place_of_commit() {
   const char* main_name = sqlite3_db_filename(handle(), "main");
-  const bool main_is_plain_file = main_name != nullptr && *main_name != 0 && !main_is_ours();
+  const bool main_is_plain_file =
+      main_name != nullptr && *main_name != 0 && connection_of(handle(), "main") == nullptr;
   const PlainDatabases plain = plain_databases_written();
   const bool error_is_ignored = main_is_plain_file && plain.journals > 1;
   if (!error_is_ignored && !plain.would_stay) return CommitPlace::kPhaseTwo;
@@ -342,7 +344,7 @@ Connection::CommitPlace Connection::place_of_commit() {
 // Looks at the transaction's plain files, in SQLite's order.
 Connection::PlainDatabases Connection::plain_databases_written() const {
   // Without sqlite3_db_name nobody can list them, so this assumes the worst.
-  if (sqlite3_libversion_number() < 3039000) return {.journals = 2, .would_stay = !main_is_ours()};
+  if (!can_list_databases()) return {.journals = 2, .would_stay = connection_of(handle(), "main") == nullptr};
   PlainDatabases found;
   bool is_after_ours = false;
   for (int i = 0; const char* schema = sqlite3_db_name(handle(), i); i++) {
@@ -369,7 +371,7 @@ int Connection::commit_in_phase_one() {
   write_.is_early = true;
   if (status) return SQLITE_OK;
   shown_.must_rebuild = true;
-  return fail(status);
+  return fail_commit(status);
 }
 
 }  // namespace dqlite::vfs

@@ -42,12 +42,12 @@ void Connection::wait_for_frame(uint64_t sequence) {
   bool is_lost = false;
   for (Deadline now = begin; shown_.view.committed < sequence; now = steady_clock::now()) {
     if (is_lost || now >= begin + timings().commit_wait) {
-      deferred_.by_number_until = state_->fall_back();
+      deferred_.by_number_until = access_.state->fall_back();
       shown_.drops_cache = true;  // the header describes a newer state than SQLite was given
       break;
     }
-    shown_.view.committed = state_->wait_frame(sequence, now + timings().commit_step, is_lost);
-    writer_->write_lock().renew(this, deferred_reservation());  // [P5]
+    shown_.view.committed = access_.state->wait_frame(sequence, now + timings().commit_step, is_lost);
+    access_.write->write_lock().renew(this, deferred_reservation());  // [P5]
   }
   lock_.reads_since += steady_clock::now() - begin;
 }
@@ -56,7 +56,7 @@ void Connection::wait_for_frame(uint64_t sequence) {
 // there is a conflict. SQLite calls no busy handler within a transaction, since with stock SQLite a wait could
 // not help: `wait_for_lock` calls it [V-B2].
 int Connection::write_after_reading() {
-  BlockingWriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = access_.write->write_lock();
   const steady_clock::duration think_time = steady_clock::now() - lock_.reads_since;
   lock_.writes_later = true;  // no prediction any more: it writes
   const bool is_first_here = write_lock.acquire(this) || wait_for_lock();
@@ -64,15 +64,15 @@ int Connection::write_after_reading() {
   lock_.writes_later = false;
   if (!grant && grant.status().code() != Code::kTimeout) return refuse_write(grant.status());
   const bool has_lock = grant && write_lock.acquire(this);
-  const bool is_newest = has_lock && is_as_shown() && state_->is_tip(shown_.view.mark);
+  const bool is_newest = has_lock && is_as_shown() && access_.state->is_tip(shown_.view.mark);
   std::optional<DatabaseView> tip;
   const bool may_write = is_newest || (has_lock && upgrade_snapshot(tip));
-  if (sqlite3_get_autocommit(handle()) == 0) {
-    state_->write_predictor().wrote(lock_.fingerprint, think_time, timings());
+  if (handle_.has_explicit_transaction()) {
+    access_.state->write_predictor().wrote(lock_.fingerprint, think_time, timings());
     if (!lock_.did_without) {
-      state_->write_predictor().had_lock(lock_.fingerprint, timings());
+      access_.state->write_predictor().had_lock(lock_.fingerprint, timings());
     } else if (has_lock) {
-      state_->write_predictor().went_without(lock_.fingerprint, !may_write);
+      access_.state->write_predictor().went_without(lock_.fingerprint, !may_write);
     }
   }
   if (may_write) {
@@ -87,14 +87,15 @@ int Connection::write_after_reading() {
 
 // Releases the write lock after a refusal. The connection's next transaction gets it before it reads [B1].
 void Connection::queue_next_attempt() {
-  writer_->write_lock().requeue(this);
+  access_.write->write_lock().requeue(this);
   lock_.was_refused = true;
   lock_.refused_statement = nullptr;
 }
 
 int Connection::refuse_conflict() {
-  return fail(SQLITE_BUSY_SNAPSHOT, "another transaction has changed what this one read of " + name() +
-                                        ": nothing of it is committed; ROLLBACK, and do it again");
+  return handle_.fail(SQLITE_BUSY_SNAPSHOT, "another transaction has changed what this one read of " +
+                                                name() +
+                                                ": nothing of it is committed; ROLLBACK, and do it again");
 }
 
 // True if SQLite reads exactly the state that was shown last: what its wal-index header describes, or since
@@ -111,7 +112,7 @@ bool Connection::reads_older_state_elsewhere() const {
   const std::vector<Connection*> siblings = ConnectionRegistry::of(handle());
   return std::any_of(siblings.begin(), siblings.end(), [this](Connection* sibling) {
     if (sibling == this || !sibling->read_held_ || sibling->write_.phase != WritePhase::kNone) return false;
-    return !sibling->is_as_shown() || !sibling->state_->is_tip(sibling->shown_.view.mark);
+    return !sibling->is_as_shown() || !sibling->access_.state->is_tip(sibling->shown_.view.mark);
   });
 }
 
@@ -122,13 +123,13 @@ bool Connection::upgrade_snapshot(std::optional<DatabaseView>& tip) {
   const bool has_moved = deferred_.by_number_until != 0;
   if (!is_as_shown() || has_moved || shown_.view.mark.page_count == 0 || reads_older_state_elsewhere())
     return false;
-  Database::Changes changes = state_->changes_since(shown_.view, shown_.cached_pages);
+  Database::Changes changes = access_.state->changes_since(shown_.view, shown_.cached_pages);
   if (changes.in_other_pages) return false;
   if (changes.in_page1) {
     if (may_stay_on_snapshot()) tip = std::move(changes.tip);
     return tip.has_value();
   }
-  const std::optional<DatabaseView> moved = state_->move_to_tip(changes.tip);
+  const std::optional<DatabaseView> moved = access_.state->move_to_tip(changes.tip);
   if (!moved) return false;
   shown_.view = *moved;
   deferred_.by_number_until = shown_.view.mark.sequence;
@@ -142,16 +143,16 @@ bool Connection::upgrade_snapshot(std::optional<DatabaseView>& tip) {
 // written (a shell, a script, a migration) is refused before it does its work, where SQLite would refuse it.
 bool Connection::may_stay_on_snapshot() {
   const bool is_known_kind =
-      sqlite3_get_autocommit(handle()) == 0 && state_->write_predictor().has_written(lock_.fingerprint);
+      handle_.has_explicit_transaction() && access_.state->write_predictor().has_written(lock_.fingerprint);
   if (!is_known_kind || deferred_.has_conflict || follows_foreign_database()) return false;
-  const Result<SharedPage> now = state_->tip_page(1);
+  const Result<SharedPage> now = access_.state->tip_page(1);
   return now && *now != nullptr && differs_only_in_allocation(page1_as_shown(), **now);
 }
 
 // Returns page 1 of the snapshot, or nothing if it cannot be read.
 Bytes Connection::page1_as_shown() {
   Bytes page(shown_.view.page_size);
-  const std::optional<PageImage> frame = state_->newest_frame(1, shown_.view.mark.sequence);
+  const std::optional<PageImage> frame = access_.state->newest_frame(1, shown_.view.mark.sequence);
   if (!frame) return {};
   const int rc = frame->number != 0 ? read_frame(*frame, page) : read_file(shown_.view, 1, 0, page);
   return rc == SQLITE_OK ? page : Bytes();
@@ -160,19 +161,19 @@ Bytes Connection::page1_as_shown() {
 // True if a database that this node does not replicate comes before this one. SQLite commits its databases in
 // order, so that database might stay committed after a refusal here [P12].
 bool Connection::follows_foreign_database() const {
-  if (sqlite3_libversion_number() < 3039000) return connection_of(handle(), "main") != this;
+  if (!can_list_databases()) return connection_of(handle(), "main") != this;
   for (int i = 0; const char* schema = sqlite3_db_name(handle(), i); i++) {
     const Connection* ours = connection_of(handle(), schema);
     if (ours == this) return false;
     const bool is_open = sqlite3_db_filename(handle(), schema) != nullptr;  // `temp` is opened on demand
-    if (is_open && (ours == nullptr || ours->node_ != node_)) return true;
+    if (is_open && (ours == nullptr || ours->access_.node != access_.node)) return true;
   }
   return false;
 }
 
 // True if the transaction stayed on its snapshot, and has read or written a page that differs on the tip.
 bool Connection::has_read_changed_pages() {
-  return write_.tip && state_->changes_since(shown_.view, shown_.cached_pages).in_other_pages;
+  return write_.tip && access_.state->changes_since(shown_.view, shown_.cached_pages).in_other_pages;
 }
 
 // Called when SQLite writes the commit frame of this database, before anything is sealed here. Refuses the
@@ -205,10 +206,10 @@ int Connection::validate_without_changes() {
 // SQLite rolls the transaction back after this extended code. After plain SQLITE_BUSY it would keep it [A11].
 int Connection::refuse_commit() {
   write_.has_conflict = true;
-  if (lock_.did_without) state_->write_predictor().went_without(lock_.fingerprint, true);
-  return fail(SQLITE_BUSY_SNAPSHOT,
-              "transaction not committed: another transaction has changed the size of " + name() +
-                  " or pages that this one used; retry it from BEGIN");
+  if (lock_.did_without) access_.state->write_predictor().went_without(lock_.fingerprint, true);
+  return handle_.fail(SQLITE_BUSY_SNAPSHOT,
+                      "transaction not committed: another transaction has changed the size of " + name() +
+                          " or pages that this one used; retry it from BEGIN");
 }
 
 // Reads a part of a page in its newest version up to `by_number_until`, from a frame or from the file.
@@ -221,7 +222,7 @@ int Connection::read_by_number(uint32_t page_number, size_t within, std::span<ui
 }
 
 int Connection::read_whole_by_number(uint32_t page_number, std::span<uint8_t> page) {
-  const std::optional<PageImage> frame = state_->newest_frame(page_number, deferred_.by_number_until);
+  const std::optional<PageImage> frame = access_.state->newest_frame(page_number, deferred_.by_number_until);
   if (!frame) return fail_lost_frame();
   if (frame->number != 0) return read_frame(*frame, page);
   if (page_number <= shown_.view.file_page_count) return read_file(shown_.view, page_number, 0, page);

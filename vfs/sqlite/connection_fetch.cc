@@ -34,7 +34,7 @@ const void* Connection::fetch(sqlite3_int64 offset, int amount) {
   const auto page_number =
       static_cast<uint32_t>(offset >> std::countr_zero(static_cast<unsigned>(amount))) + 1;
   if (page_number > shown_.view.file_page_count || shown_.cached_pages.has(page_number)) return nullptr;
-  SharedPage page = state_->cached_page(shown_.view, page_number);
+  SharedPage page = access_.state->cached_page(shown_.view, page_number);
   if (page == nullptr || page->size() != static_cast<size_t>(amount) || !is_leaf(*page)) return nullptr;
   shown_.cached_pages.add(page_number);
   return fetched_.emplace_back(std::move(page))->data();

@@ -17,7 +17,7 @@ void Connection::reset_thread_after_fork() {
 
 Status Connection::check_reopen() const {
   if (!read_held_ && write_.phase == WritePhase::kNone) return Status::ok();
-  if (write_.phase == WritePhase::kNone && !write_.was_locked && sqlite3_get_autocommit(handle()) != 0) {
+  if (write_.phase == WritePhase::kNone && !write_.was_locked && !handle_.has_explicit_transaction()) {
     return {Code::kRefused,
             "a statement of this connection was begun before fork() and is the parent's: reset it, or close "
             "its cursor"};
@@ -28,16 +28,14 @@ Status Connection::check_reopen() const {
 
 // Empties the pointers to the parent's objects without running a destructor.
 void Connection::leak_inherited() {
-  std::construct_at(&state_);
+  std::construct_at(&access_.state);
   std::construct_at(&shown_.view.file);
   std::construct_at(&write_.grant.lease);
 }
 
 void Connection::reopen(DatabaseAccess access) {
   leak_inherited();
-  node_ = access.node;
-  state_ = std::move(access.state);
-  writer_ = access.write;
+  access_ = std::move(access);
   lock_ = {};
   write_ = {};
   deferred_ = {};

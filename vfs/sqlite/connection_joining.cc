@@ -42,7 +42,7 @@ bool reads_databases(const char* sql) {
 }  // namespace
 
 bool Connection::awaits_state() const {
-  return !state_->has_state();
+  return !access_.state->has_state();
 }
 
 // SQLite's first look at the schema finds a database without pages, so that PRAGMA page_size and auto_vacuum
@@ -85,7 +85,7 @@ int Connection::look_without_state() {
 
 // Waits for the data in the busy handler.
 int Connection::wait_for_state() {
-  while (ask_busy_handler()) {
+  while (handle_.call_busy_handler()) {
     if (awaits_state()) continue;
     show_schema(0);
     return SQLITE_OK;
@@ -96,8 +96,8 @@ int Connection::wait_for_state() {
 }
 
 int Connection::refuse_without_state() {
-  const Status there = state_->has_state();
-  return fail(kNoQuorum, there ? "this node has got its data just now: try again" : there.message());
+  const Status there = access_.state->has_state();
+  return handle_.fail(kNoQuorum, there ? "this node has got its data just now: try again" : there.message());
 }
 
 // Shows SQLite a schema version, or with 0 the database as it is. SQLite reads page 1 again only if the

@@ -43,7 +43,7 @@ bool Connection::shows(const DatabaseView& view) const {
          shown_.cached_uncommitted <= view.committed;
 }
 
-// Writes `view`, which `state_` holds, into the wal-index. False: its frames are gone, since the whole copy
+// Writes `view`, which `access_.state` holds, into the wal-index. False: its frames are gone, since the whole copy
 // was replaced meanwhile, or the host has ended or is silent.
 bool Connection::show(const DatabaseView& view) {
   bool renumber = shown_.must_rebuild || view.epoch != shown_.view.epoch || view.backfill > shown_.indexed ||
@@ -63,7 +63,7 @@ bool Connection::show(const DatabaseView& view) {
   }
   shown_.must_rebuild = true;  // until the index is complete: memory may run out
   std::vector<uint32_t> page_numbers;
-  if (!state_->page_numbers(shown_.indexed, view.mark.sequence, page_numbers)) return false;
+  if (!access_.state->page_numbers(shown_.indexed, view.mark.sequence, page_numbers)) return false;
   const uint64_t committed = view.committed - std::min(view.committed, shown_.indexed);
   drop_replaced(std::span(page_numbers).first(std::min<uint64_t>(committed, page_numbers.size())));
   for (uint32_t page_number : page_numbers) {
@@ -104,7 +104,7 @@ void Connection::grant_read(const DatabaseView& view) {
 // Waits after a restart until this node knows that all it had acknowledged is committed [A2]. If no leader is
 // found in time, SQLite reads what there is, and a line in SQLite's error log says so.
 void Connection::wait_caught_up() {
-  if (is_second_attempt() || !state_->wait_timed_out()) return;
+  if (is_second_attempt() || !access_.state->wait_timed_out()) return;
   base::queue_log(
       "no leader was found yet after the start of this node: what is read may be older than what it knew before");
 }
@@ -114,21 +114,21 @@ void Connection::wait_caught_up() {
 // write learns at COMMIT whether this node leads.
 int Connection::wait_newest() {
   if (!options_.linearizable || is_second_attempt() || is_about_to_write()) return SQLITE_OK;
-  Status status = node_->read_barrier(deadline());
+  Status status = access_.node->read_barrier(deadline());
   if (status) return SQLITE_OK;
   // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
-  return fail(kReadUnconfirmed, "read=linearizable: " + status.message());
+  return handle_.fail(kReadUnconfirmed, "read=linearizable: " + status.message());
 }
 
 // True if a write would be possible. On a new leader that takes a moment (Precedence).
 bool Connection::expects_to_write() {
-  return node_->is_writable(may_lease_) || (node_->leads_here() && become_writable());
+  return access_.node->is_writable(may_lease_) || (access_.node->leads_here() && become_writable());
 }
 
 // Decides for a transaction that reads first whether it stands in line before it reads.
 void Connection::predict_write() {
-  BlockingWriteLock& write_lock = writer_->write_lock();
-  WritePredictor& predictor = state_->write_predictor();
+  BlockingWriteLock& write_lock = access_.write->write_lock();
+  WritePredictor& predictor = access_.state->write_predictor();
   const bool is_repeated = write_lock.state(this) == LockState::kSkipped;
   lock_.fingerprint = WritePredictor::fingerprint(sqlite3_sql(next_running(handle())));
   lock_.writes_later = predictor.writes_later(lock_.fingerprint) && expects_to_write();
@@ -153,20 +153,20 @@ void Connection::predict_write() {
 // A second attempt does not wait again.
 void Connection::lock_before_snapshot() {
   if (handle() == nullptr || is_second_attempt()) return;
-  const bool explicit_transaction = sqlite3_get_autocommit(handle()) == 0;
-  if ((!lock_.was_refused && !explicit_transaction) || transaction_is_open()) return;
-  BlockingWriteLock& write_lock = writer_->write_lock();
-  const bool writes_at_once = writing_statement() != nullptr;
+  const bool explicit_transaction = handle_.has_explicit_transaction();
+  if ((!lock_.was_refused && !explicit_transaction) || handle_.transaction_is_open()) return;
+  BlockingWriteLock& write_lock = access_.write->write_lock();
+  const bool writes_at_once = handle_.writing_statement() != nullptr;
   if (!explicit_transaction && !writes_at_once) return;
   const bool is_deferred = explicit_transaction && !writes_at_once;
   if (is_deferred) predict_write();
   if (write_lock.state(this) == LockState::kSkipped) {
     bool has_lock = is_deferred ? wait_for_lock() : try_reserve_lock();
-    if (has_lock && node_->is_writable(may_lease_)) {
+    if (has_lock && access_.node->is_writable(may_lease_)) {
       has_lock =
           wait_for_grant(steady_clock::now() + (is_deferred ? timings().long_hold : Clock::duration::zero()))
               .is_ok();
-      if (!has_lock && is_deferred) writer_->release(this);
+      if (!has_lock && is_deferred) access_.write->release(this);
     }
     lock_.reserved_until_end = has_lock && explicit_transaction;
   }
@@ -177,16 +177,17 @@ void Connection::lock_before_snapshot() {
 std::vector<Connection*> Connection::others_with_lock() const {
   std::vector<Connection*> siblings = ConnectionRegistry::of(handle());
   std::erase_if(siblings, [this](Connection* sibling) {
-    return sibling == this || !sibling->writer_->write_lock().is_holder(sibling);
+    return sibling == this || !sibling->access_.write->write_lock().is_holder(sibling);
   });
   return siblings;
 }
 
 // True if the statement that was refused the write turn runs again, and its connection has the turn by now.
 bool Connection::is_about_to_write() const {
-  if (!lock_.was_refused || lock_.refused_statement == nullptr || !writer_->write_lock().is_holder(this))
+  if (!lock_.was_refused || lock_.refused_statement == nullptr ||
+      !access_.write->write_lock().is_holder(this))
     return false;
-  return writing_statement() == lock_.refused_statement;
+  return handle_.writing_statement() == lock_.refused_statement;
 }
 
 // Chooses the state that SQLite is shown:
@@ -197,13 +198,13 @@ bool Connection::is_about_to_write() const {
 //   [B1];
 // - the newest commit for all others.
 DatabaseView Connection::take_view() {
-  BlockingWriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = access_.write->write_lock();
   deferred_ = {};
-  if (is_about_to_write()) return state_->begin_write(steady_clock::now() + timings().commit_step);
+  if (is_about_to_write()) return access_.state->begin_write(steady_clock::now() + timings().commit_step);
   if (lock_.reserved_until_end) {
     const Deadline end = steady_clock::now() + timings().commit_wait;
     while (write_lock.renew(this, deferred_reservation()) && steady_clock::now() < end) {
-      const auto ahead = state_->begin_read_ahead(steady_clock::now() + timings().commit_step);
+      const auto ahead = access_.state->begin_read_ahead(steady_clock::now() + timings().commit_step);
       if (!ahead) continue;
       deferred_.only_committed = true;
       return *ahead;
@@ -211,18 +212,18 @@ DatabaseView Connection::take_view() {
   } else if (lock_.was_refused && lock_.refused_statement == nullptr && write_lock.is_holder(this)) {
     // This connection has the turn, but nobody knows whether this statement will write. If the proposals are
     // committed soon, the newest commit is the tip, and a write can follow.
-    state_->wait_drained(steady_clock::now() + timings().commit_step);
+    access_.state->wait_drained(steady_clock::now() + timings().commit_step);
   } else if (lock_.was_refused && write_lock.state(this) == LockState::kIdle) {
     lock_.was_refused = false;
   }
-  return state_->begin_read();
+  return access_.state->begin_read();
 }
 
 // Waits until the state that this transaction has read is committed. The transaction changed nothing, or a
 // statement failed because of what it had read: the application acts on such an answer, which cannot be taken
 // back [B15, V-A4].
 void Connection::wait_for_base() {
-  if (shown_.view.mark.is_proposed() && !deferred_.only_committed) state_->wait_committed(deadline());
+  if (shown_.view.mark.is_proposed() && !deferred_.only_committed) access_.state->wait_committed(deadline());
 }
 
 // Grants a read lock without the database's mutex, which most reads need not take. False, and nothing is
@@ -232,7 +233,7 @@ bool Connection::show_same() {
   const bool has_other_header =
       shown_.must_rebuild || shown_.drops_cache || shown_.has_own_frames || shown_.cached_uncommitted != 0;
   if (has_other_header || lock_.was_refused || lock_.reserved_until_end ||
-      !state_->begin_same_read(shown_.view))
+      !access_.state->begin_same_read(shown_.view))
     return false;
   deferred_ = {};
   shown_.has_moved = false;
@@ -258,16 +259,16 @@ int Connection::lock_read() {
 void Connection::follow_node() {
   if (is_second_attempt()) return;
   for (const Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (sibling != this && sibling->node_ == node_ && sibling->read_held_ && !node_->is_retired()) return;
+    if (sibling != this && sibling->access_.node == access_.node && sibling->read_held_ &&
+        !access_.node->is_retired())
+      return;
   }
-  NodeAccess* newest = node_->successor();
+  NodeAccess* newest = access_.node->successor();
   while (newest->successor() != nullptr) newest = newest->successor();
   Result<DatabaseAccess> access = newest->access(name(), options_.timeout_ms);
   if (!access) return;
-  writer_->release(this);
-  node_ = access->node;
-  state_ = std::move(access->state);
-  writer_ = access->write;
+  access_.write->release(this);
+  access_ = std::move(*access);
   lock_ = {};
   shown_.must_rebuild = true;  // the same epoch and sequence may be another state there [G9]
 }
@@ -285,18 +286,19 @@ int Connection::move_snapshot() {
   pass_on_log_lines();  // messages of the node's threads, for sqlite3_log
   write_ = {};
   shown_.is_lost = false;
-  if (node_->successor() != nullptr) follow_node();
-  if (node_->is_retired()) {
-    return fail(kSnapshotLost, "this process has given the node of " + node_->directory() +
-                                   " to another one, and cannot use it there yet: read again");
+  if (access_.node->successor() != nullptr) follow_node();
+  if (access_.node->is_retired()) {
+    return handle_.fail(kSnapshotLost, "this process has given the node of " + access_.node->directory() +
+                                           " to another one, and cannot use it there yet: read again");
   }
   lock_.was_wanted = false;
   checkpoint_.follows_commit = false;
   if (int rc = look_without_state(); rc != SQLITE_OK) return rc;
-  node_->app_threads().called();
+  access_.node->app_threads().called();
   wait_caught_up();
   if (int rc = wait_newest(); rc != SQLITE_OK) return rc;
-  if (Status served = state_->availability(); !served) return fail(kSnapshotLost, served.message());
+  if (Status served = access_.state->availability(); !served)
+    return handle_.fail(kSnapshotLost, served.message());
   lock_before_snapshot();
   read_held_ = true;
   if (show_same()) return SQLITE_OK;
@@ -304,7 +306,7 @@ int Connection::move_snapshot() {
     // The second attempt gets the state that the first one has put into the header, even if there is a newer
     // one by now. Otherwise steady commits would make SQLite begin again until it gives up with
     // SQLITE_PROTOCOL [V-B5].
-    if (std::optional<DatabaseView> again = state_->begin_read_again(shown_.view)) {
+    if (std::optional<DatabaseView> again = access_.state->begin_read_again(shown_.view)) {
       grant_read(*again);
       return SQLITE_OK;
     }
@@ -319,7 +321,8 @@ int Connection::move_snapshot() {
     }
     shown_.has_moved = show(view);
     if (shown_.has_moved) return SQLITE_OK;
-    if (Status served = state_->availability(); !served) return fail(kSnapshotLost, served.message());
+    if (Status served = access_.state->availability(); !served)
+      return handle_.fail(kSnapshotLost, served.message());
   }
 }
 
@@ -333,15 +336,15 @@ int Connection::unlock_read() {
   if (std::exchange(write_.is_early, false)) {
     // Committed in phase one, and then a plain file failed: SQLite has rolled back what it could [V-A3].
     report_error(handle(), SQLITE_WARNING,
-                 "COMMIT failed for a plain file that took part in the transaction; in " + writer_->name() +
-                     " the transaction is committed");
+                 "COMMIT failed for a plain file that took part in the transaction; in " +
+                     access_.write->name() + " the transaction is committed");
   }
-  if ((lock_.reserved_until_end || lock_.writes_later) && sqlite3_get_autocommit(handle()) != 0) {
+  if ((lock_.reserved_until_end || lock_.writes_later) && !handle_.has_explicit_transaction()) {
     // The transaction is over and has written nothing, whether it had the turn or not.
     lock_.reserved_until_end = false;
     lock_.writes_later = false;
-    state_->write_predictor().only_read(lock_.fingerprint);
-    writer_->release(this);
+    access_.state->write_predictor().only_read(lock_.fingerprint);
+    access_.write->release(this);
   }
   // After a changed header, SQLite releases the lock without having read anything.
   if (!shown_.has_moved) note_schema_was_read();
@@ -351,7 +354,7 @@ int Connection::unlock_read() {
 }
 
 void Connection::end_snapshot() {
-  state_->end_read(shown_.view, shown_.has_moved);
+  access_.state->end_read(shown_.view, shown_.has_moved);
 }
 
 }  // namespace dqlite::vfs

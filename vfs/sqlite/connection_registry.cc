@@ -1,10 +1,7 @@
 #include "vfs/sqlite/connection_registry.h"
 
 #include <algorithm>
-#include <cctype>
-#include <cstring>
 #include <mutex>
-#include <string_view>
 #include <thread>
 
 #include "vfs/sqlite/connection.h"
@@ -20,46 +17,7 @@ struct Registry {
 // The registry is leaked on purpose: connections may be closed while the host's static objects are destroyed.
 Registry& all_connections = *new Registry;
 
-bool runs_attach(sqlite3* handle) {
-  for (sqlite3_stmt* statement = next_running(handle); statement != nullptr;
-       statement = next_running(handle, statement)) {
-    std::string word = first_word(sqlite3_sql(statement));
-    if (word == "ATTACH" || word == "VACUUM") return true;
-  }
-  return false;
-}
-
 }  // namespace
-
-sqlite3_stmt* next_running(sqlite3* handle, sqlite3_stmt* statement) {
-  do {
-    statement = sqlite3_next_stmt(handle, statement);
-  } while (statement != nullptr && sqlite3_stmt_busy(statement) == 0);
-  return statement;
-}
-
-std::string first_word(const char* sql) {
-  std::string_view text = sql == nullptr ? "" : sql;
-  for (;;) {
-    size_t begin = text.find_first_not_of(" \t\r\n\f;");
-    if (begin == std::string_view::npos) return "";
-    text.remove_prefix(begin);
-    if (text.starts_with("--")) {
-      text.remove_prefix(std::min(text.find('\n'), text.size()));
-    } else if (text.starts_with("/*")) {
-      size_t end = text.find("*/");
-      text.remove_prefix(end == std::string_view::npos ? text.size() : end + 2);
-    } else {
-      break;
-    }
-  }
-  std::string word;
-  for (char c : text) {
-    if (std::isalpha(static_cast<unsigned char>(c)) == 0) break;
-    word += static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
-  }
-  return word;
-}
 
 void ConnectionRegistry::add(Connection* connection) {
   std::lock_guard lock(all_connections.mutex);
@@ -99,13 +57,15 @@ bool ConnectionRegistry::inside_attach() {
     sqlite3_mutex* mutex = lacks_mutexes() ? nullptr : sqlite3_db_mutex(handle);
     if (mutex == nullptr) {
       // Without mutexes only handles that this thread uses are safe to look at.
-      if (connection->last_thread() == std::this_thread::get_id() && runs_attach(handle)) return true;
+      if (connection->last_thread() == std::this_thread::get_id() &&
+          runs_statement(handle, {"ATTACH", "VACUUM"}))
+        return true;
       continue;
     }
     // The mutex is taken if the handle runs a statement on another thread. This thread can take the mutexes
     // of its own handles again.
     if (sqlite3_mutex_try(mutex) != SQLITE_OK) continue;
-    bool attaching = runs_attach(handle);
+    bool attaching = runs_statement(handle, {"ATTACH", "VACUUM"});
     sqlite3_mutex_leave(mutex);
     if (attaching) return true;
   }

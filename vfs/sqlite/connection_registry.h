@@ -4,22 +4,14 @@
 // thread may call this. The mutex is held for look-ups, and for `sqlite3_mutex_try`, which does not wait.
 #pragma once
 
-#include <string>
 #include <vector>
 
-#include "vfs/os/sqlite_api.h"
+#include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::vfs {
 
 class Connection;
 struct Path;
-
-// Returns the running statement of a handle that comes after `statement`; null if there is none. Without
-// `statement`, the first one.
-sqlite3_stmt* next_running(sqlite3* handle, sqlite3_stmt* statement = nullptr);
-
-// Returns the first word of a statement in upper case. Skips blanks, semicolons and comments.
-std::string first_word(const char* sql);
 
 class ConnectionRegistry {
  public:

@@ -47,7 +47,7 @@ void await_grant(Deadline end) {
 // Makes xSleep on this thread wait for this database's write turn, and then for a permit where that may take
 // time.
 void Connection::expect_lock(bool lacked_grant) {
-  awaited = {node_, writer_, this, options_.timeout_ms, may_lease_};
+  awaited = {access_.node, access_.write, this, options_.timeout_ms, may_lease_};
   awaited.lacked_grant = lacked_grant;
 }
 
@@ -104,29 +104,22 @@ bool Connection::sleep(int microseconds) {
 
 // Waits for a leader in the busy handler, for a moment. False: there is none, or it gives up.
 bool Connection::wait_for_leader_in_host() {
-  awaited = {node_};
-  const bool has_patience = ask_busy_handler();
+  awaited = {access_.node};
+  const bool has_patience = handle_.call_busy_handler();
   expect_nothing();
   return has_patience;
-}
-
-// SQLite hands its busy handler to the VFS, which may call it wherever it waits (SQLITE_FCNTL_BUSYHANDLER).
-bool Connection::ask_busy_handler() {
-  if (busy_handler_ == nullptr) return false;
-  const auto call = reinterpret_cast<int (*)(void*)>(busy_handler_[0]);
-  return call != nullptr && call(busy_handler_[1]) != 0;
 }
 
 // Returns how long the lock is reserved for this transaction until its first write.
 Clock::duration Connection::deferred_reservation() const {
   return std::max(timings().deferred_reservation,
-                  state_->write_predictor().time_to_write(lock_.fingerprint, timings()));
+                  access_.state->write_predictor().time_to_write(lock_.fingerprint, timings()));
 }
 
 // Reserves the turn for a connection that was passed over in line, if the turn is free or becomes free in a
 // moment.
 bool Connection::try_reserve_lock() {
-  BlockingWriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = access_.write->write_lock();
   if (write_lock.acquire(this)) return write_lock.reserve(this, deferred_reservation());
   if (write_lock.holder().is_this_thread) return false;  // a wait would be a deadlock
   // While others sleep in line, the turn goes from one to the next and is never free, so this connection
@@ -143,16 +136,17 @@ bool Connection::try_reserve_lock() {
 bool Connection::wait_for_lock() {
   const std::optional<Deadline> end = short_patience();
   const auto is_worth_waiting = [&] {
-    const BlockingWriteLock::Holder holder = writer_->write_lock().holder();
+    const BlockingWriteLock::Holder holder = access_.write->write_lock().holder();
     if (awaited.is_in_vain || holder.is_this_thread) return false;
     return end ? Clock::now() < *end
                : holder.held_for < (holder.is_remote ? timings().long_remote_hold : timings().long_hold);
   };
   expect_lock();
-  awaited.trial_end =
-      node_->app_threads().has_trials_left() ? Clock::now() + timings().concurrency_trial : Clock::now();
+  awaited.trial_end = access_.node->app_threads().has_trials_left()
+                          ? Clock::now() + timings().concurrency_trial
+                          : Clock::now();
   bool has_lock = try_reserve_lock();
-  while (!has_lock && is_worth_waiting() && ask_busy_handler()) has_lock = try_reserve_lock();
+  while (!has_lock && is_worth_waiting() && handle_.call_busy_handler()) has_lock = try_reserve_lock();
   expect_nothing();
   return has_lock;
 }
@@ -160,22 +154,23 @@ bool Connection::wait_for_lock() {
 // Waits for a permit in the same way, with the turn of this one, which is reserved
 // afterwards. kTimeout at `end`, or when the busy handler gives up.
 Result<WriteGrant> Connection::wait_for_grant(Deadline end) {
-  if (node_->leads_here()) {
-    Result<WriteGrant> at_once = writer_->ask({}, options_.timeout_ms);
+  if (access_.node->leads_here()) {
+    Result<WriteGrant> at_once = access_.write->ask({}, options_.timeout_ms);
     if (at_once.status().code() != Code::kTimeout) return at_once;
   }
   end = std::min(end, short_patience().value_or(end));
-  BlockingWriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = access_.write->write_lock();
   write_lock.reserve(this, BlockingWriteLock::kUnlimited);
   Result<WriteGrant> grant = Status(Code::kTimeout, "");
   try {
     for (bool goes_on = true; goes_on;) {
       const Status writable = end == Deadline::max() ? become_writable() : Status::ok();
-      grant = writable ? writer_->ask({}, options_.timeout_ms) : writable;
+      grant = writable ? access_.write->ask({}, options_.timeout_ms) : writable;
       expect_lock();
       awaited.has_lock = true;
-      if (!node_->is_writable(may_lease_)) awaited = {node_};
-      goes_on = grant.status().code() == Code::kTimeout && steady_clock::now() < end && ask_busy_handler();
+      if (!access_.node->is_writable(may_lease_)) awaited = {access_.node};
+      goes_on =
+          grant.status().code() == Code::kTimeout && steady_clock::now() < end && handle_.call_busy_handler();
     }
   } catch (const std::exception&) {
     grant = Status(Code::kFull, "no resources");  // memory or a thread; needs no allocation itself

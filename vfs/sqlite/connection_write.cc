@@ -21,89 +21,35 @@ constexpr size_t kFrameHeaderBytes = 24;
 
 }  // namespace
 
-// --- questions to SQLite about the statement that runs ---
-
-// Returns the name of this database in its handle: "main", or what ATTACH gave it.
-const char* Connection::schema_name() const {
-  // sqlite3_db_name exists since SQLite 3.39. Older versions get the answers for their main database.
-  if (sqlite3_libversion_number() < 3039000) return "main";
-  for (int i = 0; const char* name = sqlite3_db_name(handle(), i); i++) {
-    sqlite3_file* file = nullptr;
-    sqlite3_file_control(handle(), name, SQLITE_FCNTL_FILE_POINTER, &file);
-    if (connection_of(file) == this) return name;
-  }
-  return nullptr;
-}
-
-// True if SQLite had begun the transaction before its present call. A statement that begins one has a READ lock
-// when it asks for WRITE, but counts as outside a transaction until it has both (btree.c,
-// sqlite3BtreeBeginTrans).
-bool Connection::transaction_is_open() const {
-  // sqlite3_get_autocommit would not tell: after a plain BEGIN the first statement opens the transaction, and
-  // SQLite begins that anew after SQLITE_BUSY [V-B3].
-  return sqlite3_txn_state(handle(), schema_name()) != SQLITE_TXN_NONE;
-}
-
-// Returns the running statement that may write. Null if there is none, or if there are several, since nobody
-// can tell which of them asks.
-sqlite3_stmt* Connection::writing_statement() const {
-  sqlite3_stmt* found = nullptr;
-  for (sqlite3_stmt* statement = next_running(handle()); statement != nullptr;
-       statement = next_running(handle(), statement)) {
-    if (sqlite3_stmt_readonly(statement) != 0) continue;
-    if (found != nullptr) return nullptr;
-    found = statement;
-  }
-  return found;
-}
-
-bool Connection::statement_runs_pragma() const {
-  for (sqlite3_stmt* statement = next_running(handle()); statement != nullptr;
-       statement = next_running(handle(), statement)) {
-    if (first_word(sqlite3_sql(statement)) == "PRAGMA") return true;
-  }
-  return false;
-}
-
-// True if the main database of the handle is replicated.
-bool Connection::main_is_ours() const {
-  sqlite3_file* file = nullptr;
-  sqlite3_file_control(handle(), "main", SQLITE_FCNTL_FILE_POINTER, &file);
-  return connection_of(file) != nullptr;
-}
-
 // --- the write turn ---
 
 // Says why this connection may not write. Others need not wait for it.
 int Connection::refuse_write(const Status& reason) {
-  writer_->release(this);
+  access_.write->release(this);
   switch (reason.code()) {
     case Code::kNoQuorum:
-      return fail(kNoQuorum, reason.message());
+      return handle_.fail(kNoQuorum, reason.message());
     case Code::kFull:
-      return fail(SQLITE_FULL, reason.message());
+      return handle_.fail(SQLITE_FULL, reason.message());
     default:
-      return fail(failure_class(reason.code()) == FailureClass::kFatal ? kNodeFailed : kNotLeader,
-                  reason.message());
+      return handle_.fail(failure_class(reason.code()) == FailureClass::kFatal ? kNodeFailed : kNotLeader,
+                          reason.message());
   }
 }
 
 // Returns SQLITE_BUSY, and names whoever keeps the write turn for long, here or in another process. An ordinary
 // wait is no error, and gets a sentence only to replace an outdated one.
 int Connection::refuse_busy(const Status& reason) {
-  const std::string message = reason.message().empty() ? writer_->why_busy() : reason.message();
-  if (!message.empty()) return fail(SQLITE_BUSY, message);
-  if (std::exchange(has_failed_, false))
-    report_error(handle(), SQLITE_BUSY, "another transaction writes to " + name());
-  return SQLITE_BUSY;
+  const std::string message = reason.message().empty() ? access_.write->why_busy() : reason.message();
+  return message.empty() ? handle_.busy(name()) : handle_.fail(SQLITE_BUSY, message);
 }
 
 Status Connection::become_writable() {
-  if (node_->is_writable(may_lease_)) return Status::ok();
+  if (access_.node->is_writable(may_lease_)) return Status::ok();
   // A transaction that has another turn does not wait for a leader, since it would block those in line there.
   NodeAccess::BusyHandler patience;
   if (others_with_lock().empty()) patience = [this] { return wait_for_leader_in_host(); };
-  return node_->become_writable(may_lease_, options_.timeout_ms, patience);
+  return access_.node->become_writable(may_lease_, options_.timeout_ms, patience);
 }
 
 void Connection::touch_lease() const {
@@ -114,7 +60,7 @@ int Connection::lock_write() {
   try {
     return acquire_write();
   } catch (const std::exception&) {  // no memory, or no thread
-    writer_->release(this);
+    access_.write->release(this);
     return SQLITE_NOMEM;
   }
 }
@@ -125,20 +71,20 @@ int Connection::acquire_write() {
   // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
   if (checkpoint_.is_locked) return checkpoint_now() == SQLITE_OK ? SQLITE_OK : SQLITE_BUSY_TIMEOUT;
   if (write_.phase == WritePhase::kOpen) return SQLITE_OK;
-  node_->app_threads().called();
+  access_.node->app_threads().called();
   lock_.is_prompt |= has_slept();
   expect_nothing();
   write_.grant.lease.reset();
-  BlockingWriteLock& write_lock = writer_->write_lock();
+  BlockingWriteLock& write_lock = access_.write->write_lock();
   lock_.reserved_until_end = false;
   lock_.was_wanted = true;
   if (Status writable = become_writable(); !writable) return refuse_write(writable);
-  if (transaction_is_open()) return write_after_reading();
+  if (handle_.transaction_is_open()) return write_after_reading();
   const bool taken = write_lock.acquire(this, lock_.is_prompt);
-  Result<WriteGrant> grant = taken ? writer_->ask({}, options_.timeout_ms) : Status(Code::kTimeout, "");
+  Result<WriteGrant> grant = taken ? access_.write->ask({}, options_.timeout_ms) : Status(Code::kTimeout, "");
   if (!grant && grant.status().code() != Code::kTimeout) return refuse_write(grant.status());
   // The cookie is 0 unless SQLite is shown a stand-in for the schema (connection_joining.cc).
-  if (grant && !shown_.must_rebuild && schema_.cookie == 0 && state_->is_tip(shown_.view.mark)) {
+  if (grant && !shown_.must_rebuild && schema_.cookie == 0 && access_.state->is_tip(shown_.view.mark)) {
     begin_writing(std::move(*grant));
     return SQLITE_OK;
   }
@@ -149,12 +95,12 @@ int Connection::acquire_write() {
   expect_lock(taken && !grant);
   lock_.is_prompt = false;
   lock_.was_refused = true;
-  lock_.refused_statement = writing_statement();
+  lock_.refused_statement = handle_.writing_statement();
   return grant ? SQLITE_BUSY : refuse_busy(grant.status());
 }
 
 void Connection::begin_writing(WriteGrant grant) {
-  writer_->claim(grant);
+  access_.write->claim(grant);
   lock_.was_refused = false;
   lock_.writes_later = false;
   deferred_.only_committed = false;
@@ -163,7 +109,7 @@ void Connection::begin_writing(WriteGrant grant) {
             .grant = std::move(grant),
             .was_locked = true};
   pending_.clear();
-  state_->begin_writing();
+  access_.state->begin_writing();
 }
 
 // True if SQLite has decided to commit. It shows that by moving mxFrame in the header past the frames of the
@@ -214,7 +160,7 @@ void Connection::abandon() {
   if (write_.has_conflict) {
     queue_next_attempt();
   } else {
-    writer_->release(this);
+    access_.write->release(this);
   }
   wait_for_base();
   // A borrowed turn is kept for a moment: if this is a COMMIT without changes, it is confirmed under it.
@@ -252,7 +198,7 @@ int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
     }
     if (sequence > shown_.view.committed)
       shown_.cached_uncommitted = std::max(shown_.cached_uncommitted, sequence);
-    frame = state_->frame(sequence);
+    frame = access_.state->frame(sequence);
   } else if (size_t slot = number - shown_.last_frame - 1; slot < pending_.size()) {
     frame = pending_[slot];
     if (slot + 1 == pending_.size()) truncate = write_.sealed_page_count;
@@ -265,8 +211,9 @@ int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
   }
   if (within == kFrameHeaderBytes && size == page) return read_frame(frame, {bytes, page});
   if (within < kFrameHeaderBytes || within - kFrameHeaderBytes + size > page) {
-    return fail(SQLITE_IOERR_READ, "a read of the WAL that no known SQLite makes: " + std::to_string(size) +
-                                       " bytes at " + std::to_string(within) + " of a frame");
+    return handle_.fail(SQLITE_IOERR_READ,
+                        "a read of the WAL that no known SQLite makes: " + std::to_string(size) +
+                            " bytes at " + std::to_string(within) + " of a frame");
   }
   Bytes whole(page);
   if (int rc = read_frame(frame, whole); rc != SQLITE_OK) return rc;
@@ -276,18 +223,18 @@ int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
 
 // Says why a frame of the snapshot is gone: it was withdrawn, or the whole copy replaced.
 int Connection::fail_lost_frame() {
-  if (shown_.view.mark.is_proposed() && !shown_.is_lost) return fail(base_is_lost());
-  return fail(
+  if (shown_.view.mark.is_proposed() && !shown_.is_lost) return fail_commit(base_is_lost());
+  return handle_.fail(
       kSnapshotLost,
-      "what was read of " + writer_->name() +
+      "what was read of " + access_.write->name() +
           " is gone: the copy was replaced by a newer one, or the process that ran the node has ended; read again");
 }
 
 int Connection::read_frame(const PageImage& frame, std::span<uint8_t> out) {
   Status status = frame.read(out);
   if (status) return SQLITE_OK;
-  if (status.code() == Code::kCorrupt) state_->suspect_disk();
-  return fail(SQLITE_IOERR_READ, status.message());
+  if (status.code() == Code::kCorrupt) access_.state->suspect_disk();
+  return handle_.fail(SQLITE_IOERR_READ, status.message());
 }
 
 // Keeps what SQLite writes to the WAL. A new frame comes as two writes, its header and its page (wal.c,
@@ -320,7 +267,7 @@ int Connection::write_to_wal(const void* data, int amount, sqlite3_int64 offset)
   auto number = static_cast<uint32_t>(position / (page + kFrameHeaderBytes) + 1);
   size_t within = position % (page + kFrameHeaderBytes);
   if (write_.phase != WritePhase::kOpen || number <= shown_.last_frame) {
-    return fail(SQLITE_IOERR_WRITE, "a write to the WAL outside a write transaction");
+    return handle_.fail(SQLITE_IOERR_WRITE, "a write to the WAL outside a write transaction");
   }
   size_t slot = number - shown_.last_frame - 1;
   if (within == 0 && size == kFrameHeaderBytes) {
@@ -330,24 +277,24 @@ int Connection::write_to_wal(const void* data, int amount, sqlite3_int64 offset)
     return SQLITE_OK;
   }
   if (within != kFrameHeaderBytes || size != page || slot > pending_.size()) {
-    return fail(SQLITE_IOERR_WRITE, "a write to the WAL that no known SQLite makes: " + std::to_string(size) +
-                                        " bytes at " + std::to_string(within) + " of frame " +
-                                        std::to_string(number));
+    return handle_.fail(SQLITE_IOERR_WRITE,
+                        "a write to the WAL that no known SQLite makes: " + std::to_string(size) +
+                            " bytes at " + std::to_string(within) + " of frame " + std::to_string(number));
   }
   Bytes image(bytes, bytes + size);
   const bool is_again = write_.open_header.number != number;
   if (is_again && slot == pending_.size())
-    return fail(SQLITE_IOERR_WRITE, "page data without a frame header");
+    return handle_.fail(SQLITE_IOERR_WRITE, "page data without a frame header");
   const uint32_t page_number = is_again ? pending_[slot].number : write_.open_header.page_number;
   shown_.cached_pages.add(page_number);
   if (page_number == 1) codec::make_canonical_page1(image);
   // The page has changed again after SQLite wrote it early, since its cache was full.
   if (is_again) return result_of_write(pending_.replace(slot, std::move(image)));
   if ((uint64_t{slot} + 1) * page > options_.max_transaction_mb << 20) {
-    return fail(SQLITE_FULL,
-                "the transaction changes more than " + std::to_string(options_.max_transaction_mb) +
-                    " MB of pages, which is the limit (max_transaction in the URI): split it into "
-                    "smaller ones, or open the database with a higher limit");
+    return handle_.fail(SQLITE_FULL,
+                        "the transaction changes more than " + std::to_string(options_.max_transaction_mb) +
+                            " MB of pages, which is the limit (max_transaction in the URI): split it into "
+                            "smaller ones, or open the database with a higher limit");
   }
   // After ROLLBACK TO, SQLite uses frame numbers again, for other pages.
   pending_.cut(slot);
@@ -363,7 +310,7 @@ int Connection::write_to_wal(const void* data, int amount, sqlite3_int64 offset)
 // Turns the outcome of keeping a frame into a result code.
 int Connection::result_of_write(const Status& status) {
   if (status) return SQLITE_OK;
-  return fail(status.code() == Code::kFull ? SQLITE_FULL : SQLITE_IOERR_WRITE, status.message());
+  return handle_.fail(status.code() == Code::kFull ? SQLITE_FULL : SQLITE_IOERR_WRITE, status.message());
 }
 
 // --- PRAGMA wal_checkpoint and sqlite3_wal_checkpoint_v2 ---
@@ -375,7 +322,7 @@ int Connection::lock_checkpoint() {
   // SQLite's automatic checkpoint, right after a COMMIT, is answered without work. The cluster has its own
   // rule, and SQLite would ask after every COMMIT, since frame numbers hardly ever begin again here [V-D1].
   checkpoint_.is_done = false;
-  if (!checkpoint_.follows_commit || statement_runs_pragma()) {
+  if (!checkpoint_.follows_commit || runs_statement(handle(), {"PRAGMA"})) {
     if (int rc = checkpoint_now(); rc != SQLITE_OK) return rc;
   }
   checkpoint_.is_locked = true;
@@ -389,8 +336,8 @@ int Connection::lock_checkpoint() {
 int Connection::checkpoint_now() {
   if (checkpoint_.is_done) return SQLITE_OK;
   expect_nothing();
-  const Status done = node_->checkpoint(deadline(), [this] { return ask_busy_handler(); });
-  if (!done) return fail(SQLITE_BUSY, done.message());
+  const Status done = access_.node->checkpoint(deadline(), [this] { return handle_.call_busy_handler(); });
+  if (!done) return handle_.fail(SQLITE_BUSY, done.message());
   checkpoint_.is_done = true;
   return SQLITE_OK;
 }

@@ -8,7 +8,7 @@
 #include "codec/base/event_log.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
-#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::vfs {
 namespace {

@@ -281,7 +281,7 @@ Status settle_found_file(DatabaseSet& databases, const std::string& name) {
 
 // Opens a main database: starts its node if necessary, opens the database there, and joins or adopts as the
 // URI says.
-Status open_main(const char* name, int flags, Connection** out) {
+Status open_main(const char* name, sqlite3_file* file, int flags) {
   const bool node_runs = node_provider->find(split_path(name).directory) != nullptr;
   Result<OpenRequest> request = read_open_request(name, node_runs);
   if (!request) return request.status();
@@ -303,16 +303,15 @@ Status open_main(const char* name, int flags, Connection** out) {
   }
   request->parameters.parameter_error.clear();  // was logged
   request->parameters.is_parameter_error_severe = false;
-  *out = new Connection(std::move(*access), options, std::move(*request));
+  auto* opened = new Connection(file, std::move(*access), options, std::move(*request));
+  *reinterpret_cast<ConnectionFile*>(file) = {{&kMainMethods}, opened, sqlite3_filename_wal(name)};
   return Status::ok();
 }
 
 int open_replicated(const char* name, sqlite3_file* file, int flags, int* out_flags) {
   note_replicated_open(name);
-  Connection* opened = nullptr;
-  Status status = open_main(name, flags, &opened);
-  if (!status) return refuse_open(SQLITE_CANTOPEN, status.message());
-  *reinterpret_cast<ConnectionFile*>(file) = {{&kMainMethods}, opened, sqlite3_filename_wal(name)};
+  if (Status status = open_main(name, file, flags); !status)
+    return refuse_open(SQLITE_CANTOPEN, status.message());
   if (out_flags != nullptr) *out_flags = flags;
   return SQLITE_OK;
 }
@@ -481,9 +480,7 @@ Connection* connection_of(sqlite3_file* file) {
 }
 
 Connection* connection_of(sqlite3* handle, const char* schema) {
-  sqlite3_file* file = nullptr;
-  if (sqlite3_file_control(handle, schema, SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK) return nullptr;
-  return connection_of(file);
+  return connection_of(file_of(handle, schema));
 }
 
 int register_vfs(NodeProvider& provider) {

@@ -1,0 +1,101 @@
+#include "vfs/sqlite/sqlite_handle.h"
+
+#include <algorithm>
+#include <cctype>
+#include <utility>
+
+#include "vfs/sqlite/error_codes.h"
+
+namespace dqlite::vfs {
+
+sqlite3_stmt* next_running(sqlite3* handle, sqlite3_stmt* statement) {
+  do {
+    statement = sqlite3_next_stmt(handle, statement);
+  } while (statement != nullptr && sqlite3_stmt_busy(statement) == 0);
+  return statement;
+}
+
+std::string first_word(const char* sql) {
+  std::string_view text = sql == nullptr ? "" : sql;
+  for (;;) {
+    size_t begin = text.find_first_not_of(" \t\r\n\f;");
+    if (begin == std::string_view::npos) return "";
+    text.remove_prefix(begin);
+    if (text.starts_with("--")) {
+      text.remove_prefix(std::min(text.find('\n'), text.size()));
+    } else if (text.starts_with("/*")) {
+      size_t end = text.find("*/");
+      text.remove_prefix(end == std::string_view::npos ? text.size() : end + 2);
+    } else {
+      break;
+    }
+  }
+  std::string word;
+  for (char c : text) {
+    if (std::isalpha(static_cast<unsigned char>(c)) == 0) break;
+    word += static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
+  }
+  return word;
+}
+
+bool runs_statement(sqlite3* handle, std::initializer_list<std::string_view> words) {
+  for (sqlite3_stmt* each = next_running(handle); each != nullptr; each = next_running(handle, each)) {
+    if (std::ranges::find(words, first_word(sqlite3_sql(each))) != words.end()) return true;
+  }
+  return false;
+}
+
+sqlite3_file* file_of(sqlite3* handle, const char* schema) {
+  sqlite3_file* file = nullptr;
+  sqlite3_file_control(handle, schema, SQLITE_FCNTL_FILE_POINTER, &file);
+  return file;
+}
+
+// Returns the name of this database in its handle. An older SQLite is asked about its main database instead.
+const char* SqliteHandle::schema_name() const {
+  if (!can_list_databases()) return "main";
+  for (int i = 0; const char* name = sqlite3_db_name(get(), i); i++) {
+    if (file_of(get(), name) == file_) return name;
+  }
+  return nullptr;
+}
+
+// A statement that begins a transaction has a READ lock when it asks for WRITE, but counts as outside a transaction
+// until it has both (btree.c, sqlite3BtreeBeginTrans).
+bool SqliteHandle::transaction_is_open() const {
+  // sqlite3_get_autocommit would not tell: after a plain BEGIN the first statement opens the transaction, and
+  // SQLite begins that anew after SQLITE_BUSY [V-B3].
+  return sqlite3_txn_state(get(), schema_name()) != SQLITE_TXN_NONE;
+}
+
+sqlite3_stmt* SqliteHandle::writing_statement() const {
+  sqlite3_stmt* found = nullptr;
+  for (sqlite3_stmt* statement = next_running(get()); statement != nullptr;
+       statement = next_running(get(), statement)) {
+    if (sqlite3_stmt_readonly(statement) != 0) continue;
+    if (found != nullptr) return nullptr;
+    found = statement;
+  }
+  return found;
+}
+
+// SQLite hands its busy handler to the VFS, which may call it wherever it waits.
+bool SqliteHandle::call_busy_handler() {
+  if (busy_handler_ == nullptr) return false;
+  const auto call = reinterpret_cast<int (*)(void*)>(busy_handler_[0]);
+  return call != nullptr && call(busy_handler_[1]) != 0;
+}
+
+int SqliteHandle::fail(int code, const std::string& message) {
+  has_failed_ = true;
+  report_error(get(), code, message);
+  return code;
+}
+
+int SqliteHandle::busy(const std::string& database) {
+  if (std::exchange(has_failed_, false))
+    report_error(get(), SQLITE_BUSY, "another transaction writes to " + database);
+  return SQLITE_BUSY;
+}
+
+}  // namespace dqlite::vfs
