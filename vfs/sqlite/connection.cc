@@ -25,24 +25,31 @@ constexpr sqlite3_int64 kSizeWithoutState = 2 * codec::kMaxPageSize;
 
 }  // namespace
 
+template <typename Part, Part Connection::*kPart>
+std::vector<Part*> Connection::parts_of(sqlite3* handle) {
+  std::vector<Part*> parts;
+  for (Connection* sibling : ConnectionRegistry::of(handle)) parts.push_back(&(sibling->*kPart));
+  return parts;
+}
+
 Connection::Connection(const sqlite3_file* file, DatabaseAccess access, const ConnectionOptions& options,
                        OpenRequest request)
     : access_(std::move(access)),
       options_(options),
       handle_(file),
       last_thread_(std::this_thread::get_id()),
+      lock_(access_, handle_, options_.timeout_ms, parts_of<LockClient, &Connection::lock_>),
       pending_(access_.node->frame_list()),
       request_(std::move(request)) {
   ConnectionRegistry::add(this);
 }
 
 Connection::~Connection() {
-  forget_expected();
   ConnectionRegistry::remove(this);
   if (is_inherited()) {
     leak_inherited();
   } else {
-    access_.write->release(this);
+    lock_.release();
   }
 }
 

@@ -36,6 +36,7 @@
 #include "vfs/os/sqlite_api.h"
 #include "vfs/pages/frame_list.h"
 #include "vfs/pages/wal_index.h"
+#include "vfs/sqlite/lock_client.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::vfs {
@@ -47,7 +48,7 @@ struct ConnectionOptions {
   uint64_t max_transaction_mb = 4096;  // limit for the pages that a transaction changes in this database
 };
 
-class Connection : public LockOwner {
+class Connection {
  public:
   Connection(const sqlite3_file* file, DatabaseAccess access, const ConnectionOptions& options,
              OpenRequest request);
@@ -84,11 +85,6 @@ class Connection : public LockOwner {
   // else reads it. With a shared cache `handle()` may be another one, which another thread uses.
   void opened(sqlite3* new_handle);
 
-  // Implements xSleep, which SQLite's busy handler calls. Waits for what a connection was refused on this
-  // thread: the write turn, or a leader. Returns after at most `microseconds`. False: this thread waits for
-  // neither.
-  static bool sleep(int microseconds);
-
   // Notes that SQLite opens a super-journal on this thread: several plain files take part in its transaction.
   static void super_journal_opened(const char* name);
   // Called before SQLite deletes a super-journal for good, which is its commit point. Commits what the
@@ -103,7 +99,7 @@ class Connection : public LockOwner {
   [[nodiscard]] NodeAccess& node() { return *access_.node; }
   [[nodiscard]] const std::string& name() const { return access_.write->name(); }
   // Makes writes fail unless this node leads, as the clients of the gateway expect.
-  void write_on_leader_only() { may_lease_ = false; }
+  void write_on_leader_only() { lock_.forbid_leases(); }
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
   [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
 
@@ -167,22 +163,6 @@ class Connection : public LockOwner {
     uint64_t cached_uncommitted = 0;
   };
 
-  // This connection and the write turn. Predictions come from WritePredictor.
-  struct LockRequest {
-    bool was_refused = false;  // SQLite got SQLITE_BUSY for WRITE: there may be a ticket or a reservation
-    sqlite3_stmt* refused_statement = nullptr;  // only compared; null: unknown which one asked
-    bool was_wanted = false;                    // SQLite asked for WRITE in this snapshot
-    // The busy handler waited in xSleep after the last refusal, so a turn that is reserved does not lie idle.
-    bool is_prompt = false;
-    // The turn is reserved for an explicit transaction, which has not written yet.
-    bool reserved_until_end = false;
-    // The transaction reads first, and others that began alike wrote in the end. False once it writes.
-    bool writes_later = false;
-    bool did_without = false;  // the transaction reads without the turn, since it may take long
-    size_t fingerprint = 0;    // kind of the transaction's first statement (WritePredictor); 0: unknown
-    std::chrono::steady_clock::time_point reads_since;  // without the time that was spent waiting for commits
-  };
-
   // One write transaction, from SQLite's WRITE lock until COMMIT returns.
   struct WriteState {
     WritePhase phase = WritePhase::kNone;
@@ -226,6 +206,8 @@ class Connection : public LockOwner {
   // Private methods are explained at their definitions, in the file that stands above their group.
 
   // connection.cc
+  template <typename Part, Part Connection::*kPart>
+  static std::vector<Part*> parts_of(sqlite3* handle);
   [[nodiscard]] const LockTimings& timings() const { return access_.node->timings(); }
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] uint32_t page_size() const;
@@ -254,12 +236,6 @@ class Connection : public LockOwner {
   void follow_node();
   void wait_caught_up();
   int wait_newest();
-  bool expects_to_write();
-  void predict_write();
-  void lock_before_snapshot();
-  [[nodiscard]] std::vector<Connection*> others_with_lock() const;
-  [[nodiscard]] bool is_about_to_write() const;
-  DatabaseView take_view();
   void wait_for_base();
   // Number of a frame in the private wal-index.
   [[nodiscard]] uint32_t private_number(uint64_t sequence) const {
@@ -277,8 +253,7 @@ class Connection : public LockOwner {
 
   // connection_deferred.cc: transactions that read first and write later
   void wait_for_frame(uint64_t sequence);
-  int write_after_reading();
-  void queue_next_attempt();
+  int write_after_reading(LockClient::Attempt& attempt);
   int refuse_conflict();
   [[nodiscard]] bool is_as_shown() const;
   [[nodiscard]] bool reads_older_state_elsewhere() const;
@@ -293,18 +268,6 @@ class Connection : public LockOwner {
   int read_by_number(uint32_t page_number, size_t within, std::span<uint8_t> out);
   int read_whole_by_number(uint32_t page_number, std::span<uint8_t> page);
 
-  // connection_wait.cc: waiting for the write turn and for a leader
-  void expect_lock(bool lacked_grant = false);
-  static void expect_nothing();
-  void forget_expected() const;
-  [[nodiscard]] bool has_slept() const;
-  [[nodiscard]] Clock::duration deferred_reservation() const;
-  bool try_reserve_lock();
-  bool wait_for_lock();
-  [[nodiscard]] std::optional<Deadline> short_patience() const;
-  bool wait_for_leader_in_host();
-  Result<WriteGrant> wait_for_grant(Deadline end);
-
   // connection_write.cc: the write turn, the WAL file, checkpoints
   int lock_write();
   int acquire_write();
@@ -314,9 +277,6 @@ class Connection : public LockOwner {
   [[nodiscard]] uint32_t sealed_frames() const;
   void abandon();
   void take_back();
-  int refuse_write(const Status& reason);
-  int refuse_busy(const Status& reason);
-  Status become_writable();
   void touch_lease() const;
   int read_frame(const PageImage& frame, std::span<uint8_t> out);
   int fail_lost_frame();
@@ -352,7 +312,6 @@ class Connection : public LockOwner {
   int fail_commit(const Status& status);
 
   DatabaseAccess access_;
-  bool may_lease_ = true;  // the write turn from the leader, on a follower
   std::atomic<bool> is_inherited_{false};
   const ConnectionOptions options_;
   SqliteHandle handle_;
@@ -365,7 +324,7 @@ class Connection : public LockOwner {
   bool read_held_ = false;           // SQLite holds a read lock
   Deferred deferred_;                // how pages are read in this snapshot
   std::vector<SharedPage> fetched_;  // pages that SQLite reads in place
-  LockRequest lock_;
+  LockClient lock_;
   WriteState write_;
   FrameList pending_;               // frames of the open write transaction
   uint32_t pending_page_size_ = 0;  // from SQLite's WAL header, for a database without pages

@@ -41,7 +41,7 @@ CommitPart Connection::commit_part(std::vector<PageImage> frames) {
   const uint32_t page_count = write_.tip ? base.mark.page_count : write_.sealed_page_count;
   return {access_.write,
           {write_.grant.term, std::move(write_.grant.lease)},
-          {nullptr, this, base, std::move(frames), page_count}};
+          {nullptr, &lock_, base, std::move(frames), page_count}};
 }
 
 // Moves the snapshot to `mark`, the state that this transaction has made. The wal-index stays as SQLite wrote
@@ -93,7 +93,7 @@ int Connection::commit_group(const std::vector<Connection*>& group, const std::v
   if (status) {
     status = propose_group(group, unchanged, parts);
   } else {
-    for (Connection* sibling : group) sibling->access_.write->release(sibling);
+    for (Connection* sibling : group) sibling->lock_.release();
   }
   int rc = status ? SQLITE_OK : fail_commit(status);
   for (size_t i = 0; i < group.size(); i++) {
@@ -131,7 +131,7 @@ Status Connection::propose_group(const std::vector<Connection*>& group,
     }
   }
   if (!status) {
-    for (Connection* sibling : group) sibling->access_.write->release(sibling);
+    for (Connection* sibling : group) sibling->lock_.release();
     return status;
   }
   parts.reserve(group.size() + unchanged.size());

@@ -47,49 +47,25 @@ void Connection::wait_for_frame(uint64_t sequence) {
       break;
     }
     shown_.view.committed = access_.state->wait_frame(sequence, now + timings().commit_step, is_lost);
-    access_.write->write_lock().renew(this, deferred_reservation());  // [P5]
+    lock_.renew();  // [P5]
   }
-  lock_.reads_since += steady_clock::now() - begin;
+  lock_.exclude_from_think_time(steady_clock::now() - begin);
 }
 
-// Answers the WRITE lock of a transaction that has read already. Grants it with the write turn, unless
-// there is a conflict. SQLite calls no busy handler within a transaction, since with stock SQLite a wait could
-// not help: `wait_for_lock` calls it [V-B2].
-int Connection::write_after_reading() {
-  BlockingWriteLock& write_lock = access_.write->write_lock();
-  const steady_clock::duration think_time = steady_clock::now() - lock_.reads_since;
-  lock_.writes_later = true;  // no prediction any more: it writes
-  const bool is_first_here = write_lock.acquire(this) || wait_for_lock();
-  Result<WriteGrant> grant = is_first_here ? wait_for_grant(Deadline::max()) : Status(Code::kTimeout, "");
-  lock_.writes_later = false;
-  if (!grant && grant.status().code() != Code::kTimeout) return refuse_write(grant.status());
-  const bool has_lock = grant && write_lock.acquire(this);
-  const bool is_newest = has_lock && is_as_shown() && access_.state->is_tip(shown_.view.mark);
+// Answers the WRITE lock of a transaction that has read already. Grants it unless there is a conflict.
+int Connection::write_after_reading(LockClient::Attempt& attempt) {
+  const bool is_newest = attempt.has_lock && is_as_shown() && access_.state->is_tip(shown_.view.mark);
   std::optional<DatabaseView> tip;
-  const bool may_write = is_newest || (has_lock && upgrade_snapshot(tip));
-  if (handle_.has_explicit_transaction()) {
-    access_.state->write_predictor().wrote(lock_.fingerprint, think_time, timings());
-    if (!lock_.did_without) {
-      access_.state->write_predictor().had_lock(lock_.fingerprint, timings());
-    } else if (has_lock) {
-      access_.state->write_predictor().went_without(lock_.fingerprint, !may_write);
-    }
-  }
+  const bool may_write = is_newest || (attempt.has_lock && upgrade_snapshot(tip));
+  lock_.record_first_write(attempt, may_write);
   if (may_write) {
-    begin_writing(std::move(*grant));
+    begin_writing(std::move(*attempt.grant));
     write_.tip = std::move(tip);
     return SQLITE_OK;
   }
-  deferred_.has_conflict |= has_lock;
-  queue_next_attempt();
-  return has_lock ? refuse_conflict() : refuse_busy(grant.status());
-}
-
-// Releases the write lock after a refusal. The connection's next transaction gets it before it reads [B1].
-void Connection::queue_next_attempt() {
-  access_.write->write_lock().requeue(this);
-  lock_.was_refused = true;
-  lock_.refused_statement = nullptr;
+  deferred_.has_conflict |= attempt.has_lock;
+  lock_.queue_next_transaction();
+  return attempt.has_lock ? refuse_conflict() : lock_.refuse_busy(attempt.grant.status());
 }
 
 int Connection::refuse_conflict() {
@@ -142,9 +118,7 @@ bool Connection::upgrade_snapshot(std::optional<DatabaseView>& tip) {
 // Staying pays for transactions that an application repeats, such as its requests. One of a kind that has never
 // written (a shell, a script, a migration) is refused before it does its work, where SQLite would refuse it.
 bool Connection::may_stay_on_snapshot() {
-  const bool is_known_kind =
-      handle_.has_explicit_transaction() && access_.state->write_predictor().has_written(lock_.fingerprint);
-  if (!is_known_kind || deferred_.has_conflict || follows_foreign_database()) return false;
+  if (!lock_.has_written_before() || deferred_.has_conflict || follows_foreign_database()) return false;
   const Result<SharedPage> now = access_.state->tip_page(1);
   return now && *now != nullptr && differs_only_in_allocation(page1_as_shown(), **now);
 }
@@ -199,14 +173,14 @@ int Connection::validate_changes() {
 int Connection::validate_without_changes() {
   if (!has_read_changed_pages() || follows_foreign_database() || plain_databases_written().would_stay)
     return SQLITE_OK;
-  queue_next_attempt();
+  lock_.queue_next_transaction();
   return refuse_commit();
 }
 
 // SQLite rolls the transaction back after this extended code. After plain SQLITE_BUSY it would keep it [A11].
 int Connection::refuse_commit() {
   write_.has_conflict = true;
-  if (lock_.did_without) access_.state->write_predictor().went_without(lock_.fingerprint, true);
+  lock_.record_conflict_at_commit();
   return handle_.fail(SQLITE_BUSY_SNAPSHOT,
                       "transaction not committed: another transaction has changed the size of " + name() +
                           " or pages that this one used; retry it from BEGIN");

@@ -11,7 +11,7 @@
 namespace dqlite::vfs {
 
 void Connection::reset_thread_after_fork() {
-  expect_nothing();
+  LockClient::expect_nothing();
   AppThreads::reset_after_fork();
 }
 
@@ -36,7 +36,7 @@ void Connection::leak_inherited() {
 void Connection::reopen(DatabaseAccess access) {
   leak_inherited();
   access_ = std::move(access);
-  lock_ = {};
+  lock_.reset();
   write_ = {};
   deferred_ = {};
   pending_.clear();

@@ -14,8 +14,6 @@
 
 namespace dqlite::vfs {
 
-using std::chrono::steady_clock;
-
 namespace {
 
 // Sets most frames to page 0 that a later one of the same page hides. Writers change the same few pages again
@@ -113,110 +111,11 @@ void Connection::wait_caught_up() {
 // Once for each transaction: a second attempt needs no other read barrier, and a statement that is about to
 // write learns at COMMIT whether this node leads.
 int Connection::wait_newest() {
-  if (!options_.linearizable || is_second_attempt() || is_about_to_write()) return SQLITE_OK;
+  if (!options_.linearizable || is_second_attempt() || lock_.is_about_to_write()) return SQLITE_OK;
   Status status = access_.node->read_barrier(deadline());
   if (status) return SQLITE_OK;
   // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
   return handle_.fail(kReadUnconfirmed, "read=linearizable: " + status.message());
-}
-
-// True if a write would be possible. On a new leader that takes a moment (Precedence).
-bool Connection::expects_to_write() {
-  return access_.node->is_writable(may_lease_) || (access_.node->leads_here() && become_writable());
-}
-
-// Decides for a transaction that reads first whether it stands in line before it reads.
-void Connection::predict_write() {
-  BlockingWriteLock& write_lock = access_.write->write_lock();
-  WritePredictor& predictor = access_.state->write_predictor();
-  const bool is_repeated = write_lock.state(this) == LockState::kSkipped;
-  lock_.fingerprint = WritePredictor::fingerprint(sqlite3_sql(next_running(handle())));
-  lock_.writes_later = predictor.writes_later(lock_.fingerprint) && expects_to_write();
-  lock_.did_without =
-      !is_repeated && !write_lock.is_holder(this) && !predictor.wants_lock(lock_.fingerprint, timings());
-  const bool gets_lock = lock_.writes_later && !lock_.did_without;
-  if (gets_lock && !write_lock.is_holder(this)) write_lock.requeue(this);
-  // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause needless
-  // conflicts [P8]. They stay for a kind that has never written, and for one that gets the turn first.
-  shown_.drops_cache |= predictor.is_first(lock_.fingerprint) || is_repeated ||
-                        (predictor.has_written(lock_.fingerprint) && !gets_lock);
-}
-
-// Takes the write turn before the snapshot, for two kinds of transactions [V-B4, B1]:
-//
-// - A statement that writes, on a connection that was passed over in line. Its busy handler sleeps by itself
-//   instead of in xSleep, so the turn always goes by before SQLite tries again.
-// - A BEGIN whose first statement reads, if others that began alike wrote in the end (WritePredictor), or if
-//   the connection's last transaction was refused its write. Once it has the turn, nobody changes what it
-//   reads.
-//
-// A second attempt does not wait again.
-void Connection::lock_before_snapshot() {
-  if (handle() == nullptr || is_second_attempt()) return;
-  const bool explicit_transaction = handle_.has_explicit_transaction();
-  if ((!lock_.was_refused && !explicit_transaction) || handle_.transaction_is_open()) return;
-  BlockingWriteLock& write_lock = access_.write->write_lock();
-  const bool writes_at_once = handle_.writing_statement() != nullptr;
-  if (!explicit_transaction && !writes_at_once) return;
-  const bool is_deferred = explicit_transaction && !writes_at_once;
-  if (is_deferred) predict_write();
-  if (write_lock.state(this) == LockState::kSkipped) {
-    bool has_lock = is_deferred ? wait_for_lock() : try_reserve_lock();
-    if (has_lock && access_.node->is_writable(may_lease_)) {
-      has_lock =
-          wait_for_grant(steady_clock::now() + (is_deferred ? timings().long_hold : Clock::duration::zero()))
-              .is_ok();
-      if (!has_lock && is_deferred) access_.write->release(this);
-    }
-    lock_.reserved_until_end = has_lock && explicit_transaction;
-  }
-  lock_.reads_since = steady_clock::now();
-}
-
-// Returns the other connections of this handle that have the write turns of their databases.
-std::vector<Connection*> Connection::others_with_lock() const {
-  std::vector<Connection*> siblings = ConnectionRegistry::of(handle());
-  std::erase_if(siblings, [this](Connection* sibling) {
-    return sibling == this || !sibling->access_.write->write_lock().is_holder(sibling);
-  });
-  return siblings;
-}
-
-// True if the statement that was refused the write turn runs again, and its connection has the turn by now.
-bool Connection::is_about_to_write() const {
-  if (!lock_.was_refused || lock_.refused_statement == nullptr ||
-      !access_.write->write_lock().is_holder(this))
-    return false;
-  return handle_.writing_statement() == lock_.refused_statement;
-}
-
-// Chooses the state that SQLite is shown:
-//
-// - the tip, for a statement that was refused WRITE before, and whose connection has the write turn by now. A
-//   SELECT between two attempts of such a statement does not get it [A10];
-// - the tip, but each page only when it is committed, for a transaction that reads first and has the turn
-//   [B1];
-// - the newest commit for all others.
-DatabaseView Connection::take_view() {
-  BlockingWriteLock& write_lock = access_.write->write_lock();
-  deferred_ = {};
-  if (is_about_to_write()) return access_.state->begin_write(steady_clock::now() + timings().commit_step);
-  if (lock_.reserved_until_end) {
-    const Deadline end = steady_clock::now() + timings().commit_wait;
-    while (write_lock.renew(this, deferred_reservation()) && steady_clock::now() < end) {
-      const auto ahead = access_.state->begin_read_ahead(steady_clock::now() + timings().commit_step);
-      if (!ahead) continue;
-      deferred_.only_committed = true;
-      return *ahead;
-    }
-  } else if (lock_.was_refused && lock_.refused_statement == nullptr && write_lock.is_holder(this)) {
-    // This connection has the turn, but nobody knows whether this statement will write. If the proposals are
-    // committed soon, the newest commit is the tip, and a write can follow.
-    access_.state->wait_drained(steady_clock::now() + timings().commit_step);
-  } else if (lock_.was_refused && write_lock.state(this) == LockState::kIdle) {
-    lock_.was_refused = false;
-  }
-  return access_.state->begin_read();
 }
 
 // Waits until the state that this transaction has read is committed. The transaction changed nothing, or a
@@ -232,9 +131,7 @@ void Connection::wait_for_base() {
 bool Connection::show_same() {
   const bool has_other_header =
       shown_.must_rebuild || shown_.drops_cache || shown_.has_own_frames || shown_.cached_uncommitted != 0;
-  if (has_other_header || lock_.was_refused || lock_.reserved_until_end ||
-      !access_.state->begin_same_read(shown_.view))
-    return false;
+  if (has_other_header || lock_.may_want_lock() || !access_.state->begin_same_read(shown_.view)) return false;
   deferred_ = {};
   shown_.has_moved = false;
   return true;
@@ -267,9 +164,9 @@ void Connection::follow_node() {
   while (newest->successor() != nullptr) newest = newest->successor();
   Result<DatabaseAccess> access = newest->access(name(), options_.timeout_ms);
   if (!access) return;
-  access_.write->release(this);
+  lock_.release();
   access_ = std::move(*access);
-  lock_ = {};
+  lock_.reset();
   shown_.must_rebuild = true;  // the same epoch and sequence may be another state there [G9]
 }
 
@@ -291,7 +188,7 @@ int Connection::move_snapshot() {
     return handle_.fail(kSnapshotLost, "this process has given the node of " + access_.node->directory() +
                                            " to another one, and cannot use it there yet: read again");
   }
-  lock_.was_wanted = false;
+  lock_.begin_snapshot();
   checkpoint_.follows_commit = false;
   if (int rc = look_without_state(); rc != SQLITE_OK) return rc;
   access_.node->app_threads().called();
@@ -299,7 +196,7 @@ int Connection::move_snapshot() {
   if (int rc = wait_newest(); rc != SQLITE_OK) return rc;
   if (Status served = access_.state->availability(); !served)
     return handle_.fail(kSnapshotLost, served.message());
-  lock_before_snapshot();
+  if (!is_second_attempt() && lock_.lock_before_snapshot()) shown_.drops_cache = true;
   read_held_ = true;
   if (show_same()) return SQLITE_OK;
   if (is_second_attempt()) {
@@ -312,7 +209,8 @@ int Connection::move_snapshot() {
     }
   }
   while (true) {
-    DatabaseView view = take_view();
+    const auto [view, only_committed] = lock_.open_snapshot();
+    deferred_ = {.only_committed = only_committed};
     // A connection that sees only its own commits needs no new header for them, but frame numbers must begin
     // again.
     if (shows(view) && !is_renumbering_due(view)) {
@@ -339,16 +237,10 @@ int Connection::unlock_read() {
                  "COMMIT failed for a plain file that took part in the transaction; in " +
                      access_.write->name() + " the transaction is committed");
   }
-  if ((lock_.reserved_until_end || lock_.writes_later) && !handle_.has_explicit_transaction()) {
-    // The transaction is over and has written nothing, whether it had the turn or not.
-    lock_.reserved_until_end = false;
-    lock_.writes_later = false;
-    access_.state->write_predictor().only_read(lock_.fingerprint);
-    access_.write->release(this);
-  }
+  lock_.end_snapshot();
   // After a changed header, SQLite releases the lock without having read anything.
   if (!shown_.has_moved) note_schema_was_read();
-  if (!shown_.has_moved && !lock_.was_wanted) wait_for_base();
+  if (!shown_.has_moved && !lock_.has_requested_write()) wait_for_base();
   end_snapshot();
   return SQLITE_OK;
 }

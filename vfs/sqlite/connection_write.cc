@@ -23,35 +23,6 @@ constexpr size_t kFrameHeaderBytes = 24;
 
 // --- the write turn ---
 
-// Says why this connection may not write. Others need not wait for it.
-int Connection::refuse_write(const Status& reason) {
-  access_.write->release(this);
-  switch (reason.code()) {
-    case Code::kNoQuorum:
-      return handle_.fail(kNoQuorum, reason.message());
-    case Code::kFull:
-      return handle_.fail(SQLITE_FULL, reason.message());
-    default:
-      return handle_.fail(failure_class(reason.code()) == FailureClass::kFatal ? kNodeFailed : kNotLeader,
-                          reason.message());
-  }
-}
-
-// Returns SQLITE_BUSY, and names whoever keeps the write turn for long, here or in another process. An ordinary
-// wait is no error, and gets a sentence only to replace an outdated one.
-int Connection::refuse_busy(const Status& reason) {
-  const std::string message = reason.message().empty() ? access_.write->why_busy() : reason.message();
-  return message.empty() ? handle_.busy(name()) : handle_.fail(SQLITE_BUSY, message);
-}
-
-Status Connection::become_writable() {
-  if (access_.node->is_writable(may_lease_)) return Status::ok();
-  // A transaction that has another turn does not wait for a leader, since it would block those in line there.
-  NodeAccess::BusyHandler patience;
-  if (others_with_lock().empty()) patience = [this] { return wait_for_leader_in_host(); };
-  return access_.node->become_writable(may_lease_, options_.timeout_ms, patience);
-}
-
 void Connection::touch_lease() const {
   if (write_.grant.lease != nullptr) write_.grant.lease->touch();
 }
@@ -60,49 +31,34 @@ int Connection::lock_write() {
   try {
     return acquire_write();
   } catch (const std::exception&) {  // no memory, or no thread
-    access_.write->release(this);
+    lock_.release();
     return SQLITE_NOMEM;
   }
 }
 
-// Answers the WRITE lock. Grants it if this connection has the write turn and SQLite sees the tip.
+// Answers the WRITE lock. Grants it if this connection gets the write lock and SQLite sees the tip.
 int Connection::acquire_write() {
   // Under the checkpoint lock SQLite takes WRITE in every mode but PASSIVE, so this is no automatic
   // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
   if (checkpoint_.is_locked) return checkpoint_now() == SQLITE_OK ? SQLITE_OK : SQLITE_BUSY_TIMEOUT;
   if (write_.phase == WritePhase::kOpen) return SQLITE_OK;
   access_.node->app_threads().called();
-  lock_.is_prompt |= has_slept();
-  expect_nothing();
   write_.grant.lease.reset();
-  BlockingWriteLock& write_lock = access_.write->write_lock();
-  lock_.reserved_until_end = false;
-  lock_.was_wanted = true;
-  if (Status writable = become_writable(); !writable) return refuse_write(writable);
-  if (handle_.transaction_is_open()) return write_after_reading();
-  const bool taken = write_lock.acquire(this, lock_.is_prompt);
-  Result<WriteGrant> grant = taken ? access_.write->ask({}, options_.timeout_ms) : Status(Code::kTimeout, "");
-  if (!grant && grant.status().code() != Code::kTimeout) return refuse_write(grant.status());
-  // The cookie is 0 unless SQLite is shown a stand-in for the schema (connection_joining.cc).
-  if (grant && !shown_.must_rebuild && schema_.cookie == 0 && access_.state->is_tip(shown_.view.mark)) {
-    begin_writing(std::move(*grant));
-    return SQLITE_OK;
-  }
-  // After SQLITE_BUSY SQLite drops its snapshot, calls the busy handler, which waits in `sleep`, and begins
-  // anew. If the turn was taken, only the snapshot was too old: the turn stays reserved, and `sleep` returns
-  // at once.
-  if (taken) write_lock.reserve(this, timings().retry_reservation);
-  expect_lock(taken && !grant);
-  lock_.is_prompt = false;
-  lock_.was_refused = true;
-  lock_.refused_statement = handle_.writing_statement();
-  return grant ? SQLITE_BUSY : refuse_busy(grant.status());
+  if (Status writable = lock_.begin_request(); !writable) return lock_.refuse(writable);
+  const bool has_read = handle_.transaction_is_open();
+  LockClient::Attempt attempt = has_read ? lock_.acquire_after_reading() : lock_.try_acquire();
+  if (!attempt.grant && attempt.grant.status().code() != Code::kTimeout)
+    return lock_.refuse(attempt.grant.status());
+  if (has_read) return write_after_reading(attempt);
+  if (!attempt.grant || shown_.must_rebuild || schema_.cookie != 0 ||
+      !access_.state->is_tip(shown_.view.mark))
+    return lock_.refuse_statement(attempt);
+  begin_writing(std::move(*attempt.grant));
+  return SQLITE_OK;
 }
 
 void Connection::begin_writing(WriteGrant grant) {
-  access_.write->claim(grant);
-  lock_.was_refused = false;
-  lock_.writes_later = false;
+  lock_.begin_write(grant);
   deferred_.only_committed = false;
   write_ = {.phase = WritePhase::kOpen,
             .header_before = index_.header(),
@@ -158,9 +114,9 @@ void Connection::abandon() {
   write_.is_early = false;
   write_.phase = WritePhase::kNone;
   if (write_.has_conflict) {
-    queue_next_attempt();
+    lock_.queue_next_transaction();
   } else {
-    access_.write->release(this);
+    lock_.release();
   }
   wait_for_base();
   // A borrowed turn is kept for a moment: if this is a COMMIT without changes, it is confirmed under it.
@@ -335,7 +291,7 @@ int Connection::lock_checkpoint() {
 // Asks the cluster for a checkpoint and waits for it, once for each request of SQLite.
 int Connection::checkpoint_now() {
   if (checkpoint_.is_done) return SQLITE_OK;
-  expect_nothing();
+  LockClient::expect_nothing();
   const Status done = access_.node->checkpoint(deadline(), [this] { return handle_.call_busy_handler(); });
   if (!done) return handle_.fail(SQLITE_BUSY, done.message());
   checkpoint_.is_done = true;

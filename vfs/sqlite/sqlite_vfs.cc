@@ -372,7 +372,7 @@ int access_file(sqlite3_vfs*, const char* name, int flags, int* result) {
 }
 
 int sleep_for(sqlite3_vfs*, int microseconds) {
-  if (Connection::sleep(microseconds)) return microseconds;
+  if (LockClient::sleep(microseconds)) return microseconds;
   return host_vfs->xSleep(host_vfs, microseconds);
 }
 

@@ -1,0 +1,152 @@
+// One connection's side of the write lock (vfs/lock/write_lock.h): when it asks for the lock, where it waits, and
+// what it does after a refusal. The times are those of LockTimings.
+//
+//   case                    asks for the lock  waits                    at most
+//   ----------------------  -----------------  -----------------------  ----------------------------------------
+//   statement that writes   at WRITE           SQLite's busy handler,   the busy timeout
+//   at once                                    after SQLITE_BUSY
+//   deferred transaction    at READ            busy handler, called     until one holder has had the lock for
+//   that locks first                           from here                long_hold or long_remote_hold
+//   deferred transaction    at WRITE           the same                 the same; for the grant, the busy timeout
+//   that read without it
+//   retry of a statement    at READ            inside the call          brief_wait
+//   that was skipped
+//   retry of a deferred     at READ            busy handler, called     optional_wait, unless it is predicted to
+//   transaction                                from here                write
+//
+// A wait from here is cut to optional_wait if the transaction has another write lock, to out_of_order_wait if it takes
+// the two out of order [G21], and to concurrency_trial while other threads may be unable to run (AppThreads). A woken
+// statement has the lock reserved for retry_reservation, and a transaction for deferred_reservation or longer.
+//
+// Waits are in the busy handler because many applications have one thread only, or hold a lock of their own during a
+// call of SQLite, as Ruby does. The holder may need that thread or lock to end its transaction. An application's own
+// handler releases that lock, and SQLite's calls xSleep, which is `sleep` here [V-B1].
+//
+// Called on the connection's thread. Methods that return an int return an SQLite result code.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "vfs/access/node_access.h"
+#include "vfs/sqlite/sqlite_handle.h"
+
+namespace dqlite::vfs {
+
+class LockClient : public LockOwner {
+ public:
+  // The state that a new snapshot holds. With `only_committed` it may be the tip, but SQLite must get each page only
+  // when that is committed.
+  struct Snapshot {
+    DatabaseView view;
+    bool only_committed = false;
+  };
+  // The result of a request for WRITE.
+  struct Attempt {
+    bool has_lock = false;
+    Result<WriteGrant> grant;      // kTimeout if only another writer is in the way
+    Clock::duration think_time{};  // from the first read of a deferred transaction to its request
+  };
+
+  LockClient(const DatabaseAccess& access, SqliteHandle& handle, int timeout_ms,
+             PartsOf<LockClient> clients_of)
+      : access_(access), handle_(handle), timeout_ms_(timeout_ms), clients_of_(clients_of) {}
+  ~LockClient();
+  LockClient(const LockClient&) = delete;
+  LockClient& operator=(const LockClient&) = delete;
+
+  // Implements xSleep. Waits at most `microseconds` for the write lock or the leader that a connection was refused on
+  // this thread. Returns false if this thread waits for neither.
+  static bool sleep(int microseconds);
+  // Makes xSleep on this thread an ordinary sleep again.
+  static void expect_nothing();
+
+  // Makes writes fail unless this node leads.
+  void forbid_leases() { may_lease_ = false; }
+  // Forgets everything about the previous node's lock.
+  void reset();
+  void release() { access_.write->release(this); }
+
+  // --- SQLite takes a read lock ---
+  // Called first, and `lock_before_snapshot` later unless this is SQLite's second attempt.
+  void begin_snapshot();
+  // Returns true if SQLite should drop its page cache.
+  bool lock_before_snapshot();
+  // False if this connection is certainly neither in the queue nor the holder. Takes no mutex.
+  [[nodiscard]] bool may_want_lock() const { return was_refused_ || state_ == State::kReserved; }
+  // True if the statement that was refused WRITE runs again, and this connection is the holder by now.
+  [[nodiscard]] bool is_about_to_write() const;
+  Snapshot open_snapshot();
+  // Renews the reservation of a deferred transaction.
+  bool renew() { return write_lock().renew(this, deferred_reservation()); }
+  void exclude_from_think_time(Clock::duration wait) { prediction_.reads_since += wait; }
+  [[nodiscard]] bool has_requested_write() const { return state_ == State::kRequested; }
+  void end_snapshot();
+
+  // --- SQLite asks for WRITE ---
+  // Called first. Returns an error if the node cannot write.
+  Status begin_request();
+  // For a statement that begins its transaction. Never waits for the lock.
+  Attempt try_acquire();
+  Attempt acquire_after_reading();
+  // True for an explicit transaction of a kind that has written before.
+  [[nodiscard]] bool has_written_before() const {
+    return handle_.has_explicit_transaction() && predictor().has_written(prediction_.fingerprint);
+  }
+  // These two tell the predictor how that request, or the validation at COMMIT, has ended.
+  void record_first_write(const Attempt& attempt, bool may_write);
+  void record_conflict_at_commit();
+  void begin_write(const WriteGrant& grant);
+
+  // --- refusals ---
+  // Releases the lock, and says why this connection cannot write at all.
+  int refuse(const Status& reason);
+  // Returns SQLITE_BUSY after `try_acquire`, and prepares the statement's retry.
+  int refuse_statement(const Attempt& attempt);
+  // Releases the lock, and makes the connection's next transaction take it before it reads [B1].
+  void queue_next_transaction();
+  // Returns SQLITE_BUSY, and names whoever has held the lock for long.
+  int refuse_busy(const Status& reason);
+
+ private:
+  enum class State : uint8_t {
+    kReading,    // SQLite has not asked for WRITE in this snapshot
+    kReserved,   // the same, but the lock is reserved until the explicit transaction writes or ends
+    kRequested,  // SQLite has asked
+  };
+  // What WritePredictor has said about the present deferred transaction.
+  struct Prediction {
+    size_t fingerprint = 0;      // of its first statement; 0 if unknown
+    bool writes_later = false;   // false once it asks for WRITE
+    bool is_optimistic = false;  // true if it reads without the lock, because it may take long
+    Deadline reads_since;
+  };
+
+  [[nodiscard]] BlockingWriteLock& write_lock() const { return access_.write->write_lock(); }
+  [[nodiscard]] WritePredictor& predictor() const { return access_.state->write_predictor(); }
+  [[nodiscard]] const LockTimings& timings() const { return access_.node->timings(); }
+  [[nodiscard]] Clock::duration deferred_reservation() const;
+  [[nodiscard]] std::vector<LockClient*> other_holders() const;
+  [[nodiscard]] std::optional<Deadline> short_deadline(bool will_write) const;
+  bool predict_write();
+  void expect_lock();
+  Status become_writable();
+  bool try_reserve_lock();
+  bool wait_for_lock(bool will_write);
+  Result<WriteGrant> wait_for_grant(Deadline end, bool will_write);
+
+  const DatabaseAccess& access_;
+  SqliteHandle& handle_;
+  const int timeout_ms_;
+  const PartsOf<LockClient> clients_of_;
+  bool may_lease_ = true;
+
+  State state_ = State::kReading;
+  Prediction prediction_;
+  // The rest outlives a snapshot. `was_refused_` is true from SQLITE_BUSY until a write begins or the lock is given up.
+  bool was_refused_ = false;
+  sqlite3_stmt* refused_statement_ = nullptr;  // only compared; null if it is unknown which statement asked
+  bool may_overtake_ = false;  // true if the busy handler waited in `sleep` after the last refusal
+};
+
+}  // namespace dqlite::vfs
