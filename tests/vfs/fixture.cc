@@ -125,7 +125,7 @@ Result<OpenedNode> TestProvider::open(const OpenRequest& request, bool create) {
     throw std::system_error(std::make_error_code(std::errc::resource_unavailable_try_again));
   }
   const OpenedNode opened{find(request.path.directory),
-                          request.parameters.timeout_ms.value_or(kTestTimeoutMs)};
+                          request.parameters.timeout_ms.value_or(kTestTimeoutMs), renumber_after_};
   if (opened.node == nullptr) return Status(Code::kNotFound, "no test node in " + request.path.directory);
   auto* own = dynamic_cast<HostAccess*>(opened.node);
   if (own == nullptr) return opened;

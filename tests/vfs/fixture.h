@@ -64,6 +64,8 @@ class TestProvider : public NodeProvider {
   void set_guest(const std::string& directory, NodeAccess* guest);
   // Makes the next open fail as if the system could start no thread.
   void refuse_thread() { refuses_thread_ = true; }
+  // Sets ConnectionOptions::renumber_after for the connections that are opened from now on.
+  void set_renumber_after(uint64_t frames) { renumber_after_ = frames; }
 
  private:
   static Status database_opened(DatabaseSet& databases, Database& database);
@@ -72,6 +74,7 @@ class TestProvider : public NodeProvider {
   std::map<std::string, NodeAccess*> guests_;
   std::vector<TestNode*> nodes_;
   std::atomic<bool> refuses_thread_{false};
+  std::atomic<uint64_t> renumber_after_{kRenumberAfter};
 };
 
 // A connection, with short functions for tests.

@@ -38,6 +38,7 @@ Connection::Connection(const sqlite3_file* file, DatabaseAccess access, const Co
       options_(options),
       handle_(file),
       last_thread_(std::this_thread::get_id()),
+      view_(access_, handle_, options_.timeout_ms, options_.renumber_after),
       lock_(access_, handle_, options_.timeout_ms, parts_of<LockClient, &Connection::lock_>),
       pending_(access_.node->frame_list()),
       request_(std::move(request)) {
@@ -60,7 +61,7 @@ Deadline Connection::deadline() const {
 
 // The page size of the database; before its first page is written, the one that it will have.
 uint32_t Connection::page_size() const {
-  if (shown_.view.page_size != 0) return shown_.view.page_size;
+  if (view_.snapshot().page_size != 0) return view_.snapshot().page_size;
   if (pending_page_size_ != 0) return pending_page_size_;
   uint32_t known = access_.state->committed().page_size;
   if (known != 0) return known;
@@ -70,19 +71,11 @@ uint32_t Connection::page_size() const {
 int Connection::read(void* out, int amount, sqlite3_int64 offset) {
   const std::span<uint8_t> bytes(static_cast<uint8_t*>(out), static_cast<size_t>(amount));
   size_t done = 0;
-  // Without a read lock SQLite reads only the database header, when it opens the file. It gets the newest
-  // one.
-  int rc = SQLITE_OK;
-  if (read_held_) {
-    if (shown_.is_lost) return fail_lost_frame();
-    touch_lease();
-    rc = read_page(shown_.view, bytes, offset, done);
-  } else {
-    rc = read_page(access_.state->committed(), bytes, offset, done);
-  }
+  if (view_.has_read_lock()) touch_lease();
+  const int rc = view_.read(bytes, offset, done);
   if (rc != SQLITE_OK || done == bytes.size()) return rc;
   std::fill(bytes.begin() + static_cast<ptrdiff_t>(done), bytes.end(), uint8_t{0});
-  if (schema_.cookie != 0 && read_held_) return read_without_state(bytes, offset);
+  if (schema_.cookie != 0 && view_.has_read_lock()) return read_without_state(bytes, offset);
   const uint32_t known = access_.state->committed().page_size;
   const uint32_t wanted = known != 0 ? known : options_.page_size;
   if (done == 0 && offset == 0 && wanted != 0 && amount >= 18) {
@@ -93,54 +86,15 @@ int Connection::read(void* out, int amount, sqlite3_int64 offset) {
   return SQLITE_IOERR_SHORT_READ;
 }
 
-// Reads a part of one page as of `view`. `done`: the number of bytes read; 0 if there is no such page.
-int Connection::read_page(const DatabaseView& view, std::span<uint8_t> out, sqlite3_int64 offset,
-                          size_t& done) {
-  if (view.page_size == 0 || view.mark.page_count == 0) return SQLITE_OK;
-  auto page_number = static_cast<uint32_t>(offset / view.page_size + 1);
-  size_t within = static_cast<size_t>(offset % view.page_size);
-  const std::span<uint8_t> part = out.first(std::min<size_t>(out.size(), view.page_size - within));
-  int rc = SQLITE_OK;
-  if (!read_held_) {
-    Result<SharedPage> page = access_.state->newest_page(page_number);
-    if (!page) return handle_.fail(SQLITE_IOERR_READ, page.status().message());
-    if (*page == nullptr) return SQLITE_OK;
-    std::memcpy(part.data(), (*page)->data() + within, part.size());
-  } else if (shown_.cached_pages.add(page_number); deferred_.by_number_until != 0) {
-    rc = read_by_number(page_number, within, part);
-  } else {
-    if (page_number > view.file_page_count) return SQLITE_OK;
-    rc = read_file(view, page_number, within, part);
-  }
-  if (rc == SQLITE_OK) done = part.size();
-  return rc;
-}
-
-// Reads a part of a page that the file of `view` has. The file is read in whole pages, so that each can be
-// compared with its hash.
-int Connection::read_file(const DatabaseView& view, uint32_t page_number, size_t within,
-                          std::span<uint8_t> out) {
-  Status status;
-  if (out.size() == view.page_size) {
-    status = access_.state->read_file(view, page_number, out);
-  } else {
-    Bytes page(view.page_size);
-    status = access_.state->read_file(view, page_number, page);
-    std::memcpy(out.data(), page.data() + within, out.size());
-  }
-  if (status) return SQLITE_OK;
-  return handle_.fail(status.code() == Code::kBusy ? kSnapshotLost : SQLITE_IOERR_READ, status.message());
-}
-
 // Returns the size as of the snapshot; without one, that of the newest commit.
 int Connection::file_size(sqlite3_int64* size) {
-  DatabaseView view = read_held_ ? shown_.view : access_.state->committed();
+  DatabaseView view = view_.has_read_lock() ? view_.snapshot() : access_.state->committed();
   if (view.mark.page_count > 0) {
     *size = static_cast<sqlite3_int64>(view.mark.page_count) * view.page_size;
   } else {
     // Until SQLite has opened the WAL, an empty database has one page. If it had none, SQLite would delete
     // the WAL and choose a rollback journal (pager.c, pagerOpenWalIfPresent) [V-C2].
-    *size = schema_.cookie != 0 ? kSizeWithoutState : is_mapped_ ? 0 : page_size();
+    *size = schema_.cookie != 0 ? kSizeWithoutState : view_.is_mapped() ? 0 : page_size();
   }
   return SQLITE_OK;
 }
@@ -152,7 +106,7 @@ int Connection::file_size(sqlite3_int64* size) {
 // make a wal-index of its own in heap memory, and see no commits of others. `pragma` keeps connections out of
 // it, but is not called for `PRAGMA locking_mode` if the main database is a plain file.
 int Connection::refuse_exclusive() {
-  if (is_mapped_) return SQLITE_BUSY;
+  if (view_.is_mapped()) return SQLITE_BUSY;
   return handle_.fail(
       SQLITE_CANTOPEN,
       "this connection is in exclusive locking mode, in which it cannot use a replicated database: run PRAGMA "
@@ -215,30 +169,14 @@ int Connection::file_control(int operation, void* argument) {
 
 // Returns a region of the private wal-index.
 int Connection::shm_map(int region, int, int, void volatile** out) {
-  // SQLite uses the pointer that it finds here even if this call fails.
-  *out = nullptr;
-  void* memory = index_.region(static_cast<size_t>(region));
-  if (!is_mapped_) {
-    shown_.must_rebuild = true;
-    // The header is valid from the beginning, so that SQLite never runs WAL recovery.
-    DatabaseView view = access_.state->begin_read();
-    try {
-      show(view);
-    } catch (const std::bad_alloc&) {
-      end_snapshot();
-      throw;
-    }
-    end_snapshot();
-    is_mapped_ = true;
-  }
-  *out = memory;
+  *out = nullptr;  // SQLite uses the pointer that it finds here even if this call fails
+  *out = view_.map(static_cast<size_t>(region));
   return SQLITE_OK;
 }
 
 int Connection::shm_unmap() {
-  if (read_held_ && !is_inherited()) unlock_read();
-  index_.release();
-  is_mapped_ = false;
+  if (view_.has_read_lock() && !is_inherited()) unlock_read();
+  view_.unmap();
   return SQLITE_OK;
 }
 
@@ -267,7 +205,7 @@ int Connection::shm_lock(int offset, int count, int flags) {
 bool Connection::shm_lock_inherited(int offset, int flags) {
   const bool lock = (flags & SQLITE_SHM_LOCK) != 0;
   if (lock && write_.phase != WritePhase::kOpen) return false;
-  if (offset >= kFirstReadLock && (flags & SQLITE_SHM_SHARED) != 0) read_held_ = lock;
+  if (offset >= kFirstReadLock && (flags & SQLITE_SHM_SHARED) != 0) view_.set_read_lock(lock);
   if (offset == kWriteLock && !lock) write_.phase = WritePhase::kNone;
   return true;
 }

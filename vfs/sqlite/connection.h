@@ -31,21 +31,25 @@
 #include "codec/base/clock.h"
 #include "vfs/access/node_access.h"
 #include "vfs/commit/outcomes.h"
-#include "vfs/database/deferred.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/pages/frame_list.h"
-#include "vfs/pages/wal_index.h"
 #include "vfs/sqlite/lock_client.h"
 #include "vfs/sqlite/sqlite_handle.h"
+#include "vfs/sqlite/wal_view.h"
 
 namespace dqlite::vfs {
+
+// Frame numbers in the private wal-index begin again from 1 when this many frames are in the file. The numbers have 32
+// bits, and each 4096 of them take another region of memory [V-D2].
+constexpr uint64_t kRenumberAfter = 32768;
 
 struct ConnectionOptions {
   int timeout_ms = 5000;               // time-out of COMMIT, of founding a cluster, and of catching up
   uint32_t page_size = 0;              // wanted for a database without pages; 0: SQLite chooses
   bool linearizable = false;           // a transaction sees all that was committed anywhere before it began
   uint64_t max_transaction_mb = 4096;  // limit for the pages that a transaction changes in this database
+  uint64_t renumber_after = kRenumberAfter;
 };
 
 class Connection {
@@ -65,8 +69,10 @@ class Connection {
 
   // --- the main file: xFetch, xUnfetch (connection_fetch.cc) ---
   // Returns a page that SQLite may read in place until `unfetch`. Null: it has to use `read`.
-  const void* fetch(sqlite3_int64 offset, int amount);
-  void unfetch(const void* page);
+  const void* fetch(sqlite3_int64 offset, int amount) {
+    return write_.phase == WritePhase::kNone ? view_.fetch(offset, amount) : nullptr;
+  }
+  void unfetch(const void* page) { view_.unfetch(page); }
 
   // --- shared memory: xShmMap, xShmLock, xShmUnmap ---
   int shm_map(int region, int size, int extend, void volatile** out);
@@ -76,10 +82,6 @@ class Connection {
   // --- the WAL: xRead, xWrite ---
   int wal_read(void* out, int amount, sqlite3_int64 offset);
   int wal_write(const void* data, int amount, sqlite3_int64 offset);
-
-  // Frame numbers in the private wal-index begin again from 1 when this many of them are in the file. They
-  // have 32 bits, and each 4096 take another region of memory [V-D2]. Tests lower it.
-  static std::atomic<uint64_t> renumber_after;
 
   // Called once, when a handle has been opened with this connection as its main database, and before anything
   // else reads it. With a shared cache `handle()` may be another one, which another thread uses.
@@ -104,7 +106,7 @@ class Connection {
   [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
 
   // --- for positions and outcomes (connection_commit.cc) ---
-  [[nodiscard]] bool has_snapshot() const { return read_held_; }
+  [[nodiscard]] bool has_snapshot() const { return view_.has_read_lock(); }
   [[nodiscard]] bool is_writing() const { return write_.phase == WritePhase::kOpen; }
   // Returns a committed log index at or above all that this connection has committed or read.
   [[nodiscard]] uint64_t position();
@@ -143,30 +145,9 @@ class Connection {
     uint32_t truncate = 0;
   };
 
-  // The state that the private wal-index shows to SQLite, and what SQLite's page cache may hold of it.
-  struct ShownState {
-    DatabaseView view;        // the state that the wal-index header describes
-    uint64_t offset = 0;      // a frame's number in the wal-index is its sequence - offset
-    uint64_t indexed = 0;     // frames up to this sequence are in the wal-index
-    uint32_t last_frame = 0;  // mxFrame of this state; a transaction's own frames follow
-    uint32_t change = 0;      // newest iChange in a header
-    uint32_t salt = 0;        // raised when frame numbers begin again, so that no header comes back [B11]
-    // The wal-index or SQLite's cache may have pages that were never committed: the next snapshot builds the
-    // index anew, and SQLite drops its cache.
-    bool must_rebuild = false;
-    bool has_moved = false;       // the last read lock changed the header: a second attempt follows [V-B5]
-    bool is_lost = false;         // the snapshot could not follow its own COMMIT: no more pages can be read
-    bool drops_cache = false;     // the next header is another one, even for the same state
-    bool has_own_frames = false;  // above `indexed`, the wal-index has frames of a finished transaction
-    PageSet cached_pages;         // those that SQLite may have in its cache
-    // The newest frame in SQLite's cache that was not committed when SQLite read it; 0: none.
-    uint64_t cached_uncommitted = 0;
-  };
-
   // One write transaction, from SQLite's WRITE lock until COMMIT returns.
   struct WriteState {
     WritePhase phase = WritePhase::kNone;
-    WalIndexHeader header_before{};
     WriteGrant grant{};
     // Set if the transaction writes on an older snapshot: the state on which COMMIT puts its pages.
     std::optional<DatabaseView> tip{};
@@ -187,8 +168,7 @@ class Connection {
   // SQLite's CHECKPOINT lock, and the request for which SQLite took it.
   struct CheckpointState {
     bool is_locked = false;
-    bool is_done = false;  // the cluster has done a checkpoint for this request
-    WalIndexHeader header_before{};
+    bool is_done = false;         // the cluster has done a checkpoint for this request
     bool follows_commit = false;  // no snapshot since the last COMMIT: a request is SQLite's automatic one
   };
 
@@ -212,11 +192,8 @@ class Connection {
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] uint32_t page_size() const;
   int pragma(char** arguments);
-  int read_page(const DatabaseView& view, std::span<uint8_t> out, sqlite3_int64 offset, size_t& done);
-  int read_file(const DatabaseView& view, uint32_t page_number, size_t within, std::span<uint8_t> out);
 
   // connection_fetch.cc
-  static void allow_fetch(sqlite3* new_handle);
 
   // connection_fork.cc
   void leak_inherited();
@@ -225,22 +202,9 @@ class Connection {
   int lock_read();
   int move_snapshot();
   int unlock_read();
-  bool show(const DatabaseView& view);
-  bool shows(const DatabaseView& view) const;
-  void grant_read(const DatabaseView& view);
-  bool show_same();
-  void end_snapshot();
-  [[nodiscard]] bool is_renumbering_due(const DatabaseView& view) const;
-  // True if SQLite asks for the same read lock again, since the header has changed [V-B5].
-  [[nodiscard]] bool is_second_attempt() const { return shown_.has_moved && !shown_.must_rebuild; }
   void follow_node();
   void wait_caught_up();
   int wait_newest();
-  void wait_for_base();
-  // Number of a frame in the private wal-index.
-  [[nodiscard]] uint32_t private_number(uint64_t sequence) const {
-    return static_cast<uint32_t>(sequence - shown_.offset);
-  }
 
   // connection_joining.cc: a node that joins a cluster and has no data yet
   int look_without_state();
@@ -252,21 +216,17 @@ class Connection {
   void note_schema_was_read();
 
   // connection_deferred.cc: transactions that read first and write later
-  void wait_for_frame(uint64_t sequence);
   int write_after_reading(LockClient::Attempt& attempt);
   int refuse_conflict();
   [[nodiscard]] bool is_as_shown() const;
   [[nodiscard]] bool reads_older_state_elsewhere() const;
   bool upgrade_snapshot(std::optional<DatabaseView>& tip);
   bool may_stay_on_snapshot();
-  Bytes page1_as_shown();
   [[nodiscard]] bool follows_foreign_database() const;
   [[nodiscard]] bool has_read_changed_pages();
   int validate_changes();
   int validate_without_changes();
   int refuse_commit();
-  int read_by_number(uint32_t page_number, size_t within, std::span<uint8_t> out);
-  int read_whole_by_number(uint32_t page_number, std::span<uint8_t> page);
 
   // connection_write.cc: the write turn, the WAL file, checkpoints
   int lock_write();
@@ -274,14 +234,12 @@ class Connection {
   void begin_writing(WriteGrant grant);
   int unlock_write();
   [[nodiscard]] bool is_sealed() const;
-  [[nodiscard]] uint32_t sealed_frames() const;
   void abandon();
   void take_back();
   void touch_lease() const;
-  int read_frame(const PageImage& frame, std::span<uint8_t> out);
-  int fail_lost_frame();
   int write_to_wal(const void* data, int amount, sqlite3_int64 offset);
   int result_of_write(const Status& status);
+  int read_own_frame(const WalPosition& at, std::span<uint8_t> out);
   int lock_checkpoint();
   int checkpoint_now();
   int unlock_checkpoint();
@@ -309,7 +267,6 @@ class Connection {
   int confirm_leadership();
   CommitPart commit_part(std::vector<PageImage> frames);
   void committed(const CommitMark& mark);
-  int fail_commit(const Status& status);
 
   DatabaseAccess access_;
   std::atomic<bool> is_inherited_{false};
@@ -317,13 +274,9 @@ class Connection {
   SqliteHandle handle_;
   std::atomic<std::thread::id> last_thread_;  // that took or released a lock
 
-  WalIndex index_;
-  bool is_mapped_ = false;  // SQLite has mapped the wal-index
-  ShownState shown_;
+  WalView view_;
   SchemaState schema_;
-  bool read_held_ = false;           // SQLite holds a read lock
-  Deferred deferred_;                // how pages are read in this snapshot
-  std::vector<SharedPage> fetched_;  // pages that SQLite reads in place
+  bool has_conflict_ = false;  // a write on this snapshot was refused for a conflict
   LockClient lock_;
   WriteState write_;
   FrameList pending_;               // frames of the open write transaction

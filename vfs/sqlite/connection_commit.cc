@@ -37,50 +37,11 @@ bool uses_wal(sqlite3* handle, const char* schema) {
 
 // Returns this database's part of the COMMIT, with the permit.
 CommitPart Connection::commit_part(std::vector<PageImage> frames) {
-  const DatabaseView& base = write_.tip ? *write_.tip : shown_.view;
+  const DatabaseView& base = write_.tip ? *write_.tip : view_.snapshot();
   const uint32_t page_count = write_.tip ? base.mark.page_count : write_.sealed_page_count;
   return {access_.write,
           {write_.grant.term, std::move(write_.grant.lease)},
           {nullptr, &lock_, base, std::move(frames), page_count}};
-}
-
-// Moves the snapshot to `mark`, the state that this transaction has made. The wal-index stays as SQLite wrote
-// it, or SQLite would drop its cache [V-D7].
-void Connection::committed(const CommitMark& mark) {
-  WalIndexHeader header = index_.header();
-  uint64_t expected = shown_.view.mark.sequence + write_.proposed_frames + pending_.size();
-  committed_index_ = mark.index;
-  pending_.clear();
-  write_.proposed_frames = 0;
-  shown_.change = std::max(shown_.change, header.change);
-  if (write_.tip) {
-    // SQLite knows another size than `mark` has. No statement of this handle reads on (`validate_changes`),
-    // but with a shared cache one of another handle may, and gets an error [P15].
-    shown_.is_lost = shown_.has_own_frames = true;
-    return;
-  }
-  const std::optional<DatabaseView> now =
-      mark.sequence != 0 ? access_.state->committed_by(mark) : std::nullopt;
-  if (!now) {
-    shown_.is_lost = shown_.must_rebuild = true;
-    return;
-  }
-  // An entry that came from the leader has its pages in another order, even if it has as many [G50].
-  if (shown_.has_own_frames || mark.proposal == 0 || mark.sequence != expected ||
-      header.max_frame != private_number(expected)) {
-    // SQLite has added its frames to the wal-index under other numbers than the database has for them. The
-    // next snapshot removes them. A statement that reads on until then gets its pages by page number [P9].
-    shown_.has_own_frames = true;
-    deferred_.by_number_until = mark.sequence;
-  } else {
-    shown_.indexed = mark.sequence;
-  }
-  shown_.last_frame = header.max_frame;
-  shown_.view.mark = mark;
-  shown_.view.committed = mark.sequence;
-  shown_.cached_uncommitted = 0;  // all that it stands on is committed as well
-  shown_.view.database = now->database;
-  shown_.view.page_size = now->page_size;
 }
 
 // Commits the changes of all connections in `group` as one log entry, so that all take effect or none [B14].
@@ -95,7 +56,7 @@ int Connection::commit_group(const std::vector<Connection*>& group, const std::v
   } else {
     for (Connection* sibling : group) sibling->lock_.release();
   }
-  int rc = status ? SQLITE_OK : fail_commit(status);
+  int rc = status ? SQLITE_OK : handle_.fail_commit(status);
   for (size_t i = 0; i < group.size(); i++) {
     Connection* sibling = group[i];
     sibling->write_.grant.lease.reset();
@@ -107,7 +68,7 @@ int Connection::commit_group(const std::vector<Connection*>& group, const std::v
       sibling->take_back();
       sibling->pending_.clear();
       sibling->write_.proposed_frames = 0;
-      sibling->shown_.must_rebuild = true;
+      sibling->view_.invalidate();
     }
     sibling->write_.phase =
         sibling->write_.phase == WritePhase::kOpen ? WritePhase::kCommitted : WritePhase::kNone;
@@ -123,8 +84,9 @@ Status Connection::propose_group(const std::vector<Connection*>& group,
                                  const std::vector<Connection*>& unchanged, std::vector<CommitPart>& parts) {
   Status status;
   for (Connection* sibling : group) {
-    if (sibling->sealed_frames() != sibling->pending_.size() || sibling->write_.sealed_page_count == 0) {
-      status = {Code::kNotCommitted, "SQLite committed " + std::to_string(sibling->sealed_frames()) +
+    if (sibling->view_.sealed_frames() != sibling->pending_.size() ||
+        sibling->write_.sealed_page_count == 0) {
+      status = {Code::kNotCommitted, "SQLite committed " + std::to_string(sibling->view_.sealed_frames()) +
                                          " frames and wrote " + std::to_string(sibling->pending_.size()) +
                                          ": nothing was proposed"};
       break;
@@ -218,10 +180,9 @@ void Connection::commit_transaction() {
 // only on the databases that it changes, so it could be committed although such a proposal is refused.
 Status Connection::wait_for_what_was_read(const std::vector<Connection*>& group) {
   for (Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (!sibling->read_held_ || sibling->deferred_.only_committed || !sibling->shown_.view.mark.is_proposed())
-      continue;
+    if (!sibling->view_.has_read_lock()) continue;
     if (std::find(group.begin(), group.end(), sibling) != group.end()) continue;
-    if (sibling->access_.state->wait_committed(deadline())) continue;
+    if (sibling->view_.wait_until_committed()) continue;
     return {Code::kNotCommitted, "what the transaction read of " + sibling->access_.write->name() +
                                      " was not committed, or not in time: so neither was the transaction"};
   }
@@ -244,7 +205,7 @@ std::vector<Connection*> Connection::writing_connections() {
 int Connection::confirm_leadership() {
   CommitPart part = commit_part({});
   Status status = access_.node->commit({&part, 1}, {options_.timeout_ms});
-  if (status && shown_.view.mark.is_proposed() && !access_.state->wait_committed(deadline())) {
+  if (status && view_.snapshot().mark.is_proposed() && !access_.state->wait_committed(deadline())) {
     status = {Code::kNotCommitted, "what it stood on is not committed"};
   }
   if (status) return SQLITE_OK;
@@ -253,31 +214,6 @@ int Connection::confirm_leadership() {
       "the transaction changed nothing, but the leader could not confirm that it leads, so what was "
       "read may be old: " +
           status.message());
-}
-
-int Connection::fail_commit(const Status& status) {
-  // COMMIT may fail only with SQLITE_IOERR, SQLITE_FULL or their extended codes. After plain SQLITE_BUSY
-  // SQLite keeps the transaction, and the next COMMIT returns OK without having asked the cluster [A11,
-  // V-A6].
-  int code = SQLITE_IOERR;
-  switch (status.code()) {
-    case Code::kFull:
-      code = SQLITE_FULL;
-      break;
-    case Code::kUnknown:
-      code = kLeadershipLost;
-      break;
-    case Code::kNotCommitted:
-      code = kNotCommitted;
-      break;
-    case Code::kPoisoned:
-      code = kNodeFailed;
-      break;
-    default:
-      code = SQLITE_IOERR_READ;
-      break;
-  }
-  return handle_.fail(code, status.message());
 }
 
 // --- beside databases of other VFSes ---
@@ -370,8 +306,8 @@ int Connection::commit_in_phase_one() {
   write_.early_mark = part.after;
   write_.is_early = true;
   if (status) return SQLITE_OK;
-  shown_.must_rebuild = true;
-  return fail_commit(status);
+  view_.invalidate();
+  return handle_.fail_commit(status);
 }
 
 }  // namespace dqlite::vfs

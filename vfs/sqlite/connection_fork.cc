@@ -16,7 +16,7 @@ void Connection::reset_thread_after_fork() {
 }
 
 Status Connection::check_reopen() const {
-  if (!read_held_ && write_.phase == WritePhase::kNone) return Status::ok();
+  if (!view_.has_read_lock() && write_.phase == WritePhase::kNone) return Status::ok();
   if (write_.phase == WritePhase::kNone && !write_.was_locked && !handle_.has_explicit_transaction()) {
     return {Code::kRefused,
             "a statement of this connection was begun before fork() and is the parent's: reset it, or close "
@@ -29,7 +29,7 @@ Status Connection::check_reopen() const {
 // Empties the pointers to the parent's objects without running a destructor.
 void Connection::leak_inherited() {
   std::construct_at(&access_.state);
-  std::construct_at(&shown_.view.file);
+  view_.leak_inherited();
   std::construct_at(&write_.grant.lease);
 }
 
@@ -38,10 +38,7 @@ void Connection::reopen(DatabaseAccess access) {
   access_ = std::move(access);
   lock_.reset();
   write_ = {};
-  deferred_ = {};
   pending_.clear();
-  shown_.has_moved = false;
-  shown_.must_rebuild = true;
   is_inherited_ = false;
 }
 

@@ -49,7 +49,10 @@ bool Connection::awaits_state() const {
 // still count if this node founds a cluster after all. This call takes that look, before a backup does it and
 // copies the empty database.
 void Connection::opened(sqlite3* new_handle) {
-  allow_fetch(new_handle);
+  // SQLite calls xFetch only if `mmap_size` is not 0 (pager.c, pagerFixMaplimit); the size itself has no effect. The
+  // empty statement clears the error of a SQLite without this PRAGMA, which would fail the open.
+  if (sqlite3_exec(new_handle, "PRAGMA main.mmap_size = 1", nullptr, nullptr, nullptr) != SQLITE_OK)
+    sqlite3_exec(new_handle, "", nullptr, nullptr, nullptr);
   if (!awaits_state()) return;
   sqlite3_table_column_metadata(new_handle, "main", "sqlite_schema", nullptr, nullptr, nullptr, nullptr,
                                 nullptr, nullptr);
@@ -57,7 +60,7 @@ void Connection::opened(sqlite3* new_handle) {
 
 // Called when SQLite takes a read lock. SQLITE_OK: SQLite may read.
 int Connection::look_without_state() {
-  if (is_second_attempt()) return SQLITE_OK;
+  if (view_.is_second_attempt()) return SQLITE_OK;
   if (!awaits_state()) {
     show_schema(0);
     return SQLITE_OK;
@@ -105,7 +108,7 @@ int Connection::refuse_without_state() {
 void Connection::show_schema(uint32_t cookie) {
   if (schema_.cookie == cookie) return;
   schema_.cookie = cookie;
-  shown_.must_rebuild = true;
+  view_.invalidate();
 }
 
 // Answers a read of the file: page 1 is that of an empty database, and other pages are errors.

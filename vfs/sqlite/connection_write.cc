@@ -14,13 +14,6 @@
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::vfs {
-namespace {
-
-constexpr size_t kWalHeaderBytes = 32;
-constexpr size_t kFrameHeaderBytes = 24;
-
-}  // namespace
-
 // --- the write turn ---
 
 void Connection::touch_lease() const {
@@ -50,8 +43,7 @@ int Connection::acquire_write() {
   if (!attempt.grant && attempt.grant.status().code() != Code::kTimeout)
     return lock_.refuse(attempt.grant.status());
   if (has_read) return write_after_reading(attempt);
-  if (!attempt.grant || shown_.must_rebuild || schema_.cookie != 0 ||
-      !access_.state->is_tip(shown_.view.mark))
+  if (!attempt.grant || !view_.is_valid() || schema_.cookie != 0 || !view_.is_tip())
     return lock_.refuse_statement(attempt);
   begin_writing(std::move(*attempt.grant));
   return SQLITE_OK;
@@ -59,25 +51,16 @@ int Connection::acquire_write() {
 
 void Connection::begin_writing(WriteGrant grant) {
   lock_.begin_write(grant);
-  deferred_.only_committed = false;
-  write_ = {.phase = WritePhase::kOpen,
-            .header_before = index_.header(),
-            .grant = std::move(grant),
-            .was_locked = true};
+  write_ = {.phase = WritePhase::kOpen, .grant = std::move(grant), .was_locked = true};
   pending_.clear();
-  access_.state->begin_writing();
+  view_.begin_write();
 }
 
 // True if SQLite has decided to commit. It shows that by moving mxFrame in the header past the frames of the
 // transaction (wal.c, walIndexWriteHdr) [V-A5].
 bool Connection::is_sealed() const {
   if (write_.phase != WritePhase::kOpen && write_.phase != WritePhase::kSealed) return false;
-  return sealed_frames() != 0;
-}
-
-// Number of frames that SQLite has committed in this transaction.
-uint32_t Connection::sealed_frames() const {
-  return index_.header().max_frame - shown_.last_frame;
+  return view_.sealed_frames() != 0;
 }
 
 // Called after SQLite has committed or rolled back. A sealed transaction keeps the write turn until
@@ -102,13 +85,12 @@ int Connection::unlock_write() {
 // rollback then drops the pages of all frames after mxFrame from its cache (wal.c, sqlite3WalUndo).
 void Connection::take_back() {
   if (write_.phase != WritePhase::kOpen || !is_sealed()) return;
-  index_.show(write_.header_before);
-  shown_.must_rebuild = true;
+  view_.unseal();
 }
 
 // Ends a transaction that was not proposed, and passes the write turn on.
 void Connection::abandon() {
-  if (!pending_.empty() || write_.proposed_frames != 0 || write_.is_early) shown_.has_own_frames = true;
+  if (!pending_.empty() || write_.proposed_frames != 0 || write_.is_early) view_.discard_own_frames();
   pending_.clear();
   write_.proposed_frames = 0;
   write_.is_early = false;
@@ -118,79 +100,43 @@ void Connection::abandon() {
   } else {
     lock_.release();
   }
-  wait_for_base();
+  view_.wait_until_committed();
   // A borrowed turn is kept for a moment: if this is a COMMIT without changes, it is confirmed under it.
   if (write_.grant.lease != nullptr) write_.grant.lease->finish();
 }
 
 // --- the WAL file ---
 
-// Reads a frame, or a part of it. Frames up to `shown_.last_frame` are the database's, and those after it are
-// in `pending_`.
+// Reads a frame, or a part of it. The snapshot has the frames up to its last one, and the transaction has the others.
 int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
-  auto* bytes = static_cast<uint8_t*>(out);
-  auto size = static_cast<size_t>(amount);
-  std::memset(bytes, 0, size);
+  const std::span<uint8_t> bytes(static_cast<uint8_t*>(out), static_cast<size_t>(amount));
+  std::memset(out, 0, bytes.size());
   if (offset < static_cast<sqlite3_int64>(kWalHeaderBytes)) return SQLITE_OK;
-  uint32_t page = page_size();
-  auto position = static_cast<uint64_t>(offset) - kWalHeaderBytes;
-  uint64_t number = position / (page + kFrameHeaderBytes) + 1;
-  size_t within = position % (page + kFrameHeaderBytes);
+  const WalPosition at(offset, page_size());
   // To compute checksums anew, SQLite first reads the checksum of the frame before the transaction's first
   // (wal.c, walRewriteChecksums). That frame may be gone. SQLite gets zeros, since nobody checks the result
   // [V-D3].
-  if (within < kFrameHeaderBytes && size < page) return SQLITE_OK;
-  if (shown_.is_lost) return fail_lost_frame();
+  if (at.within < kFrameHeaderBytes && bytes.size() < at.page_size) return SQLITE_OK;
+  if (view_.is_lost()) return view_.fail_lost_frame();
   touch_lease();
-  PageImage frame;
-  uint32_t truncate = 0;
-  if (number <= shown_.last_frame) {
-    const uint64_t sequence = number + shown_.offset;
-    if (deferred_.only_committed && deferred_.by_number_until == 0) wait_for_frame(sequence);
-    const uint32_t page_number = index_.page_number(static_cast<uint32_t>(number));
-    shown_.cached_pages.add(page_number);
-    if (deferred_.by_number_until != 0 && within == kFrameHeaderBytes && size <= page) {
-      return read_by_number(page_number, 0, {bytes, size});
-    }
-    if (sequence > shown_.view.committed)
-      shown_.cached_uncommitted = std::max(shown_.cached_uncommitted, sequence);
-    frame = access_.state->frame(sequence);
-  } else if (size_t slot = number - shown_.last_frame - 1; slot < pending_.size()) {
-    frame = pending_[slot];
-    if (slot + 1 == pending_.size()) truncate = write_.sealed_page_count;
-  }
-  if (frame.number == 0) return fail_lost_frame();
-  if (within == 0 && size == page + kFrameHeaderBytes) {
-    codec::put_big_endian(bytes, frame.number);
-    codec::put_big_endian(bytes + 4, truncate);
-    return read_frame(frame, {bytes + kFrameHeaderBytes, page});
-  }
-  if (within == kFrameHeaderBytes && size == page) return read_frame(frame, {bytes, page});
-  if (within < kFrameHeaderBytes || within - kFrameHeaderBytes + size > page) {
-    return handle_.fail(SQLITE_IOERR_READ,
-                        "a read of the WAL that no known SQLite makes: " + std::to_string(size) +
-                            " bytes at " + std::to_string(within) + " of a frame");
-  }
-  Bytes whole(page);
-  if (int rc = read_frame(frame, whole); rc != SQLITE_OK) return rc;
-  std::memcpy(bytes, whole.data() + (within - kFrameHeaderBytes), size);
-  return SQLITE_OK;
+  if (at.frame > view_.last_frame()) return read_own_frame(at, bytes);
+  if (view_.must_wait_for(at.frame))
+    lock_.exclude_from_think_time(view_.wait_for_frame(at.frame, [this] { lock_.renew(); }));  // [P5]
+  return view_.read_wal(at, bytes);
 }
 
-// Says why a frame of the snapshot is gone: it was withdrawn, or the whole copy replaced.
-int Connection::fail_lost_frame() {
-  if (shown_.view.mark.is_proposed() && !shown_.is_lost) return fail_commit(base_is_lost());
-  return handle_.fail(
-      kSnapshotLost,
-      "what was read of " + access_.write->name() +
-          " is gone: the copy was replaced by a newer one, or the process that ran the node has ended; read again");
+int Connection::read_own_frame(const WalPosition& at, std::span<uint8_t> out) {
+  const size_t slot = at.frame - view_.last_frame() - 1;
+  if (slot >= pending_.size()) return view_.fail_lost_frame();
+  return view_.copy_frame(pending_[slot], slot + 1 == pending_.size() ? write_.sealed_page_count : 0, at,
+                          out);
 }
 
-int Connection::read_frame(const PageImage& frame, std::span<uint8_t> out) {
-  Status status = frame.read(out);
-  if (status) return SQLITE_OK;
-  if (status.code() == Code::kCorrupt) access_.state->suspect_disk();
-  return handle_.fail(SQLITE_IOERR_READ, status.message());
+void Connection::committed(const CommitMark& mark) {
+  const size_t frames = std::exchange(write_.proposed_frames, 0) + pending_.size();
+  committed_index_ = mark.index;
+  pending_.clear();
+  view_.committed(mark, frames, write_.tip.has_value());
 }
 
 // Keeps what SQLite writes to the WAL. A new frame comes as two writes, its header and its page (wal.c,
@@ -222,10 +168,10 @@ int Connection::write_to_wal(const void* data, int amount, sqlite3_int64 offset)
   auto position = static_cast<uint64_t>(offset) - kWalHeaderBytes;
   auto number = static_cast<uint32_t>(position / (page + kFrameHeaderBytes) + 1);
   size_t within = position % (page + kFrameHeaderBytes);
-  if (write_.phase != WritePhase::kOpen || number <= shown_.last_frame) {
+  if (write_.phase != WritePhase::kOpen || number <= view_.last_frame()) {
     return handle_.fail(SQLITE_IOERR_WRITE, "a write to the WAL outside a write transaction");
   }
-  size_t slot = number - shown_.last_frame - 1;
+  size_t slot = number - view_.last_frame() - 1;
   if (within == 0 && size == kFrameHeaderBytes) {
     // Only the next write tells whether this is a new frame, whose page follows, or a header with new
     // checksums.
@@ -242,7 +188,7 @@ int Connection::write_to_wal(const void* data, int amount, sqlite3_int64 offset)
   if (is_again && slot == pending_.size())
     return handle_.fail(SQLITE_IOERR_WRITE, "page data without a frame header");
   const uint32_t page_number = is_again ? pending_[slot].number : write_.open_header.page_number;
-  shown_.cached_pages.add(page_number);
+  view_.note_written(page_number);
   if (page_number == 1) codec::make_canonical_page1(image);
   // The page has changed again after SQLite wrote it early, since its cache was full.
   if (is_again) return result_of_write(pending_.replace(slot, std::move(image)));
@@ -282,9 +228,7 @@ int Connection::lock_checkpoint() {
     if (int rc = checkpoint_now(); rc != SQLITE_OK) return rc;
   }
   checkpoint_.is_locked = true;
-  checkpoint_.header_before = index_.header();
-  // SQLite must not copy frames itself, so its wal-index says that all of them are in the file.
-  index_.set_backfill(checkpoint_.header_before.max_frame);
+  view_.begin_checkpoint();
   return SQLITE_OK;
 }
 
@@ -299,12 +243,7 @@ int Connection::checkpoint_now() {
 }
 
 int Connection::unlock_checkpoint() {
-  if (!checkpoint_.is_locked) return SQLITE_OK;
-  checkpoint_.is_locked = false;
-  WalIndexHeader header = index_.header();
-  // SQLite may have restarted the WAL in its wal-index (walRestartHdr).
-  if (std::memcmp(&header, &checkpoint_.header_before, sizeof(header)) != 0) shown_.must_rebuild = true;
-  index_.set_backfill(private_number(shown_.view.backfill));
+  if (std::exchange(checkpoint_.is_locked, false)) view_.end_checkpoint();
   return SQLITE_OK;
 }
 

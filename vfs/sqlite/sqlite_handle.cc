@@ -92,6 +92,23 @@ int SqliteHandle::fail(int code, const std::string& message) {
   return code;
 }
 
+// COMMIT may fail only with SQLITE_IOERR, SQLITE_FULL or their extended codes. After plain SQLITE_BUSY SQLite keeps
+// the transaction, and the next COMMIT returns OK without having asked the cluster [A11, V-A6].
+int SqliteHandle::fail_commit(const Status& status) {
+  switch (status.code()) {
+    case Code::kFull:
+      return fail(SQLITE_FULL, status.message());
+    case Code::kUnknown:
+      return fail(kLeadershipLost, status.message());
+    case Code::kNotCommitted:
+      return fail(kNotCommitted, status.message());
+    case Code::kPoisoned:
+      return fail(kNodeFailed, status.message());
+    default:
+      return fail(SQLITE_IOERR_READ, status.message());
+  }
+}
+
 int SqliteHandle::busy(const std::string& database) {
   if (std::exchange(has_failed_, false))
     report_error(get(), SQLITE_BUSY, "another transaction writes to " + database);

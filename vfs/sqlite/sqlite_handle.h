@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "codec/base/status.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {
@@ -57,6 +58,8 @@ class SqliteHandle {
 
   // Keeps `message` for dqlite_last_error(), and returns `code`.
   int fail(int code, const std::string& message);
+  // The same for a transaction that is not committed, with a code that makes SQLite roll it back.
+  int fail_commit(const Status& status);
   // Returns SQLITE_BUSY for an ordinary wait. That is no error, and gets a message only to replace a stale one.
   int busy(const std::string& database);
 

@@ -298,6 +298,7 @@ Status open_main(const char* name, sqlite3_file* file, int flags) {
                                 " bytes: the size is chosen once, at creation"};
   }
   ConnectionOptions options{node->timeout_ms, request->page_size, request->linearizable};
+  options.renumber_after = node->renumber_after;
   if (request->max_transaction_mb) {
     options.max_transaction_mb = static_cast<uint64_t>(*request->max_transaction_mb);
   }

@@ -23,6 +23,7 @@ namespace dqlite::vfs {
 struct OpenedNode {
   NodeAccess* node = nullptr;
   int timeout_ms = 5000;
+  uint64_t renumber_after = kRenumberAfter;  // only tests change it
 };
 
 // Finds and starts nodes. The extension implements this (extension/process/node_registry.h). Any thread.

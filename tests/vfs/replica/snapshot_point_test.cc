@@ -171,9 +171,10 @@ TEST(SnapshotPoint, V_A2_a_snapshot_survives_a_database_that_shrinks_under_it) {
 }
 
 TEST(SnapshotPoint, V_D2_private_frame_numbers_start_again_before_they_overflow) {
-  uint64_t usual = Connection::renumber_after.exchange(300);
+  TestProvider::instance().set_renumber_after(300);
   Sql sql(*node);
   Sql reader(*node);
+  TestProvider::instance().set_renumber_after(kRenumberAfter);
   sql.run("CREATE TABLE t(x)");
   int frames = 0;
   int highest = 0;
@@ -187,7 +188,6 @@ TEST(SnapshotPoint, V_D2_private_frame_numbers_start_again_before_they_overflow)
     STRCMP_EQUAL("200000", reader.value("SELECT length(x) FROM t").c_str());
     node->checkpoint();
   }
-  Connection::renumber_after = usual;
   CHECK(restarts >= 3);
   CHECK(highest < 600);
   STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
