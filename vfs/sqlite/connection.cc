@@ -19,7 +19,7 @@ constexpr int kFirstReadLock = 3;
 
 constexpr uint32_t kDefaultPageSize = 4096;
 
-// Size of a database whose data the node has not got yet (connection_joining.cc): more than one page,
+// Size of a database whose data the node has not got yet (JoiningSchema): more than one page,
 // whatever their size.
 constexpr sqlite3_int64 kSizeWithoutState = 2 * codec::kMaxPageSize;
 
@@ -39,6 +39,7 @@ Connection::Connection(const sqlite3_file* file, DatabaseAccess access, const Co
       handle_(file),
       last_thread_(std::this_thread::get_id()),
       view_(access_, handle_, options_.timeout_ms, options_.renumber_after),
+      schema_(access_, handle_, view_, parts_of<JoiningSchema, &Connection::schema_>),
       lock_(access_, handle_, options_.timeout_ms, parts_of<LockClient, &Connection::lock_>),
       pending_(access_.node->frame_list()),
       request_(std::move(request)) {
@@ -52,6 +53,19 @@ Connection::~Connection() {
   } else {
     lock_.release();
   }
+}
+
+// SQLite's first check of the schema finds a database without pages, so that PRAGMA page_size and auto_vacuum still
+// count if a joining node founds a cluster after all. This call makes that check, before a backup does it and copies
+// the empty database (JoiningSchema).
+void Connection::opened(sqlite3* new_handle) {
+  // SQLite calls xFetch only if `mmap_size` is not 0 (pager.c, pagerFixMaplimit); the size itself has no effect. The
+  // empty statement clears the error of a SQLite without this PRAGMA, which would fail the open.
+  if (sqlite3_exec(new_handle, "PRAGMA main.mmap_size = 1", nullptr, nullptr, nullptr) != SQLITE_OK)
+    sqlite3_exec(new_handle, "", nullptr, nullptr, nullptr);
+  if (access_.state->has_state()) return;
+  sqlite3_table_column_metadata(new_handle, "main", "sqlite_schema", nullptr, nullptr, nullptr, nullptr,
+                                nullptr, nullptr);
 }
 
 // The end of an operation that begins now and may take the time-out of the URI.
@@ -75,7 +89,7 @@ int Connection::read(void* out, int amount, sqlite3_int64 offset) {
   const int rc = view_.read(bytes, offset, done);
   if (rc != SQLITE_OK || done == bytes.size()) return rc;
   std::fill(bytes.begin() + static_cast<ptrdiff_t>(done), bytes.end(), uint8_t{0});
-  if (schema_.cookie != 0 && view_.has_read_lock()) return read_without_state(bytes, offset);
+  if (schema_.shows_placeholder() && view_.has_read_lock()) return schema_.read_placeholder(bytes, offset);
   const uint32_t known = access_.state->committed().page_size;
   const uint32_t wanted = known != 0 ? known : options_.page_size;
   if (done == 0 && offset == 0 && wanted != 0 && amount >= 18) {
@@ -94,7 +108,7 @@ int Connection::file_size(sqlite3_int64* size) {
   } else {
     // Until SQLite has opened the WAL, an empty database has one page. If it had none, SQLite would delete
     // the WAL and choose a rollback journal (pager.c, pagerOpenWalIfPresent) [V-C2].
-    *size = schema_.cookie != 0 ? kSizeWithoutState : view_.is_mapped() ? 0 : page_size();
+    *size = schema_.shows_placeholder() ? kSizeWithoutState : view_.is_mapped() ? 0 : page_size();
   }
   return SQLITE_OK;
 }

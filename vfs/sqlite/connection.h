@@ -34,6 +34,7 @@
 #include "vfs/options/open_request.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/pages/frame_list.h"
+#include "vfs/sqlite/joining_schema.h"
 #include "vfs/sqlite/lock_client.h"
 #include "vfs/sqlite/sqlite_handle.h"
 #include "vfs/sqlite/wal_view.h"
@@ -172,17 +173,6 @@ class Connection {
     bool follows_commit = false;  // no snapshot since the last COMMIT: a request is SQLite's automatic one
   };
 
-  // What SQLite knows of the schema while the node has no data yet (connection_joining.cc).
-  enum class SchemaSeen : uint8_t {
-    kUnread,
-    kRead,
-    kChanged,  // SQLite has read one, and was then shown another
-  };
-  struct SchemaState {
-    SchemaSeen seen = SchemaSeen::kUnread;
-    uint32_t cookie = 0;  // schema version on page 1; 0: SQLite is shown the database as it is
-  };
-
   // Private methods are explained at their definitions, in the file that stands above their group.
 
   // connection.cc
@@ -205,15 +195,6 @@ class Connection {
   void follow_node();
   void wait_caught_up();
   int wait_newest();
-
-  // connection_joining.cc: a node that joins a cluster and has no data yet
-  int look_without_state();
-  [[nodiscard]] bool awaits_state() const;
-  int refuse_without_state();
-  int wait_for_state();
-  int read_without_state(std::span<uint8_t> out, sqlite3_int64 offset);
-  void show_schema(uint32_t cookie);
-  void note_schema_was_read();
 
   // connection_deferred.cc: transactions that read first and write later
   int write_after_reading(LockClient::Attempt& attempt);
@@ -275,7 +256,7 @@ class Connection {
   std::atomic<std::thread::id> last_thread_;  // that took or released a lock
 
   WalView view_;
-  SchemaState schema_;
+  JoiningSchema schema_;
   bool has_conflict_ = false;  // a write on this snapshot was refused for a conflict
   LockClient lock_;
   WriteState write_;

@@ -53,7 +53,7 @@ int Connection::refuse_conflict() {
 
 // True if SQLite reads exactly the state of the snapshot.
 bool Connection::is_as_shown() const {
-  return view_.is_exact() && schema_.cookie == 0;
+  return view_.is_exact() && !schema_.shows_placeholder();
 }
 
 // True if the transaction only reads another replicated database, which was changed since. That snapshot

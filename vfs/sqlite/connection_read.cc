@@ -81,7 +81,7 @@ int Connection::move_snapshot() {
   }
   lock_.begin_snapshot();
   checkpoint_.follows_commit = false;
-  if (int rc = look_without_state(); rc != SQLITE_OK) return rc;
+  if (int rc = view_.is_second_attempt() ? SQLITE_OK : schema_.lock_read(); rc != SQLITE_OK) return rc;
   access_.node->app_threads().called();
   wait_caught_up();
   if (int rc = wait_newest(); rc != SQLITE_OK) return rc;
@@ -114,7 +114,7 @@ int Connection::unlock_read() {
   }
   lock_.end_snapshot();
   // After a changed header, SQLite releases the lock without having read anything.
-  if (!view_.header_has_changed()) note_schema_was_read();
+  if (!view_.header_has_changed()) schema_.unlock_read();
   if (!view_.header_has_changed() && !lock_.has_requested_write()) view_.wait_until_committed();
   view_.end();
   return SQLITE_OK;

@@ -43,7 +43,7 @@ int Connection::acquire_write() {
   if (!attempt.grant && attempt.grant.status().code() != Code::kTimeout)
     return lock_.refuse(attempt.grant.status());
   if (has_read) return write_after_reading(attempt);
-  if (!attempt.grant || !view_.is_valid() || schema_.cookie != 0 || !view_.is_tip())
+  if (!attempt.grant || !view_.is_valid() || schema_.shows_placeholder() || !view_.is_tip())
     return lock_.refuse_statement(attempt);
   begin_writing(std::move(*attempt.grant));
   return SQLITE_OK;

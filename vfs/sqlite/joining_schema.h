@@ -1,0 +1,60 @@
+// What a connection sees while its node joins a cluster and has no data yet. An empty database would be wrong, because
+// statements would fail with "no such table".
+//
+// A statement that reads is refused with SQLITE_BUSY, so that SQLite's busy handler waits for the data. But SQLite
+// calls no busy handler while it prepares a statement, and that fails first if the statement names a table. SQLite then
+// checks the schema three times, each with a read lock:
+//
+// - The first check reads the schema (prepare.c, sqlite3InitOne). It must succeed, because tables such as
+//   dqlite_status need it, too. It finds no tables.
+// - When a table is missing, SQLite checks whether the schema has changed (schemaIsValid). An error would count as
+//   "no", so SQLite is shown a *placeholder*: another schema version, also without tables.
+// - For the new version SQLite prepares the statement once more. This check waits in the busy handler for the data,
+//   and is refused if they do not arrive.
+//
+// The placeholder is page 1 of a database that claims to have more pages, and these cannot be read. So
+// sqlite3_backup_step, which also takes a read lock without a statement, copies nothing.
+//
+// Called on the connection's thread. Methods that return an int return an SQLite result code.
+#pragma once
+
+#include <span>
+
+#include "vfs/sqlite/wal_view.h"
+
+namespace dqlite::vfs {
+
+class JoiningSchema {
+ public:
+  JoiningSchema(const DatabaseAccess& access, SqliteHandle& handle, WalView& view,
+                PartsOf<JoiningSchema> schemas_of)
+      : access_(access), handle_(handle), view_(view), schemas_of_(schemas_of) {}
+
+  // Called when SQLite takes a read lock, except at its second attempt. Returns SQLITE_OK if SQLite may read.
+  int lock_read();
+  // Called when SQLite releases a read lock under which it has read.
+  void unlock_read();
+  [[nodiscard]] bool shows_placeholder() const { return cookie_ != 0; }
+  // Answers a read of the placeholder: page 1 is that of an empty database, and other pages are errors.
+  int read_placeholder(std::span<uint8_t> out, sqlite3_int64 offset);
+
+ private:
+  enum class Seen : uint8_t {
+    kUnread,
+    kRead,
+    kChanged,  // SQLite has read a schema, and was then shown another one
+  };
+
+  int wait_for_state();
+  int refuse();
+  void show_schema(uint32_t cookie);
+
+  const DatabaseAccess& access_;
+  SqliteHandle& handle_;
+  WalView& view_;
+  const PartsOf<JoiningSchema> schemas_of_;
+  Seen seen_ = Seen::kUnread;
+  uint32_t cookie_ = 0;  // the placeholder's schema version; 0 if SQLite is shown the database as it is
+};
+
+}  // namespace dqlite::vfs
