@@ -41,7 +41,7 @@ Connection::Connection(const sqlite3_file* file, DatabaseAccess access, const Co
       view_(access_, handle_, options_.timeout_ms, options_.renumber_after),
       schema_(access_, handle_, view_, parts_of<JoiningSchema, &Connection::schema_>),
       lock_(access_, handle_, options_.timeout_ms, parts_of<LockClient, &Connection::lock_>),
-      pending_(access_.node->frame_list()),
+      write_(access_, handle_, view_, lock_, options_.max_transaction_mb),
       request_(std::move(request)) {
   ConnectionRegistry::add(this);
 }
@@ -76,7 +76,7 @@ Deadline Connection::deadline() const {
 // The page size of the database; before its first page is written, the one that it will have.
 uint32_t Connection::page_size() const {
   if (view_.snapshot().page_size != 0) return view_.snapshot().page_size;
-  if (pending_page_size_ != 0) return pending_page_size_;
+  if (first_page_size_ != 0) return first_page_size_;
   uint32_t known = access_.state->committed().page_size;
   if (known != 0) return known;
   return options_.page_size != 0 ? options_.page_size : kDefaultPageSize;
@@ -85,7 +85,7 @@ uint32_t Connection::page_size() const {
 int Connection::read(void* out, int amount, sqlite3_int64 offset) {
   const std::span<uint8_t> bytes(static_cast<uint8_t*>(out), static_cast<size_t>(amount));
   size_t done = 0;
-  if (view_.has_read_lock()) touch_lease();
+  if (view_.has_read_lock()) write_.touch_lease();
   const int rc = view_.read(bytes, offset, done);
   if (rc != SQLITE_OK || done == bytes.size()) return rc;
   std::fill(bytes.begin() + static_cast<ptrdiff_t>(done), bytes.end(), uint8_t{0});
@@ -207,7 +207,11 @@ int Connection::shm_lock(int offset, int count, int flags) {
     // restores the wal-index.
     return lock && count > 1 && !checkpoint_.is_locked ? SQLITE_BUSY : SQLITE_OK;
   }
-  if (offset == kWriteLock && exclusive && count == 1) return lock ? lock_write() : unlock_write();
+  if (offset == kWriteLock && exclusive && count == 1) {
+    if (lock) return lock_write();
+    write_.unlock_write();
+    return SQLITE_OK;
+  }
   if (offset == kCheckpointLock && exclusive && count == 1)
     return lock ? lock_checkpoint() : unlock_checkpoint();
   // Refused: sqlite3_snapshot_open, which shares the checkpoint lock [V-D11], and WAL recovery.
@@ -218,9 +222,9 @@ int Connection::shm_lock(int offset, int count, int flags) {
 // another one [V-D8], and needs one to roll back.
 bool Connection::shm_lock_inherited(int offset, int flags) {
   const bool lock = (flags & SQLITE_SHM_LOCK) != 0;
-  if (lock && write_.phase != WritePhase::kOpen) return false;
+  if (lock && !write_.is_open()) return false;
   if (offset >= kFirstReadLock && (flags & SQLITE_SHM_SHARED) != 0) view_.set_read_lock(lock);
-  if (offset == kWriteLock && !lock) write_.phase = WritePhase::kNone;
+  if (offset == kWriteLock && !lock) write_.unlock_inherited();
   return true;
 }
 

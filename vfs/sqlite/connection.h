@@ -33,9 +33,9 @@
 #include "vfs/commit/outcomes.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/sqlite_api.h"
-#include "vfs/pages/frame_list.h"
 #include "vfs/sqlite/joining_schema.h"
 #include "vfs/sqlite/lock_client.h"
+#include "vfs/sqlite/pending_write.h"
 #include "vfs/sqlite/sqlite_handle.h"
 #include "vfs/sqlite/wal_view.h"
 
@@ -71,7 +71,7 @@ class Connection {
   // --- the main file: xFetch, xUnfetch (connection_fetch.cc) ---
   // Returns a page that SQLite may read in place until `unfetch`. Null: it has to use `read`.
   const void* fetch(sqlite3_int64 offset, int amount) {
-    return write_.phase == WritePhase::kNone ? view_.fetch(offset, amount) : nullptr;
+    return write_.is_idle() ? view_.fetch(offset, amount) : nullptr;
   }
   void unfetch(const void* page) { view_.unfetch(page); }
 
@@ -108,7 +108,7 @@ class Connection {
 
   // --- for positions and outcomes (connection_commit.cc) ---
   [[nodiscard]] bool has_snapshot() const { return view_.has_read_lock(); }
-  [[nodiscard]] bool is_writing() const { return write_.phase == WritePhase::kOpen; }
+  [[nodiscard]] bool is_writing() const { return write_.is_open(); }
   // Returns a committed log index at or above all that this connection has committed or read.
   [[nodiscard]] uint64_t position();
   // True after a write on the leader that this node did not show in time. `position` does not cover that.
@@ -116,7 +116,7 @@ class Connection {
   void set_lacks_own_write(bool lacks) { lacks_own_write_ = lacks; }
   // The name of the handle's write transaction on this node, if it has one. Naming it requires `is_writing`.
   [[nodiscard]] TransactionName transaction_name();
-  void name_transaction(const TransactionName& named) { write_.named = named; }
+  void name_transaction(const TransactionName& named) { write_.set_name(named); }
 
   // --- in a forked child (connection_fork.cc) ---
   // Called by the child's fork handler. Until `reopen`, locks may be released and the connection closed, and
@@ -133,39 +133,6 @@ class Connection {
   bool shm_lock_inherited(int offset, int flags);
 
  private:
-  enum class WritePhase : uint8_t {
-    kNone,
-    kOpen,       // SQLite holds WRITE
-    kSealed,     // SQLite has committed and released WRITE; COMMIT_PHASETWO or a rollback comes next
-    kCommitted,  // the outcome is known, but SQLite still holds WRITE
-  };
-  // A frame header that SQLite wrote. The page follows with the next xWrite.
-  struct FrameHeader {
-    uint32_t number = 0;  // 0: there is none
-    uint32_t page_number = 0;
-    uint32_t truncate = 0;
-  };
-
-  // One write transaction, from SQLite's WRITE lock until COMMIT returns.
-  struct WriteState {
-    WritePhase phase = WritePhase::kNone;
-    WriteGrant grant{};
-    // Set if the transaction writes on an older snapshot: the state on which COMMIT puts its pages.
-    std::optional<DatabaseView> tip{};
-    bool has_conflict = false;  // COMMIT was refused for that reason
-    bool was_locked = false;    // stays true after WRITE is released
-    // The outcome is known before COMMIT_PHASETWO: another database's call, or the deletion of the
-    // super-journal, has committed this database as well.
-    bool is_decided = false;
-    int result = SQLITE_OK;          // the outcome, if `is_decided`
-    size_t proposed_frames = 0;      // frames that were moved from `pending_` to the committer
-    uint32_t sealed_page_count = 0;  // size of the database in the commit frame; 0: there was no such frame
-    FrameHeader open_header{};
-    bool is_early = false;  // committed in phase one [V-A3]
-    CommitMark early_mark{};
-    TransactionName named{};
-  };
-
   // SQLite's CHECKPOINT lock, and the request for which SQLite took it.
   struct CheckpointState {
     bool is_locked = false;
@@ -212,15 +179,6 @@ class Connection {
   // connection_write.cc: the write turn, the WAL file, checkpoints
   int lock_write();
   int acquire_write();
-  void begin_writing(WriteGrant grant);
-  int unlock_write();
-  [[nodiscard]] bool is_sealed() const;
-  void abandon();
-  void take_back();
-  void touch_lease() const;
-  int write_to_wal(const void* data, int amount, sqlite3_int64 offset);
-  int result_of_write(const Status& status);
-  int read_own_frame(const WalPosition& at, std::span<uint8_t> out);
   int lock_checkpoint();
   int checkpoint_now();
   int unlock_checkpoint();
@@ -246,8 +204,6 @@ class Connection {
   Status commit_parts(std::span<CommitPart> parts, const TransactionName& named);
   int commit_in_phase_one();
   int confirm_leadership();
-  CommitPart commit_part(std::vector<PageImage> frames);
-  void committed(const CommitMark& mark);
 
   DatabaseAccess access_;
   std::atomic<bool> is_inherited_{false};
@@ -259,10 +215,8 @@ class Connection {
   JoiningSchema schema_;
   bool has_conflict_ = false;  // a write on this snapshot was refused for a conflict
   LockClient lock_;
-  WriteState write_;
-  FrameList pending_;               // frames of the open write transaction
-  uint32_t pending_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
-  uint64_t committed_index_ = 0;    // of the last COMMIT, which a follower may not have applied yet [G47]
+  PendingWrite write_;
+  uint32_t first_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
   bool lacks_own_write_ = false;
   CheckpointState checkpoint_;
   const OpenRequest request_;  // with which a forked child opens the database again

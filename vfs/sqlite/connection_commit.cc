@@ -35,15 +35,6 @@ bool uses_wal(sqlite3* handle, const char* schema) {
 
 }  // namespace
 
-// Returns this database's part of the COMMIT, with the permit.
-CommitPart Connection::commit_part(std::vector<PageImage> frames) {
-  const DatabaseView& base = write_.tip ? *write_.tip : view_.snapshot();
-  const uint32_t page_count = write_.tip ? base.mark.page_count : write_.sealed_page_count;
-  return {access_.write,
-          {write_.grant.term, std::move(write_.grant.lease)},
-          {nullptr, &lock_, base, std::move(frames), page_count}};
-}
-
 // Commits the changes of all connections in `group` as one log entry, so that all take effect or none [B14].
 // `unchanged`: connections that hold WRITE as well, but have written nothing. `precondition`: if it is an error,
 // nothing is proposed, and the commit fails with it.
@@ -57,24 +48,8 @@ int Connection::commit_group(const std::vector<Connection*>& group, const std::v
     for (Connection* sibling : group) sibling->lock_.release();
   }
   int rc = status ? SQLITE_OK : handle_.fail_commit(status);
-  for (size_t i = 0; i < group.size(); i++) {
-    Connection* sibling = group[i];
-    sibling->write_.grant.lease.reset();
-    if (status) {
-      sibling->committed(parts[i].after);
-    } else {
-      // SQLite's cache and wal-index have pages that were not committed. SQLite's rollback drops them; for
-      // the database whose COMMIT_PHASETWO fails, the next snapshot does.
-      sibling->take_back();
-      sibling->pending_.clear();
-      sibling->write_.proposed_frames = 0;
-      sibling->view_.invalidate();
-    }
-    sibling->write_.phase =
-        sibling->write_.phase == WritePhase::kOpen ? WritePhase::kCommitted : WritePhase::kNone;
-    sibling->write_.is_decided = true;
-    sibling->write_.result = rc;
-  }
+  for (size_t i = 0; i < group.size(); i++)
+    group[i]->write_.finish(rc, status ? parts[i].after : CommitMark());
   return rc;
 }
 
@@ -84,13 +59,7 @@ Status Connection::propose_group(const std::vector<Connection*>& group,
                                  const std::vector<Connection*>& unchanged, std::vector<CommitPart>& parts) {
   Status status;
   for (Connection* sibling : group) {
-    if (sibling->view_.sealed_frames() != sibling->pending_.size() ||
-        sibling->write_.sealed_page_count == 0) {
-      status = {Code::kNotCommitted, "SQLite committed " + std::to_string(sibling->view_.sealed_frames()) +
-                                         " frames and wrote " + std::to_string(sibling->pending_.size()) +
-                                         ": nothing was proposed"};
-      break;
-    }
+    if (status) status = sibling->write_.verify_frames();
   }
   if (!status) {
     for (Connection* sibling : group) sibling->lock_.release();
@@ -98,17 +67,16 @@ Status Connection::propose_group(const std::vector<Connection*>& group,
   }
   parts.reserve(group.size() + unchanged.size());
   // Any database may have the name. If this one is unchanged it is in neither list: it has released WRITE.
-  TransactionName named = write_.named;
+  TransactionName named = write_.name();
   for (Connection* sibling : group) {
-    if (sibling->write_.named.name != 0) named = sibling->write_.named;
-    sibling->write_.proposed_frames = sibling->pending_.size();
-    parts.push_back(sibling->commit_part(sibling->pending_.take()));
+    if (sibling->write_.name().name != 0) named = sibling->write_.name();
+    parts.push_back(sibling->write_.take_part());
   }
   // BEGIN IMMEDIATE takes WRITE on all attached databases. The next writer of an unchanged one need not wait
   // for this commit.
   for (Connection* sibling : unchanged) {
-    if (sibling->write_.named.name != 0) named = sibling->write_.named;
-    parts.push_back(sibling->commit_part({}));
+    if (sibling->write_.name().name != 0) named = sibling->write_.name();
+    parts.push_back(sibling->write_.part_with({}));
   }
   const AppThreads::Waiting waiting(access_.node->app_threads());
   return commit_parts(parts, named);
@@ -124,13 +92,13 @@ Status Connection::commit_parts(std::span<CommitPart> parts, const TransactionNa
 
 TransactionName Connection::transaction_name() {
   for (const Connection* sibling : writing_connections()) {
-    if (sibling->write_.named.name != 0) return sibling->write_.named;
+    if (sibling->write_.name().name != 0) return sibling->write_.name();
   }
   return {};
 }
 
 uint64_t Connection::position() {
-  return std::max(committed_index_, access_.state->committed().mark.index);
+  return std::max(write_.committed_index(), access_.state->committed().mark.index);
 }
 
 // Answers COMMIT_PHASETWO, which SQLite sends for one database after the other. The first call commits all of
@@ -138,11 +106,8 @@ uint64_t Connection::position() {
 int Connection::commit_phase_two() {
   access_.node->app_threads().called();
   checkpoint_.follows_commit = true;
-  if (!write_.is_decided) commit_transaction();
-  write_.is_decided = false;
-  write_.was_locked = false;
-  write_.is_early = false;
-  return write_.result;
+  if (!write_.outcome()) commit_transaction();
+  return write_.end_phase_two();
 }
 
 // Commits all databases of this node that the transaction has locked for writing. `write_.result` of each has
@@ -156,24 +121,22 @@ void Connection::commit_transaction() {
       precondition = {Code::kNotCommitted,
                       "this process took over the node while the transaction was open: do it again"};
     }
-    (sibling->is_sealed() ? group : unchanged).push_back(sibling);
+    (sibling->write_.is_sealed() ? group : unchanged).push_back(sibling);
   }
   int rc = SQLITE_OK;
   if (!group.empty()) {
     rc = commit_group(group, unchanged, precondition ? wait_for_what_was_read(group) : precondition);
     // The log entry also proves that this node led when it read these.
     for (Connection* sibling : unchanged) {
-      sibling->write_.is_decided = true;
-      sibling->write_.result = rc;
+      sibling->write_.set_outcome(rc);
     }
-  } else if (write_.was_locked && !write_.is_early) {
+  } else if (write_.was_locked() && !write_.is_committed_early()) {
     // A write transaction without changes needs no log entry. But what it read is true only if this node
     // still leads [A7].
     rc = validate_without_changes();
     if (rc == SQLITE_OK) rc = confirm_leadership();
   }
-  write_.is_decided = true;
-  write_.result = rc;
+  write_.set_outcome(rc);
 }
 
 // Waits until proposals that the transaction has read in other databases are committed. Its log entry stands
@@ -193,8 +156,10 @@ Status Connection::wait_for_what_was_read(const std::vector<Connection*>& group)
 std::vector<Connection*> Connection::writing_connections() {
   std::vector<Connection*> siblings;
   for (Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (sibling->access_.node->directory() != access_.node->directory() || sibling->write_.is_early) continue;
-    if (sibling->write_.phase == WritePhase::kOpen || sibling->write_.phase == WritePhase::kSealed)
+    if (sibling->access_.node->directory() != access_.node->directory() ||
+        sibling->write_.is_committed_early())
+      continue;
+    if (sibling->write_.is_open() || sibling->write_.phase() == PendingWrite::Phase::kSealed)
       siblings.push_back(sibling);
   }
   return siblings;
@@ -203,7 +168,7 @@ std::vector<Connection*> Connection::writing_connections() {
 // Ends a write transaction without changes: a majority has to confirm that this node leads, and what was read
 // has to be committed.
 int Connection::confirm_leadership() {
-  CommitPart part = commit_part({});
+  CommitPart part = write_.part_with({});
   Status status = access_.node->commit({&part, 1}, {options_.timeout_ms});
   if (status && view_.snapshot().mark.is_proposed() && !access_.state->wait_committed(deadline())) {
     status = {Code::kNotCommitted, "what it stood on is not committed"};
@@ -227,9 +192,9 @@ int Connection::super_journal_deleted(const char* name) {
   sqlite3* handle = super_journal.handle;
   super_journal = {};
   for (Connection* sibling : ConnectionRegistry::of(handle)) {
-    if (sibling->write_.phase != WritePhase::kOpen || sibling->write_.is_early) continue;
-    if (!sibling->write_.is_decided) sibling->commit_transaction();
-    if (sibling->write_.result != SQLITE_OK) return sibling->write_.result;
+    if (!sibling->write_.is_open() || sibling->write_.is_committed_early()) continue;
+    if (!sibling->write_.outcome()) sibling->commit_transaction();
+    if (sibling->write_.outcome() != SQLITE_OK) return *sibling->write_.outcome();
   }
   return SQLITE_OK;
 }
@@ -285,7 +250,7 @@ Connection::PlainDatabases Connection::plain_databases_written() const {
   bool is_after_ours = false;
   for (int i = 0; const char* schema = sqlite3_db_name(handle(), i); i++) {
     if (const Connection* ours = connection_of(handle(), schema)) {
-      is_after_ours |= ours->write_.phase != WritePhase::kNone;
+      is_after_ours |= !ours->write_.is_idle();
       continue;
     }
     if (sqlite3_txn_state(handle(), schema) != SQLITE_TXN_WRITE) continue;
@@ -301,13 +266,10 @@ Connection::PlainDatabases Connection::plain_databases_written() const {
 // Commits this database while SQLite still writes the last frame. No other replicated database takes part.
 int Connection::commit_in_phase_one() {
   // `pending_` keeps the frames, since SQLite may read some of them again (walRewriteChecksums).
-  CommitPart part = commit_part(pending_.frames());
-  const Status status = commit_parts({&part, 1}, write_.named);
-  write_.early_mark = part.after;
-  write_.is_early = true;
-  if (status) return SQLITE_OK;
-  view_.invalidate();
-  return handle_.fail_commit(status);
+  CommitPart part = write_.part_with(write_.frames());
+  const Status status = commit_parts({&part, 1}, write_.name());
+  write_.finish_early(status.is_ok(), part.after);
+  return status ? SQLITE_OK : handle_.fail_commit(status);
 }
 
 }  // namespace dqlite::vfs

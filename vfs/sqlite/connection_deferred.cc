@@ -35,11 +35,7 @@ int Connection::write_after_reading(LockClient::Attempt& attempt) {
   std::optional<DatabaseView> tip;
   const bool may_write = is_newest || (attempt.has_lock && upgrade_snapshot(tip));
   lock_.record_first_write(attempt, may_write);
-  if (may_write) {
-    begin_writing(std::move(*attempt.grant));
-    write_.tip = std::move(tip);
-    return SQLITE_OK;
-  }
+  if (may_write) return write_.begin(std::move(*attempt.grant), std::move(tip));
   has_conflict_ |= attempt.has_lock;
   lock_.queue_next_transaction();
   return attempt.has_lock ? refuse_conflict() : lock_.refuse_busy(attempt.grant.status());
@@ -61,8 +57,7 @@ bool Connection::is_as_shown() const {
 bool Connection::reads_older_state_elsewhere() const {
   const std::vector<Connection*> siblings = ConnectionRegistry::of(handle());
   return std::any_of(siblings.begin(), siblings.end(), [this](Connection* sibling) {
-    if (sibling == this || !sibling->view_.has_read_lock() || sibling->write_.phase != WritePhase::kNone)
-      return false;
+    if (sibling == this || !sibling->view_.has_read_lock() || !sibling->write_.is_idle()) return false;
     return !sibling->is_as_shown() || !sibling->view_.is_tip();
   });
 }
@@ -108,19 +103,18 @@ bool Connection::follows_foreign_database() const {
 
 // True if the transaction stayed on its snapshot, and has read or written a page that differs on the tip.
 bool Connection::has_read_changed_pages() {
-  return write_.tip && view_.changes().in_other_pages;
+  return write_.tip() && view_.changes().in_other_pages;
 }
 
 // Called when SQLite writes the commit frame of this database, before anything is sealed here. Refuses the
 // COMMIT unless the transaction would have done the same on the tips of all its databases [P11, P12].
 int Connection::validate_changes() {
-  if (write_.tip) {
+  if (write_.tip()) {
     // Another running statement would keep the snapshot after the COMMIT. That snapshot with the changes of
     // this transaction is no state that the database ever had [P15].
     const bool keeps_snapshot = next_running(handle(), next_running(handle())) != nullptr;
-    const uint32_t page_count = std::min(view_.snapshot().mark.page_count, write_.tip->mark.page_count);
-    if (keeps_snapshot || !is_independent_of_allocation(pending_.frames(), page_count))
-      return refuse_commit();
+    const uint32_t page_count = std::min(view_.snapshot().mark.page_count, write_.tip()->mark.page_count);
+    if (keeps_snapshot || !is_independent_of_allocation(write_.frames(), page_count)) return refuse_commit();
   }
   // Databases that the transaction has locked and not changed get no commit frame of their own.
   for (Connection* sibling : ConnectionRegistry::of(handle())) {
@@ -140,7 +134,7 @@ int Connection::validate_without_changes() {
 
 // SQLite rolls the transaction back after this extended code. After plain SQLITE_BUSY it would keep it [A11].
 int Connection::refuse_commit() {
-  write_.has_conflict = true;
+  write_.note_conflict();
   lock_.record_conflict_at_commit();
   return handle_.fail(SQLITE_BUSY_SNAPSHOT,
                       "transaction not committed: another transaction has changed the size of " + name() +

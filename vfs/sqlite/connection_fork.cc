@@ -16,8 +16,8 @@ void Connection::reset_thread_after_fork() {
 }
 
 Status Connection::check_reopen() const {
-  if (!view_.has_read_lock() && write_.phase == WritePhase::kNone) return Status::ok();
-  if (write_.phase == WritePhase::kNone && !write_.was_locked && !handle_.has_explicit_transaction()) {
+  if (!view_.has_read_lock() && write_.is_idle()) return Status::ok();
+  if (write_.is_idle() && !write_.was_locked() && !handle_.has_explicit_transaction()) {
     return {Code::kRefused,
             "a statement of this connection was begun before fork() and is the parent's: reset it, or close "
             "its cursor"};
@@ -30,15 +30,13 @@ Status Connection::check_reopen() const {
 void Connection::leak_inherited() {
   std::construct_at(&access_.state);
   view_.leak_inherited();
-  std::construct_at(&write_.grant.lease);
+  write_.leak_inherited();
 }
 
 void Connection::reopen(DatabaseAccess access) {
   leak_inherited();
   access_ = std::move(access);
   lock_.reset();
-  write_ = {};
-  pending_.clear();
   is_inherited_ = false;
 }
 

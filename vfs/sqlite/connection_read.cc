@@ -67,13 +67,12 @@ void Connection::follow_node() {
 // and asks again. That is the second attempt.
 int Connection::move_snapshot() {
   // walRestartLog takes another read lock while SQLite holds WRITE: the snapshot stays [V-D8].
-  if (write_.phase == WritePhase::kOpen || checkpoint_.is_locked) {
+  if (write_.is_open() || checkpoint_.is_locked) {
     view_.set_read_lock(true);
     return SQLITE_OK;
   }
-  if (write_.phase != WritePhase::kNone) abandon();
+  write_.lock_read();
   pass_on_log_lines();  // messages of the node's threads, for sqlite3_log
-  write_ = {};
   if (access_.node->successor() != nullptr) follow_node();
   if (access_.node->is_retired()) {
     return handle_.fail(kSnapshotLost, "this process has given the node of " + access_.node->directory() +
@@ -102,16 +101,9 @@ int Connection::move_snapshot() {
 // Ends the snapshot. If the transaction is still sealed, COMMIT_PHASETWO never came: SQLite has rolled it
 // back.
 int Connection::unlock_read() {
-  if (!view_.has_read_lock() || write_.phase == WritePhase::kOpen) return SQLITE_OK;
+  if (!view_.has_read_lock() || write_.is_open()) return SQLITE_OK;
   view_.set_read_lock(false);
-  if (write_.phase == WritePhase::kSealed) abandon();
-  write_.grant.lease.reset();
-  if (std::exchange(write_.is_early, false)) {
-    // Committed in phase one, and then a plain file failed: SQLite has rolled back what it could [V-A3].
-    report_error(handle(), SQLITE_WARNING,
-                 "COMMIT failed for a plain file that took part in the transaction; in " +
-                     access_.write->name() + " the transaction is committed");
-  }
+  write_.unlock_read();
   lock_.end_snapshot();
   // After a changed header, SQLite releases the lock without having read anything.
   if (!view_.header_has_changed()) schema_.unlock_read();

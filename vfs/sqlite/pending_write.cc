@@ -1,0 +1,196 @@
+#include "vfs/sqlite/pending_write.h"
+
+#include <memory>
+#include <utility>
+
+#include "codec/big_endian.h"
+#include "codec/page.h"
+#include "vfs/access/lease.h"
+#include "vfs/sqlite/error_codes.h"
+
+namespace dqlite::vfs {
+
+// --- SQLite's calls ---
+
+void PendingWrite::lock_read() {
+  if (!is_idle()) abandon();
+  transaction_ = {};
+}
+
+int PendingWrite::begin(WriteGrant grant, std::optional<DatabaseView> tip) {
+  lock_.begin_write(grant);
+  change_phase(Phase::kOpen);
+  transaction_ = {.grant = std::move(grant), .tip = std::move(tip), .was_locked = true};
+  frames_.clear();
+  view_.begin_write();
+  return SQLITE_OK;
+}
+
+// A new frame comes as two writes, its header and its page (wal.c, walWriteOneFrame). A page that changes again within
+// the transaction is written over its frame, without a header. Before it commits, SQLite may also write headers again,
+// with new checksums (walRewriteChecksums).
+int PendingWrite::write(const WalPosition& at, ByteView data, bool& is_complete) {
+  const auto number = static_cast<uint32_t>(at.frame);
+  const size_t size = data.size();
+  if (!is_open() || number <= view_.last_frame()) {
+    return handle_.fail(SQLITE_IOERR_WRITE, "a write to the WAL outside a write transaction");
+  }
+  const size_t slot = number - view_.last_frame() - 1;
+  if (at.within == 0 && size == kFrameHeaderBytes) {
+    // Only the next write tells whether this is a new frame, whose page follows, or a header with new
+    // checksums.
+    transaction_.open_header = {number, codec::get_big_endian(data.data()),
+                                codec::get_big_endian(data.data() + 4)};
+    return SQLITE_OK;
+  }
+  if (at.within != kFrameHeaderBytes || size != at.page_size || slot > frames_.size()) {
+    return handle_.fail(SQLITE_IOERR_WRITE,
+                        "a write to the WAL that no known SQLite makes: " + std::to_string(size) +
+                            " bytes at " + std::to_string(at.within) + " of frame " + std::to_string(number));
+  }
+  Bytes image(data.begin(), data.end());
+  const bool is_again = transaction_.open_header.number != number;
+  if (is_again && slot == frames_.size())
+    return handle_.fail(SQLITE_IOERR_WRITE, "page data without a frame header");
+  const uint32_t page_number = is_again ? frames_[slot].number : transaction_.open_header.page_number;
+  view_.note_written(page_number);
+  if (page_number == 1) codec::make_canonical_page1(image);
+  // The page has changed again after SQLite wrote it early, since its cache was full.
+  if (is_again) return result_of_write(frames_.replace(slot, std::move(image)));
+  if ((uint64_t{slot} + 1) * at.page_size > max_mb_ << 20) {
+    return handle_.fail(SQLITE_FULL,
+                        "the transaction changes more than " + std::to_string(max_mb_) +
+                            " MB of pages, which is the limit (max_transaction in the URI): split it into "
+                            "smaller ones, or open the database with a higher limit");
+  }
+  // After ROLLBACK TO, SQLite uses frame numbers again, for other pages.
+  frames_.cut(slot);
+  const Status status = frames_.append(page_number, std::move(image));
+  transaction_.page_count = transaction_.open_header.page_count;
+  transaction_.open_header = {};
+  is_complete = status && transaction_.page_count != 0;
+  return result_of_write(status);
+}
+
+int PendingWrite::result_of_write(const Status& status) {
+  if (status) return SQLITE_OK;
+  return handle_.fail(status.code() == Code::kFull ? SQLITE_FULL : SQLITE_IOERR_WRITE, status.message());
+}
+
+int PendingWrite::read(const WalPosition& at, std::span<uint8_t> out) {
+  const size_t slot = at.frame - view_.last_frame() - 1;
+  if (slot >= frames_.size()) return view_.fail_lost_frame();
+  return view_.copy_frame(frames_[slot], slot + 1 == frames_.size() ? transaction_.page_count : 0, at, out);
+}
+
+void PendingWrite::unlock_write() {
+  if (phase_ == Phase::kCommitted) return change_phase(Phase::kNone);
+  if (!is_open()) return;
+  if (!is_sealed()) return abandon();
+  if (!is_committed_early()) return change_phase(Phase::kSealed);
+  committed(*transaction_.early_mark);
+  change_phase(Phase::kNone);
+}
+
+int PendingWrite::end_phase_two() {
+  transaction_.was_locked = false;
+  transaction_.early_mark.reset();
+  return std::exchange(transaction_.outcome, std::nullopt).value_or(kNotCommitted);
+}
+
+// If the transaction is still sealed, COMMIT_PHASETWO never came, because SQLite has rolled it back.
+void PendingWrite::unlock_read() {
+  if (phase_ == Phase::kSealed) abandon();
+  drop_lease();
+  if (!is_committed_early()) return;
+  // Committed in phase one, and then a plain file failed: SQLite has rolled back what it could [V-A3].
+  transaction_.early_mark.reset();
+  report_error(handle_.get(), SQLITE_WARNING,
+               "COMMIT failed for a plain file that took part in the transaction; in " +
+                   access_.write->name() + " the transaction is committed");
+}
+
+void PendingWrite::touch_lease() const {
+  if (transaction_.grant.lease != nullptr) transaction_.grant.lease->touch();
+}
+
+void PendingWrite::unseal() {
+  if (is_open() && is_sealed()) view_.unseal();
+}
+
+// Ends a transaction that was not proposed, and releases the write lock.
+void PendingWrite::abandon() {
+  if (!frames_.empty() || transaction_.proposed_frames != 0 || is_committed_early())
+    view_.discard_own_frames();
+  frames_.clear();
+  transaction_.proposed_frames = 0;
+  transaction_.early_mark.reset();
+  change_phase(Phase::kNone);
+  if (transaction_.has_conflict) {
+    lock_.queue_next_transaction();
+  } else {
+    lock_.release();
+  }
+  // The application acts on what the transaction has read, or on an error that it caused [B15, V-A4].
+  view_.wait_until_committed();
+  // A lease is kept for a moment, because a COMMIT without changes is confirmed under it.
+  if (transaction_.grant.lease != nullptr) transaction_.grant.lease->finish();
+}
+
+// --- for CommitGroup ---
+
+Status PendingWrite::verify_frames() const {
+  if (view_.sealed_frames() == frames_.size() && transaction_.page_count != 0) return Status::ok();
+  return {Code::kNotCommitted, "SQLite committed " + std::to_string(view_.sealed_frames()) +
+                                   " frames and wrote " + std::to_string(frames_.size()) +
+                                   ": nothing was proposed"};
+}
+
+CommitPart PendingWrite::take_part() {
+  transaction_.proposed_frames = frames_.size();
+  return part_with(frames_.take());
+}
+
+CommitPart PendingWrite::part_with(std::vector<PageImage> frames) {
+  const DatabaseView& base = transaction_.tip ? *transaction_.tip : view_.snapshot();
+  const uint32_t page_count = transaction_.tip ? base.mark.page_count : transaction_.page_count;
+  return {access_.write,
+          {transaction_.grant.term, std::move(transaction_.grant.lease)},
+          {nullptr, &lock_, base, std::move(frames), page_count}};
+}
+
+void PendingWrite::finish(int outcome, const CommitMark& mark) {
+  drop_lease();
+  if (outcome == SQLITE_OK) {
+    committed(mark);
+  } else {
+    // SQLite's cache and wal-index have pages that were not committed. SQLite's rollback drops them; for
+    // the database whose COMMIT_PHASETWO fails, the next snapshot does.
+    unseal();
+    frames_.clear();
+    transaction_.proposed_frames = 0;
+    view_.invalidate();
+  }
+  change_phase(is_open() ? Phase::kCommitted : Phase::kNone);
+  set_outcome(outcome);
+}
+
+void PendingWrite::finish_early(bool is_committed, const CommitMark& mark) {
+  transaction_.early_mark = mark;
+  if (!is_committed) view_.invalidate();
+}
+
+void PendingWrite::committed(const CommitMark& mark) {
+  const size_t frames = std::exchange(transaction_.proposed_frames, 0) + frames_.size();
+  committed_index_ = mark.index;
+  frames_.clear();
+  view_.committed(mark, frames, transaction_.tip.has_value());
+}
+
+void PendingWrite::leak_inherited() {
+  std::construct_at(&transaction_.grant.lease);
+  transaction_ = {};
+  frames_.clear();
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,131 @@
+// One database's part of a write transaction, from SQLite's WRITE lock until COMMIT returns: its phase, its grant, and
+// the frames that SQLite writes to the WAL.
+//
+//   from       to         when
+//   ---------  ---------  ----------------------------------------------------------------------------------
+//   none       open       SQLite gets WRITE
+//   open       sealed     SQLite has committed and releases WRITE; the write lock stays until COMMIT_PHASETWO
+//   open       committed  another database's call, or the deletion of the super-journal, has decided the outcome
+//   sealed     open       SQLite has rolled back, and writes again while a statement keeps its read lock
+//   open       none       SQLite releases WRITE after a rollback, without changes, or after a commit in phase one
+//   sealed     none       the outcome is known, or SQLite has rolled back without COMMIT_PHASETWO
+//   committed  none       SQLite releases WRITE
+//
+// Called on the connection's thread. Methods that return an int return an SQLite result code.
+#pragma once
+
+#include <optional>
+#include <span>
+
+#include "vfs/commit/outcomes.h"
+#include "vfs/sqlite/lock_client.h"
+#include "vfs/sqlite/wal_view.h"
+
+namespace dqlite::vfs {
+
+class PendingWrite {
+ public:
+  enum class Phase : uint8_t { kNone, kOpen, kSealed, kCommitted };
+
+  PendingWrite(const DatabaseAccess& access, SqliteHandle& handle, WalView& view, LockClient& lock,
+               uint64_t max_mb)
+      : access_(access),
+        handle_(handle),
+        view_(view),
+        lock_(lock),
+        max_mb_(max_mb),
+        frames_(access.node->frame_list()) {}
+
+  [[nodiscard]] Phase phase() const { return phase_; }
+  [[nodiscard]] bool is_open() const { return phase_ == Phase::kOpen; }
+  [[nodiscard]] bool is_idle() const { return phase_ == Phase::kNone; }
+  // True if SQLite has decided to commit, whether or not it still holds WRITE.
+  [[nodiscard]] bool is_sealed() const {
+    return (is_open() || phase_ == Phase::kSealed) && view_.sealed_frames() != 0;
+  }
+  // True if SQLite has had WRITE since its last COMMIT_PHASETWO, in this snapshot.
+  [[nodiscard]] bool was_locked() const { return transaction_.was_locked; }
+  [[nodiscard]] bool is_committed_early() const { return transaction_.early_mark.has_value(); }
+  [[nodiscard]] const DatabaseAccess& database() const { return access_; }
+  [[nodiscard]] const WalView& view() const { return view_; }
+  [[nodiscard]] const std::vector<PageImage>& frames() const { return frames_.frames(); }
+  // Set if the transaction writes on an older snapshot: the state on which COMMIT puts its pages.
+  [[nodiscard]] const std::optional<DatabaseView>& tip() const { return transaction_.tip; }
+  [[nodiscard]] const TransactionName& name() const { return transaction_.name; }
+  void set_name(const TransactionName& name) { transaction_.name = name; }
+  // Returns the Raft log index of the last COMMIT, which a follower may not have applied yet [G47].
+  [[nodiscard]] uint64_t committed_index() const { return committed_index_; }
+
+  // --- SQLite's calls, in their order ---
+  void lock_read();
+  int begin(WriteGrant grant, std::optional<DatabaseView> tip);
+  // Keeps a write to the WAL. Sets `is_complete` if that was the page of the commit frame.
+  int write(const WalPosition& at, ByteView data, bool& is_complete);
+  int read(const WalPosition& at, std::span<uint8_t> out);
+  void unlock_write();
+  // Returns the outcome, which must be decided, and forgets it.
+  int end_phase_two();
+  void unlock_read();
+  // Tells a lease that its transaction is alive.
+  void touch_lease() const;
+  void drop_lease() { transaction_.grant.lease.reset(); }
+  // Undoes SQLite's change of the header, for a commit that fails while SQLite still holds WRITE.
+  void unseal();
+  // Makes the rollback that follows queue the connection's next transaction.
+  void note_conflict() { transaction_.has_conflict = true; }
+
+  // --- for CommitGroup ---
+  // Returns an error unless SQLite has sealed exactly the frames that it wrote.
+  [[nodiscard]] Status verify_frames() const;
+  // These two return this database's part of the COMMIT, which takes the lease along. The first moves the frames there.
+  CommitPart take_part();
+  CommitPart part_with(std::vector<PageImage> frames);
+  void release_lock() { lock_.release(); }
+  // Ends a sealed transaction with this outcome. After SQLITE_OK `mark` is the state that it has made.
+  void finish(int outcome, const CommitMark& mark);
+  // The same for a commit in phase one [V-A3], which SQLite has not sealed yet.
+  void finish_early(bool is_committed, const CommitMark& mark);
+  void set_outcome(int outcome) { transaction_.outcome = outcome; }
+  [[nodiscard]] std::optional<int> outcome() const { return transaction_.outcome; }
+
+  // --- in a forked child: neither uses the parent's node ---
+  void unlock_inherited() { change_phase(Phase::kNone); }
+  void leak_inherited();
+
+ private:
+  // A frame header that SQLite wrote. The page follows with the next xWrite.
+  struct FrameHeader {
+    uint32_t number = 0;  // 0 if there is none
+    uint32_t page_number = 0;
+    uint32_t page_count = 0;
+  };
+  struct Transaction {
+    WriteGrant grant{};
+    std::optional<DatabaseView> tip{};
+    bool was_locked = false;
+    bool has_conflict = false;
+    FrameHeader open_header{};
+    uint32_t page_count = 0;     // size of the database in the commit frame; 0 if there was no such frame
+    size_t proposed_frames = 0;  // that were moved to the CommitPart
+    std::optional<CommitMark> early_mark{};
+    std::optional<int> outcome{};
+    TransactionName name{};
+  };
+
+  void change_phase(Phase to) { phase_ = to; }
+  void committed(const CommitMark& mark);
+  void abandon();
+  int result_of_write(const Status& status);
+
+  const DatabaseAccess& access_;
+  SqliteHandle& handle_;
+  WalView& view_;
+  LockClient& lock_;
+  const uint64_t max_mb_;
+  Phase phase_ = Phase::kNone;
+  Transaction transaction_;
+  FrameList frames_;
+  uint64_t committed_index_ = 0;
+};
+
+}  // namespace dqlite::vfs
