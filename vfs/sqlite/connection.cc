@@ -42,6 +42,7 @@ Connection::Connection(const sqlite3_file* file, DatabaseAccess access, const Co
       schema_(access_, handle_, view_, parts_of<JoiningSchema, &Connection::schema_>),
       lock_(access_, handle_, options_.timeout_ms, parts_of<LockClient, &Connection::lock_>),
       write_(access_, handle_, view_, lock_, options_.max_transaction_mb),
+      upgrade_(access_, handle_, view_, lock_, write_),
       request_(std::move(request)) {
   ConnectionRegistry::add(this);
 }

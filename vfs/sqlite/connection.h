@@ -36,6 +36,7 @@
 #include "vfs/sqlite/joining_schema.h"
 #include "vfs/sqlite/lock_client.h"
 #include "vfs/sqlite/pending_write.h"
+#include "vfs/sqlite/snapshot_upgrade.h"
 #include "vfs/sqlite/sqlite_handle.h"
 #include "vfs/sqlite/wal_view.h"
 
@@ -165,16 +166,11 @@ class Connection {
 
   // connection_deferred.cc: transactions that read first and write later
   int write_after_reading(LockClient::Attempt& attempt);
-  int refuse_conflict();
-  [[nodiscard]] bool is_as_shown() const;
-  [[nodiscard]] bool reads_older_state_elsewhere() const;
-  bool upgrade_snapshot(std::optional<DatabaseView>& tip);
-  bool may_stay_on_snapshot();
+  [[nodiscard]] bool sees_tip() const;
+  [[nodiscard]] SnapshotUpgrade::Freedom upgrade_freedom() const;
   [[nodiscard]] bool follows_foreign_database() const;
-  [[nodiscard]] bool has_read_changed_pages();
   int validate_changes();
   int validate_without_changes();
-  int refuse_commit();
 
   // connection_write.cc: the write turn, the WAL file, checkpoints
   int lock_write();
@@ -213,9 +209,9 @@ class Connection {
 
   WalView view_;
   JoiningSchema schema_;
-  bool has_conflict_ = false;  // a write on this snapshot was refused for a conflict
   LockClient lock_;
   PendingWrite write_;
+  SnapshotUpgrade upgrade_;
   uint32_t first_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
   bool lacks_own_write_ = false;
   CheckpointState checkpoint_;

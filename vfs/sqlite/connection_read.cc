@@ -88,7 +88,7 @@ int Connection::move_snapshot() {
     return handle_.fail(kSnapshotLost, served.message());
   if (!view_.is_second_attempt() && lock_.lock_before_snapshot()) view_.drop_cache();
   view_.set_read_lock(true);
-  has_conflict_ = false;
+  upgrade_.begin_snapshot();
   if ((!lock_.may_want_lock() && view_.begin_same()) || view_.begin_again()) return SQLITE_OK;
   while (true) {
     const LockClient::Snapshot next = lock_.open_snapshot();

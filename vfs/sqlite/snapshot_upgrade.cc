@@ -1,0 +1,58 @@
+#include "vfs/sqlite/snapshot_upgrade.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "vfs/pages/allocation.h"
+
+namespace dqlite::vfs {
+
+bool SnapshotUpgrade::upgrade(Freedom freedom, std::optional<DatabaseView>& tip) {
+  // A snapshot moves only once. Without pages there is nothing to compare.
+  if (freedom == Freedom::kNone || !view_.is_exact() || view_.reads_by_number() ||
+      view_.snapshot().mark.page_count == 0)
+    return false;
+  Database::Changes changes = view_.changes();
+  if (changes.in_other_pages) return false;
+  if (!changes.in_page1) return view_.move_to_tip(changes.tip);
+  if (freedom == Freedom::kMoveOrStay && may_stay()) tip = std::move(changes.tip);
+  return tip.has_value();
+}
+
+// True if page 1 has changed only in the size and the free list.
+//
+// Staying pays for transactions that an application retries, such as its requests. One of a kind that has never
+// written (a shell, a script, a migration) is refused before it does its work, where SQLite would refuse it.
+bool SnapshotUpgrade::may_stay() {
+  if (!lock_.has_written_before() || was_refused_) return false;
+  const Result<SharedPage> now = access_.state->tip_page(1);
+  return now && *now != nullptr && differs_only_in_allocation(view_.page1(), **now);
+}
+
+int SnapshotUpgrade::refuse_write() {
+  was_refused_ = true;
+  lock_.queue_next_transaction();
+  return handle_.fail(SQLITE_BUSY_SNAPSHOT, "another transaction has changed what this one read of " +
+                                                access_.write->name() +
+                                                ": nothing of it is committed; ROLLBACK, and do it again");
+}
+
+bool SnapshotUpgrade::has_write_conflict() const {
+  if (!write_.tip()) return false;
+  // Another running statement would keep the snapshot after the COMMIT. That snapshot with the changes of
+  // this transaction is no state that the database ever had [P15].
+  const bool keeps_snapshot = next_running(handle_.get(), next_running(handle_.get())) != nullptr;
+  const uint32_t page_count = std::min(view_.snapshot().mark.page_count, write_.tip()->mark.page_count);
+  return keeps_snapshot || !is_independent_of_allocation(write_.frames(), page_count);
+}
+
+// SQLite rolls the transaction back after this extended code. After plain SQLITE_BUSY it would keep it [A11].
+int SnapshotUpgrade::refuse_commit() {
+  write_.note_conflict();
+  lock_.record_conflict_at_commit();
+  return handle_.fail(SQLITE_BUSY_SNAPSHOT,
+                      "transaction not committed: another transaction has changed the size of " +
+                          access_.write->name() + " or pages that this one used; retry it from BEGIN");
+}
+
+}  // namespace dqlite::vfs
