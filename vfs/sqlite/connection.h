@@ -33,6 +33,7 @@
 #include "vfs/commit/outcomes.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/sqlite_api.h"
+#include "vfs/sqlite/commit_group.h"
 #include "vfs/sqlite/joining_schema.h"
 #include "vfs/sqlite/lock_client.h"
 #include "vfs/sqlite/pending_write.h"
@@ -89,8 +90,6 @@ class Connection {
   // else reads it. With a shared cache `handle()` may be another one, which another thread uses.
   void opened(sqlite3* new_handle);
 
-  // Notes that SQLite opens a super-journal on this thread: several plain files take part in its transaction.
-  static void super_journal_opened(const char* name);
   // Called before SQLite deletes a super-journal for good, which is its commit point. Commits what the
   // transaction changed in replicated databases. After an error SQLite rolls the whole transaction back
   // [V-A3].
@@ -116,7 +115,7 @@ class Connection {
   [[nodiscard]] bool lacks_own_write() const { return lacks_own_write_; }
   void set_lacks_own_write(bool lacks) { lacks_own_write_ = lacks; }
   // The name of the handle's write transaction on this node, if it has one. Naming it requires `is_writing`.
-  [[nodiscard]] TransactionName transaction_name();
+  [[nodiscard]] TransactionName transaction_name() { return commit_group().name(); }
   void name_transaction(const TransactionName& named) { write_.set_name(named); }
 
   // --- in a forked child (connection_fork.cc) ---
@@ -168,9 +167,7 @@ class Connection {
   int write_after_reading(LockClient::Attempt& attempt);
   [[nodiscard]] bool sees_tip() const;
   [[nodiscard]] SnapshotUpgrade::Freedom upgrade_freedom() const;
-  [[nodiscard]] bool follows_foreign_database() const;
-  int validate_changes();
-  int validate_without_changes();
+  int commit_phase_one();
 
   // connection_write.cc: the write turn, the WAL file, checkpoints
   int lock_write();
@@ -180,26 +177,10 @@ class Connection {
   int unlock_checkpoint();
 
   // connection_commit.cc: COMMIT
-  enum class CommitPlace : uint8_t { kPhaseTwo, kPhaseOne, kNone };
-  int commit_early_if_needed();
-  [[nodiscard]] CommitPlace place_of_commit();
-  // Plain files that the transaction changes.
-  struct PlainDatabases {
-    int journals = 0;         // number of those in rollback mode
-    bool would_stay = false;  // one of them would stay committed if COMMIT_PHASETWO failed here
-  };
-  [[nodiscard]] PlainDatabases plain_databases_written() const;
+  CommitGroup commit_group();
+  static const PendingWrite* write_of(sqlite3* handle, const char* schema);
   int commit_phase_two();
   void commit_transaction();
-  std::vector<Connection*> writing_connections();
-  int commit_group(const std::vector<Connection*>& group, const std::vector<Connection*>& unchanged,
-                   const Status& precondition);
-  Status wait_for_what_was_read(const std::vector<Connection*>& group);
-  Status propose_group(const std::vector<Connection*>& group, const std::vector<Connection*>& unchanged,
-                       std::vector<CommitPart>& parts);
-  Status commit_parts(std::span<CommitPart> parts, const TransactionName& named);
-  int commit_in_phase_one();
-  int confirm_leadership();
 
   DatabaseAccess access_;
   std::atomic<bool> is_inherited_{false};

@@ -34,41 +34,23 @@ SnapshotUpgrade::Freedom Connection::upgrade_freedom() const {
         !sibling->sees_tip())
       return SnapshotUpgrade::Freedom::kNone;
   }
-  return follows_foreign_database() ? SnapshotUpgrade::Freedom::kMove : SnapshotUpgrade::Freedom::kMoveOrStay;
+  return follows_foreign_database(handle(), write_of, write_) ? SnapshotUpgrade::Freedom::kMove
+                                                              : SnapshotUpgrade::Freedom::kMoveOrStay;
 }
 
-// True if a database that this node does not replicate comes before this one. SQLite commits its databases in
-// order, so that database might stay committed after a refusal here [P12].
-bool Connection::follows_foreign_database() const {
-  if (!can_list_databases()) return connection_of(handle(), "main") != this;
-  for (int i = 0; const char* schema = sqlite3_db_name(handle(), i); i++) {
-    const Connection* ours = connection_of(handle(), schema);
-    if (ours == this) return false;
-    const bool is_open = sqlite3_db_filename(handle(), schema) != nullptr;  // `temp` is opened on demand
-    if (is_open && (ours == nullptr || ours->access_.node != access_.node)) return true;
-  }
-  return false;
-}
-
-// Called when SQLite writes the commit frame of this database, before anything is sealed here. Refuses the
-// COMMIT unless the transaction would have done the same on the tips of all its databases [P11, P12].
-int Connection::validate_changes() {
+// Called when SQLite has written the commit frame of this database, and before it seals the transaction. Refuses the
+// COMMIT unless the transaction would have done the same on the tips of all its databases [P11, P12]. Commits now if
+// that cannot be done later.
+int Connection::commit_phase_one() {
   if (upgrade_.has_write_conflict()) return upgrade_.refuse_commit();
   // Databases that the transaction has locked and not changed get no commit frame of their own.
   for (Connection* sibling : ConnectionRegistry::of(handle())) {
     if (sibling->is_writing() && sibling->upgrade_.has_read_conflict())
       return sibling->upgrade_.refuse_commit();
   }
-  return SQLITE_OK;
-}
-
-// Called in COMMIT_PHASETWO if no replicated database was changed. A transaction that has changed other
-// databases is not refused, because these may be committed already.
-int Connection::validate_without_changes() {
-  if (!upgrade_.has_read_conflict() || follows_foreign_database() || plain_databases_written().would_stay)
-    return SQLITE_OK;
-  lock_.queue_next_transaction();
-  return upgrade_.refuse_commit();
+  join_super_journal(handle());
+  const PlainDatabases plain = plain_databases_written(handle(), write_of);
+  return plain.hide_error || plain.would_stay ? commit_group().commit_early(plain) : SQLITE_OK;
 }
 
 }  // namespace dqlite::vfs

@@ -79,8 +79,7 @@ int Connection::wal_write(const void* data, int amount, sqlite3_int64 offset) {
   try {
     bool is_complete = false;
     rc = write_.write({offset, page_size()}, bytes, is_complete);
-    if (is_complete) rc = validate_changes();
-    if (is_complete && rc == SQLITE_OK) rc = commit_early_if_needed();
+    if (is_complete) rc = commit_phase_one();
   } catch (const std::bad_alloc&) {
     rc = SQLITE_IOERR_NOMEM;
   }

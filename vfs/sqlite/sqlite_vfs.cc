@@ -335,7 +335,7 @@ int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int
   return guarded([&] {
     if (name != nullptr && (flags & SQLITE_OPEN_WAL) != 0 && is_replicated_wal(name))
       return open_wal(name, file);
-    if ((flags & SQLITE_OPEN_SUPER_JOURNAL) != 0) Connection::super_journal_opened(name);
+    if ((flags & SQLITE_OPEN_SUPER_JOURNAL) != 0) open_super_journal(name);
     if (name == nullptr || (flags & SQLITE_OPEN_MAIN_DB) == 0)
       return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
     if (!is_passed_on(name)) return open_replicated(name, file, flags, out_flags);

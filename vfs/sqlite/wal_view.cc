@@ -173,9 +173,9 @@ bool WalView::is_exact() const {
   return (by_number_until_ == 0 || by_number_until_ == view_.mark.sequence) && !must_rebuild_ && !is_lost_;
 }
 
-bool WalView::wait_until_committed() {
+bool WalView::wait_until_committed(int timeout_ms) const {
   return !view_.mark.is_proposed() || only_committed_ ||
-         access_.state->wait_committed(Clock::now() + timeout_);
+         access_.state->wait_committed(Clock::now() + std::chrono::milliseconds(timeout_ms));
 }
 
 // --- pages ---

@@ -34,7 +34,7 @@ struct WalPosition {
 class WalView {
  public:
   WalView(const DatabaseAccess& access, SqliteHandle& handle, int timeout_ms, uint64_t renumber_after)
-      : access_(access), handle_(handle), timeout_(timeout_ms), renumber_after_(renumber_after) {}
+      : access_(access), handle_(handle), timeout_ms_(timeout_ms), renumber_after_(renumber_after) {}
 
   // --- the wal-index ---
   void* map(size_t region);
@@ -67,7 +67,8 @@ class WalView {
   [[nodiscard]] bool is_exact() const;
   [[nodiscard]] bool is_tip() const { return access_.state->is_tip(view_.mark); }
   // Waits until all that SQLite was given is committed. Returns false if it is not, or not in time.
-  bool wait_until_committed();
+  bool wait_until_committed() const { return wait_until_committed(timeout_ms_); }
+  bool wait_until_committed(int timeout_ms) const;
 
   // --- pages ---
   // Reads a part of one page of the main file. `done` is the number of bytes read, or 0 if there is no such page.
@@ -128,7 +129,7 @@ class WalView {
 
   const DatabaseAccess& access_;
   SqliteHandle& handle_;
-  const std::chrono::milliseconds timeout_;
+  const int timeout_ms_;
   const uint64_t renumber_after_;
 
   WalIndex index_;

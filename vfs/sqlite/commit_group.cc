@@ -1,0 +1,190 @@
+#include "vfs/sqlite/commit_group.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "vfs/sqlite/error_codes.h"
+
+namespace dqlite::vfs {
+namespace {
+
+struct SuperJournal {
+  std::string name;
+  sqlite3* handle = nullptr;  // only compared
+};
+thread_local SuperJournal super_journal;
+
+// True if a plain file is in WAL mode, as its header says (fileformat2.html, section 1.3.3).
+bool uses_wal(sqlite3* handle, const char* schema) {
+  constexpr sqlite3_int64 kReadVersion = 19;
+  constexpr uint8_t kWal = 2;
+  sqlite3_file* file = file_of(handle, schema);
+  uint8_t version = 0;
+  return file != nullptr && file->pMethods != nullptr &&
+         file->pMethods->xRead(file, &version, 1, kReadVersion) == SQLITE_OK && version == kWal;
+}
+
+bool is_file(sqlite3* handle, const char* schema) {
+  const char* name = sqlite3_db_filename(handle, schema);
+  return name != nullptr && *name != 0;
+}
+
+}  // namespace
+
+PlainDatabases plain_databases_written(sqlite3* handle, WriteOf write_of) {
+  const bool is_main_plain = write_of(handle, "main") == nullptr;
+  const bool is_main_plain_file = is_main_plain && is_file(handle, "main");
+  if (!can_list_databases()) return {is_main_plain_file, is_main_plain};  // assumes the worst
+  int journals = 0;
+  bool would_stay = false;
+  bool is_after_ours = false;
+  for (int i = 0; const char* schema = sqlite3_db_name(handle, i); i++) {
+    if (const PendingWrite* ours = write_of(handle, schema)) {
+      is_after_ours |= !ours->is_idle();
+    } else if (sqlite3_txn_state(handle, schema) == SQLITE_TXN_WRITE) {
+      const bool is_in_wal_mode = is_file(handle, schema) && uses_wal(handle, schema);
+      journals += is_file(handle, schema) && !is_in_wal_mode ? 1 : 0;
+      would_stay |= is_in_wal_mode || !is_after_ours;
+    }
+  }
+  return {is_main_plain_file && journals > 1, would_stay};
+}
+
+bool follows_foreign_database(sqlite3* handle, WriteOf write_of, const PendingWrite& own) {
+  if (!can_list_databases()) return write_of(handle, "main") != &own;
+  for (int i = 0; const char* schema = sqlite3_db_name(handle, i); i++) {
+    const PendingWrite* ours = write_of(handle, schema);
+    if (ours == &own) return false;
+    const bool is_open = sqlite3_db_filename(handle, schema) != nullptr;  // `temp` is opened on demand
+    if (is_open && (ours == nullptr || ours->database().node != own.database().node)) return true;
+  }
+  return false;
+}
+
+void open_super_journal(const char* name) {
+  super_journal = {name == nullptr ? "" : name, nullptr};
+}
+
+void join_super_journal(sqlite3* handle) {
+  if (!super_journal.name.empty()) super_journal.handle = handle;
+}
+
+sqlite3* take_super_journal(const char* name) {
+  if (super_journal.handle == nullptr || name == nullptr || super_journal.name != name) return nullptr;
+  return std::exchange(super_journal, {}).handle;
+}
+
+// True for a database of this node that holds WRITE or is sealed, and is not committed yet.
+bool CommitGroup::is_member(const PendingWrite* write) const {
+  return (write->is_open() || write->phase() == PendingWrite::Phase::kSealed) &&
+         !write->is_committed_early() && write->database().node->directory() == node().directory();
+}
+
+bool CommitGroup::has_changes() const {
+  return std::ranges::any_of(
+      all_, [this](const PendingWrite* write) { return is_member(write) && write->is_sealed(); });
+}
+
+TransactionName CommitGroup::name() const {
+  for (const PendingWrite* write : all_) {
+    if (is_member(write) && write->name().name != 0) return write->name();
+  }
+  return {};
+}
+
+int CommitGroup::commit() {
+  std::vector<PendingWrite*> changed;
+  std::vector<PendingWrite*> unchanged;  // locked for writing, and only read
+  for (PendingWrite* write : all_) {
+    if (is_member(write)) (write->is_sealed() ? changed : unchanged).push_back(write);
+  }
+  std::vector<CommitPart> parts;
+  Status status = prepare(changed);
+  if (status) {
+    parts.reserve(changed.size() + unchanged.size());
+    // Any database may have the name. If `own_` is unchanged it is in neither list, because it has released WRITE.
+    TransactionName named = own_.name();
+    for (PendingWrite* write : changed) {
+      if (write->name().name != 0) named = write->name();
+      parts.push_back(write->take_part());
+    }
+    // BEGIN IMMEDIATE takes WRITE on all attached databases. The next writer of an unchanged one need not wait
+    // for this commit.
+    for (PendingWrite* write : unchanged) {
+      if (write->name().name != 0) named = write->name();
+      parts.push_back(write->part_with({}));
+    }
+    const AppThreads::Waiting waiting(node().app_threads());
+    status = propose(parts, named);
+  } else {
+    for (PendingWrite* write : changed) write->release_lock();
+  }
+  const int rc = status ? SQLITE_OK : handle_.fail_commit(status);
+  for (size_t i = 0; i < changed.size(); i++) changed[i]->finish(rc, status ? parts[i].after : CommitMark());
+  // The entry also proves that this node led when it read these.
+  for (PendingWrite* write : unchanged) write->set_outcome(rc);
+  return rc;
+}
+
+// Returns an error if nothing may be proposed.
+Status CommitGroup::prepare(const std::vector<PendingWrite*>& changed) {
+  for (const PendingWrite* write : all_) {
+    if (is_member(write) && write->database().node != &node())
+      return {Code::kNotCommitted,
+              "this process took over the node while the transaction was open: do it again"};
+  }
+  // The entry depends only on the databases that it changes. So it could be committed although a proposal that the
+  // transaction has read in another database is refused.
+  for (const PendingWrite* write : all_) {
+    if (!write->view().has_read_lock() || std::ranges::find(changed, write) != changed.end()) continue;
+    if (write->view().wait_until_committed(timeout_ms_)) continue;
+    return {Code::kNotCommitted, "what the transaction read of " + write->database().write->name() +
+                                     " was not committed, or not in time: so neither was the transaction"};
+  }
+  for (const PendingWrite* write : changed) {
+    if (Status whole = write->verify_frames(); !whole) return whole;
+  }
+  return Status::ok();
+}
+
+// Proposes the parts, releases their write locks, and waits for the outcome.
+Status CommitGroup::propose(std::span<CommitPart> parts, const TransactionName& named) {
+  Status status =
+      node().commit(parts, {.timeout_ms = timeout_ms_, .name = named.name, .named_after = named.after});
+  // A named transaction gets kBusy while leadership is handed over, and only a LeaseClient retries it.
+  if (named.name != 0 && status.code() == Code::kBusy) return {Code::kNotCommitted, status.message()};
+  return status;
+}
+
+int CommitGroup::confirm_leadership() {
+  CommitPart part = own_.part_with({});
+  Status status = node().commit({&part, 1}, {timeout_ms_});
+  if (status && !own_.view().wait_until_committed()) {
+    status = {Code::kNotCommitted, "what it stood on is not committed"};
+  }
+  if (status) return SQLITE_OK;
+  return handle_.fail(
+      kNotCommitted,
+      "the transaction changed nothing, but the leader could not confirm that it leads, so what was "
+      "read may be old: " +
+          status.message());
+}
+
+int CommitGroup::commit_early(const PlainDatabases& plain) {
+  if (std::ranges::count_if(all_, [this](const PendingWrite* write) { return is_member(write); }) == 1) {
+    // `own_` keeps its frames, because SQLite may read some of them again (walRewriteChecksums).
+    CommitPart part = own_.part_with(own_.frames());
+    const Status status = propose({&part, 1}, own_.name());
+    own_.finish_early(status.is_ok(), part.after);
+    return status ? SQLITE_OK : handle_.fail_commit(status);
+  }
+  if (!plain.hide_error) return SQLITE_OK;
+  return handle_.fail(
+      kNotCommitted,
+      "this transaction writes to several plain files and to several replicated databases, which could "
+      "not be undone together: nothing was committed; open a replicated database as main, or write to "
+      "fewer at once");
+}
+
+}  // namespace dqlite::vfs
