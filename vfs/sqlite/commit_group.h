@@ -14,7 +14,7 @@
 // In the other cases the commit happens in phase one. That is too early for two replicated databases, because the
 // first one would be committed before the second one has its frames.
 //
-// A group exists during one call of SQLite, on its thread. Methods that return an int return an SQLite result code.
+// A group exists during one call of SQLite, on its thread.
 #pragma once
 
 #include <span>

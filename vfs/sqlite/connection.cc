@@ -2,12 +2,16 @@
 
 #include <algorithm>
 #include <cstring>
+#include <memory>
 #include <new>
+#include <utility>
 
-#include "codec/base/clock.h"
+#include "codec/base/log_queue.h"
+#include "codec/big_endian.h"
 #include "codec/page.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -56,6 +60,15 @@ Connection::~Connection() {
   }
 }
 
+const PendingWrite* Connection::write_of(sqlite3* handle, const char* schema) {
+  const Connection* connection = connection_of(handle, schema);
+  return connection != nullptr ? &connection->write_ : nullptr;
+}
+
+CommitGroup Connection::commit_group() {
+  return {write_, parts_of<PendingWrite, &Connection::write_>(handle()), handle_, options_.timeout_ms};
+}
+
 // SQLite's first check of the schema finds a database without pages, so that PRAGMA page_size and auto_vacuum still
 // count if a joining node founds a cluster after all. This call makes that check, before a backup does it and copies
 // the empty database (JoiningSchema).
@@ -82,6 +95,12 @@ uint32_t Connection::page_size() const {
   if (known != 0) return known;
   return options_.page_size != 0 ? options_.page_size : kDefaultPageSize;
 }
+
+uint64_t Connection::position() {
+  return std::max(write_.committed_index(), access_.state->committed().mark.index);
+}
+
+// --- the main file ---
 
 int Connection::read(void* out, int amount, sqlite3_int64 offset) {
   const std::span<uint8_t> bytes(static_cast<uint8_t*>(out), static_cast<size_t>(amount));
@@ -182,6 +201,8 @@ int Connection::file_control(int operation, void* argument) {
   }
 }
 
+// --- shared memory ---
+
 // Returns a region of the private wal-index.
 int Connection::shm_map(int region, int, int, void volatile** out) {
   *out = nullptr;  // SQLite uses the pointer that it finds here even if this call fails
@@ -219,6 +240,300 @@ int Connection::shm_lock(int offset, int count, int flags) {
   return lock ? SQLITE_BUSY : SQLITE_OK;
 }
 
+// --- the READ lock ---
+
+int Connection::lock_read() {
+  int rc = SQLITE_NOMEM;
+  try {
+    rc = move_snapshot();
+  } catch (const std::bad_alloc&) {
+  }
+  if (rc != SQLITE_OK) view_.cancel();  // SQLite does not release a lock that was refused
+  return rc;
+}
+
+// Grants a read lock on the newest state that SQLite may see. If the wal-index header has to change for that,
+// SQLite notices it (wal.c, walTryBeginRead): it releases the lock, reads the header, drops its page cache
+// and asks again. That is the second attempt.
+int Connection::move_snapshot() {
+  // walRestartLog takes another read lock while SQLite holds WRITE: the snapshot stays [V-D8].
+  if (write_.is_open() || checkpoint_.is_locked) {
+    view_.set_read_lock(true);
+    return SQLITE_OK;
+  }
+  write_.lock_read();
+  pass_on_log_lines();  // messages of the node's threads, for sqlite3_log
+  if (access_.node->successor() != nullptr) follow_node();
+  if (access_.node->is_retired()) {
+    return handle_.fail(kSnapshotLost, "this process has given the node of " + access_.node->directory() +
+                                           " to another one, and cannot use it there yet: read again");
+  }
+  lock_.begin_snapshot();
+  checkpoint_.follows_commit = false;
+  if (int rc = view_.is_second_attempt() ? SQLITE_OK : schema_.lock_read(); rc != SQLITE_OK) return rc;
+  access_.node->app_threads().called();
+  wait_caught_up();
+  if (int rc = wait_newest(); rc != SQLITE_OK) return rc;
+  if (Status served = access_.state->availability(); !served)
+    return handle_.fail(kSnapshotLost, served.message());
+  if (!view_.is_second_attempt() && lock_.lock_before_snapshot()) view_.drop_cache();
+  view_.set_read_lock(true);
+  upgrade_.begin_snapshot();
+  if ((!lock_.may_want_lock() && view_.begin_same()) || view_.begin_again()) return SQLITE_OK;
+  while (true) {
+    const LockClient::Snapshot next = lock_.open_snapshot();
+    if (view_.begin(next.view, next.only_committed)) return SQLITE_OK;
+    if (Status served = access_.state->availability(); !served)
+      return handle_.fail(kSnapshotLost, served.message());
+  }
+}
+
+// Moves to the node that this process runs by now, or is a guest of. The databases of one transaction stay
+// together, unless their node shows an outdated state.
+void Connection::follow_node() {
+  if (view_.is_second_attempt()) return;
+  for (const Connection* sibling : ConnectionRegistry::of(handle())) {
+    if (sibling != this && sibling->access_.node == access_.node && sibling->view_.has_read_lock() &&
+        !access_.node->is_retired())
+      return;
+  }
+  NodeAccess* newest = access_.node->successor();
+  while (newest->successor() != nullptr) newest = newest->successor();
+  Result<DatabaseAccess> access = newest->access(name(), options_.timeout_ms);
+  if (!access) return;
+  lock_.release();
+  access_ = std::move(*access);
+  lock_.reset();
+  view_.invalidate();  // the same epoch and sequence may be another state there [G9]
+}
+
+// Waits after a restart until this node knows that all it had acknowledged is committed [A2]. If no leader is
+// found in time, SQLite reads what there is, and a line in SQLite's error log says so.
+void Connection::wait_caught_up() {
+  if (view_.is_second_attempt() || !access_.state->wait_timed_out()) return;
+  base::queue_log(
+      "no leader was found yet after the start of this node: what is read may be older than what it knew before");
+}
+
+// Carries out `read=linearizable`: waits until this node has applied everything that was committed anywhere.
+// Once for each transaction: a second attempt needs no other read barrier, and a statement that is about to
+// write learns at COMMIT whether this node leads.
+int Connection::wait_newest() {
+  if (!options_.linearizable || view_.is_second_attempt() || lock_.is_about_to_write()) return SQLITE_OK;
+  Status status = access_.node->read_barrier(deadline());
+  if (status) return SQLITE_OK;
+  // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
+  return handle_.fail(kReadUnconfirmed, "read=linearizable: " + status.message());
+}
+
+// Ends the snapshot. If the transaction is still sealed, COMMIT_PHASETWO never came: SQLite has rolled it
+// back.
+int Connection::unlock_read() {
+  if (!view_.has_read_lock() || write_.is_open()) return SQLITE_OK;
+  view_.set_read_lock(false);
+  write_.unlock_read();
+  lock_.end_snapshot();
+  // After a changed header, SQLite releases the lock without having read anything.
+  if (!view_.header_has_changed()) schema_.unlock_read();
+  if (!view_.header_has_changed() && !lock_.has_requested_write()) view_.wait_until_committed();
+  view_.end();
+  return SQLITE_OK;
+}
+
+// --- the WRITE lock ---
+
+int Connection::lock_write() {
+  try {
+    return acquire_write();
+  } catch (const std::exception&) {  // no memory, or no thread
+    lock_.release();
+    return SQLITE_NOMEM;
+  }
+}
+
+// Answers the WRITE lock. Grants it if this connection gets the write lock and SQLite sees the tip.
+int Connection::acquire_write() {
+  // Under the checkpoint lock SQLite takes WRITE in every mode but PASSIVE, so this is no automatic
+  // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
+  if (checkpoint_.is_locked) return checkpoint_now() == SQLITE_OK ? SQLITE_OK : SQLITE_BUSY_TIMEOUT;
+  if (write_.is_open()) return SQLITE_OK;
+  access_.node->app_threads().called();
+  write_.drop_lease();
+  if (Status writable = lock_.begin_request(); !writable) return lock_.refuse(writable);
+  const bool has_read = handle_.transaction_is_open();
+  LockClient::Attempt attempt = has_read ? lock_.acquire_after_reading() : lock_.try_acquire();
+  if (!attempt.grant && attempt.grant.status().code() != Code::kTimeout)
+    return lock_.refuse(attempt.grant.status());
+  if (has_read) return write_after_reading(attempt);
+  if (!attempt.grant || !view_.is_valid() || schema_.shows_placeholder() || !view_.is_tip())
+    return lock_.refuse_statement(attempt);
+  return write_.begin(std::move(*attempt.grant), std::nullopt);
+}
+
+// Answers the WRITE lock of a transaction that has read already. Grants it unless there is a conflict.
+int Connection::write_after_reading(LockClient::Attempt& attempt) {
+  std::optional<DatabaseView> tip;
+  const bool may_write = attempt.has_lock && (sees_tip() || upgrade_.upgrade(upgrade_freedom(), tip));
+  lock_.record_first_write(attempt, may_write);
+  if (may_write) return write_.begin(std::move(*attempt.grant), std::move(tip));
+  if (attempt.has_lock) return upgrade_.refuse_write();
+  lock_.queue_next_transaction();
+  return lock_.refuse_busy(attempt.grant.status());
+}
+
+// True if SQLite reads exactly the tip.
+bool Connection::sees_tip() const {
+  return view_.is_exact() && !schema_.shows_placeholder() && view_.is_tip();
+}
+
+SnapshotUpgrade::Freedom Connection::upgrade_freedom() const {
+  if (schema_.shows_placeholder()) return SnapshotUpgrade::Freedom::kNone;
+  // The snapshot of a database that the transaction only reads cannot move. If that database has changed since, the
+  // transaction could see half of another transaction over both [P13].
+  for (const Connection* sibling : ConnectionRegistry::of(handle())) {
+    if (sibling != this && sibling->view_.has_read_lock() && sibling->write_.is_idle() &&
+        !sibling->sees_tip())
+      return SnapshotUpgrade::Freedom::kNone;
+  }
+  return follows_foreign_database(handle(), write_of, write_) ? SnapshotUpgrade::Freedom::kMove
+                                                              : SnapshotUpgrade::Freedom::kMoveOrStay;
+}
+
+// --- the WAL file ---
+
+// Reads a frame, or a part of it. The snapshot has the frames up to its last one, and the transaction has the others.
+int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
+  const std::span<uint8_t> bytes(static_cast<uint8_t*>(out), static_cast<size_t>(amount));
+  std::memset(out, 0, bytes.size());
+  if (offset < static_cast<sqlite3_int64>(kWalHeaderBytes)) return SQLITE_OK;
+  const WalPosition at(offset, page_size());
+  // To compute checksums anew, SQLite first reads the checksum of the frame before the transaction's first
+  // (wal.c, walRewriteChecksums). That frame may be gone. SQLite gets zeros, since nobody checks the result
+  // [V-D3].
+  if (at.within < kFrameHeaderBytes && bytes.size() < at.page_size) return SQLITE_OK;
+  if (view_.is_lost()) return view_.fail_lost_frame();
+  write_.touch_lease();
+  if (at.frame > view_.last_frame()) return write_.read(at, bytes);
+  if (view_.must_wait_for(at.frame))
+    lock_.exclude_from_think_time(view_.wait_for_frame(at.frame, [this] { lock_.renew(); }));  // [P5]
+  return view_.read_wal(at, bytes);
+}
+
+// Keeps what SQLite writes to the WAL. A new frame comes as two writes, its header and its page (wal.c,
+// walWriteOneFrame). A page that changes again within the transaction is written over its frame, without a
+// header. Before it commits, SQLite may also write headers again, with new checksums (walRewriteChecksums).
+int Connection::wal_write(const void* data, int amount, sqlite3_int64 offset) {
+  const ByteView bytes(static_cast<const uint8_t*>(data), static_cast<size_t>(amount));
+  write_.touch_lease();
+  if (offset == 0 && bytes.size() == kWalHeaderBytes) {
+    // SQLite writes the WAL header before the first frame of an empty database (walformat.html, 1.2).
+    first_page_size_ = codec::get_big_endian(bytes.data() + 8);
+    return SQLITE_OK;
+  }
+  int rc = SQLITE_OK;
+  try {
+    bool is_complete = false;
+    rc = write_.write({offset, page_size()}, bytes, is_complete);
+    if (is_complete) rc = commit_phase_one();
+  } catch (const std::bad_alloc&) {
+    rc = SQLITE_IOERR_NOMEM;
+  }
+  if (rc == SQLITE_OK) return rc;
+  // In a COMMIT, SQLite now rolls back all databases of the transaction, also those that are sealed [V-A6].
+  for (Connection* sibling : ConnectionRegistry::of(handle())) sibling->write_.unseal();
+  return rc;
+}
+
+// --- COMMIT ---
+
+// Called when SQLite has written the commit frame of this database, and before it seals the transaction. Refuses the
+// COMMIT unless the transaction would have done the same on the tips of all its databases [P11, P12]. Commits now if
+// that cannot be done later.
+int Connection::commit_phase_one() {
+  if (upgrade_.has_write_conflict()) return upgrade_.refuse_commit();
+  // Databases that the transaction has locked and not changed get no commit frame of their own.
+  for (Connection* sibling : ConnectionRegistry::of(handle())) {
+    if (sibling->is_writing() && sibling->upgrade_.has_read_conflict())
+      return sibling->upgrade_.refuse_commit();
+  }
+  join_super_journal(handle());
+  const PlainDatabases plain = plain_databases_written(handle(), write_of);
+  return plain.hide_error || plain.would_stay ? commit_group().commit_early(plain) : SQLITE_OK;
+}
+
+int Connection::super_journal_deleted(const char* name) {
+  sqlite3* handle = take_super_journal(name);
+  if (handle == nullptr) return SQLITE_OK;
+  for (Connection* sibling : ConnectionRegistry::of(handle)) {
+    if (!sibling->write_.is_open() || sibling->write_.is_committed_early()) continue;
+    if (!sibling->write_.outcome()) sibling->commit_transaction();
+    if (sibling->write_.outcome() != SQLITE_OK) return *sibling->write_.outcome();
+  }
+  return SQLITE_OK;
+}
+
+// Answers COMMIT_PHASETWO, which SQLite sends for one database after the other. The first call commits all of
+// them, and the others return its outcome.
+int Connection::commit_phase_two() {
+  access_.node->app_threads().called();
+  checkpoint_.follows_commit = true;
+  if (!write_.outcome()) commit_transaction();
+  return write_.end_phase_two();
+}
+
+// Commits all databases of this node that the transaction has locked for writing, and sets their outcomes.
+void Connection::commit_transaction() {
+  CommitGroup group = commit_group();
+  if (group.has_changes()) return write_.set_outcome(group.commit());
+  if (!write_.was_locked() || write_.is_committed_early()) return write_.set_outcome(SQLITE_OK);
+  // A transaction that has changed other databases is not refused, because these may be committed already.
+  if (upgrade_.has_read_conflict() && !follows_foreign_database(handle(), write_of, write_) &&
+      !plain_databases_written(handle(), write_of).would_stay) {
+    lock_.queue_next_transaction();
+    return write_.set_outcome(upgrade_.refuse_commit());
+  }
+  write_.set_outcome(group.confirm_leadership());
+}
+
+// --- the CHECKPOINT lock: PRAGMA wal_checkpoint and sqlite3_wal_checkpoint_v2 ---
+
+// Answers the CHECKPOINT lock: the cluster does the checkpoint here, so that SQLite then finds nothing to
+// copy.
+int Connection::lock_checkpoint() {
+  if (!write_.is_idle()) return SQLITE_BUSY;
+  // SQLite's automatic checkpoint, right after a COMMIT, is answered without work. The cluster has its own
+  // rule, and SQLite would ask after every COMMIT, since frame numbers hardly ever begin again here [V-D1].
+  checkpoint_.is_done = false;
+  if (!checkpoint_.follows_commit || runs_statement(handle(), {"PRAGMA"})) {
+    if (int rc = checkpoint_now(); rc != SQLITE_OK) return rc;
+  }
+  checkpoint_.is_locked = true;
+  view_.begin_checkpoint();
+  return SQLITE_OK;
+}
+
+// Asks the cluster for a checkpoint and waits for it, once for each request of SQLite.
+int Connection::checkpoint_now() {
+  if (checkpoint_.is_done) return SQLITE_OK;
+  LockClient::expect_nothing();
+  const Status done = access_.node->checkpoint(deadline(), [this] { return handle_.call_busy_handler(); });
+  if (!done) return handle_.fail(SQLITE_BUSY, done.message());
+  checkpoint_.is_done = true;
+  return SQLITE_OK;
+}
+
+int Connection::unlock_checkpoint() {
+  if (std::exchange(checkpoint_.is_locked, false)) view_.end_checkpoint();
+  return SQLITE_OK;
+}
+
+// --- in a forked child ---
+
+void Connection::reset_thread_after_fork() {
+  LockClient::expect_nothing();
+  AppThreads::reset_after_fork();
+}
+
 // Follows SQLite to the end of the parent's transaction. Under WRITE, SQLite may exchange its read lock for
 // another one [V-D8], and needs one to roll back.
 bool Connection::shm_lock_inherited(int offset, int flags) {
@@ -227,6 +542,31 @@ bool Connection::shm_lock_inherited(int offset, int flags) {
   if (offset >= kFirstReadLock && (flags & SQLITE_SHM_SHARED) != 0) view_.set_read_lock(lock);
   if (offset == kWriteLock && !lock) write_.unlock_inherited();
   return true;
+}
+
+Status Connection::check_reopen() const {
+  if (!view_.has_read_lock() && write_.is_idle()) return Status::ok();
+  if (write_.is_idle() && !write_.was_locked() && !handle_.has_explicit_transaction()) {
+    return {Code::kRefused,
+            "a statement of this connection was begun before fork() and is the parent's: reset it, or close "
+            "its cursor"};
+  }
+  return {Code::kRefused,
+          "this transaction was begun before fork() and is the parent's: ROLLBACK, and begin a new one"};
+}
+
+// Empties the pointers to the parent's objects without running a destructor.
+void Connection::leak_inherited() {
+  std::construct_at(&access_.state);
+  view_.leak_inherited();
+  write_.leak_inherited();
+}
+
+void Connection::reopen(DatabaseAccess access) {
+  leak_inherited();
+  access_ = std::move(access);
+  lock_.reset();
+  is_inherited_ = false;
 }
 
 }  // namespace dqlite::vfs

@@ -1,45 +1,28 @@
-// One replicated database as one `sqlite3*`, its handle, has opened it; with ATTACH a handle has several
-// connections. Answers what SQLite's pager.c and wal.c ask of the main file, its WAL and the shared memory.
+// One replicated database as one `sqlite3*`, its handle, has opened it; with ATTACH a handle has several connections.
+// Answers what SQLite's pager.c and wal.c ask of the main file, its WAL and the shared memory. There is no WAL file,
+// and the wal-index is private (README.md in this folder).
 //
-// There is no WAL file. Frames come from the database's memory (vfs/pages/memory_wal.h). The wal-index
-// belongs to this connection alone: its header says which state SQLite sees, and moves to a newer one
-// when SQLite takes a read lock (README.md in this folder) or commits. A transaction that has read may also
-// be moved to the tip at its first write (connection_deferred.cc).
+// The state is in the connection's parts. This class calls them in the order of SQLite's calls:
 //
-// Calls of a write transaction, in their order:
+//   xShmLock READ      move_snapshot     LockClient chooses a state, and WalView shows it to SQLite
+//   xShmLock WRITE     acquire_write     LockClient gets the write lock; an older snapshot needs SnapshotUpgrade
+//   xWrite on the WAL  wal_write         PendingWrite keeps each frame
+//   the commit frame   commit_phase_one  SnapshotUpgrade validates the transaction
+//   unlock of WRITE    shm_lock          SQLite has committed (PendingWrite is sealed) or rolled back
+//   COMMIT_PHASETWO    commit_phase_two  CommitGroup proposes the frames, and waits for the outcome
+//   unlock of READ     unlock_read       WalView ends the snapshot
 //
-//   xShmLock READ       move_snapshot     SQLite is shown the newest state that it may see
-//   xShmLock WRITE      acquire_write         takes the write turn, or answers SQLITE_BUSY
-//   xWrite on the WAL   wal_write         keeps each frame in `pending_`
-//   unlock of WRITE     unlock_write      SQLite has committed (the transaction is sealed) or rolled back
-//   COMMIT_PHASETWO     commit_phase_two  proposes the frames to the cluster, and waits for the outcome
-//   unlock of READ      unlock_read       ends the snapshot
-//
-// One thread at a time uses a connection, as SQLite's mutex ensures. Other threads may call only what says
-// so. Methods that return an int return an SQLite result code. Functions and files of SQLite are cited as of
-// version 3.40.
+// One thread at a time uses a connection, as SQLite's mutex ensures. Other threads may call only what says so. In this
+// class and its parts, methods that return an int return an SQLite result code. SQLite is cited as of version 3.40.
 #pragma once
 
 #include <atomic>
-#include <chrono>
-#include <cstdint>
-#include <optional>
-#include <span>
 #include <thread>
-#include <vector>
 
-#include "codec/base/clock.h"
-#include "vfs/access/node_access.h"
-#include "vfs/commit/outcomes.h"
 #include "vfs/options/open_request.h"
-#include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/commit_group.h"
 #include "vfs/sqlite/joining_schema.h"
-#include "vfs/sqlite/lock_client.h"
-#include "vfs/sqlite/pending_write.h"
 #include "vfs/sqlite/snapshot_upgrade.h"
-#include "vfs/sqlite/sqlite_handle.h"
-#include "vfs/sqlite/wal_view.h"
 
 namespace dqlite::vfs {
 
@@ -70,7 +53,7 @@ class Connection {
   // Answers xLock for SQLITE_LOCK_EXCLUSIVE, which nobody gets.
   int refuse_exclusive();
 
-  // --- the main file: xFetch, xUnfetch (connection_fetch.cc) ---
+  // --- the main file: xFetch, xUnfetch ---
   // Returns a page that SQLite may read in place until `unfetch`. Null: it has to use `read`.
   const void* fetch(sqlite3_int64 offset, int amount) {
     return write_.is_idle() ? view_.fetch(offset, amount) : nullptr;
@@ -106,7 +89,7 @@ class Connection {
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
   [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
 
-  // --- for positions and outcomes (connection_commit.cc) ---
+  // --- for positions and outcomes ---
   [[nodiscard]] bool has_snapshot() const { return view_.has_read_lock(); }
   [[nodiscard]] bool is_writing() const { return write_.is_open(); }
   // Returns a committed log index at or above all that this connection has committed or read.
@@ -118,9 +101,10 @@ class Connection {
   [[nodiscard]] TransactionName transaction_name() { return commit_group().name(); }
   void name_transaction(const TransactionName& named) { write_.set_name(named); }
 
-  // --- in a forked child (connection_fork.cc) ---
-  // Called by the child's fork handler. Until `reopen`, locks may be released and the connection closed, and
-  // nothing may be called that needs the node.
+  // --- in a forked child ---
+  // Called by the child's fork handler. The node, the snapshot and the grant are the parent's. Their threads and
+  // shared memory are missing here, and their mutexes may be locked, so they are neither used nor destroyed [G18, G19].
+  // Until `reopen`, SQLite may only release its locks and close the connection.
   void inherit() { is_inherited_ = true; }
   static void reset_thread_after_fork();
   // Any thread may call these two.
@@ -140,47 +124,31 @@ class Connection {
     bool follows_commit = false;  // no snapshot since the last COMMIT: a request is SQLite's automatic one
   };
 
-  // Private methods are explained at their definitions, in the file that stands above their group.
-
-  // connection.cc
   template <typename Part, Part Connection::*kPart>
   static std::vector<Part*> parts_of(sqlite3* handle);
-  [[nodiscard]] const LockTimings& timings() const { return access_.node->timings(); }
+  static const PendingWrite* write_of(sqlite3* handle, const char* schema);
+  CommitGroup commit_group();
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] uint32_t page_size() const;
   int pragma(char** arguments);
-
-  // connection_fetch.cc
-
-  // connection_fork.cc
-  void leak_inherited();
-
-  // connection_read.cc: which state SQLite sees
   int lock_read();
   int move_snapshot();
-  int unlock_read();
   void follow_node();
   void wait_caught_up();
   int wait_newest();
-
-  // connection_deferred.cc: transactions that read first and write later
+  int unlock_read();
+  int lock_write();
+  int acquire_write();
   int write_after_reading(LockClient::Attempt& attempt);
   [[nodiscard]] bool sees_tip() const;
   [[nodiscard]] SnapshotUpgrade::Freedom upgrade_freedom() const;
   int commit_phase_one();
-
-  // connection_write.cc: the write turn, the WAL file, checkpoints
-  int lock_write();
-  int acquire_write();
+  int commit_phase_two();
+  void commit_transaction();
   int lock_checkpoint();
   int checkpoint_now();
   int unlock_checkpoint();
-
-  // connection_commit.cc: COMMIT
-  CommitGroup commit_group();
-  static const PendingWrite* write_of(sqlite3* handle, const char* schema);
-  int commit_phase_two();
-  void commit_transaction();
+  void leak_inherited();
 
   DatabaseAccess access_;
   std::atomic<bool> is_inherited_{false};

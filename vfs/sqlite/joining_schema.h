@@ -15,7 +15,7 @@
 // The placeholder is page 1 of a database that claims to have more pages, and these cannot be read. So
 // sqlite3_backup_step, which also takes a read lock without a statement, copies nothing.
 //
-// Called on the connection's thread. Methods that return an int return an SQLite result code.
+// Called on the connection's thread.
 #pragma once
 
 #include <span>

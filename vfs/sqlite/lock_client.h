@@ -22,7 +22,7 @@
 // call of SQLite, as Ruby does. The holder may need that thread or lock to end its transaction. An application's own
 // handler releases that lock, and SQLite's calls xSleep, which is `sleep` here [V-B1].
 //
-// Called on the connection's thread. Methods that return an int return an SQLite result code.
+// Called on the connection's thread.
 #pragma once
 
 #include <optional>

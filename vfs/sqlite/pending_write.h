@@ -11,7 +11,7 @@
 //   sealed     none       the outcome is known, or SQLite has rolled back without COMMIT_PHASETWO
 //   committed  none       SQLite releases WRITE
 //
-// Called on the connection's thread. Methods that return an int return an SQLite result code.
+// Called on the connection's thread.
 #pragma once
 
 #include <optional>

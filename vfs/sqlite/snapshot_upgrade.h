@@ -18,7 +18,7 @@
 // - WalView knows every page that SQLite may know. SQLite's cache outlives a transaction, so the pages in it count as
 //   read by the next one.
 //
-// Called on the connection's thread. Methods that return an int return an SQLite result code.
+// Called on the connection's thread.
 #pragma once
 
 #include <optional>

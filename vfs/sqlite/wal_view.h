@@ -4,7 +4,7 @@
 // A snapshot begins at SQLite's read lock. If the wal-index header has to change for it, SQLite notices that (wal.c,
 // walTryBeginRead): it releases the lock, drops its page cache and asks again. That is the *second attempt*.
 //
-// Called on the connection's thread. Methods that return an int return an SQLite result code.
+// Called on the connection's thread.
 #pragma once
 
 #include <functional>
