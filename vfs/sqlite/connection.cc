@@ -225,19 +225,17 @@ int Connection::shm_lock(int offset, int count, int flags) {
   if (offset >= kFirstReadLock) {
     if (!exclusive) return lock ? lock_read() : unlock_read();
     // With one exclusive slot SQLite only sets its read mark. With several it wants to restart the WAL
-    // (walRestartLog), which the VFS does itself. Under the checkpoint lock SQLite may: `unlock_checkpoint`
+    // (walRestartLog), which the VFS does itself. Under the checkpoint lock SQLite may, because WalView
     // restores the wal-index.
     return lock && count > 1 && !checkpoint_.is_locked ? SQLITE_BUSY : SQLITE_OK;
   }
-  if (offset == kWriteLock && exclusive && count == 1) {
-    if (lock) return lock_write();
-    write_.unlock_write();
-    return SQLITE_OK;
-  }
-  if (offset == kCheckpointLock && exclusive && count == 1)
-    return lock ? lock_checkpoint() : unlock_checkpoint();
+  const bool is_write = offset == kWriteLock && exclusive && count == 1;
+  const bool is_checkpoint = offset == kCheckpointLock && exclusive && count == 1;
   // Refused: sqlite3_snapshot_open, which shares the checkpoint lock [V-D11], and WAL recovery.
-  return lock ? SQLITE_BUSY : SQLITE_OK;
+  if (lock) return is_write ? lock_write() : is_checkpoint ? lock_checkpoint() : SQLITE_BUSY;
+  if (is_write) write_.unlock_write();
+  if (is_checkpoint && std::exchange(checkpoint_.is_locked, false)) view_.end_checkpoint();
+  return SQLITE_OK;
 }
 
 // --- the READ lock ---
@@ -270,13 +268,13 @@ int Connection::move_snapshot() {
   }
   lock_.begin_snapshot();
   checkpoint_.follows_commit = false;
-  if (int rc = view_.is_second_attempt() ? SQLITE_OK : schema_.lock_read(); rc != SQLITE_OK) return rc;
+  const bool is_first_attempt = !view_.is_second_attempt();
+  if (int rc = is_first_attempt ? schema_.lock_read() : SQLITE_OK; rc != SQLITE_OK) return rc;
   access_.node->app_threads().called();
-  wait_caught_up();
-  if (int rc = wait_newest(); rc != SQLITE_OK) return rc;
+  if (int rc = is_first_attempt ? wait_until_current() : SQLITE_OK; rc != SQLITE_OK) return rc;
   if (Status served = access_.state->availability(); !served)
     return handle_.fail(kSnapshotLost, served.message());
-  if (!view_.is_second_attempt() && lock_.lock_before_snapshot()) view_.drop_cache();
+  if (is_first_attempt && lock_.lock_before_snapshot()) view_.drop_cache();
   view_.set_read_lock(true);
   upgrade_.begin_snapshot();
   if ((!lock_.may_want_lock() && view_.begin_same()) || view_.begin_again()) return SQLITE_OK;
@@ -286,6 +284,20 @@ int Connection::move_snapshot() {
     if (Status served = access_.state->availability(); !served)
       return handle_.fail(kSnapshotLost, served.message());
   }
+}
+
+// Waits until the node has what a new transaction has to see.
+int Connection::wait_until_current() {
+  // After a restart the node has to learn that all it had acknowledged is committed [A2].
+  if (access_.state->wait_timed_out()) {
+    base::queue_log(
+        "no leader was found yet after the start of this node: what is read may be older than what it knew before");
+  }
+  // A statement that is about to write needs no read barrier, because it learns at COMMIT whether this node leads.
+  if (!options_.linearizable || lock_.is_about_to_write()) return SQLITE_OK;
+  const Status status = access_.node->read_barrier(deadline());
+  // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
+  return status ? SQLITE_OK : handle_.fail(kReadUnconfirmed, "read=linearizable: " + status.message());
 }
 
 // Moves to the node that this process runs by now, or is a guest of. The databases of one transaction stay
@@ -305,25 +317,6 @@ void Connection::follow_node() {
   access_ = std::move(*access);
   lock_.reset();
   view_.invalidate();  // the same epoch and sequence may be another state there [G9]
-}
-
-// Waits after a restart until this node knows that all it had acknowledged is committed [A2]. If no leader is
-// found in time, SQLite reads what there is, and a line in SQLite's error log says so.
-void Connection::wait_caught_up() {
-  if (view_.is_second_attempt() || !access_.state->wait_timed_out()) return;
-  base::queue_log(
-      "no leader was found yet after the start of this node: what is read may be older than what it knew before");
-}
-
-// Carries out `read=linearizable`: waits until this node has applied everything that was committed anywhere.
-// Once for each transaction: a second attempt needs no other read barrier, and a statement that is about to
-// write learns at COMMIT whether this node leads.
-int Connection::wait_newest() {
-  if (!options_.linearizable || view_.is_second_attempt() || lock_.is_about_to_write()) return SQLITE_OK;
-  Status status = access_.node->read_barrier(deadline());
-  if (status) return SQLITE_OK;
-  // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
-  return handle_.fail(kReadUnconfirmed, "read=linearizable: " + status.message());
 }
 
 // Ends the snapshot. If the transaction is still sealed, COMMIT_PHASETWO never came: SQLite has rolled it
@@ -522,17 +515,7 @@ int Connection::checkpoint_now() {
   return SQLITE_OK;
 }
 
-int Connection::unlock_checkpoint() {
-  if (std::exchange(checkpoint_.is_locked, false)) view_.end_checkpoint();
-  return SQLITE_OK;
-}
-
 // --- in a forked child ---
-
-void Connection::reset_thread_after_fork() {
-  LockClient::expect_nothing();
-  AppThreads::reset_after_fork();
-}
 
 // Follows SQLite to the end of the parent's transaction. Under WRITE, SQLite may exchange its read lock for
 // another one [V-D8], and needs one to roll back.

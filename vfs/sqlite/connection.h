@@ -106,7 +106,6 @@ class Connection {
   // shared memory are missing here, and their mutexes may be locked, so they are neither used nor destroyed [G18, G19].
   // Until `reopen`, SQLite may only release its locks and close the connection.
   void inherit() { is_inherited_ = true; }
-  static void reset_thread_after_fork();
   // Any thread may call these two.
   [[nodiscard]] bool is_inherited() const { return is_inherited_.load(std::memory_order_relaxed); }
   [[nodiscard]] const OpenRequest& request() const { return request_; }
@@ -133,9 +132,8 @@ class Connection {
   int pragma(char** arguments);
   int lock_read();
   int move_snapshot();
+  int wait_until_current();
   void follow_node();
-  void wait_caught_up();
-  int wait_newest();
   int unlock_read();
   int lock_write();
   int acquire_write();
@@ -147,7 +145,6 @@ class Connection {
   void commit_transaction();
   int lock_checkpoint();
   int checkpoint_now();
-  int unlock_checkpoint();
   void leak_inherited();
 
   DatabaseAccess access_;

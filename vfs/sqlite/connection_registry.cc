@@ -83,7 +83,8 @@ void ConnectionRegistry::after_fork_in_parent() {
 void ConnectionRegistry::after_fork_in_child() {
   for (Connection* connection : all_connections.list) connection->inherit();
   all_connections.mutex.unlock();
-  Connection::reset_thread_after_fork();
+  LockClient::expect_nothing();
+  AppThreads::reset_after_fork();
 }
 
 }  // namespace dqlite::vfs

@@ -36,9 +36,7 @@ int open_by_name(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, 
     if (name != nullptr && (flags & SQLITE_OPEN_MAIN_DB) != 0 && !is_for_replicating_vfs(name)) {
       Status allowed = check_plain_uri(name);
       if (allowed) allowed = check_plain_open(name, (flags & SQLITE_OPEN_READWRITE) != 0);
-      if (allowed) return open_plain(name, file, flags, out_flags);
-      report_error(nullptr, SQLITE_CANTOPEN, allowed.message());
-      return SQLITE_CANTOPEN;
+      return allowed ? open_plain(name, file, flags, out_flags) : refuse_open(allowed.message());
     }
     if (name != nullptr && (flags & SQLITE_OPEN_WAL) != 0 && !is_replicated_wal(name))
       return open_plain(name, file, flags, out_flags);

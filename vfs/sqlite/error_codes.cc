@@ -83,6 +83,11 @@ void report_error(sqlite3* connection, int code, const std::string& message) {
     log_failure(code, message);
 }
 
+int refuse_open(const std::string& message) {
+  report_error(nullptr, SQLITE_CANTOPEN, message);
+  return SQLITE_CANTOPEN;
+}
+
 void log_refused_open(const std::string& message) {
   base::log_event(base::Level::kError, "an open was refused", {{"why", message}});
   base::flush_events(Clock::now() + kLastWordsTime);

@@ -34,6 +34,8 @@ constexpr int kReadUnconfirmed = SQLITE_IOERR | (45 << 8);
 // Failures of a statement that SQLite repeats, since the busy handler waits, get one line in the log, and another
 // one when the sentence changes.
 void report_error(sqlite3* connection, int code, const std::string& message);
+// Reports an open that is refused, and returns SQLITE_CANTOPEN.
+int refuse_open(const std::string& message);
 // Tells the operator's log alone. `report_error` does so for SQLITE_CANTOPEN.
 void log_refused_open(const std::string& message);
 // Returns how many failures this process has reported, by their code.

@@ -71,6 +71,11 @@ bool reach_node(sqlite3_file* file) {
   return !connection(file).is_inherited() || reopen_or_report(connection(file).handle());
 }
 
+template <typename... Arguments>
+int do_nothing(sqlite3_file*, Arguments...) {
+  return SQLITE_OK;
+}
+
 // --- the main file ---
 
 int main_close(sqlite3_file* file) {
@@ -96,10 +101,6 @@ int main_truncate(sqlite3_file*, sqlite3_int64) {
   return SQLITE_IOERR_TRUNCATE;
 }
 
-int main_sync(sqlite3_file*, int) {
-  return SQLITE_OK;
-}
-
 int main_file_size(sqlite3_file* file, sqlite3_int64* size) {
   if (!reach_node(file)) return SQLITE_IOERR_FSTAT;
   return guarded([&] { return connection(file).file_size(size); });
@@ -114,10 +115,6 @@ int main_lock(sqlite3_file* file, int level) {
     if (level == SQLITE_LOCK_SHARED) expected_wal_name = reinterpret_cast<ConnectionFile*>(file)->wal_name;
     return SQLITE_OK;
   });
-}
-
-int main_unlock(sqlite3_file*, int) {
-  return SQLITE_OK;
 }
 
 int main_check_reserved_lock(sqlite3_file*, int* result) {
@@ -179,10 +176,10 @@ constexpr sqlite3_io_methods kMainMethods = {3,
                                              main_read,
                                              main_write,
                                              main_truncate,
-                                             main_sync,
+                                             do_nothing,
                                              main_file_size,
                                              main_lock,
-                                             main_unlock,
+                                             do_nothing,
                                              main_check_reserved_lock,
                                              main_file_control,
                                              sector_size,
@@ -196,10 +193,6 @@ constexpr sqlite3_io_methods kMainMethods = {3,
 
 // --- the WAL, which exists in memory only ---
 
-int wal_close(sqlite3_file*) {
-  return SQLITE_OK;
-}
-
 int wal_read(sqlite3_file* file, void* out, int amount, sqlite3_int64 offset) {
   if (!reach_node(file)) return SQLITE_IOERR_READ;
   return guarded([&] { return connection(file).wal_read(out, amount, offset); });
@@ -210,16 +203,8 @@ int wal_write(sqlite3_file* file, const void* data, int amount, sqlite3_int64 of
   return guarded([&] { return connection(file).wal_write(data, amount, offset); });
 }
 
-int wal_truncate(sqlite3_file*, sqlite3_int64) {
-  return SQLITE_OK;
-}
-
 int wal_file_size(sqlite3_file*, sqlite3_int64* size) {
   *size = 0;
-  return SQLITE_OK;
-}
-
-int wal_lock(sqlite3_file*, int) {
   return SQLITE_OK;
 }
 
@@ -228,14 +213,14 @@ int wal_file_control(sqlite3_file*, int, void*) {
 }
 
 constexpr sqlite3_io_methods kWalMethods = {1,
-                                            wal_close,
+                                            do_nothing,
                                             wal_read,
                                             wal_write,
-                                            wal_truncate,
-                                            main_sync,
+                                            do_nothing,
+                                            do_nothing,
                                             wal_file_size,
-                                            wal_lock,
-                                            wal_lock,
+                                            do_nothing,
+                                            do_nothing,
                                             main_check_reserved_lock,
                                             wal_file_control,
                                             sector_size,
@@ -260,11 +245,6 @@ bool belongs_to_database(const char* path, std::string_view suffix) {
 
 // --- opening ---
 
-int refuse_open(int code, const std::string& message) {
-  report_error(nullptr, code, message);
-  return code;
-}
-
 // True if ATTACH or VACUUM INTO has passed the VFS on for a file that did not ask for it, and that the node
 // does not have [V-C1].
 bool is_passed_on(const char* name) {
@@ -282,6 +262,7 @@ Status settle_found_file(DatabaseSet& databases, const std::string& name) {
 // Opens a main database: starts its node if necessary, opens the database there, and joins or adopts as the
 // URI says.
 Status open_main(const char* name, sqlite3_file* file, int flags) {
+  note_replicated_open(name);
   const bool node_runs = node_provider->find(split_path(name).directory) != nullptr;
   Result<OpenRequest> request = read_open_request(name, node_runs);
   if (!request) return request.status();
@@ -309,22 +290,14 @@ Status open_main(const char* name, sqlite3_file* file, int flags) {
   return Status::ok();
 }
 
-int open_replicated(const char* name, sqlite3_file* file, int flags, int* out_flags) {
-  note_replicated_open(name);
-  if (Status status = open_main(name, file, flags); !status)
-    return refuse_open(SQLITE_CANTOPEN, status.message());
-  if (out_flags != nullptr) *out_flags = flags;
-  return SQLITE_OK;
-}
-
 // A VFS above this one could change pages, or keep the call that commits a transaction to itself.
 int open_wal(const char* name, sqlite3_file* file) {
   const bool is_expected = std::exchange(expected_wal_name, nullptr) == name;
   Connection* owner = is_expected ? connection_of(sqlite3_database_file_object(name)) : nullptr;
   if (owner == nullptr) {
-    return refuse_open(SQLITE_CANTOPEN, std::string(name) +
-                                            " belongs to a replicated database, which cannot be "
-                                            "used through another VFS: open it with vfs=dqlite");
+    return refuse_open(std::string(name) +
+                       " belongs to a replicated database, which cannot be "
+                       "used through another VFS: open it with vfs=dqlite");
   }
   *reinterpret_cast<ConnectionFile*>(file) = {{&kWalMethods}, owner, nullptr};
   return SQLITE_OK;
@@ -338,10 +311,12 @@ int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int
     if ((flags & SQLITE_OPEN_SUPER_JOURNAL) != 0) open_super_journal(name);
     if (name == nullptr || (flags & SQLITE_OPEN_MAIN_DB) == 0)
       return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
-    if (!is_passed_on(name)) return open_replicated(name, file, flags, out_flags);
-    if (const Status meant = check_plain_uri(name); !meant)
-      return refuse_open(SQLITE_CANTOPEN, meant.message());
-    return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
+    const bool is_plain = is_passed_on(name);
+    const Status status = is_plain ? check_plain_uri(name) : open_main(name, file, flags);
+    if (!status) return refuse_open(status.message());
+    if (is_plain) return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
+    if (out_flags != nullptr) *out_flags = flags;
+    return SQLITE_OK;
   });
 }
 
@@ -390,33 +365,15 @@ int full_pathname(sqlite3_vfs*, const char* name, int size, char* out) {
     const bool is_left_behind = std::filesystem::exists(node_beside(name), ignored) &&
                                 !std::filesystem::exists(node_beside(out), ignored);
     if (!is_left_behind) return code;
-    return refuse_open(SQLITE_CANTOPEN, std::string(name) + " is a link to " + out + ", and " +
-                                            node_beside(name) + " was left behind: move it there as well");
+    return refuse_open(std::string(name) + " is a link to " + out + ", and " + node_beside(name) +
+                       " was left behind: move it there as well");
   });
 }
-void* dl_open(sqlite3_vfs*, const char* name) {
-  return host_vfs->xDlOpen(host_vfs, name);
-}
-void dl_error(sqlite3_vfs*, int size, char* out) {
-  host_vfs->xDlError(host_vfs, size, out);
-}
-void (*dl_sym(sqlite3_vfs*, void* library, const char* symbol))(void) {
-  return host_vfs->xDlSym(host_vfs, library, symbol);
-}
-void dl_close(sqlite3_vfs*, void* library) {
-  host_vfs->xDlClose(host_vfs, library);
-}
-int randomness(sqlite3_vfs*, int size, char* out) {
-  return host_vfs->xRandomness(host_vfs, size, out);
-}
-int current_time(sqlite3_vfs*, double* out) {
-  return host_vfs->xCurrentTime(host_vfs, out);
-}
-int get_last_error(sqlite3_vfs*, int size, char* out) {
-  return host_vfs->xGetLastError(host_vfs, size, out);
-}
-int current_time_int64(sqlite3_vfs*, sqlite3_int64* out) {
-  return host_vfs->xCurrentTimeInt64(host_vfs, out);
+
+// Calls this method of the application's VFS.
+template <auto kMethod, typename Return, typename... Arguments>
+Return pass_on(sqlite3_vfs*, Arguments... arguments) {
+  return (host_vfs->*kMethod)(host_vfs, arguments...);
 }
 
 sqlite3_vfs dqlite_vfs = {};
@@ -497,15 +454,15 @@ int register_vfs(NodeProvider& provider) {
   dqlite_vfs.xDelete = delete_file;
   dqlite_vfs.xAccess = access_file;
   dqlite_vfs.xFullPathname = full_pathname;
-  dqlite_vfs.xDlOpen = dl_open;
-  dqlite_vfs.xDlError = dl_error;
-  dqlite_vfs.xDlSym = dl_sym;
-  dqlite_vfs.xDlClose = dl_close;
-  dqlite_vfs.xRandomness = randomness;
+  dqlite_vfs.xDlOpen = pass_on<&sqlite3_vfs::xDlOpen>;
+  dqlite_vfs.xDlError = pass_on<&sqlite3_vfs::xDlError>;
+  dqlite_vfs.xDlSym = pass_on<&sqlite3_vfs::xDlSym>;
+  dqlite_vfs.xDlClose = pass_on<&sqlite3_vfs::xDlClose>;
+  dqlite_vfs.xRandomness = pass_on<&sqlite3_vfs::xRandomness>;
   dqlite_vfs.xSleep = sleep_for;
-  dqlite_vfs.xCurrentTime = current_time;
-  dqlite_vfs.xGetLastError = get_last_error;
-  dqlite_vfs.xCurrentTimeInt64 = host_vfs->iVersion >= 2 ? current_time_int64 : nullptr;
+  dqlite_vfs.xCurrentTime = pass_on<&sqlite3_vfs::xCurrentTime>;
+  dqlite_vfs.xGetLastError = pass_on<&sqlite3_vfs::xGetLastError>;
+  if (host_vfs->iVersion >= 2) dqlite_vfs.xCurrentTimeInt64 = pass_on<&sqlite3_vfs::xCurrentTimeInt64>;
   return sqlite3_vfs_register(&dqlite_vfs, 0);
 }
 
