@@ -349,12 +349,13 @@ int Connection::acquire_write() {
   // Under the checkpoint lock SQLite takes WRITE in every mode but PASSIVE, so this is no automatic
   // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
   if (checkpoint_.is_locked) return checkpoint_now() == SQLITE_OK ? SQLITE_OK : SQLITE_BUSY_TIMEOUT;
-  if (write_.is_open()) return SQLITE_OK;
+  if (write_.holds_write()) return SQLITE_OK;
   access_.node->app_threads().called();
   write_.drop_lease();
   if (Status writable = lock_.begin_request(); !writable) return lock_.refuse(writable);
   const bool has_read = handle_.transaction_is_open();
   LockClient::Attempt attempt = has_read ? lock_.acquire_after_reading() : lock_.try_acquire();
+  if (write_.holds_write()) return SQLITE_MISUSE;  // the busy handler has used this connection
   if (!attempt.grant && attempt.grant.status().code() != Code::kTimeout)
     return lock_.refuse(attempt.grant.status());
   if (has_read) return write_after_reading(attempt);

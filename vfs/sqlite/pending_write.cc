@@ -10,6 +10,16 @@
 
 namespace dqlite::vfs {
 
+// Makes a change that the table in the header has, or fails the node and returns false.
+bool PendingWrite::change_phase(Phase to) {
+  const bool is_valid_phase_change = to == Phase::kNone   ? !is_idle()
+                                     : to == Phase::kOpen ? !holds_write()
+                                                          : is_open();
+  if (!DQLITE_CHECK(access_.node->checks(), is_valid_phase_change)) return false;
+  phase_ = to;
+  return true;
+}
+
 // --- SQLite's calls ---
 
 void PendingWrite::lock_read() {
@@ -19,7 +29,7 @@ void PendingWrite::lock_read() {
 
 int PendingWrite::begin(WriteGrant grant, std::optional<DatabaseView> tip) {
   lock_.begin_write(grant);
-  change_phase(Phase::kOpen);
+  if (!change_phase(Phase::kOpen)) return lock_.refuse(access_.node->checks().failure());
   transaction_ = {.grant = std::move(grant), .tip = std::move(tip), .was_locked = true};
   frames_.clear();
   view_.begin_write();
@@ -84,12 +94,10 @@ int PendingWrite::read(const WalPosition& at, std::span<uint8_t> out) {
 }
 
 void PendingWrite::unlock_write() {
-  if (phase_ == Phase::kCommitted) return change_phase(Phase::kNone);
-  if (!is_open()) return;
-  if (!is_sealed()) return abandon();
-  if (!is_committed_early()) return change_phase(Phase::kSealed);
-  committed(*transaction_.early_mark);
-  change_phase(Phase::kNone);
+  if (!holds_write()) return;
+  if (is_open() && !is_sealed()) return abandon();
+  if (is_open() && is_committed_early()) committed(*transaction_.early_mark);
+  change_phase(is_open() && !is_committed_early() ? Phase::kSealed : Phase::kNone);
 }
 
 int PendingWrite::end_phase_two() {
@@ -140,6 +148,8 @@ void PendingWrite::abandon() {
 // --- for CommitGroup ---
 
 Status PendingWrite::verify_frames() const {
+  Checks& checks = access_.node->checks();
+  if (!DQLITE_CHECK(checks, is_sealed() && !is_committed_early())) return checks.failure();
   if (view_.sealed_frames() == frames_.size() && transaction_.page_count != 0) return Status::ok();
   return {Code::kNotCommitted, "SQLite committed " + std::to_string(view_.sealed_frames()) +
                                    " frames and wrote " + std::to_string(frames_.size()) +

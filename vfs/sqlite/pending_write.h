@@ -11,7 +11,7 @@
 //   sealed     none       the outcome is known, or SQLite has rolled back without COMMIT_PHASETWO
 //   committed  none       SQLite releases WRITE
 //
-// Called on the connection's thread.
+// Any other change fails the node (DQLITE_CHECK), which then commits nothing more. Called on the connection's thread.
 #pragma once
 
 #include <optional>
@@ -38,6 +38,7 @@ class PendingWrite {
 
   [[nodiscard]] Phase phase() const { return phase_; }
   [[nodiscard]] bool is_open() const { return phase_ == Phase::kOpen; }
+  [[nodiscard]] bool holds_write() const { return is_open() || phase_ == Phase::kCommitted; }
   [[nodiscard]] bool is_idle() const { return phase_ == Phase::kNone; }
   // True if SQLite has decided to commit, whether or not it still holds WRITE.
   [[nodiscard]] bool is_sealed() const {
@@ -89,7 +90,7 @@ class PendingWrite {
   [[nodiscard]] std::optional<int> outcome() const { return transaction_.outcome; }
 
   // --- in a forked child: neither uses the parent's node ---
-  void unlock_inherited() { change_phase(Phase::kNone); }
+  void unlock_inherited() { phase_ = Phase::kNone; }
   void leak_inherited();
 
  private:
@@ -112,7 +113,7 @@ class PendingWrite {
     TransactionName name{};
   };
 
-  void change_phase(Phase to) { phase_ = to; }
+  bool change_phase(Phase to);
   void committed(const CommitMark& mark);
   void abandon();
   int result_of_write(const Status& status);
