@@ -1,17 +1,17 @@
 #include "vfs/sqlite/connection_registry.h"
 
 #include <algorithm>
-#include <mutex>
 #include <thread>
 
+#include "codec/base/mutex.h"
 #include "vfs/sqlite/connection.h"
 
 namespace dqlite::vfs {
 namespace {
 
 struct Registry {
-  std::mutex mutex;
-  std::vector<Connection*> list;
+  Mutex mutex;
+  std::vector<Connection*> list DQLITE_GUARDED_BY(mutex);
 };
 
 // The registry is leaked on purpose: connections may be closed while the host's static objects are destroyed.
@@ -20,18 +20,18 @@ Registry& all_connections = *new Registry;
 }  // namespace
 
 void ConnectionRegistry::add(Connection* connection) {
-  std::lock_guard lock(all_connections.mutex);
+  const MutexLock lock(all_connections.mutex);
   all_connections.list.push_back(connection);
 }
 
 void ConnectionRegistry::remove(Connection* connection) {
-  std::lock_guard lock(all_connections.mutex);
+  const MutexLock lock(all_connections.mutex);
   std::erase(all_connections.list, connection);
 }
 
 std::vector<Connection*> ConnectionRegistry::of(sqlite3* handle, bool inherited) {
   std::vector<Connection*> found;
-  std::lock_guard lock(all_connections.mutex);
+  const MutexLock lock(all_connections.mutex);
   for (Connection* connection : all_connections.list) {
     if (connection->handle() == handle && connection->is_inherited() == inherited)
       found.push_back(connection);
@@ -40,7 +40,7 @@ std::vector<Connection*> ConnectionRegistry::of(sqlite3* handle, bool inherited)
 }
 
 bool ConnectionRegistry::has_inherited(const Path& path) {
-  std::lock_guard lock(all_connections.mutex);
+  const MutexLock lock(all_connections.mutex);
   return std::any_of(
       all_connections.list.begin(), all_connections.list.end(), [&](const Connection* connection) {
         const Path& own = connection->request().path;
@@ -49,7 +49,7 @@ bool ConnectionRegistry::has_inherited(const Path& path) {
 }
 
 bool ConnectionRegistry::inside_attach() {
-  std::lock_guard lock(all_connections.mutex);
+  const MutexLock lock(all_connections.mutex);
   for (Connection* connection : all_connections.list) {
     sqlite3* handle = connection->handle();
     if (handle == nullptr) continue;
@@ -72,15 +72,17 @@ bool ConnectionRegistry::inside_attach() {
   return false;
 }
 
-void ConnectionRegistry::before_fork() {
+void ConnectionRegistry::before_fork() DQLITE_THREAD_ATTRIBUTE(acquire_capability(all_connections.mutex)) {
   all_connections.mutex.lock();
 }
 
-void ConnectionRegistry::after_fork_in_parent() {
+void ConnectionRegistry::after_fork_in_parent()
+    DQLITE_THREAD_ATTRIBUTE(release_capability(all_connections.mutex)) {
   all_connections.mutex.unlock();
 }
 
-void ConnectionRegistry::after_fork_in_child() {
+void ConnectionRegistry::after_fork_in_child()
+    DQLITE_THREAD_ATTRIBUTE(release_capability(all_connections.mutex)) {
   for (Connection* connection : all_connections.list) connection->inherit();
   all_connections.mutex.unlock();
   LockClient::expect_nothing();

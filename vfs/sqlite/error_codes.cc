@@ -2,12 +2,12 @@
 
 #include <atomic>
 #include <map>
-#include <mutex>
 #include <new>
 
 #include "codec/base/event_log.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
+#include "codec/base/mutex.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::vfs {
@@ -19,11 +19,11 @@ struct Failure {
 };
 
 struct Errors {
-  std::mutex mutex;
-  uint64_t count = 0;
-  std::map<sqlite3*, Failure> by_connection;
-  Failure of_process;
-  std::map<int, uint64_t> by_code;
+  Mutex mutex;
+  uint64_t count DQLITE_GUARDED_BY(mutex) = 0;
+  std::map<sqlite3*, Failure> by_connection DQLITE_GUARDED_BY(mutex);
+  Failure of_process DQLITE_GUARDED_BY(mutex);
+  std::map<int, uint64_t> by_code DQLITE_GUARDED_BY(mutex);
 };
 
 // A program often ends right after a refused open, and in a way that runs no exit handler.
@@ -68,12 +68,13 @@ void report_error(sqlite3* connection, int code, const std::string& message) {
   const bool may_repeat = connection != nullptr && (code & 0xff) == SQLITE_BUSY;
   bool is_news = !may_repeat || is_new_run(connection);
   try {
-    std::lock_guard lock(errors().mutex);
-    Failure& kept = connection != nullptr ? errors().by_connection[connection] : errors().of_process;
+    Errors& all = errors();
+    const MutexLock lock(all.mutex);
+    Failure& kept = connection != nullptr ? all.by_connection[connection] : all.of_process;
     is_news |= kept.message != message;
     kept.message = message;
-    kept.number = ++errors().count;
-    if (is_news) errors().by_code[code]++;
+    kept.number = ++all.count;
+    if (is_news) all.by_code[code]++;
   } catch (const std::bad_alloc&) {
     // The application still gets the code, which says more than "out of memory" would.
   }
@@ -94,22 +95,24 @@ void log_refused_open(const std::string& message) {
 }
 
 std::map<int, uint64_t> error_counts() {
-  std::lock_guard lock(errors().mutex);
-  return errors().by_code;
+  Errors& all = errors();
+  const MutexLock lock(all.mutex);
+  return all.by_code;
 }
 
 std::string last_error(sqlite3* connection) {
-  std::lock_guard lock(errors().mutex);
-  const Failure& of_process = errors().of_process;
-  auto found = errors().by_connection.find(connection);
-  bool is_newer = found != errors().by_connection.end() && found->second.number > of_process.number;
-  return is_newer ? found->second.message : of_process.message;
+  Errors& all = errors();
+  const MutexLock lock(all.mutex);
+  auto found = all.by_connection.find(connection);
+  bool is_newer = found != all.by_connection.end() && found->second.number > all.of_process.number;
+  return is_newer ? found->second.message : all.of_process.message;
 }
 
 void forget_errors(sqlite3* connection) {
   try {
-    std::lock_guard lock(errors().mutex);
-    errors().by_connection.erase(connection);
+    Errors& all = errors();
+    const MutexLock lock(all.mutex);
+    all.by_connection.erase(connection);
   } catch (const std::bad_alloc&) {
     // This process has kept no error yet.
   }

@@ -10,12 +10,12 @@
 #include <climits>
 #include <exception>
 #include <filesystem>
-#include <mutex>
 #include <set>
 #include <string_view>
 
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
+#include "codec/base/mutex.h"
 #include "codec/base/node_files.h"
 #include "vfs/options/database_path.h"
 #include "vfs/options/environment.h"
@@ -33,8 +33,8 @@ constexpr size_t kMostReportedFiles = 8;
 std::atomic<bool> has_opened_named{false};
 
 struct ReportedFiles {
-  std::mutex mutex;
-  std::set<std::string> paths;
+  Mutex mutex;
+  std::set<std::string> paths DQLITE_GUARDED_BY(mutex);
 };
 
 std::string node_directory_beside(const std::filesystem::path& database) {
@@ -50,7 +50,7 @@ bool is_near(const std::filesystem::path& file, const std::filesystem::path& nam
 bool is_first_report(const std::string& path) {
   static constinit base::ProcessLocal<ReportedFiles> instance;
   ReportedFiles& reported = instance.get();
-  const std::lock_guard lock(reported.mutex);
+  const MutexLock lock(reported.mutex);
   return reported.paths.size() < kMostReportedFiles && reported.paths.insert(path).second;
 }
 

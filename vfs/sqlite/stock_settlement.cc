@@ -1,8 +1,7 @@
 #include "vfs/sqlite/stock_settlement.h"
 
-#include <mutex>
-
 #include "codec/base/fork.h"
+#include "codec/base/mutex.h"
 #include "vfs/file/rollback_journal.h"
 #include "vfs/os/files.h"
 #include "vfs/os/sqlite_api.h"
@@ -135,9 +134,9 @@ Status check_with_sqlite(const std::string& path) {
 
 // Threads that open the database at the same time wait for the first one, which does the work for all.
 Status settle_with_sqlite(const std::string& path) {
-  const base::NoFork no_fork;  // a child would inherit the mutex, and what SQLite knows of its locks
-  static std::mutex& settling = *new std::mutex;
-  std::lock_guard one_at_a_time(settling);
+  const base::NoFork no_fork;           // a child would inherit the mutex, and what SQLite knows of its locks
+  static Mutex& settling = *new Mutex;  // guards no field; it serializes this function
+  const MutexLock one_at_a_time(settling);
   const Result<bool> needed = needs_settlement(path);
   return needed && *needed ? settle(path) : needed.status();
 }
