@@ -82,12 +82,12 @@ void Connection::opened(sqlite3* new_handle) {
                                 nullptr, nullptr);
 }
 
-// The end of an operation that begins now and may take the time-out of the URI.
+// Returns the deadline of an operation that begins now and may take the timeout of the URI.
 Deadline Connection::deadline() const {
   return std::chrono::steady_clock::now() + std::chrono::milliseconds(options_.timeout_ms);
 }
 
-// The page size of the database; before its first page is written, the one that it will have.
+// Returns the page size that the database has, or will have when its first page is written.
 uint32_t Connection::page_size() const {
   if (view_.snapshot().page_size != 0) return view_.snapshot().page_size;
   if (first_page_size_ != 0) return first_page_size_;
@@ -195,7 +195,7 @@ int Connection::file_control(int operation, void* argument) {
       *static_cast<sqlite3_int64*>(argument) = 0;
       return SQLITE_OK;
     default:
-      // Nothing is forwarded to the real file: a lock time-out would change the order of locks, and a chunk
+      // Nothing is forwarded to the real file: a lock timeout would change the order of locks, and a chunk
       // size would pad the file [V-D9].
       return SQLITE_NOTFOUND;
   }
@@ -203,7 +203,6 @@ int Connection::file_control(int operation, void* argument) {
 
 // --- shared memory ---
 
-// Returns a region of the private wal-index.
 int Connection::shm_map(int region, int, int, void volatile** out) {
   *out = nullptr;  // SQLite uses the pointer that it finds here even if this call fails
   *out = view_.map(static_cast<size_t>(region));
@@ -216,7 +215,7 @@ int Connection::shm_unmap() {
   return SQLITE_OK;
 }
 
-// Does what each of SQLite's locks stands for: a snapshot, the write turn, a checkpoint. The memory itself
+// Does what each of SQLite's locks stands for: a snapshot, the write lock, a checkpoint. The memory itself
 // needs no lock, since nobody shares it.
 int Connection::shm_lock(int offset, int count, int flags) {
   last_thread_.store(std::this_thread::get_id(), std::memory_order_release);
@@ -250,9 +249,7 @@ int Connection::lock_read() {
   return rc;
 }
 
-// Grants a read lock on the newest state that SQLite may see. If the wal-index header has to change for that,
-// SQLite notices it (wal.c, walTryBeginRead): it releases the lock, reads the header, drops its page cache
-// and asks again. That is the second attempt.
+// Grants a read lock on the newest state that SQLite may see.
 int Connection::move_snapshot() {
   // walRestartLog takes another read lock while SQLite holds WRITE: the snapshot stays [V-D8].
   if (write_.is_open() || checkpoint_.is_locked) {
@@ -301,7 +298,7 @@ int Connection::wait_until_current() {
 }
 
 // Moves to the node that this process runs by now, or is a guest of. The databases of one transaction stay
-// together, unless their node shows an outdated state.
+// together, unless their node shows a stale state.
 void Connection::follow_node() {
   if (view_.is_second_attempt()) return;
   for (const Connection* sibling : ConnectionRegistry::of(handle())) {
@@ -319,8 +316,6 @@ void Connection::follow_node() {
   view_.invalidate();  // the same epoch and sequence may be another state there [G9]
 }
 
-// Ends the snapshot. If the transaction is still sealed, COMMIT_PHASETWO never came: SQLite has rolled it
-// back.
 int Connection::unlock_read() {
   if (!view_.has_read_lock() || write_.is_open()) return SQLITE_OK;
   view_.set_read_lock(false);
@@ -328,6 +323,7 @@ int Connection::unlock_read() {
   lock_.end_snapshot();
   // After a changed header, SQLite releases the lock without having read anything.
   if (!view_.header_has_changed()) schema_.unlock_read();
+  // The application acts on what it has read, so that must be committed before SQLite returns [B15, V-A4].
   if (!view_.header_has_changed() && !lock_.has_requested_write()) view_.wait_until_committed();
   view_.end();
   return SQLITE_OK;
@@ -344,7 +340,7 @@ int Connection::lock_write() {
   }
 }
 
-// Answers the WRITE lock. Grants it if this connection gets the write lock and SQLite sees the tip.
+// Grants WRITE if this connection gets the write lock and SQLite sees the tip.
 int Connection::acquire_write() {
   // Under the checkpoint lock SQLite takes WRITE in every mode but PASSIVE, so this is no automatic
   // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
@@ -413,9 +409,6 @@ int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
   return view_.read_wal(at, bytes);
 }
 
-// Keeps what SQLite writes to the WAL. A new frame comes as two writes, its header and its page (wal.c,
-// walWriteOneFrame). A page that changes again within the transaction is written over its frame, without a
-// header. Before it commits, SQLite may also write headers again, with new checksums (walRewriteChecksums).
 int Connection::wal_write(const void* data, int amount, sqlite3_int64 offset) {
   const ByteView bytes(static_cast<const uint8_t*>(data), static_cast<size_t>(amount));
   write_.touch_lease();

@@ -31,7 +31,7 @@ namespace dqlite::vfs {
 constexpr uint64_t kRenumberAfter = 32768;
 
 struct ConnectionOptions {
-  int timeout_ms = 5000;               // time-out of COMMIT, of founding a cluster, and of catching up
+  int timeout_ms = 5000;               // timeout of COMMIT, of founding a cluster, and of catching up
   uint32_t page_size = 0;              // wanted for a database without pages; 0: SQLite chooses
   bool linearizable = false;           // a transaction sees all that was committed anywhere before it began
   uint64_t max_transaction_mb = 4096;  // limit for the pages that a transaction changes in this database
@@ -92,7 +92,7 @@ class Connection {
   // --- for positions and outcomes ---
   [[nodiscard]] bool has_snapshot() const { return view_.has_read_lock(); }
   [[nodiscard]] bool is_writing() const { return write_.is_open(); }
-  // Returns a committed log index at or above all that this connection has committed or read.
+  // Returns a committed Raft log index at or above all that this connection has committed or read.
   [[nodiscard]] uint64_t position();
   // True after a write on the leader that this node did not show in time. `position` does not cover that.
   [[nodiscard]] bool lacks_own_write() const { return lacks_own_write_; }

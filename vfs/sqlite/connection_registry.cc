@@ -14,7 +14,7 @@ struct Registry {
   std::vector<Connection*> list DQLITE_GUARDED_BY(mutex);
 };
 
-// The registry is leaked on purpose: connections may be closed while the host's static objects are destroyed.
+// The registry is leaked on purpose: connections may be closed while the application's static objects are destroyed.
 Registry& all_connections = *new Registry;
 
 }  // namespace
@@ -56,7 +56,7 @@ bool ConnectionRegistry::inside_attach() {
     // If SQLite was built without mutexes, sqlite3_db_mutex returns an invalid address.
     sqlite3_mutex* mutex = lacks_mutexes() ? nullptr : sqlite3_db_mutex(handle);
     if (mutex == nullptr) {
-      // Without mutexes only handles that this thread uses are safe to look at.
+      // Without mutexes only handles that this thread uses are safe to inspect.
       if (connection->last_thread() == std::this_thread::get_id() &&
           runs_statement(handle, {"ATTACH", "VACUUM"}))
         return true;

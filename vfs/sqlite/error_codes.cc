@@ -26,8 +26,8 @@ struct Errors {
   std::map<int, uint64_t> by_code DQLITE_GUARDED_BY(mutex);
 };
 
-// A program often ends right after a refused open, and in a way that runs no exit handler.
-constexpr std::chrono::milliseconds kLastWordsTime{500};
+// A program often exits right after a refused open, and in a way that runs no exit handler.
+constexpr std::chrono::milliseconds kFlushTimeout{500};
 
 std::atomic<bool> log_has_ended{false};
 
@@ -46,7 +46,7 @@ void log_failure(int code, const std::string& message) {
 }
 
 // True if a statement of the connection has begun since the last call, or if none runs. SQLite counts the runs of
-// a statement when they begin, and not when it repeats one after SQLITE_BUSY. The count begins again at 0 here: an
+// a statement when they begin, and not when it retries one after SQLITE_BUSY. The count begins again at 0 here: an
 // application that reads it misses the runs that were refused.
 bool is_new_run(sqlite3* connection) {
   sqlite3_stmt* statement = next_running(connection);
@@ -91,7 +91,7 @@ int refuse_open(const std::string& message) {
 
 void log_refused_open(const std::string& message) {
   base::log_event(base::Level::kError, "an open was refused", {{"why", message}});
-  base::flush_events(Clock::now() + kLastWordsTime);
+  base::flush_events(Clock::now() + kFlushTimeout);
 }
 
 std::map<int, uint64_t> error_counts() {

@@ -1,4 +1,4 @@
-// The extended result codes of this VFS, and the sentences that explain failures.
+// The extended result codes of this VFS, and the messages that explain failures.
 //
 // The primary code (the lowest byte) tells an application that knows nothing of dqlite what to do, and the
 // extended code says more. Tests compare the table in docs/reference.md with this file.
@@ -28,27 +28,27 @@ constexpr int kSnapshotLost = SQLITE_IOERR | (44 << 8);
 // No majority confirms a leader, as read=linearizable needs.
 constexpr int kReadUnconfirmed = SQLITE_IOERR | (45 << 8);
 
-// Keeps the sentence of a failure for `dqlite_last_error()`, and writes it to SQLite's log. Null for
-// `connection`: there is none yet, as in a failed open, so the sentence is kept for the process. Any thread.
+// Keeps the message of a failure for `dqlite_last_error()`, and writes it to SQLite's error log. Null for
+// `connection`: there is none yet, as in a failed open, so the message is kept for the process. Any thread.
 //
-// Failures of a statement that SQLite repeats, since the busy handler waits, get one line in the log, and another
-// one when the sentence changes.
+// Failures of a statement that SQLite retries, since the busy handler waits, get one line in the log, and another
+// one when the message changes.
 void report_error(sqlite3* connection, int code, const std::string& message);
 // Reports an open that is refused, and returns SQLITE_CANTOPEN.
 int refuse_open(const std::string& message);
-// Tells the operator's log alone. `report_error` does so for SQLITE_CANTOPEN.
+// Writes to the event log only. `report_error` does so for SQLITE_CANTOPEN.
 void log_refused_open(const std::string& message);
 // Returns how many failures this process has reported, by their code.
 std::map<int, uint64_t> error_counts();
-// Returns the newest sentence of `connection` or of the process, which may be about an ATTACH of this
+// Returns the newest message of `connection` or of the process, which may be about an ATTACH of this
 // connection. Empty if there is none.
 std::string last_error(sqlite3* connection);
 void forget_errors(sqlite3* connection);
 
 // Passes the lines of `base::queue_log` on to sqlite3_log. Called on the application's threads only, since
-// that function is the host's [V-D12].
+// that function is the application's [V-D12].
 void pass_on_log_lines();
-// Stops logging, since the process ends. The host's main function has returned, and what its log function
+// Stops logging, since the process exits. The application's main function has returned, and what its log function
 // uses may be gone, but threads may still fail.
 void end_log();
 

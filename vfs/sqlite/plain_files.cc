@@ -27,7 +27,7 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr const char* kPlainWriteNote = "/plain-write";
-// A program with a file for each customer would fill the log otherwise.
+// A program with a file for each customer would fill the event log otherwise.
 constexpr size_t kMostReportedFiles = 8;
 
 std::atomic<bool> has_opened_named{false};

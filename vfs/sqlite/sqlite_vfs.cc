@@ -34,7 +34,7 @@ struct ConnectionFile {
 // another VFS has made, and sqlite3_database_file_object() would crash on that.
 thread_local const char* expected_wal_name = nullptr;
 
-sqlite3_vfs* host_vfs = nullptr;
+sqlite3_vfs* app_vfs = nullptr;
 NodeProvider* node_provider = nullptr;
 
 Connection& connection(sqlite3_file* file) {
@@ -66,7 +66,7 @@ int guarded(Function&& function) noexcept {
 }
 
 // Each call that needs the node asks this first, so that a connection which a forked child has inherited is
-// opened again. False, with a sentence for the application, if it cannot be.
+// opened again. False, with a message for the application, if it cannot be.
 bool reach_node(sqlite3_file* file) {
   return !connection(file).is_inherited() || reopen_or_report(connection(file).handle());
 }
@@ -310,11 +310,11 @@ int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int
       return open_wal(name, file);
     if ((flags & SQLITE_OPEN_SUPER_JOURNAL) != 0) open_super_journal(name);
     if (name == nullptr || (flags & SQLITE_OPEN_MAIN_DB) == 0)
-      return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
+      return app_vfs->xOpen(app_vfs, name, file, flags, out_flags);
     const bool is_plain = is_passed_on(name);
     const Status status = is_plain ? check_plain_uri(name) : open_main(name, file, flags);
     if (!status) return refuse_open(status.message());
-    if (is_plain) return host_vfs->xOpen(host_vfs, name, file, flags, out_flags);
+    if (is_plain) return app_vfs->xOpen(app_vfs, name, file, flags, out_flags);
     if (out_flags != nullptr) *out_flags = flags;
     return SQLITE_OK;
   });
@@ -328,7 +328,7 @@ int delete_file(sqlite3_vfs*, const char* name, int sync_directory) {
     if (sync_directory != 0) {
       if (int rc = Connection::super_journal_deleted(name); rc != SQLITE_OK) return rc;
     }
-    return host_vfs->xDelete(host_vfs, name, sync_directory);
+    return app_vfs->xDelete(app_vfs, name, sync_directory);
   });
 }
 
@@ -343,21 +343,21 @@ int access_file(sqlite3_vfs*, const char* name, int flags, int* result) {
       *result = 0;
       return SQLITE_OK;
     }
-    return host_vfs->xAccess(host_vfs, name, flags, result);
+    return app_vfs->xAccess(app_vfs, name, flags, result);
   });
 }
 
 int sleep_for(sqlite3_vfs*, int microseconds) {
   if (LockClient::sleep(microseconds)) return microseconds;
-  return host_vfs->xSleep(host_vfs, microseconds);
+  return app_vfs->xSleep(app_vfs, microseconds);
 }
 
-// --- everything else is the host's ---
+// --- everything else is the application's ---
 
 // Resolves links. Refused if the file was moved away from its node's directory, with a link in its place: an
 // open would begin another cluster there.
 int full_pathname(sqlite3_vfs*, const char* name, int size, char* out) {
-  const int code = host_vfs->xFullPathname(host_vfs, name, size, out);
+  const int code = app_vfs->xFullPathname(app_vfs, name, size, out);
   if ((code & 0xff) != SQLITE_OK) return code;  // SQLITE_OK_SYMLINK is no error
   return guarded([&] {
     const auto node_beside = [](const char* path) { return split_path(path).directory + "/dqlite-node"; };
@@ -373,7 +373,7 @@ int full_pathname(sqlite3_vfs*, const char* name, int size, char* out) {
 // Calls this method of the application's VFS.
 template <auto kMethod, typename Return, typename... Arguments>
 Return pass_on(sqlite3_vfs*, Arguments... arguments) {
-  return (host_vfs->*kMethod)(host_vfs, arguments...);
+  return (app_vfs->*kMethod)(app_vfs, arguments...);
 }
 
 sqlite3_vfs dqlite_vfs = {};
@@ -443,12 +443,12 @@ Connection* connection_of(sqlite3* handle, const char* schema) {
 
 int register_vfs(NodeProvider& provider) {
   if (sqlite3_vfs_find("dqlite") == &dqlite_vfs) return SQLITE_OK;
-  host_vfs = sqlite3_vfs_find(nullptr);
-  if (host_vfs == nullptr) return SQLITE_ERROR;
+  app_vfs = sqlite3_vfs_find(nullptr);
+  if (app_vfs == nullptr) return SQLITE_ERROR;
   node_provider = &provider;
-  dqlite_vfs.iVersion = std::min(host_vfs->iVersion, 2);
-  dqlite_vfs.szOsFile = std::max(host_vfs->szOsFile, static_cast<int>(sizeof(ConnectionFile)));
-  dqlite_vfs.mxPathname = host_vfs->mxPathname;
+  dqlite_vfs.iVersion = std::min(app_vfs->iVersion, 2);
+  dqlite_vfs.szOsFile = std::max(app_vfs->szOsFile, static_cast<int>(sizeof(ConnectionFile)));
+  dqlite_vfs.mxPathname = app_vfs->mxPathname;
   dqlite_vfs.zName = "dqlite";
   dqlite_vfs.xOpen = open_file;
   dqlite_vfs.xDelete = delete_file;
@@ -462,7 +462,7 @@ int register_vfs(NodeProvider& provider) {
   dqlite_vfs.xSleep = sleep_for;
   dqlite_vfs.xCurrentTime = pass_on<&sqlite3_vfs::xCurrentTime>;
   dqlite_vfs.xGetLastError = pass_on<&sqlite3_vfs::xGetLastError>;
-  if (host_vfs->iVersion >= 2) dqlite_vfs.xCurrentTimeInt64 = pass_on<&sqlite3_vfs::xCurrentTimeInt64>;
+  if (app_vfs->iVersion >= 2) dqlite_vfs.xCurrentTimeInt64 = pass_on<&sqlite3_vfs::xCurrentTimeInt64>;
   return sqlite3_vfs_register(&dqlite_vfs, 0);
 }
 

@@ -1,9 +1,9 @@
-// The VFS named "dqlite": decides which files are replicated, and passes all others on to the host's own VFS.
+// The VFS named "dqlite": decides which files are replicated, and passes all others on to the application's own VFS.
 //
 // A file is replicated if it is opened as the main database of a connection through this VFS, or with
 // `vfs=dqlite` in its own URI. ATTACH and VACUUM INTO inherit the VFS without having asked for it, so their
-// files go to the host's VFS unless the node has them already [V-C1]. Temporary files, `:memory:`,
-// super-journals and all other names are the host's.
+// files go to the application's VFS unless the node has them already [V-C1]. Temporary files, `:memory:`,
+// super-journals and all other names are the application's.
 //
 // SQLite calls the VFS on the application's threads. docs/architecture.md has a table of what each call does.
 #pragma once

@@ -11,23 +11,23 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr uint64_t kEmptyWalBytes = 32;
-constexpr int kPatienceMs = 500;  // how long to wait for programs that have the file open
+constexpr int kBusyTimeoutMs = 500;  // how long to wait for programs that have the file open
 
 thread_local bool opens_stock_database = false;
 
-// A connection through the host's VFS. Closing it writes nothing, so what it has not completed stays as it
+// A connection through the application's VFS. Closing it writes nothing, so what it has not completed stays as it
 // was.
 class StockDatabase {
  public:
   explicit StockDatabase(const std::string& path) : path_(path) {
     constexpr int kFlags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_PRIVATECACHE;
     opens_stock_database = true;
-    result_ = sqlite3_open_v2(path.c_str(), &handle_, kFlags, host_vfs());
+    result_ = sqlite3_open_v2(path.c_str(), &handle_, kFlags, plain_vfs_name());
     opens_stock_database = false;
     if (result_ != SQLITE_OK) return;
-    sqlite3_busy_timeout(handle_, kPatienceMs);
+    sqlite3_busy_timeout(handle_, kBusyTimeoutMs);
     sqlite3_db_config(handle_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
-    sqlite3_collation_needed(handle_, this, stand_in);
+    sqlite3_collation_needed(handle_, this, substitute_collation);
   }
   ~StockDatabase() { sqlite3_close(handle_); }
   StockDatabase(const StockDatabase&) = delete;
@@ -46,19 +46,19 @@ class StockDatabase {
   }
 
   // True if the file needs a collation or a function that only its application has.
-  [[nodiscard]] bool needs_application() const { return has_stand_in_ || result_ == SQLITE_ERROR; }
-  void go_on() { result_ = SQLITE_OK; }
+  [[nodiscard]] bool needs_application() const { return has_substitute_ || result_ == SQLITE_ERROR; }
+  void clear_error() { result_ = SQLITE_OK; }
 
  private:
-  // Registers a stand-in for a missing collation, since SQLite opens no index without. Nothing is searched or
+  // Registers a substitute for a missing collation, since SQLite opens no index without. Nothing is searched or
   // written with it.
-  static void stand_in(void* self, sqlite3* handle, int, const char* name) {
-    static_cast<StockDatabase*>(self)->has_stand_in_ = true;
+  static void substitute_collation(void* self, sqlite3* handle, int, const char* name) {
+    static_cast<StockDatabase*>(self)->has_substitute_ = true;
     const auto compare = [](void*, int, const void*, int, const void*) { return 0; };
     sqlite3_create_collation(handle, name, SQLITE_UTF8, nullptr, compare);
   }
 
-  static const char* host_vfs() {
+  static const char* plain_vfs_name() {
     sqlite3_vfs* vfs = plain_vfs();
     return vfs == nullptr ? nullptr : vfs->zName;
   }
@@ -78,7 +78,7 @@ class StockDatabase {
   const std::string& path_;
   sqlite3* handle_ = nullptr;
   int result_ = SQLITE_OK;
-  bool has_stand_in_ = false;
+  bool has_substitute_ = false;
 };
 
 Result<bool> has_content(const std::string& wal_path) {
@@ -90,12 +90,12 @@ Result<bool> has_content(const std::string& wal_path) {
 
 Status check(StockDatabase& database, const std::string& what) {
   // CHECK constraints may need the application's own functions, and a violated one is not the damage that
-  // this looks for.
+  // this checks for.
   if (Result<std::string> set = database.ask("PRAGMA ignore_check_constraints = 1"); !set)
     return set.status();
   Result<std::string> found = database.ask("PRAGMA integrity_check(1)");
   if (database.needs_application()) {
-    database.go_on();
+    database.clear_error();
     found = database.ask("PRAGMA quick_check(1)");  // compares no index with its table
   }
   if (!found || *found == "ok") return found.status();

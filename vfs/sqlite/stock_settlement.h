@@ -5,7 +5,7 @@
 // journal. The whole database is read before anything is written to it: a WAL does not say which file it
 // belongs to, and one that was copied there would become a part of another database.
 //
-// Called within xOpen, or by a stand-in for a guest's, and only while this process has no lock on the file.
+// Called within xOpen, or by the host for a guest's xOpen, and only while this process has no lock on the file.
 #pragma once
 
 #include <string>

@@ -54,8 +54,8 @@ TEST(Commit, a_deleted_file_that_takes_long_to_write_anew_keeps_no_commit_beyond
     TemporaryDirectory elsewhere;
     TestNode slow(elsewhere.path(), {}, {}, files);
     if (is_found_by_checkpoint) slow.databases().checkpointer().set_quiet(std::chrono::milliseconds(1));
-    Sql patient(slow);
-    patient.run("CREATE TABLE t(x); INSERT INTO t VALUES('old')");
+    Sql long_timeout(slow);
+    long_timeout.run("CREATE TABLE t(x); INSERT INTO t VALUES('old')");
     slow.checkpoint();
     Sql sql(slow, "app.db", "&timeout=50");
     std::filesystem::remove(elsewhere.path() + "/app.db");
@@ -64,9 +64,9 @@ TEST(Commit, a_deleted_file_that_takes_long_to_write_anew_keeps_no_commit_beyond
     CHECK(sql.attempt("INSERT INTO t VALUES('refused')") != SQLITE_OK);
     files.is_held = false;
     files.is_held.notify_all();
-    patient.run("INSERT INTO t VALUES('late')");
+    long_timeout.run("INSERT INTO t VALUES('late')");
     CHECK_TRUE(std::filesystem::exists(elsewhere.path() + "/app.db"));
-    STRCMP_EQUAL("0|1\n", patient.rows("SELECT sum(x = 'refused'), sum(x = 'late') FROM t").c_str());
+    STRCMP_EQUAL("0|1\n", long_timeout.rows("SELECT sum(x = 'refused'), sum(x = 'late') FROM t").c_str());
   }
 }
 
@@ -160,8 +160,8 @@ TEST(Commit, A7_a_deposed_leader_refuses_a_write_transaction_without_changes) {
 
 TEST(Commit, A11_a_commit_of_unknown_outcome_ends_the_transaction_and_a_second_one_is_not_ok) {
   TestNode node(directory.path());
-  Sql patient(node);
-  patient.run(kSchema);
+  Sql long_timeout(node);
+  long_timeout.run(kSchema);
   Sql sql(node, "app.db", "&timeout=50");
   sql.run("BEGIN IMMEDIATE; INSERT INTO t(x) VALUES('maybe')");
   node.cluster().pause();
@@ -170,13 +170,13 @@ TEST(Commit, A11_a_commit_of_unknown_outcome_ends_the_transaction_and_a_second_o
   CHECK_EQUAL(1, sqlite3_get_autocommit(sql.handle()));
   CHECK_EQUAL(SQLITE_ERROR, sql.attempt("COMMIT"));
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM t").c_str());
-  // The write turn stays taken until the outcome is known, so that nobody writes on what may vanish.
+  // The write lock stays taken until the outcome is known, so that nobody writes on what may vanish.
   sql.busy_timeout(0);
   CHECK_EQUAL(SQLITE_BUSY, sql.attempt("INSERT INTO t(x) VALUES('too early')"));
   node.cluster().resume();
   node.cluster().wait_idle();
   STRCMP_EQUAL("1|maybe\n", sql.rows("SELECT * FROM t").c_str());
-  patient.run("INSERT INTO t(x) VALUES('after')");
+  long_timeout.run("INSERT INTO t(x) VALUES('after')");
   STRCMP_EQUAL("2", sql.value("SELECT count(*) FROM t").c_str());
 }
 
@@ -194,8 +194,8 @@ TEST(Commit, A11_a_refused_commit_ends_the_transaction_and_a_second_one_is_not_o
 TEST(Commit, A11_every_failure_at_commit_is_of_the_families_that_end_a_transaction) {
   // COMMIT may fail with SQLITE_FULL, or with an extended code of SQLITE_IOERR.
   TestNode node(directory.path());
-  Sql patient(node);
-  patient.run(kSchema);
+  Sql long_timeout(node);
+  long_timeout.run(kSchema);
   Sql sql(node, "app.db", "&timeout=50");
   for (int way = 0; way < 4; way++) {
     sql.run("BEGIN IMMEDIATE");
@@ -325,7 +325,7 @@ TEST(Commit, B11_V_A6_a_failed_commit_beside_an_open_select_shows_nothing_of_its
   STRCMP_EQUAL("4", sql.value("SELECT count(*) FROM t").c_str());
 }
 
-TEST(Commit, an_open_select_goes_on_across_the_own_commit_and_a_checkpoint) {
+TEST(Commit, an_open_select_continues_across_the_own_commit_and_a_checkpoint) {
   TestNode node(directory.path());
   Sql sql(node);
   sql.run("PRAGMA cache_size = 2");
@@ -447,7 +447,7 @@ TEST(CommitOfSeveral, A1_B14_a_database_locked_in_an_old_term_refuses_the_commit
   STRCMP_EQUAL("0|0\n", counts().c_str());
 }
 
-TEST(CommitOfSeveral, B14_two_connections_that_want_each_others_turn_end_with_busy) {
+TEST(CommitOfSeveral, B14_two_connections_that_want_each_others_lock_end_with_busy) {
   open("a.db", "b.db");
   Sql other(*node, "b.db");
   attach(other, "a.db");

@@ -29,11 +29,11 @@ TEST_GROUP_BASE(CommitValidation, DeferredFixture) {
     DeferredFixture::teardown();
   }
 
-  // Makes transactions that begin with `opening` a kind that has written.
-  static void teach(Sql & sql, const std::string& opening, const std::string& table) {
-    sql.run("BEGIN; " + opening + "; UPDATE " + table + " SET x = x; COMMIT");
+  // Makes transactions that begin with `first_statement` a kind that has written.
+  static void teach(Sql & sql, const std::string& first_statement, const std::string& table) {
+    sql.run("BEGIN; " + first_statement + "; UPDATE " + table + " SET x = x; COMMIT");
   }
-  // Begins a transaction that reads, on a connection without a cache or a place in line.
+  // Begins a transaction that reads, on a connection without a cache or a place in the queue.
   void begin(const std::string& before = "") {
     mine = std::make_unique<Sql>(*node);
     mine->run(before + "; BEGIN; SELECT min(x) FROM u");
@@ -281,7 +281,7 @@ TEST(CommitValidation, P12_behind_a_plain_database_the_first_write_is_refused) {
   CHECK_EQUAL(SQLITE_BUSY_SNAPSHOT, plain.attempt("UPDATE t SET x = 'new'"));
 }
 
-TEST(CommitValidation, P10_a_transaction_fails_if_the_tip_under_it_is_withdrawn) {
+TEST(CommitValidation, P10_a_transaction_fails_if_the_tip_under_it_is_discarded) {
   begin();
   node->cluster().pause();
   std::future<int> growth = propose(*other, "INSERT INTO log VALUES(zeroblob(20000))");

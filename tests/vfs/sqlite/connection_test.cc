@@ -34,7 +34,7 @@ TEST(Connection, a_restart_replays_the_log_into_the_same_rows) {
   STRCMP_EQUAL("hello", sql.value("SELECT x FROM t").c_str());
 }
 
-TEST(Connection, a_checkpoint_moves_the_rows_to_the_file_and_readers_go_on) {
+TEST(Connection, a_checkpoint_moves_the_rows_to_the_file_and_readers_continue) {
   TestNode node(directory.path());
   Sql sql(node);
   sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");

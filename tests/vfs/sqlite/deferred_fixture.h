@@ -17,16 +17,16 @@ struct DeferredFixture : PausedNode {
     sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x); INSERT INTO t VALUES(1, 'old')");
     sql.run("CREATE TABLE u(id INTEGER PRIMARY KEY, x); INSERT INTO u VALUES(1, 'other')");
     // After these, transactions that begin so are expected to write.
-    for (const char* opening :
+    for (const char* first_statement :
          {"SELECT x FROM t", "SELECT x FROM u", "SELECT t.x, u.x FROM t, u", "PRAGMA page_count"}) {
       sql.run("BEGIN");
-      sql.value(opening);
+      sql.value(first_statement);
       sql.run("UPDATE u SET x = x; COMMIT");
-      sql.run("BEGIN; " + std::string(opening) + "; UPDATE u SET x = x; COMMIT");
+      sql.run("BEGIN; " + std::string(first_statement) + "; UPDATE u SET x = x; COMMIT");
     }
   }
 
-  static std::future<std::string> look(Sql& sql, const std::string& text) {
+  static std::future<std::string> read_async(Sql& sql, const std::string& text) {
     return std::async(std::launch::async, [&sql, text] { return sql.value(text); });
   }
 };

@@ -1,5 +1,5 @@
 // Transactions of several connections on two databases, interleaved at random in one thread. The clients are
-// careless: after an error they repeat the statement, write elsewhere, check, copy or commit.
+// careless: after an error they retry the statement, write elsewhere, check, copy or commit.
 //
 // Stock SQLite executes the same statements, without those that were refused. A committed transaction must get
 // the same results there when it runs alone, in the order of the commits. Every other one must get them on one
@@ -73,7 +73,7 @@ TEST_GROUP(DeferredRandom) {
   std::array<std::shared_ptr<Sql>, 2> stock;     // the newest state of each database; a commit replaces it
   std::array<std::set<std::string>, 2> history;  // digests of all states
   std::vector<Client> clients;
-  std::string place;  // of a failure
+  std::string context;  // of a failure
   int committed = 0;
   int refused_commits = 0;
 
@@ -231,7 +231,7 @@ TEST_GROUP(DeferredRandom) {
   }
   void check_refusal(Client & client, const std::string& text, const std::string& result) {
     if (!result.starts_with("error") || is_refusal(result) || (loses_leadership && !client.is_open())) return;
-    FAIL((place + text + ": " + result + " " + client.sql->message()).c_str());
+    FAIL((context + text + ": " + result + " " + client.sql->message()).c_str());
   }
 
   // A refusal is allowed only where the statement takes the write lock. It is retried now and then.
@@ -239,8 +239,8 @@ TEST_GROUP(DeferredRandom) {
     ClientPart& part = client.parts[database];
     std::string result = run(*client.sql, text);
     while (is_refusal(result) && part.locked == nullptr && number(2) == 0) result = run(*client.sql, text);
-    CHECK_TEXT(client.is_open() || loses_leadership, (place + text + ": " + result).c_str());
-    CHECK_FALSE_TEXT(is_refusal(result) && client.writes(database), (place + text).c_str());
+    CHECK_TEXT(client.is_open() || loses_leadership, (context + text + ": " + result).c_str());
+    CHECK_FALSE_TEXT(is_refusal(result) && client.writes(database), (context + text).c_str());
     if (!client.is_open() || is_refusal(result)) return;
     if (part.locked == nullptr && client.writes(database)) part.locked = stock[database];
     part.steps.push_back({text, result});
@@ -257,12 +257,12 @@ TEST_GROUP(DeferredRandom) {
   // Checks the database and a copy of it. Returns the digest of the copy.
   std::string check_and_copy(Client & client, size_t database) {
     const std::string check = run(*client.sql, "PRAGMA " + std::string(kSchemas[database]) + ".quick_check");
-    STRCMP_EQUAL_TEXT("ok|", check.c_str(), place.c_str());
+    STRCMP_EQUAL_TEXT("ok|", check.c_str(), context.c_str());
     // SQLite refuses a backup from inside a write transaction.
     const auto make_copy = client.writes(database) || number(2) == 0 ? serialized_copy : backup_copy;
     const std::unique_ptr<Sql> copy = make_copy(*client.sql, kSchemas[database]);
-    CHECK_TEXT(copy != nullptr, place.c_str());
-    STRCMP_EQUAL_TEXT("ok|", run(*copy, "PRAGMA integrity_check").c_str(), place.c_str());
+    CHECK_TEXT(copy != nullptr, context.c_str());
+    STRCMP_EQUAL_TEXT("ok|", run(*copy, "PRAGMA integrity_check").c_str(), context.c_str());
     return run(*copy, kDigests[database]);
   }
 
@@ -278,7 +278,7 @@ TEST_GROUP(DeferredRandom) {
 
   void check_committed(const ClientPart& part, size_t database) {
     stock[database] = backup_copy(*stock[database]);  // open transactions keep the old state
-    STRCMP_EQUAL_TEXT("", replay(*stock[database], part.steps).c_str(), place.c_str());
+    STRCMP_EQUAL_TEXT("", replay(*stock[database], part.steps).c_str(), context.c_str());
     stock[database]->run("COMMIT");
     history[database].insert(run(*stock[database], kDigests[database]));
   }
@@ -291,7 +291,7 @@ TEST_GROUP(DeferredRandom) {
       state->run("ROLLBACK");
       if (difference.empty()) return;
     }
-    FAIL((place + difference).c_str());
+    FAIL((context + difference).c_str());
   }
 
   bool commit(Client & client) {
@@ -312,7 +312,7 @@ TEST_GROUP(DeferredRandom) {
       }
       // An open cursor keeps the snapshot, which must be a state that the database has had.
       if (client.cursor != nullptr && !loses_leadership && number(4) == 0)
-        CHECK_TEXT(history[database].contains(check_and_copy(client, database)), place.c_str());
+        CHECK_TEXT(history[database].contains(check_and_copy(client, database)), context.c_str());
     }
     read_on(client, kRandomRows);
   }
@@ -344,7 +344,7 @@ TEST_GROUP(DeferredRandom) {
     leader.node().timings().short_think_time = seed % 5 == 0 ? kLongTime : Clock::duration::zero();
     open_clients(process);
     for (int i = 0; i < 1500; i++) {
-      place = "seed " + std::to_string(seed) + ", step " + std::to_string(i) + ": ";
+      context = "seed " + std::to_string(seed) + ", step " + std::to_string(i) + ": ";
       if (number(100) == 0) machine.checkpoint();
       if (loses_leadership && number(200) == 0) leader.lead();
       act(clients[static_cast<size_t>(number(4))]);
@@ -352,7 +352,7 @@ TEST_GROUP(DeferredRandom) {
     for (Client& client : clients) {
       if (client.is_open()) client.sql->run("ROLLBACK");
       read_on(client, kRandomRows);
-      STRCMP_EQUAL_TEXT("ok|", run(*client.sql, "PRAGMA integrity_check").c_str(), place.c_str());
+      STRCMP_EQUAL_TEXT("ok|", run(*client.sql, "PRAGMA integrity_check").c_str(), context.c_str());
     }
     CHECK_TRUE(dump(*stock[0]) == dump(*clients[0].sql));
     if (has_second) CHECK_TRUE(run(*stock[1], kDigests[1]) == run(*clients[0].sql, kDigests[1]));

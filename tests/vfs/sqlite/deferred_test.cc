@@ -1,5 +1,5 @@
-// Transactions that read first and write later, and are expected to write since others that began alike did.
-// They stand on uncommitted proposals, and never show them.
+// Transactions that are deferred, and are expected to write since others that began alike did.
+// They depend on uncommitted proposals, and never show them.
 
 #include "tests/vfs/sqlite/deferred_fixture.h"
 
@@ -17,7 +17,7 @@ TEST(Deferred, P1_what_nobody_changed_is_read_at_once_and_what_is_under_way_when
   std::future<int> first = propose(one, "UPDATE t SET x = 'new'");
   other.run("BEGIN");
   STRCMP_EQUAL("other", other.value("SELECT x FROM u").c_str());
-  std::future<std::string> seen = look(other, "SELECT x FROM t");
+  std::future<std::string> seen = read_async(other, "SELECT x FROM t");
   CHECK_TRUE(is_waiting(seen));
   STRCMP_EQUAL("old", plain.value("SELECT x FROM t").c_str());
   node->cluster().resume();
@@ -40,7 +40,7 @@ TEST(Deferred, B1_those_that_touch_other_pages_are_under_way_together) {
   STRCMP_EQUAL("a|b\n", sqls[0].rows("SELECT t.x, u.x FROM t, u").c_str());
 }
 
-TEST(Deferred, P3_what_is_withdrawn_is_never_seen_and_its_reader_goes_on_with_what_is_committed) {
+TEST(Deferred, P3_what_is_discarded_is_never_seen_and_its_reader_continues_with_what_is_committed) {
   Sql one(*node);
   Sql other(*node);
   other.run("PRAGMA cache_size = 0");
@@ -48,7 +48,7 @@ TEST(Deferred, P3_what_is_withdrawn_is_never_seen_and_its_reader_goes_on_with_wh
   std::future<int> lost = propose(one, "UPDATE t SET x = 'lost'");
   other.run("BEGIN");
   STRCMP_EQUAL("other", other.value("SELECT x FROM u").c_str());
-  std::future<std::string> seen = look(other, "SELECT x FROM t");
+  std::future<std::string> seen = read_async(other, "SELECT x FROM t");
   CHECK_TRUE(is_waiting(seen));
   overwrite();
   CHECK_EQUAL(kNotCommitted, lost.get());
@@ -82,8 +82,8 @@ TEST(Deferred, P2_what_the_cache_has_of_a_transaction_that_could_see_it_is_not_s
   std::future<int> first = propose(one, "UPDATE t SET x = 'soon'");
   other.run("BEGIN IMMEDIATE");
   STRCMP_EQUAL("soon", other.value("SELECT x FROM t").c_str());
-  other.run("ROLLBACK; BEGIN");  // ROLLBACK waits for the commit until its time-out
-  std::future<std::string> seen = look(other, "SELECT x FROM t");
+  other.run("ROLLBACK; BEGIN");  // ROLLBACK waits for the commit until its timeout
+  std::future<std::string> seen = read_async(other, "SELECT x FROM t");
   CHECK_TRUE(is_waiting(seen));
   overwrite();
   CHECK_EQUAL(kNotCommitted, first.get());
@@ -97,7 +97,7 @@ TEST(Deferred, P1_the_size_of_the_database_is_a_committed_one) {
   node->cluster().pause();
   std::future<int> first = propose(one, "INSERT INTO t(x) VALUES(zeroblob(50000))");
   other.run("BEGIN");
-  std::future<std::string> seen = look(other, "PRAGMA page_count");
+  std::future<std::string> seen = read_async(other, "PRAGMA page_count");
   CHECK_TRUE(is_waiting(seen));
   overwrite();
   CHECK_EQUAL(kNotCommitted, first.get());
@@ -126,7 +126,7 @@ TEST(Deferred, P18_the_frames_of_a_tip_that_was_shown_before_are_not_taken_for_i
   Sql other(*node, "app.db", "&timeout=50");
   node->cluster().pause();
   std::future<int> first = propose(one, "UPDATE t SET x = 'new'");
-  other.run("BEGIN IMMEDIATE; SELECT x FROM t; ROLLBACK; BEGIN");  // it has waited in vain
+  other.run("BEGIN IMMEDIATE; SELECT x FROM t; ROLLBACK; BEGIN");  // its wait has timed out
   STRCMP_EQUAL("other", other.value("SELECT min(x) FROM u").c_str());
   node->cluster().resume();
   CHECK_EQUAL(SQLITE_OK, first.get());
@@ -245,7 +245,7 @@ TEST(Deferred, P9_a_statement_that_reads_on_after_the_end_sees_one_state) {
   }
 }
 
-TEST(Deferred, P10_A1_iii_what_stands_on_a_lost_tip_since_it_writes_can_only_end) {
+TEST(Deferred, P10_A1_iii_what_depends_on_a_lost_tip_since_it_writes_can_only_end) {
   Sql one(*node);
   Sql other(*node);
   other.run("BEGIN");
@@ -304,7 +304,7 @@ TEST(Deferred, P8_nor_for_a_kind_that_seldom_writes) {
   STRCMP_EQUAL("new|mine\n", one.rows("SELECT t.x, u.x FROM t, u").c_str());
 }
 
-TEST(Deferred, P8_nor_for_one_that_is_repeated_and_thinks_until_its_turn_is_over) {
+TEST(Deferred, P8_nor_for_one_that_is_retried_and_thinks_until_its_reservation_expires) {
   Sql one(*node);
   Sql other(*node);
   other.run("BEGIN; SELECT x FROM u");

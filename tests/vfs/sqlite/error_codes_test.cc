@@ -1,4 +1,4 @@
-// The codes that applications see, and the sentences that go with them.
+// The codes that applications see, and the messages that go with them.
 
 #include "vfs/sqlite/error_codes.h"
 
@@ -27,7 +27,7 @@ TEST(ErrorCodes, the_numbers_are_fixed) {
   CHECK_EQUAL(10 | 45 << 8, kReadUnconfirmed);
 }
 
-TEST(ErrorCodes, a_sentence_belongs_to_its_connection_and_else_to_the_process) {
+TEST(ErrorCodes, a_message_belongs_to_its_connection_and_else_to_the_process) {
   TestNode node(directory.path());
   Sql one(node);
   Sql two(node);

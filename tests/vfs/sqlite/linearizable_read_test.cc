@@ -62,14 +62,14 @@ TEST(LinearizableRead, A10_a_select_after_an_insert_that_gave_up_takes_its_barri
   auto under_way = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t VALUES(2)"); });
   node->cluster().wait_proposed(before + 1);
   while (!node->database().write_lock().is_holder(nullptr)) std::this_thread::yield();
-  // From here on the write turn is reserved for this connection.
+  // From here on the write lock is reserved for this connection.
   LONGS_EQUAL(SQLITE_BUSY, reader.attempt("INSERT INTO t VALUES(3)"));
   LONGS_EQUAL(1, barriers_of(reader, "SELECT * FROM t"));
   node->cluster().resume();
   LONGS_EQUAL(SQLITE_OK, under_way.get());
 }
 
-TEST(LinearizableRead, one_that_nobody_confirms_fails_and_the_connection_goes_on) {
+TEST(LinearizableRead, one_that_nobody_confirms_fails_and_the_connection_continues) {
   Sql reader(*node, "app.db", "&read=linearizable");
   reader.busy_timeout(60000);  // the busy handler is not called, or the test would take a minute
   reader.run("SELECT * FROM t");

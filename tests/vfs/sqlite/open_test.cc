@@ -1,4 +1,4 @@
-// Which files are replicated, which go to the host's VFS, and what is refused at an open.
+// Which files are replicated, which go to the application's VFS, and what is refused at an open.
 
 #include <atomic>
 #include <filesystem>
@@ -64,7 +64,7 @@ TEST(Open, V_C1_vacuum_into_makes_a_plain_copy) {
   CHECK_TRUE(std::filesystem::exists(plain.path() + "/elsewhere.db"));
 }
 
-TEST(Open, V_C1_temporary_and_memory_databases_are_the_hosts) {
+TEST(Open, V_C1_temporary_and_memory_databases_are_plain) {
   Sql sql(*node);
   sql.run("CREATE TABLE t(x)");
   size_t before = node->cluster().proposals();
@@ -94,7 +94,7 @@ TEST(Open, V_C1_a_second_database_attached_with_vfs_is_replicated) {
   CHECK_TRUE(node->databases().knows("second.db"));
 }
 
-TEST(Open, V_C3_immutable_and_nolock_are_refused_with_a_sentence) {
+TEST(Open, V_C3_immutable_and_nolock_are_refused_with_a_message) {
   refused("&immutable=1", "immutable=1 would read the file behind the cluster's back");
   refused("&nolock=1", "nolock=1 would read the file behind the cluster's back");
 }
@@ -131,7 +131,7 @@ TEST(Open, V_C4_an_open_runs_nothing_on_the_handle_that_used_a_shared_cache_last
   CHECK_EQUAL(0, calls);
 }
 
-TEST(Open, V_C4_a_shared_cache_that_the_host_switched_on_for_all_shows_committed_rows_only) {
+TEST(Open, V_C4_a_shared_cache_that_the_application_switched_on_for_all_shows_committed_rows_only) {
   sqlite3_enable_shared_cache(1);
   {
     Sql one(*node);
@@ -165,7 +165,7 @@ TEST(Open, a_page_size_that_differs_from_the_databases_is_refused) {
   refused("&page_size=4096", "has pages of 8192 bytes");
 }
 
-TEST(Open, without_a_thread_to_be_had_it_fails_with_a_sentence) {
+TEST(Open, without_a_thread_to_be_had_it_fails_with_a_message) {
   TestProvider::instance().refuse_thread();
   Sql refused("file:" + node->directory() + "/app.db?vfs=dqlite");
   CHECK(refused.open_result() != SQLITE_OK);
@@ -224,7 +224,7 @@ TEST(Open, B8_a_second_file_with_content_is_refused) {
   make_stock(directory.path() + "/old.db", "old");
   CHECK_FALSE(sql.attempt("ATTACH 'file:" + directory.path() + "/old.db?vfs=dqlite' AS old") == SQLITE_OK);
   STRCMP_CONTAINS("has content", last_error(nullptr).c_str());
-  // The host's VFS can still read it as a plain file.
+  // The application's VFS can still read it as a plain file.
   sql.run("ATTACH 'file:" + directory.path() + "/old.db?vfs=unix' AS old; INSERT INTO t SELECT x FROM old.s");
   STRCMP_EQUAL("old", sql.value("SELECT x FROM t").c_str());
 }

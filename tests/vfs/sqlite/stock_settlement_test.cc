@@ -44,7 +44,7 @@ struct FoundFiles {
     return sql.rows("SELECT x FROM t");
   }
 
-  // Returns the sentence with which the open is refused. The files must not have changed.
+  // Returns the message with which the open is refused. The files must not have changed.
   [[nodiscard]] std::string refusal() const {
     const std::string file = file_content(path);
     const std::string wal = file_content(path + "-wal");

@@ -1,4 +1,4 @@
-// Connections wait for the write turn, in different places, and all of them get it.
+// Connections wait for the write lock, in different places, and all of them get it.
 
 #include <cstdarg>
 #include <functional>
@@ -20,19 +20,19 @@ int sleep_ten(void* calls, int) {
   return 1;
 }
 
-// A host with a lock that each thread holds during its SQLite calls. A busy handler releases it: only then
-// can the thread that has the write turn go on.
-struct Host {
+// An application with a lock that each thread holds during its SQLite calls. A busy handler releases it: only then
+// can the thread that has the write lock continue.
+struct Application {
   std::function<void()> others;  // what other threads do when the handler is called for the `at_call`th time
   int at_call = 1;
   std::chrono::milliseconds pause{0};
   int calls = 0;
 
   static int handle_busy(void* self, int) {
-    Host& host = *static_cast<Host*>(self);
-    if (++host.calls == host.at_call) host.others();
-    std::this_thread::sleep_for(host.pause);
-    return host.calls < 10000 ? 1 : 0;
+    Application& application = *static_cast<Application*>(self);
+    if (++application.calls == application.at_call) application.others();
+    std::this_thread::sleep_for(application.pause);
+    return application.calls < 10000 ? 1 : 0;
   }
   void serve(Sql& sql) { sqlite3_busy_handler(sql.handle(), handle_busy, this); }
 };
@@ -48,7 +48,7 @@ void keep_log_line(int, const char* format, ...) {
   log_lines.emplace_back(line);
 }
 
-// Runs SQL on another thread, since the write turn notices a deadlock within one thread.
+// Runs SQL on another thread, since the write lock notices a deadlock within one thread.
 void run_elsewhere(Sql& sql, const std::string& text) {
   std::async(std::launch::async, [&] { sql.run(text); }).get();
 }
@@ -96,7 +96,7 @@ TEST_GROUP(Waiting) {
   }
   // Shows the node that threads can run while another one waits inside a call, so no interpreter holds a
   // lock.
-  void show_that_threads_go_on() {
+  void show_that_threads_run() {
     Sql holder(*node), writer(*node), reader(*node);
     holder.run("BEGIN IMMEDIATE");
     auto write = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t(x) VALUES(1)"); });
@@ -106,7 +106,7 @@ TEST_GROUP(Waiting) {
   }
 };
 
-TEST(Waiting, V_B1_a_busy_timeout_of_zero_returns_while_the_turn_is_held) {
+TEST(Waiting, V_B1_a_busy_timeout_of_zero_returns_while_the_lock_is_held) {
   Sql holder(*node);
   Sql other(*node);  // on the same thread, so a wait for `holder` would never end
   other.busy_timeout(0);
@@ -130,7 +130,7 @@ TEST(Waiting, V_B1_two_connections_in_one_thread_do_not_deadlock) {
   other.run("INSERT INTO t(x) VALUES(2)");
 }
 
-TEST(Waiting, V_B1_a_waiter_gets_the_turn_when_the_holder_ends) {
+TEST(Waiting, V_B1_a_waiter_gets_the_lock_when_the_holder_ends) {
   Sql holder(*node);
   Sql other(*node);
   for (const char* end : {"COMMIT", "ROLLBACK"}) {
@@ -147,10 +147,10 @@ TEST(Waiting, V_B1_a_refused_writer_waits_in_its_busy_handler_alone) {
   Sql holder(*node);
   Sql sql(*node);
   run_elsewhere(holder, "BEGIN IMMEDIATE; INSERT INTO t(x) VALUES(1)");
-  Host host;
-  host.others = [&] { run_elsewhere(holder, "COMMIT"); };
-  host.at_call = 20;
-  host.serve(sql);
+  Application application;
+  application.others = [&] { run_elsewhere(holder, "COMMIT"); };
+  application.at_call = 20;
+  application.serve(sql);
   std::atomic<bool> done{false};
   auto watch = std::async(std::launch::async, [&] {
     bool has_slept = false;
@@ -161,26 +161,26 @@ TEST(Waiting, V_B1_a_refused_writer_waits_in_its_busy_handler_alone) {
   const int code = sql.attempt("BEGIN IMMEDIATE; INSERT INTO t(x) VALUES(2); COMMIT");
   done = true;
   CHECK_EQUAL(SQLITE_OK, code);
-  CHECK_EQUAL(20, host.calls);
+  CHECK_EQUAL(20, application.calls);
   CHECK_FALSE(watch.get());
 }
 
-TEST(Waiting, V_B1_one_that_reads_first_waits_in_its_busy_handler_too) {
+TEST(Waiting, V_B1_a_deferred_transaction_waits_in_its_busy_handler_too) {
   const std::string reads = "BEGIN; SELECT count(*) FROM t";
   Sql holder(*node);
   Sql sql(*node);
   sql.run(reads + "; INSERT INTO t(x) VALUES(1); COMMIT");  // others that begin alike are expected to write
   run_elsewhere(holder, reads + "; INSERT INTO t(x) VALUES(1)");
-  Host host;
-  host.others = [&] { run_elsewhere(holder, "COMMIT"); };
-  host.at_call = 3;
-  host.serve(sql);
+  Application application;
+  application.others = [&] { run_elsewhere(holder, "COMMIT"); };
+  application.at_call = 3;
+  application.serve(sql);
   sql.run(reads);
-  CHECK_EQUAL(3, host.calls);
+  CHECK_EQUAL(3, application.calls);
   sql.run("INSERT INTO t(x) VALUES(2); COMMIT");
 }
 
-TEST(Waiting, V_B1_one_that_reads_first_does_not_sleep_where_nobody_goes_on_meanwhile) {
+TEST(Waiting, V_B1_a_deferred_transaction_does_not_sleep_where_no_other_thread_runs) {
   const std::string reads = "BEGIN; SELECT count(*) FROM t";
   Sql holder(*node);
   Sql sql(*node);
@@ -207,25 +207,25 @@ TEST(Waiting, V_B1_one_that_reads_first_does_not_sleep_where_nobody_goes_on_mean
   CHECK_FALSE(sleeps());
 }
 
-TEST(Waiting, B1_one_that_reads_first_waits_where_others_were_seen_to_go_on) {
+TEST(Waiting, B1_a_deferred_transaction_waits_where_others_were_seen_to_run) {
   const std::string reads = "BEGIN; SELECT count(*) FROM t";
   Sql holder(*node), sql(*node);
   sql.run(reads + "; INSERT INTO t(x) VALUES(1); COMMIT");
-  show_that_threads_go_on();
+  show_that_threads_run();
   holder.run("BEGIN IMMEDIATE; INSERT INTO t(x) VALUES(4)");
-  auto read_first = std::async(std::launch::async,
-                               [&] { return sql.attempt(reads + "; INSERT INTO t(x) VALUES(5); COMMIT"); });
+  auto deferred_result = std::async(
+      std::launch::async, [&] { return sql.attempt(reads + "; INSERT INTO t(x) VALUES(5); COMMIT"); });
   wait_for_sleeper();
   std::this_thread::sleep_for(
       5 * kLockTimings.concurrency_trial);  // the application is busy between two statements
   holder.run("COMMIT");
-  CHECK_EQUAL(SQLITE_OK, read_first.get());
+  CHECK_EQUAL(SQLITE_OK, deferred_result.get());
 }
 
 TEST(Waiting, P17_the_last_thread_that_could_end_the_transaction_does_not_wait) {
-  show_that_threads_go_on();
+  show_that_threads_run();
   Sql holder(*node), sql(*node);
-  // The thread of the open transaction has ended, so any other thread may have to run its COMMIT.
+  // The thread of the open transaction has exited, so any other thread may have to run its COMMIT.
   run_elsewhere(holder, "BEGIN IMMEDIATE; INSERT INTO t(x) VALUES(1)");
   sql.run("BEGIN; SELECT x FROM t");
   CHECK_EQUAL(SQLITE_BUSY, sql.attempt("UPDATE t SET x = 2"));
@@ -239,12 +239,12 @@ TEST(Waiting, V_B1_a_write_waits_for_a_leader_in_its_busy_handler) {
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
   node->cluster().set_node_state(NodeState::kLeaderless);
-  Host host;
-  host.others = [&] { node->cluster().gain_leadership(); };
-  host.at_call = 3;
-  host.serve(sql);
+  Application application;
+  application.others = [&] { node->cluster().gain_leadership(); };
+  application.at_call = 3;
+  application.serve(sql);
   sql.run("INSERT INTO t(x) VALUES(2)");
-  CHECK_EQUAL(3, host.calls);
+  CHECK_EQUAL(3, application.calls);
 }
 
 TEST(Waiting, V_B1_a_checkpoint_waits_for_a_reader_of_this_process_in_the_busy_handler) {
@@ -253,13 +253,13 @@ TEST(Waiting, V_B1_a_checkpoint_waits_for_a_reader_of_this_process_in_the_busy_h
   stock.run("BEGIN; SELECT count(*) FROM t");
   Sql sql(*node);
   sql.run("INSERT INTO t(x) VALUES(1)");
-  Host host;
-  host.others = [&] { stock.run("COMMIT"); };
-  host.pause = std::chrono::milliseconds(10);
-  host.serve(sql);
+  Application application;
+  application.others = [&] { stock.run("COMMIT"); };
+  application.pause = std::chrono::milliseconds(10);
+  application.serve(sql);
   STRCMP_EQUAL("0", sql.value("PRAGMA wal_checkpoint(FULL)").c_str());
-  CHECK(host.calls > 0);
-  // Without a busy time-out the PRAGMA reports that a reader is in the way.
+  CHECK(application.calls > 0);
+  // Without a busy timeout the PRAGMA reports that a reader is in the way.
   stock.run("BEGIN; SELECT count(*) FROM t");
   sql.run("INSERT INTO t(x) VALUES(1)");
   sql.busy_timeout(0);
@@ -279,7 +279,7 @@ TEST(Waiting, V_B1_without_a_busy_handler_a_read_neither_waits_nor_fails) {
   holder.run("COMMIT");
 }
 
-TEST(Waiting, B1_the_turn_is_kept_for_as_long_as_others_took_to_write) {
+TEST(Waiting, B1_the_lock_is_kept_for_as_long_as_others_took_to_write) {
   const std::string reads = "BEGIN; SELECT count(*) FROM t";
   Sql sql(*node), writer(*node);
   sql.run(reads);
@@ -315,7 +315,7 @@ TEST(Waiting, V_B3_plain_begins_all_succeed_among_writers) {
   CHECK_EQUAL(0, failures.load());
 }
 
-TEST(Waiting, B1_V_B2_a_transaction_that_read_too_early_has_the_turn_kept_for_its_next_attempt) {
+TEST(Waiting, B1_V_B2_a_transaction_that_read_too_early_has_the_lock_kept_for_its_next_attempt) {
   Sql writer(*node);
   Sql deferred(*node);
   writer.busy_timeout(0);
@@ -353,14 +353,14 @@ TEST(Waiting, B1_V_B2_transactions_that_read_and_then_write_do_not_starve) {
   CHECK_EQUAL(0, failures.load());
 }
 
-TEST(Waiting, B1_a_transaction_that_only_reads_after_a_refusal_does_not_keep_the_turn) {
+TEST(Waiting, B1_a_transaction_that_only_reads_after_a_refusal_does_not_keep_the_lock) {
   Sql writer(*node);
   Sql deferred(*node);
   deferred.run("BEGIN; SELECT count(*) FROM t");
   writer.run("INSERT INTO t(x) VALUES(1)");
   CHECK_EQUAL(SQLITE_BUSY_SNAPSHOT, deferred.attempt("INSERT INTO t(x) VALUES(2)"));
   deferred.run("ROLLBACK");
-  deferred.run("BEGIN; SELECT count(*) FROM t");  // has the write turn, and only reads
+  deferred.run("BEGIN; SELECT count(*) FROM t");  // has the write lock, and only reads
   writer.busy_timeout(0);
   CHECK_EQUAL(SQLITE_BUSY, writer.attempt("INSERT INTO t(x) VALUES(1)"));
   deferred.run("COMMIT");
@@ -379,7 +379,7 @@ TEST(Waiting, B1_what_one_connection_does_after_reading_is_known_of_the_next_one
     begin(first, 1);
     first.run("INSERT INTO t(x) VALUES(1); COMMIT");
   }
-  // Each transaction has a new connection, as for the requests of a web application, and none is repeated.
+  // Each transaction has a new connection, as for the requests of a web application, and none is retried.
   for (int i = 0; i < 3; i++) {
     Sql next(*node), writer(*node);
     writer.busy_timeout(0);
@@ -387,7 +387,7 @@ TEST(Waiting, B1_what_one_connection_does_after_reading_is_known_of_the_next_one
     CHECK_EQUAL(SQLITE_BUSY, writer.attempt("INSERT INTO t(x) VALUES(2)"));
     next.run("INSERT INTO t(x) VALUES(3); COMMIT");
   }
-  // After a few transactions that only read, those that begin alike no longer take the turn.
+  // After a few transactions that only read, those that begin alike no longer take the lock.
   for (int i = 0; i < 4; i++) {
     Sql reader(*node);
     begin(reader, i);
@@ -400,7 +400,7 @@ TEST(Waiting, B1_what_one_connection_does_after_reading_is_known_of_the_next_one
 }
 
 TEST(Waiting, B1_nobody_waits_to_read_for_a_transaction_that_takes_long) {
-  show_that_threads_go_on();
+  show_that_threads_run();
   const std::string reads = "BEGIN; SELECT count(*) FROM t; COMMIT";
   Sql holder(*node);
   // The application of `holder` is busy between two statements.
@@ -416,14 +416,14 @@ TEST(Waiting, B1_nobody_waits_to_read_for_a_transaction_that_takes_long) {
     has_waited |= write_lock.queue_size().waiting != 0;
   }
   CHECK_FALSE(has_waited);
-  // The predictor learns from transactions without the turn, too.
+  // The predictor learns from transactions without the lock, too.
   Sql reader(*node);
   reader.run(reads);
   reader.run("BEGIN; SELECT count(*) FROM t");
   CHECK_EQUAL(0U, write_lock.queue_size().owners);
 }
 
-TEST(Waiting, B1_two_who_read_both_databases_and_write_to_one_each_do_not_take_the_turn_from_each_other) {
+TEST(Waiting, B1_two_who_read_both_databases_and_write_to_one_each_do_not_take_the_lock_from_each_other) {
   Sql(*node, "two.db").run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
   constexpr int kEach = 20;
   std::atomic<int> refused{0};
@@ -446,7 +446,7 @@ TEST(Waiting, B1_two_who_read_both_databases_and_write_to_one_each_do_not_take_t
   auto one = std::async(std::launch::async, write, "app.db", "two.db");
   write("two.db", "app.db");
   one.get();
-  // Half of them would fail if each waited until the other had lost its turn.
+  // Half of them would fail if each waited until the other had lost its lock.
   CHECK_TRUE(refused <= kEach / 4);
 }
 
@@ -502,7 +502,7 @@ TEST(Waiting, a_write_learns_at_once_that_another_node_leads_or_that_nobody_has_
   node->cluster().set_node_state(NodeState::kFollower);
   CHECK_EQUAL(kNotLeader, waiting.get());
   node->cluster().set_node_state(NodeState::kLeaderless);
-  // The first attempt waits for a leader until the time-out. SQLite's further attempts do not wait again.
+  // The first attempt waits for a leader until the timeout. SQLite's further attempts do not wait again.
   sql.busy_timeout(200);
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
@@ -567,7 +567,7 @@ TEST(Waiting, A10_a_select_after_a_refused_insert_sees_committed_rows_only) {
   STRCMP_EQUAL("2", other.value("SELECT count(*) FROM t").c_str());
 }
 
-TEST(Waiting, lost_leadership_wakes_those_in_line_and_each_is_told) {
+TEST(Waiting, lost_leadership_wakes_the_waiters_and_each_is_told) {
   Sql holder(*node);
   holder.run("BEGIN IMMEDIATE");
   std::vector<std::unique_ptr<Sql>> others;
