@@ -3,7 +3,7 @@
 // The child closes the descriptors of its parent's nodes at once, or it would keep their locks, ports, snapshots
 // and write locks alive. It starts no thread and waits for nothing, since it may only want to exec. From then on
 // it is a process without nodes. Its first open, or the first use of a connection that it has inherited
-// (vfs/sqlite/connection_fork.cc), makes it a guest, or the host if there is none.
+// (vfs/sqlite/connection.h), makes it a guest, or the host if there is none.
 #pragma once
 
 namespace dqlite::extension {

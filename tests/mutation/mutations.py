@@ -381,8 +381,7 @@ mutation("what a crash left of spill files stays", "vfs/pages/spill_file.cc",
 mutation("a copy that differs is served", "vfs/database/database.cc", "  is_quarantined_ = true;\n", "")
 mutation("a lent state changes with the file", "vfs/replica/state_export.cc",
          "  (void)database_.begin_file_read(reader_, index, term);\n", "  (void)index, (void)term;\n")
-mutation("a transaction has no limit", "vfs/sqlite/connection_write.cc",
-         "if ((uint64_t{slot} + 1) * page > options_.max_transaction_mb << 20) {", "if (false) {")
+mutation("a transaction has no limit", "vfs/sqlite/pending_write.cc", "if ((uint64_t{slot} + 1) * at.page_size > max_mb_ << 20) {", "if (false) {")
 mutation("a checkpoint does not wait for a reader that would need too many old pages",
          "vfs/database/checkpoint_planner.cc", "if (!plan.older_connection || replaced", "if (true || replaced")
 mutation("a checkpoint that waits for readers goes further each time", "vfs/database/checkpoint_planner.cc",
@@ -395,7 +394,10 @@ TIP = "vfs/database/database.cc"
 LOCAL_SNAPSHOT = "vfs/access/local_snapshot.cc"
 MEMORY_WAL = "vfs/pages/memory_wal.cc"
 COMMITTER = "vfs/commit/committer.cc"
-COMMIT = "vfs/sqlite/connection_commit.cc"
+COMMIT = "vfs/sqlite/commit_group.cc"
+CONNECTION = "vfs/sqlite/connection.cc"
+UPGRADE = "vfs/sqlite/snapshot_upgrade.cc"
+WRITE = "vfs/sqlite/pending_write.cc"
 mutation("a transaction of an old term gets on the tip", TIP,
          "write_term.load() != mark.term || !is_same_commit", "!is_same_commit")
 mutation("a transaction gets on a tip that it does not stand on", TIP,
@@ -426,34 +428,32 @@ mutation("of two databases one keeps what the other did not take", PARTS,
          "      discard(*pending, id);\n      return base_is_lost();", "      return base_is_lost();")
 mutation("a database that was locked in an old term counts as locked", "vfs/access/host_access.cc",
          "    is_stale |= part.grant.term != term;\n", "")
-READ_FIRST = "vfs/sqlite/connection_deferred.cc"
-mutation("a snapshot moves beside an older one of another database", READ_FIRST, " || reads_older_state_elsewhere()", "")
+mutation("a snapshot moves beside an older one of another database", CONNECTION, "!sibling->sees_tip()", "false")
 mutation("a transaction on an older snapshot may write page 1", "vfs/pages/allocation.h", "frame.number == 1 ||", "")
-mutation("a transaction stays on its snapshot although the schema has changed", READ_FIRST,
-         "differs_only_in_allocation(page1_as_shown(), **now)", "true")
-mutation("COMMIT validates only the database that has changes", READ_FIRST, "if (sibling->is_writing() &&", "if (sibling == this &&")
-mutation("a COMMIT without changes is not validated", COMMIT, "    rc = validate_without_changes();\n", "")
-mutation("an open statement keeps an older snapshot beyond its COMMIT", READ_FIRST, "if (keeps_snapshot ||", "if ((keeps_snapshot && false) ||")
-mutation("a transaction stays on its snapshot behind a plain database", READ_FIRST,
-         "deferred_.has_conflict || follows_foreign_database()", "deferred_.has_conflict")
-mutation("a transaction on an older snapshot commits its own size", COMMIT, "write_.tip ? base.mark.page_count : write_.sealed", "write_.sealed")
+mutation("a transaction stays on its snapshot although the schema has changed", UPGRADE, "differs_only_in_allocation(view_.page1(), **now)", "true")
+mutation("COMMIT validates only the database that has changes", CONNECTION, "if (sibling->is_writing() &&", "if (sibling == this &&")
+mutation("a COMMIT without changes is not validated", CONNECTION, "if (upgrade_.has_read_conflict() && !follows", "if (false && !follows")
+mutation("an open statement keeps an older snapshot beyond its COMMIT", UPGRADE, "return keeps_snapshot ||", "return (keeps_snapshot && false) ||")
+mutation("a transaction stays on its snapshot behind a plain database", CONNECTION,
+         "return follows_foreign_database(handle(), write_of, write_) ?", "return false ?")
+mutation("a transaction on an older snapshot commits its own size", WRITE,
+         "transaction_.tip ? base.mark.page_count : transaction_.page_count", "transaction_.page_count")
 mutation("a writer builds on an overdue proposal", "vfs/access/host_access.cc", "if (databases_.committer().has_overdue(database_) &&", "if (false &&")
-mutation("a fetched page does not count as read", "vfs/sqlite/connection_fetch.cc", "  shown_.cached_pages.add(page_number);\n", "")
+mutation("a fetched page does not count as read", "vfs/sqlite/wal_view.cc",
+         "  cached_pages_.add(page_number);\n  return fetched_", "  return fetched_")
 mutation("an old snapshot fetches pages of a later checkpoint", "vfs/file/file_versions.cc",
          "return version.is_replaced_.load(std::memory_order_relaxed) ? nullptr : page;", "return (void)version, page;")
 mutation("an early Acquire counts as silent during the COMMIT before it", "vfs/sharing/lease_session.cc",
          "return std::max(link_.last_heard(), asked_at_);", "return link_.last_heard();")
 mutation("an elected follower keeps what it has asked of itself", "vfs/sharing/lease_session.cc", "  leased.writer.cancel_lease();\n", "")
 mutation("what was only read of another database may vanish", COMMIT,
-         "precondition ? wait_for_what_was_read(group) : precondition", "precondition")
-mutation("a commit without changes does not wait for what it read", COMMIT,
-         "if (status && shown_.view.mark.is_proposed() &&", "if (false &&")
-mutation("a connection keeps the index of what was not committed", COMMIT,
-         "      sibling->write_.proposed_frames = 0;\n      sibling->shown_.must_rebuild = true;\n", "      sibling->write_.proposed_frames = 0;\n")
-mutation("whoever has the turn sees what is not committed, also in a SELECT", "vfs/sqlite/connection_read.cc",
-         "return writing_statement() == lock_.refused_statement;", "return true;")
-mutation("a ROLLBACK tells of rows that may never be", "vfs/sqlite/connection_write.cc",
-         "    writer_->release(this);\n  }\n  wait_for_base();\n", "    writer_->release(this);\n  }\n")
+         "if (write->view().wait_until_committed(timeout_ms_)) continue;", "if (true) continue;")
+mutation("a commit without changes does not wait for what it read", COMMIT, "if (status && !own_.view().wait_until_committed())", "if (false)")
+mutation("a connection keeps the index of what was not committed", WRITE,
+         "    transaction_.proposed_frames = 0;\n    view_.invalidate();\n", "    transaction_.proposed_frames = 0;\n")
+mutation("whoever has the turn sees what is not committed, also in a SELECT", "vfs/sqlite/lock_client.cc",
+         "return handle_.writing_statement() == refused_statement_;", "return true;")
+mutation("a ROLLBACK tells of rows that may never be", WRITE, "  view_.wait_until_committed();\n", "")
 
 # --- the write lock and leases ---
 LOCK = "vfs/lock/write_lock.cc"

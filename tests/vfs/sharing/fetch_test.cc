@@ -1,4 +1,4 @@
-// Leaves that SQLite reads in place (vfs/sqlite/connection_fetch.cc), in a host and in a guest.
+// Leaves that SQLite reads in place (vfs/sqlite/wal_view.cc), in a host and in a guest.
 
 #include "tests/vfs/sharing/machines.h"
 
