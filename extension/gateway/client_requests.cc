@@ -7,7 +7,7 @@
 #include "extension/gateway/client_database.h"
 #include "extension/gateway/result_stream.h"
 #include "extension/gateway/sql_text.h"
-#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::extension {
 namespace {

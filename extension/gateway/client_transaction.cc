@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::extension {
 namespace {

@@ -6,7 +6,7 @@
 #include <initializer_list>
 
 #include "vfs/os/sqlite_api.h"
-#include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::extension {
 namespace {

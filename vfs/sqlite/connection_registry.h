@@ -6,7 +6,7 @@
 
 #include <vector>
 
-#include "vfs/sqlite/sqlite_handle.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {
 
