@@ -162,15 +162,15 @@ bool SimNetwork::hears(const NetworkHost& host, uint64_t instance, uint64_t boot
 
 bool SimNetwork::send_hello(NetworkHost& from, NetworkHost& to, NodeId expected) {
   if (hello_received_.contains({from.generation(), to.generation()})) return true;
-  const Status hello_received = exchange_hellos(from, to, expected);
+  const Status judged = exchange_hellos(from, to, expected);
   const bool is_member = from.make_hello(0).node_id != 0;
-  if (is_member) from.link_judged(expected, hello_received);
-  if (!hello_received) {
+  if (is_member) from.link_judged(expected, judged);
+  if (!judged) {
     counters_[Count::kHellosRefused]++;
   } else if (is_member) {  // a node without an id greets on every connection
     hello_received_.insert({from.generation(), to.generation()});
   }
-  return hello_received.is_ok();
+  return judged.is_ok();
 }
 
 Status SimNetwork::exchange_hellos(NetworkHost& from, NetworkHost& to, NodeId expected) {
