@@ -14,7 +14,7 @@ void* find_in_libraries(const char* name, const void* except);
 /* 1 if a file dqlite.so is loaded, by whomever. */
 int has_extension(void);
 
-/* `extension` is the path of dqlite.so. Returns 1 on success. Otherwise `reason` has a sentence. */
+/* `extension` is the path of dqlite.so. Returns 1 on success. Otherwise `reason` has a message. */
 int load_into_sqlite(void* library, const char* extension, char* reason, unsigned long size);
 /* Returns 1 on success. `value` has the first column of the last row, or an empty text. */
 int run_sql(void* library, void* handle, const char* sql, char* value, unsigned long size);

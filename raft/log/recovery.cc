@@ -51,7 +51,7 @@ class Recovery {
   std::deque<std::shared_ptr<Segment>> segments_;
   std::map<uint64_t, uint64_t> dirty_ends_;  // by sequence number: the end of the last byte that is not zero
   Evidence evidence_;
-  Index doubtful_to_ = 0;  // the last entry that damage is known to concern; 0: unknown
+  Index damaged_to_ = 0;  // the last entry that damage is known to concern; 0: unknown
   std::string note_;
 };
 
@@ -60,7 +60,7 @@ Status Recovery::find_files() {
   if (!listed) return listed.status();
   std::sort(listed->begin(), listed->end());
   Status found;
-  uint64_t doubtful_from = UINT64_MAX;
+  uint64_t damaged_from = UINT64_MAX;
   for (const std::string& name : *listed) {
     std::optional<SegmentName> parsed = parse_segment_name(name);
     if (is_spare_name(name) || (parsed && parsed->sequence < state_.first_segment))
@@ -69,9 +69,9 @@ Status Recovery::find_files() {
     auto [known, is_new] = names_.emplace(parsed->sequence, name);
     if (is_new || !found) continue;
     found = damage(directory_, "both " + known->second + " and " + name + " claim one place", 0);
-    doubtful_from = parsed->sequence;
+    damaged_from = parsed->sequence;
   }
-  names_.erase(names_.lower_bound(doubtful_from), names_.end());
+  names_.erase(names_.lower_bound(damaged_from), names_.end());
   uint64_t expected = state_.first_segment;
   while (names_.contains(expected)) expected++;
   const bool is_complete = expected > state_.first_segment && names_.upper_bound(expected) == names_.end();
@@ -107,15 +107,15 @@ Result<size_t> Recovery::replay_segments() {
 }
 
 Status Recovery::damage(const std::string& where, const std::string& what, Index last) {
-  doubtful_to_ = last;
+  damaged_to_ = last;
   return {Code::kCorrupt, where + ": " + what};
 }
 
 std::string Recovery::describe(const Status& damage) const {
   const Index first = replay_.next_index();
   return "the log is damaged: " + damage.message() + "; entries " +
-         (doubtful_to_ > first ? std::to_string(first) + " to " + std::to_string(doubtful_to_)
-                               : "from " + std::to_string(first) + " on") +
+         (damaged_to_ > first ? std::to_string(first) + " to " + std::to_string(damaged_to_)
+                              : "from " + std::to_string(first) + " on") +
          " are in doubt";
 }
 

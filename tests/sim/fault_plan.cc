@@ -40,8 +40,8 @@ constexpr std::array<const char*, kFaults> kNames{
     "clock-drift",
     "full-install",
     "early",
-    "set-back",
-    "set-back-many",
+    "restore",
+    "restore-many",
     "replace",
     "lease",
 };
@@ -83,7 +83,7 @@ constexpr std::array<Usual, 27> kUsual{{
     {Fault::kLease, 40 * kMillisecond, 600 * kMillisecond, 600},
 }};
 
-// Faults that a seed with set-back-many may have besides. With hosts that are away as well, or members that
+// Faults that a seed with restore-many may have besides. With hosts that are away as well, or members that
 // come and go, there would be no promise left to check.
 constexpr std::array<Fault, 5> kBesideRestoreMany{Fault::kRestoreMany, Fault::kTransfer, Fault::kCheckpoint,
                                                   Fault::kForward, Fault::kRead};

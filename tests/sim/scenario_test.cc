@@ -256,7 +256,7 @@ TEST(SimMoves, C3_a_standby_that_moved_is_found_by_the_next_leader) {
   mover->move_to("elsewhere:1");
   mover->start();
   cluster.run_for(10 * kMillisecond);
-  mover->process()->jump_clock(cluster.options.election_ticks);  // makes it greet at once
+  mover->process()->jump_clock(cluster.options.election_ticks);  // makes it send a hello at once
   CHECK(cluster.run_until([&] { return mover->process()->core().leader() == before.identity.node_id; },
                           kSecond));
   before.end(SimHost::End::kKill, false);

@@ -122,7 +122,7 @@ Status SimHost::judge_damage(const MemberFiles& files) {
 
 void SimHost::note_vote_suspended() {
   if (!is_damaged_ && confirmed_to_ == 0)
-    world.checker.fail("h" + std::to_string(number_) + " was never set back, and is mute");
+    world.checker.fail("h" + std::to_string(number_) + " was never restored, and its vote is suspended");
   if (is_restored_ && !std::exchange(is_told_, true)) world.counters[Count::kRestoresDetected]++;
 }
 
@@ -269,7 +269,7 @@ bool SimHost::may_be_restored() const {
 void SimHost::restore() {
   confirmed_to_ = process_->core().durable_index();
   end(End::kKill, false);
-  world.trace.note(number_, "set back");
+  world.trace.note(number_, "restored");
   world.counters[Count::kRestores]++;
   disk.go_back_to(*snapshot_->disk);
   const uint64_t loss_seed = random.next();

@@ -80,7 +80,7 @@ class SimHost {
   [[nodiscard]] bool is_stopping() const { return is_stopping_; }
   // True from the damage to the end of its repair.
   [[nodiscard]] bool is_damaged() const { return is_damaged_ || is_restored_; }
-  // Called by a process that is not mute: its log is sound, or no other member has told it yet that it is
+  // Called by a process whose vote is not suspended: its log is sound, or no other member has told it yet that it is
   // not.
   void note_sound(Index committed);
   void note_vote_suspended();
@@ -149,7 +149,7 @@ class SimHost {
   std::optional<Snapshot> snapshot_;
   bool is_restored_ = false;
   bool is_told_ = false;    // other members have told it
-  Index confirmed_to_ = 0;  // last entry that it confirmed before it was set back
+  Index confirmed_to_ = 0;  // last entry that it confirmed before it was restored
   bool is_found_ = false;   // the damage was found, and is being repaired
   bool is_stopping_ = false;
   bool has_successor_ = false;

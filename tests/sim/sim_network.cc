@@ -167,7 +167,7 @@ bool SimNetwork::send_hello(NetworkHost& from, NetworkHost& to, NodeId expected)
   if (is_member) from.link_judged(expected, judged);
   if (!judged) {
     counters_[Count::kHellosRefused]++;
-  } else if (is_member) {  // a node without an id greets on every connection
+  } else if (is_member) {  // a node without an id sends a hello on every connection
     hello_received_.insert({from.generation(), to.generation()});
   }
   return judged.is_ok();

@@ -195,7 +195,7 @@ void SimProcess::observe() {
   InvariantChecker& checker = host_.world.checker;
   // `check_invariants` reads the whole log, so it is not called after every iteration.
   const bool is_due =
-      ++turns_ % kInvariantsInterval == 0 || core.term() != seen_term_ || core.role() != seen_role_;
+      ++iterations_ % kInvariantsInterval == 0 || core.term() != seen_term_ || core.role() != seen_role_;
   if (const Status status = is_due ? core.check_invariants() : Status::ok(); !status)
     checker.fail(status.message());
   const std::string who = "h" + std::to_string(host()) + ": ";

@@ -157,7 +157,7 @@ void Simulation::restore(SimHost& host, Random& random) {
   if (may_be_damaged() && others_know_all(host)) host.restore();
 }
 
-// True if the others can make up for all that this host forgets when it is set back. They must have every
+// True if the others can make up for all that this host forgets when it is restored. They must have every
 // entry that it confirmed, and know every term in which it may have voted, or it could vote twice.
 bool Simulation::others_know_all(SimHost& host) {
   const Term promised = cluster_.world.checker.promised_term(host.identity.node_id);

@@ -4,7 +4,7 @@
 //
 // The damage is never more than a cluster can survive: bits flip on one host at a time, of three voters or
 // more, and a removal or demotion leaves a majority of sound voters. A host that finds damage repairs itself
-// from the others, or takes no part any more if it cannot. The one exception is `set-back-many`
+// from the others, or takes no part any more if it cannot. The one exception is `restore-many`
 // (simulation_loss.cc).
 #pragma once
 

@@ -26,7 +26,7 @@ void Simulation::Counts::add(const Counts& other) {
   snapshots += other.snapshots;
   installs += other.installs;
   log_reads += other.log_reads;
-  rots += other.rots;
+  corruptions += other.corruptions;
   repairs += other.repairs;
 }
 
@@ -156,7 +156,7 @@ void Simulation::corrupt(TestMember& m) {
   if (is_any_damaged() || !others_live || !can_spare(m.id)) return;
   const Index kept = std::max(m.durable_state_machine.last.index, m.disk.start.last.index);
   m.disk.corrupt(kept + 1 + random_.below(m.disk.last_index() - kept + 1));
-  counts_.rots++;
+  counts_.corruptions++;
 }
 
 void Simulation::restart_now(TestMember& m) {
@@ -381,7 +381,7 @@ std::string Simulation::run(int steps) {
   for (const auto& [id, m] : members) {
     for (const LeadershipEvent& event : m->leadership) counts_.elections += event.gained ? 1 : 0;
   }
-  counts_.repairs = counts_.rots - (is_any_damaged() ? 1 : 0);
+  counts_.repairs = counts_.corruptions - (is_any_damaged() ? 1 : 0);
   counts_.commits += static_cast<int>(observer.highest_commit - kFirstBase);
   return observer.violation;
 }

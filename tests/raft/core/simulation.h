@@ -25,7 +25,7 @@ class Simulation : private Cluster {
   struct Counts {
     int elections = 0, commits = 0, crashes = 0, proposals = 0, refused_bases = 0, membership_changes = 0,
         transfers = 0, transfers_done = 0, reads = 0, reads_done = 0, snapshots = 0, installs = 0,
-        log_reads = 0, rots = 0, repairs = 0;
+        log_reads = 0, corruptions = 0, repairs = 0;
     void add(const Counts& other);
   };
   [[nodiscard]] const Counts& counts() const { return counts_; }

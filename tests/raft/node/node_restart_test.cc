@@ -305,7 +305,7 @@ TEST(NodeRestart, a_preface_is_applied_before_its_entry_and_is_no_own_proposal) 
   CHECK((a.state_machine->commands() == Commands{"p", "e"}));
 }
 
-TEST(NodeRestart, a_member_knows_who_lends_and_which_term_is_led_only_from_the_others) {
+TEST(NodeRestart, a_member_knows_who_grants_leases_and_which_term_is_led_only_from_the_others) {
   found_two();
   for (const MemberStatus& member : b.node->status().members) CHECK(member.grants_leases == true);
   CHECK(eventually([this] { return b.node->leader_term() == a.node->status().term; }));

@@ -136,7 +136,7 @@ TEST(TransactionStage, A3_a_snapshot_that_cannot_be_installed_for_now_leaves_the
   STRCMP_EQUAL("18|66303\n", rows(*receiver).c_str());
 }
 
-TEST(TransactionStage, A5_parts_of_what_is_in_the_file_are_passed_over) {
+TEST(TransactionStage, A5_parts_of_what_is_in_the_file_are_skipped) {
   const std::vector<LogEntry> log = log_with_parts();
   {
     auto follower = node_in(elsewhere);
