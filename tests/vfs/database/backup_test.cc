@@ -20,7 +20,7 @@ using namespace dqlite::vfs::test;
 
 namespace {
 
-Status no_pause() {
+Status without_pause() {
   return Status::ok();
 }
 
@@ -32,12 +32,12 @@ TEST_GROUP(Backup) {
   std::string path = target.path() + "/copy.db";
 
   uint64_t back_up(TestNode & node, const std::string& name = "app.db") {
-    Result<uint64_t> index = write_backup(posix_files(), node.database(name), path, no_pause);
+    Result<uint64_t> index = write_backup(posix_files(), node.database(name), path, without_pause);
     if (!index) FAIL(index.status().message().c_str());
     return *index;
   }
   std::string refusal(TestNode & node) {
-    Result<uint64_t> index = write_backup(posix_files(), node.database(), path, no_pause);
+    Result<uint64_t> index = write_backup(posix_files(), node.database(), path, without_pause);
     CHECK_FALSE(index.is_ok());
     return index.status().message();
   }
@@ -157,7 +157,7 @@ TEST(Backup, C7_a_target_that_hangs_keeps_no_checkpoint_waiting_and_costs_bounde
       is_scanning = true;
       changed.notify_all();
     }
-    ended = begun ? scan.run(no_pause) : begun;
+    ended = begun ? scan.run(without_pause) : begun;
   });
   {
     std::unique_lock lock(mutex);
@@ -203,7 +203,7 @@ TEST(Backup, taken_while_others_write_and_checkpoint_is_always_one_state) {
   });
   for (int i = 0; i < 20; i++) {
     const std::string each = path + std::to_string(i);
-    Result<uint64_t> index = write_backup(posix_files(), node.database(), each, no_pause);
+    Result<uint64_t> index = write_backup(posix_files(), node.database(), each, without_pause);
     if (!index) {
       failed = true;
       break;
@@ -317,12 +317,12 @@ TEST_GROUP(BackupFaults) {
   }
   Result<uint64_t> back_up() {
     FaultFiles files(disk);
-    return write_backup(files, node.database(), path, no_pause);
+    return write_backup(files, node.database(), path, without_pause);
   }
   std::string whole_backup() {
     FaultDisk good;
     FaultFiles files(good);
-    CHECK(write_backup(files, node.database(), path, no_pause).is_ok());
+    CHECK(write_backup(files, node.database(), path, without_pause).is_ok());
     Bytes bytes = *good.content(path);
     return {bytes.begin(), bytes.end()};
   }
@@ -379,7 +379,7 @@ TEST(BackupFaults, a_directory_that_cannot_be_synced_keeps_its_backup) {
     disk = FaultDisk(1);
     Unsyncable files(disk);
     files.code = code;
-    const Status written = write_backup(files, node.database(), path, no_pause).status();
+    const Status written = write_backup(files, node.database(), path, without_pause).status();
     CHECK_EQUAL(code != Code::kIo, written.is_ok());
     CHECK_EQUAL(code != Code::kIo, disk.content(path).has_value());
   }
