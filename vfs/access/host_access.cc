@@ -28,7 +28,7 @@ void note_unapplied(const std::string& database) {
 
 }  // namespace
 
-Result<WriteGrant> HostWriter::ask(Deadline deadline, int timeout_ms, Need need) {
+Result<WriteGrant> HostWriter::request_grant(Deadline deadline, int timeout_ms, Need need) {
   if (databases_.committer().has_overdue(database_) && !database_.wait_drained(deadline))
     return awaits_majority();
   const uint64_t term = databases_.write_term();

@@ -21,14 +21,14 @@ class HostWriter final : public WriteAccess {
   [[nodiscard]] Database& database() { return database_; }
   [[nodiscard]] const std::string& name() const override { return database_.name(); }
   [[nodiscard]] BlockingWriteLock& write_lock() override { return database_.write_lock(); }
-  Result<WriteGrant> ask(Deadline deadline, int timeout_ms) override {
-    return ask(deadline, timeout_ms, Need::kLockAndTip);
+  Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms) override {
+    return request_grant(deadline, timeout_ms, Need::kLockAndTip);
   }
   enum class Need : uint8_t {
     kLock,  // for a finished transaction, which reads nothing more: a follower need not catch up
     kLockAndTip,
   };
-  Result<WriteGrant> ask(Deadline deadline, int timeout_ms, Need need);
+  Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms, Need need);
   void claim(const WriteGrant& grant) override;
   void release(WriteLock::Owner owner) override;
   // Cancels the lease that this node requested as a follower. Called with the write lock, once the node leads.

@@ -42,7 +42,7 @@ class WriteAccess {
   // Returns a grant for the holder of `write_lock`, who can then read the tip. Waits until `deadline`, and for a new
   // lease at least `first_reply`. kTimeout: not yet, and the request keeps its place in the queue; the message may be
   // empty. `timeout_ms` is the connection's.
-  virtual Result<WriteGrant> ask(Deadline deadline, int timeout_ms) = 0;
+  virtual Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms) = 0;
   // Called when a transaction begins to write under that grant. The next transaction needs a new lease.
   virtual void claim(const WriteGrant& grant) = 0;
   // Releases `write_lock`, and a pending lease that no other connection wants.

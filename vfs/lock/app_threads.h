@@ -32,12 +32,12 @@ class AppThreads {
   };
 
   // Exists while this thread waits for the write lock.
-  class InLine {
+  class Queued {
    public:
-    InLine() { threads_queued++; }
-    ~InLine() { threads_queued--; }
-    InLine(const InLine&) = delete;
-    InLine& operator=(const InLine&) = delete;
+    Queued() { threads_queued++; }
+    ~Queued() { threads_queued--; }
+    Queued(const Queued&) = delete;
+    Queued& operator=(const Queued&) = delete;
   };
 
   // Called by a thread of the application when it enters the VFS, before it waits for anything.
@@ -45,14 +45,14 @@ class AppThreads {
     static thread_local const Known known;
     if (!are_concurrent_.load(std::memory_order_relaxed) && waiting_.load() != 0) are_concurrent_ = true;
   }
-  [[nodiscard]] bool go_on() const { return are_concurrent_.load(std::memory_order_relaxed); }
+  [[nodiscard]] bool are_concurrent() const { return are_concurrent_.load(std::memory_order_relaxed); }
 
   // True if all other threads that have called, and still exist, wait for a write lock.
   [[nodiscard]] static bool is_last() { return threads_queued.load() + 1 >= threads_known.load(); }
 
   // True if a transaction that can do without the lock may still wait to find out whether other threads can run.
   [[nodiscard]] bool has_trials_left() const { return trials_.load() > 0; }
-  void wait_timed_out() {
+  void trial_timed_out() {
     if (trials_.load() > 0) trials_--;
   }
 

@@ -11,7 +11,7 @@ constexpr std::chrono::milliseconds kFollowTime{100};
 }  // namespace
 
 // Before it returns, proposals of the host's own threads get the time to be committed (failover_grace.h).
-Result<WriteGrant> GuestDatabase::ask(Deadline deadline, int timeout_ms) {
+Result<WriteGrant> GuestDatabase::request_grant(Deadline deadline, int timeout_ms) {
   std::shared_ptr<Lease> lease = node_.lease_client().pending_lease(*this, timeout_ms);
   const Result<sharing::Grant> granted = lease->await(deadline);
   if (!granted) return granted.status();

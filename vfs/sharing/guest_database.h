@@ -26,7 +26,7 @@ class GuestDatabase final : public WriteAccess {
 
   [[nodiscard]] const std::string& name() const override { return name_; }
   [[nodiscard]] BlockingWriteLock& write_lock() override { return write_lock_; }
-  Result<WriteGrant> ask(Deadline deadline, int timeout_ms) override;
+  Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms) override;
   void claim(const WriteGrant& grant) override { node_.lease_client().claim(grant.lease); }
   void release(WriteLock::Owner owner) override;
 

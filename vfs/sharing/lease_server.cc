@@ -24,7 +24,7 @@ bool hold(LeasedLock& held, Deadline deadline) {
     if (!write_lock.wait(&held, deadline, BlockingWriteLock::kUnlimited) && Clock::now() >= deadline)
       return false;
   }
-  Result<WriteGrant> grant = held.writer.ask(deadline, 0);
+  Result<WriteGrant> grant = held.writer.request_grant(deadline, 0);
   if (!grant) return false;
   held.grant = std::move(*grant);
   held.writer.claim(held.grant);

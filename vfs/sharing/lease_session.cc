@@ -90,8 +90,9 @@ Result<WriteGrant> LeaseSession::request_grant(LeasedLock& leased, const sharing
                                                Deadline deadline) {
   leased.writer.write_lock().reserve(&leased, BlockingWriteLock::kUnlimited);
   if (!is_member())
-    return leased.writer.ask(deadline, static_cast<int>(request.timeout_ms),
-                             request.is_again != 0 ? HostWriter::Need::kLock : HostWriter::Need::kLockAndTip);
+    return leased.writer.request_grant(
+        deadline, static_cast<int>(request.timeout_ms),
+        request.is_again != 0 ? HostWriter::Need::kLock : HostWriter::Need::kLockAndTip);
   // The client may be this node itself, which would keep its own request alive while this session has the lock.
   leased.writer.cancel_lease();
   // The follower asks again until this node has its copy, or another one leads.

@@ -28,7 +28,8 @@ thread_local Awaited awaited;
 // Waits for a lease, or for an overdue proposal. The result is dropped, because the next attempt asks again.
 void await_grant(Deadline end) {
   try {
-    if (awaited.node->is_writable(awaited.may_lease)) (void)awaited.writer->ask(end, awaited.timeout_ms);
+    if (awaited.node->is_writable(awaited.may_lease))
+      (void)awaited.writer->request_grant(end, awaited.timeout_ms);
   } catch (const std::exception&) {
   }
 }
@@ -145,7 +146,7 @@ Status LockClient::begin_request() {
 
 LockClient::Attempt LockClient::try_acquire() {
   if (!write_lock().acquire(this, may_overtake_)) return {false, Status(Code::kTimeout, "")};
-  return {true, access_.write->ask({}, timeout_ms_)};
+  return {true, access_.write->request_grant({}, timeout_ms_)};
 }
 
 // SQLite calls no busy handler within a transaction, because with stock SQLite a wait could not help [V-B2].
@@ -244,22 +245,22 @@ bool LockClient::sleep(int microseconds) {
   awaited.has_slept = true;
   AppThreads& threads = awaited.node->app_threads();
   const bool may_block_holder = awaited.trial_end.has_value() && !write_lock.holder().is_remote;
-  const bool is_trial = may_block_holder && !threads.go_on();
+  const bool is_trial = may_block_holder && !threads.are_concurrent();
   if (is_trial) end = std::min(end, *awaited.trial_end);
   // If all other threads wait in the queue as well, the holder may need this thread [P17].
   const bool is_last = may_block_holder && AppThreads::is_last();
   if (is_last) end = std::min(end, Clock::now() + timings.brief_wait);
   const AppThreads::Waiting waiting(threads);
-  const AppThreads::InLine in_line;
+  const AppThreads::Queued queued;
   const bool has_lock = write_lock.wait(awaited.owner, end, timings.retry_reservation);
   if (has_lock && !awaited.trial_end && (awaited.lacked_grant || !awaited.node->leads_here())) {
     write_lock.reserve(awaited.owner, BlockingWriteLock::kUnlimited);
     await_grant(end);
     write_lock.reserve(awaited.owner, timings.retry_reservation);
   }
-  const bool was_trial = is_trial && !threads.go_on() && Clock::now() >= *awaited.trial_end;
+  const bool was_trial = is_trial && !threads.are_concurrent() && Clock::now() >= *awaited.trial_end;
   awaited.is_futile = !has_lock && (was_trial || is_last) && !write_lock.holder().is_remote;
-  if (awaited.is_futile) threads.wait_timed_out();
+  if (awaited.is_futile) threads.trial_timed_out();
   return true;
 }
 
@@ -312,7 +313,7 @@ bool LockClient::wait_for_lock(bool will_write) {
 // the busy handler gives up.
 Result<WriteGrant> LockClient::wait_for_grant(Deadline end, bool will_write) {
   if (access_.node->leads_here()) {
-    Result<WriteGrant> at_once = access_.write->ask({}, timeout_ms_);
+    Result<WriteGrant> at_once = access_.write->request_grant({}, timeout_ms_);
     if (at_once.status().code() != Code::kTimeout) return at_once;
   }
   end = std::min(end, short_deadline(will_write).value_or(end));
@@ -321,7 +322,7 @@ Result<WriteGrant> LockClient::wait_for_grant(Deadline end, bool will_write) {
   try {
     for (bool retries = true; retries;) {
       const Status writable = end == Deadline::max() ? become_writable() : Status::ok();
-      grant = writable ? access_.write->ask({}, timeout_ms_) : writable;
+      grant = writable ? access_.write->request_grant({}, timeout_ms_) : writable;
       expect_lock();
       awaited.has_lock = true;
       if (!access_.node->is_writable(may_lease_)) awaited = {access_.node};

@@ -108,7 +108,8 @@ TEST(FollowerWrite, G23_a_follower_that_is_elected_stops_waiting_for_the_last_le
   const LockOwner owner;
   CHECK_TRUE(writer.write_lock().acquire(&owner));
   std::future<int> statement = std::async(std::launch::async, [&] {
-    return static_cast<int>(writer.ask(Deadline::max(), kLongMs).status().code());  // until the election
+    return static_cast<int>(
+        writer.request_grant(Deadline::max(), kLongMs).status().code());  // until the election
   });
   eventually([&] { return follower.route.count(Kind::kAcquire) != 0; });
   follower.lead();
@@ -122,7 +123,8 @@ TEST(FollowerWrite, G23_an_elected_follower_does_not_keep_a_lease_that_it_reques
   const LockOwner owner;
   CHECK_TRUE(writer.write_lock().acquire(&owner));
   follower.route.before_dial = [&] { follower.lead(); };
-  (void)writer.ask(Deadline::max(), kLongMs);  // ends with the election, or with its own node's answer
+  (void)writer.request_grant(Deadline::max(),
+                             kLongMs);  // ends with the election, or with its own node's answer
   eventually([&] { return follower.route.count(Kind::kAcquire) != 0; });
   writer.release(&owner);
   Session(follower).run(kRaise);

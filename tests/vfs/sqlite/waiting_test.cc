@@ -100,7 +100,7 @@ TEST_GROUP(Waiting) {
     Sql holder(*node), writer(*node), reader(*node);
     holder.run("BEGIN IMMEDIATE");
     auto write = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t(x) VALUES(1)"); });
-    while (!node->databases().app_threads().go_on()) reader.value("SELECT count(*) FROM t");
+    while (!node->databases().app_threads().are_concurrent()) reader.value("SELECT count(*) FROM t");
     holder.run("COMMIT");
     CHECK_EQUAL(SQLITE_OK, write.get());
   }
