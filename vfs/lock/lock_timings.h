@@ -68,8 +68,8 @@ struct LockTimings {
   Duration min_overdue = Millis(20);
 
   // --- leases (vfs/access/lease.h, vfs/sharing/link_handler.h) ---
-  // How long a new lease is awaited inside SQLite's lock call. A connection without a busy handler cannot write
-  // if a round trip takes longer.
+  // How long a new lease is awaited inside SQLite's lock call, and the shortest wait for it afterwards. A connection
+  // without a busy handler cannot write if a round trip takes longer. A busy timeout may be exceeded by this much.
   Duration first_reply = Millis(50);
   // Interval of a client's heartbeats. Several of them must fit into lease_timeout.
   Duration heartbeat = Millis(200);

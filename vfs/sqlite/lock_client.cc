@@ -22,6 +22,7 @@ struct Awaited {
   std::optional<Deadline> trial_end = std::nullopt;
   bool is_futile = false;  // true if the last wait should not be repeated
   bool has_slept = false;
+  Clock::duration credit{};  // see `await_lease`
 };
 thread_local Awaited awaited;
 
@@ -32,6 +33,17 @@ void await_grant(Deadline end) {
       (void)awaited.writer->request_grant(end, awaited.timeout_ms);
   } catch (const std::exception&) {
   }
+}
+
+// Waits for a lease in steps of `first_reply`, although the first sleeps of a busy handler are much shorter. Each
+// wake-up of a process is expensive, and the grant ends the wait anyway. The time that a step exceeds the handler's
+// sleep is credited to its next sleeps, so the busy timeout is exceeded by one step at most.
+void await_lease(Deadline end) {
+  const Deadline begin = Clock::now();
+  awaited.credit -= end - begin;
+  if (awaited.credit >= Clock::duration::zero()) return;
+  await_grant(std::max(end, begin + awaited.node->timings().first_reply));
+  awaited.credit += Clock::now() - begin;
 }
 
 }  // namespace
@@ -138,7 +150,9 @@ void LockClient::end_snapshot() {
 // --- SQLite asks for WRITE ---
 
 Status LockClient::begin_request() {
-  may_overtake_ |= awaited.owner == this && awaited.has_slept;
+  const bool is_retry = awaited.owner == this && awaited.has_slept;
+  may_overtake_ |= is_retry;
+  credit_ = is_retry ? awaited.credit : Clock::duration::zero();
   expect_nothing();
   state_ = State::kRequested;
   return become_writable();
@@ -146,7 +160,10 @@ Status LockClient::begin_request() {
 
 LockClient::Attempt LockClient::try_acquire() {
   if (!write_lock().acquire(this, may_overtake_)) return {false, Status(Code::kTimeout, "")};
-  return {true, access_.write->request_grant({}, timeout_ms_)};
+  const Deadline begin = Clock::now();
+  Result<WriteGrant> grant = access_.write->request_grant({}, timeout_ms_);
+  if (!grant) credit_ += Clock::now() - begin;
+  return {true, std::move(grant)};
 }
 
 // SQLite calls no busy handler within a transaction, because with stock SQLite a wait could not help [V-B2].
@@ -199,6 +216,7 @@ int LockClient::refuse_statement(const Attempt& attempt) {
   if (attempt.has_lock) write_lock().reserve(this, timings().retry_reservation);
   expect_lock();
   awaited.lacked_grant = attempt.has_lock && !attempt.grant;
+  awaited.credit = credit_;
   may_overtake_ = false;
   was_refused_ = true;
   refused_statement_ = handle_.writing_statement();
@@ -255,7 +273,7 @@ bool LockClient::sleep(int microseconds) {
   const bool has_lock = write_lock.wait(awaited.owner, end, timings.retry_reservation);
   if (has_lock && !awaited.trial_end && (awaited.lacked_grant || !awaited.node->leads_here())) {
     write_lock.reserve(awaited.owner, BlockingWriteLock::kUnlimited);
-    await_grant(end);
+    awaited.node->leads_here() ? await_grant(end) : await_lease(end);
     write_lock.reserve(awaited.owner, timings.retry_reservation);
   }
   const bool was_trial = is_trial && !threads.are_concurrent() && Clock::now() >= *awaited.trial_end;

@@ -147,6 +147,7 @@ class LockClient : public LockOwner {
   bool was_refused_ = false;
   sqlite3_stmt* refused_statement_ = nullptr;  // only compared; null if it is unknown which statement asked
   bool may_overtake_ = false;  // true if the busy handler waited in `sleep` after the last refusal
+  Clock::duration credit_{};   // how much longer the statement has waited than its busy handler has asked for
 };
 
 }  // namespace dqlite::vfs

@@ -1,5 +1,7 @@
 // How guests acquire, lose and release a lease.
 
+#include <sys/resource.h>
+
 #include "tests/vfs/sharing/machines.h"
 
 using namespace dqlite;
@@ -149,6 +151,25 @@ TEST(GuestWrite, G44_a_host_without_a_thread_is_busy_and_says_so) {
   guest.route.finds_no_thread = false;
   sql.busy_timeout(kLongMs);
   sql.run(kRaise);
+}
+
+TEST(GuestWrite, a_queued_guest_sleeps_in_few_steps_and_for_its_whole_busy_timeout) {
+  constexpr std::chrono::milliseconds kBusyTimeout{100};  // SQLite's handler sleeps eight times
+  const auto sleeps = [] {
+    rusage usage{};
+    ::getrusage(RUSAGE_THREAD, &usage);
+    return usage.ru_nvcsw;
+  };
+  own.run("BEGIN IMMEDIATE");
+  sql.busy_timeout(kBusyTimeout.count());
+  // A contended mutex also counts as a sleep, so one undisturbed attempt is enough.
+  eventually([&] {
+    const Deadline begin = Clock::now();
+    const long before = sleeps();
+    LONGS_EQUAL(SQLITE_BUSY, sql.attempt(kRaise));
+    CHECK_TRUE(Clock::now() - begin >= kBusyTimeout);  // no pause of the machine makes that shorter
+    return sleeps() - before <= 4;
+  });
 }
 
 TEST(GuestWrite, G57_the_host_keeps_the_place_of_a_guest_whose_busy_handler_sleeps_by_itself) {
