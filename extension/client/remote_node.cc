@@ -50,7 +50,8 @@ Status RemoteNode::wait_for(short events) {
   return wait_with_pauses(descriptor_, events, name_, Clock::now() + timeout_, pause_);
 }
 
-// A node that refuses this side's key has taken nothing. If this side stops trusting the node's key, the node may have taken the request.
+// A node that refuses this side's key has taken nothing. If this side stops trusting the node's key, the node may
+// have taken the request.
 Status RemoteNode::lost(int error) const {
   if (!has_answered_ && stream_.failure().code() == Code::kRefused) return stream_.failure();
   return {Code::kUnknown, "the connection to " + name_ + " was lost: " + stream_.reason_of(error)};

@@ -1,7 +1,7 @@
 // A connection to another node, as a client of it: sends one request at a time, and waits for the answer.
 //
-// Speaks the protocol of Canonical's dqlite. Blocking; one thread at a time. The connection is unusable after a failure, except for a FAILURE message,
-// in which the node itself refuses a request.
+// Speaks the protocol of Canonical's dqlite. Blocking; one thread at a time. The connection is unusable after a
+// failure, except for a FAILURE message, in which the node itself refuses a request.
 #pragma once
 
 #include <unistd.h>

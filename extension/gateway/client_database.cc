@@ -104,7 +104,8 @@ Failure ClientDatabase::set_up() {
   return {};
 }
 
-// The busy handler. Like SQLite's own it sleeps in the VFS, which waits for the write lock there. But a client that has disconnected leaves the queue.
+// The busy handler. Like SQLite's own it sleeps in the VFS, which waits for the write lock there. But a client that
+// has disconnected leaves the queue.
 int ClientDatabase::wait_for_write_lock(int attempt) {
   const steady_clock::time_point now = steady_clock::now();
   if (attempt == 0) busy_deadline_ = now + milliseconds(rights_.busy_timeout_ms);

@@ -1,7 +1,8 @@
 // The session of one client: takes its requests one after the other, and answers each.
 //
 // A session has a thread of its own, as an application's connection has. So a long statement, a COMMIT that
-// waits for a majority and a client that waits for the write lock delay nobody else, and the holder of the write lock can always continue
+// waits for a majority and a client that waits for the write lock delay nobody else, and the holder of the write lock
+// can always continue
 //. A transaction that is idle for too long is rolled back; the client's next
 // request fails with the reason.
 //

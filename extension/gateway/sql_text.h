@@ -1,5 +1,6 @@
-// Finds out from SQL text alone what it may do, for statements that another node compiles, or that must not be compiled yet, because many
-// pragmas take effect when they are compiled. If the text does not tell, the answer is "may".
+// Finds out from SQL text alone what it may do, for statements that another node compiles, or that must not be
+// compiled yet, because many pragmas take effect when they are compiled. If the text does not tell, the answer is
+// "may".
 #pragma once
 
 #include <string>

@@ -128,9 +128,9 @@ std::string short_text(double value) {
   return rounded_text(value, value >= 100 || value == 0 ? 0 : 1);
 }
 
-// Draws a series as an SVG. `title` and `unit` are HTML. `values` ends with the present, and has at most `capacity` of them; an empty one is
-// a gap.
-// Each value is a bar, one unit wide. The texts are outside the SVG, which is stretched to any width.
+// Draws a series as an SVG. `title` and `unit` are HTML. `values` ends with the present, and has at most `capacity`
+// of them; an empty one is a gap. Each value is a bar, one unit wide. The texts are outside the SVG, which is
+// stretched to any width.
 std::string plot(const char* title, const char* unit, const std::vector<std::optional<double>>& values,
                  size_t capacity) {
   double highest = 0;

@@ -1,7 +1,7 @@
 // dqlite-run: starts a program, whose databases are then replicated without a change in it; or runs a node alone.
 //
-// It sets the variables of vfs/options/environment.h, lets the dynamic linker load dqlite-preload.so into the program and its
-// children, and becomes the program. With --serve it stays the program's parent instead (supervisor.h).
+// It sets the variables of vfs/options/environment.h, lets the dynamic linker load dqlite-preload.so into the program
+// and its children, and becomes the program. With --serve it stays the program's parent instead (supervisor.h).
 #include <sys/auxv.h>
 #include <unistd.h>
 

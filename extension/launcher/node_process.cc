@@ -123,7 +123,8 @@ bool wait_for_open(int opened, const std::filesystem::path& database) {
   return (end.revents & POLLIN) != 0;
 }
 
-// `program`: the process with which the node stops, or 0. `opened`: a descriptor that gets a byte when the node runs, or -1.
+// `program`: the process with which the node stops, or 0. `opened`: a descriptor that gets a byte when the node runs,
+// or -1.
 Status serve(const std::string& database, const std::string& extension, pid_t program, int opened) {
   void* library = ::dlopen("libsqlite3.so.0", RTLD_NOW);
   if (library == nullptr) return {Code::kRefused, "SQLite is not installed here (Debian: libsqlite3-0)"};

@@ -33,8 +33,8 @@ class HostWatcher {
   // Starts the node in this process. Null: another process has the lock.
   using StartNode = std::function<Result<NodeServer*>(const vfs::OpenParameters&)>;
 
-  // `directory`: a canonical path. `socket`: from GuestListener::connect_to_host, if any. `timeout_ms`: the node's, as far as it is
-  // known.
+  // `directory`: a canonical path. `socket`: from GuestListener::connect_to_host, if any. `timeout_ms`: the node's,
+  // as far as it is known.
   HostWatcher(const std::string& directory, std::optional<vfs::HeldDescriptor> socket, int timeout_ms,
               StartNode start_node);
 

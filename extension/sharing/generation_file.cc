@@ -72,7 +72,8 @@ bool has_volunteer(const std::string& node_directory) {
   return locked_byte(node_directory, kVolunteerByte, 1).has_value();
 }
 
-// Each host generation increments the boot counter. So twice the counter leaves a gap, which tells guests that they may have missed one.
+// Each host generation increments the boot counter. So twice the counter leaves a gap, which tells guests that they
+// may have missed one.
 Status prepare_generation(const std::string& node_directory, uint64_t boot_counter) {
   const std::string path = generation_path(node_directory);
   int descriptor = base::open_file(path, O_RDWR | O_NOFOLLOW);

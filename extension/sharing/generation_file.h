@@ -1,7 +1,7 @@
 // The file `dqlite-node/life`, by which the processes of a node know of each other without a message.
 //
-// Its 8 bytes are the host generation, which each new host increments. Guests map them, and compare them before each snapshot, so that
-// none misses a commit of a new host. They mean nothing after a reboot, and are never synced.
+// Its 8 bytes are the host generation, which each new host increments. Guests map them, and compare them before each
+// snapshot, so that none misses a commit of a new host. They mean nothing after a reboot, and are never synced.
 //
 // Each guest also read-locks the byte of its Rank. The kernel keeps that list right, whoever is killed and
 // while there is no host. Locks on further bytes carry a resignation (extension/sharing/resignation.h).

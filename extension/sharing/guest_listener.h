@@ -20,8 +20,8 @@ namespace dqlite::extension {
 
 class GuestListener {
  public:
-  // Replaces the socket of an earlier host. Guests can connect only after `serve`, because a link belongs to the host generation
-  // in which it was made.
+  // Replaces the socket of an earlier host. Guests can connect only after `serve`, because a link belongs to the host
+  // generation in which it was made.
   static Result<std::unique_ptr<GuestListener>> open(const std::string& node_directory);
   static bool exists(const std::string& node_directory);
   static void remove(const std::string& node_directory);

@@ -14,8 +14,8 @@ namespace dqlite::extension {
 // file is left.
 Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::string& schema,
                          const Pause& pause);
-// Returns the size of the file in bytes. `location` names a database as 'host:port/name', which `?tls=` may follow. Its node
-// may run in any process and belong to any cluster.
+// Returns the size of the file in bytes. `location` names a database as 'host:port/name', which `?tls=` may follow.
+// Its node may run in any process and belong to any cluster.
 Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
                                 const Pause& pause);
 

@@ -194,7 +194,8 @@ std::optional<RemoteFailure> LeaderDatabase::next(ResponseType expected, ByteVie
 }
 
 // Returns true only if the request certainly had no effect. The first of several statements may have
-// had theirs, unless the message is exactly "not leader", which a node sends before any of them runs. The text has to be compared, because the protocol has one code for both cases, and older nodes will not send another.
+// had an effect, unless the message is exactly "not leader", which a node sends before any of them runs. The text has
+// to be compared, because the protocol has one code for both cases, and older nodes will not send another.
 bool LeaderDatabase::may_be_retried(const Status& status) const {
   const uint64_t code = node_ ? node_->failure_code() : 0;
   if (code == kNotLeaderFailure) {

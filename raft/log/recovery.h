@@ -25,8 +25,9 @@
 //   kRefuse        returns kCorrupt; changes nothing
 //   kKeepReadable  keeps the part in front of the damage, for reading only; changes nothing
 //   kMoveAside      makes that part the log, which continues, and renames the rest (raft/log/salvage.h). Only
-//                  for a member that has stored before that its vote is suspended (`Recovered::vote_suspended_below`): it may have
-//                  acknowledged entries that are no longer in its log
+//                  for a member that has stored before that its vote is suspended
+//                  (`Recovered::vote_suspended_below`): it may have acknowledged entries that are no longer in its
+//                  log
 //
 // The result must be made durable [A12]: after `kill -9` the last batch may be in the page cache only, and
 // after a failed sync its pages may even be marked clean. So the last batch is written again with equal

@@ -1,10 +1,10 @@
 // Segments that are prepared ahead, so that an append need not fill a file with zeros.
 //
-// A thread of the log's own keeps `LogOptions::spare_segments` spares of the standard size ready. `take` hands one out, waits for
-// one that is being made, or makes one itself if there is none (no thread, an unusual size, an earlier
-// failure). Lack of space is no fault here: the thread tries again every second, and `take` returns kFull.
-// Recovery removes the spares of an earlier process. The log writer calls `take` and `give_back`; any thread
-// may call the rest.
+// A thread of the log's own keeps `LogOptions::spare_segments` spares of the standard size ready. `take` hands one
+// out, waits for one that is being made, or makes one itself if there is none (no thread, an unusual size, an earlier
+// failure). Lack of space is no fault here: the thread tries again every second, and `take` returns kFull. Recovery
+// removes the spares of an earlier process. The log writer calls `take` and `give_back`; any thread may call the
+// rest.
 #pragma once
 
 #include <atomic>

@@ -73,7 +73,8 @@ struct LagReport {
   static void fields(auto& m, auto& each) { each(m.bytes, m.commit, m.is_leader_unfit); }
 };
 
-// The reason why a connection is closed. In answer to a hello, kNotFound tells a member that it was removed from the cluster.
+// The reason why a connection is closed. In answer to a hello, kNotFound tells a member that it was removed from the
+// cluster.
 struct Refusal {
   static constexpr FrameType kType = FrameType::kRefusal;
   static constexpr const char* kName = "refusal";
@@ -170,7 +171,8 @@ struct MemberReply {
   }
 };
 
-// The newest start of each member that the sender knows. With it a node can refuse a copy of a directory whose original it never met [B7], and find a member that moved [C3].
+// The newest start of each member that the sender knows. With it a node can refuse a copy of a directory whose
+// original it never met [B7], and find a member that moved [C3].
 struct BootReport {
   static constexpr FrameType kType = FrameType::kBootReport;
   static constexpr const char* kName = "report of starts";

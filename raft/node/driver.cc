@@ -29,7 +29,7 @@ Driver::Driver(const Parts& parts)
   handshake_.set_hears(
       [this](uint64_t instance, uint64_t nonce) { return transport_.hears(instance, nonce); });
   handshake_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
-  parts_.shared.caught_up.store(true);  // there is no data yet; `become_member` knows better
+  parts_.shared.caught_up.store(true);  // there is no data yet; `become_member` sets the real value
 }
 
 // --- events ---

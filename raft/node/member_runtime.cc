@@ -131,7 +131,7 @@ void MemberRuntime::step(const Message& message) {
   const auto* vote = std::get_if<VoteRequest>(&message.body);
   if ((vote != nullptr && vote->transfer) || std::holds_alternative<TimeoutNow>(message.body))
     hand_over_seen_at_ = ticks_;
-  // A commit index that comes without entries was hurried, or nothing follows that is worth waiting for.
+  // A commit index without entries was sent early on request, or no further entry is expected soon.
   const auto* append = std::get_if<AppendRequest>(&message.body);
   if (append != nullptr && append->entries.empty()) expect_entry(core_.commit_index());
 }
@@ -463,7 +463,7 @@ void MemberRuntime::watch_progress() {
 }
 
 // Leaves it to others to lead while this member has corrupt data, is unfit, or has long been short of disk
-// space. Its entries are sound, as it cannot spread what it cannot read, so this is only about which member
+// space. Its entries are sound, as it replicates only what it can read, so this is only about which member
 // serves best. A cluster whose voters all have corrupt data continues after a while [B9].
 void MemberRuntime::give_way() {
   const bool has_others = core_.configuration().voter_count() > 1;

@@ -1,6 +1,6 @@
 // The write lock of one database, leased from another process for one transaction.
 //
-// A lease has a link to itself. It sends Acquire, and then heartbeats until it ends, because the server revokes the
+// Each lease has its own link. It sends Acquire, and then heartbeats until it ends, because the server revokes the
 // lease of a silent client (vfs/sharing/lease_session.h). Revoking affects liveness only: the transaction acquires a
 // new lease at COMMIT, and succeeds if nobody has written in between.
 //

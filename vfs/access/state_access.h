@@ -33,9 +33,13 @@ class StateAccess {
   virtual bool begin_same_read(DatabaseView& shown) = 0;
   // Holds an earlier snapshot again, with the present file. Nothing: see ReaderSet::can_hold.
   virtual std::optional<DatabaseView> begin_read_again(const DatabaseView& shown) = 0;
-  // Holds the tip, for the owner of the write lock. Waits for a proposed change of the schema, and holds the newest commit if that change is not committed by `deadline`. SQLite keeps a schema as long as the database names the same schema version, and after a discarded change the next one gets that version [B11].
+  // Holds the tip, for the owner of the write lock. Waits for a proposed change of the schema, and holds the newest
+  // commit if that change is not committed by `deadline`. SQLite caches a schema by its version, and a discarded
+  // change's version is reused [B11].
   virtual DatabaseView begin_write(Deadline deadline) = 0;
-  // Holds the tip for a deferred transaction, which has the write lock and calls `wait_frame` before it shows a page. Page 1, and with it the schema and the size, is committed on return. Nothing: it was not by `deadline`.
+  // Holds the tip for a deferred transaction, which has the write lock and calls `wait_frame` before it shows a page.
+  // Page 1, and with it the schema and the size, is committed on return. Returns nothing if it is not committed by
+  // `deadline`.
   virtual std::optional<DatabaseView> begin_read_ahead(Deadline deadline) = 0;
   // `comes_again`: SQLite's second attempt follows.
   virtual void end_read(DatabaseView& shown, bool comes_again) = 0;
@@ -69,7 +73,8 @@ class StateAccess {
   virtual bool wait_drained(Deadline deadline) = 0;
   // Called when SQLite gets WRITE: frames after the snapshot may be the connection's own.
   virtual void begin_writing() = 0;
-  // Moves the snapshot to `mark`, its own commit, because a statement may read on. Returns the newest commit; nothing if another host committed `mark`.
+  // Moves the snapshot to `mark`, its own commit, because a statement may read on. Returns the newest commit, or
+  // nothing if another host committed `mark`.
   virtual std::optional<DatabaseView> committed_by(const CommitMark& mark) = 0;
 };
 

@@ -95,8 +95,8 @@ class Database {
   void observe(std::shared_ptr<DatabaseObserver> observer);
   // Frees what was kept for readers that ended without the mutex, as those of other processes do.
   void release_unread();
-  // Pins the file alone, between two checkpoints and until `remove_reader`, to send it to another node. If there are frames above it,
-  // (index, term) is lowered to the entry that the file holds.
+  // Pins the file without its frames, between two checkpoints and until `remove_reader`, to send it to another node.
+  // If there are frames above it, (index, term) is lowered to the entry that the file holds.
   PinnedVersion begin_file_read(ReadSnapshot& reader, uint64_t& index, uint64_t& term);
   void remove_reader(ReadSnapshot& reader);
   DatabaseView committed();

@@ -175,8 +175,8 @@ class DatabaseFile {
   void release();
 
   // Rewrites corrupt pages in place, with one sync. Each must be what the last checkpoint wrote there, else
-  // kInvalid. After a crash on the way a page is no worse than before, and the file opens as before, whatever else is corrupt in it
-  // (checkpoint_record.h). A failed sync leaves the object failed, as in a checkpoint.
+  // kInvalid. After a crash on the way a page is no worse than before, and the file opens as before, whatever else is
+  // corrupt in it (checkpoint_record.h). A failed sync leaves the object failed, as in a checkpoint.
   Status repair(const std::vector<PageImage>& pages);
   // Prepares a file that another program wrote over for being replaced by a checkpoint: gives it its size,
   // and sets the repair mark, so that it can be opened after a crash on the way.

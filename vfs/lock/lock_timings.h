@@ -64,7 +64,7 @@ struct LockTimings {
   // No proposal is delayed for this long after a batch has stopped growing, because the next writer may have
   // been waiting for it.
   Duration batch_pause = Millis(50);
-  // No younger proposal is overdue. If shorter, ordinary delays of a disk keep writers from sharing a sync.
+  // Minimum age of an overdue proposal. If shorter, ordinary delays of a disk keep writers from sharing a sync.
   Duration min_overdue = Millis(20);
 
   // --- leases (vfs/access/lease.h, vfs/sharing/link_handler.h) ---

@@ -8,7 +8,7 @@
 //
 //   idle      It does not want the lock.
 //   queued    It has a place in the queue. It *waits* only between `begin_wait` and `end_wait`.
-//   skipped   The same, but the lock has gone by while it did not wait.
+//   skipped   The same, but the lock was passed on while it did not wait.
 //   reserved  The lock is kept for it, until the reservation expires.
 //   holding   It writes. This state has no time limit.
 //

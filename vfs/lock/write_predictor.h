@@ -23,8 +23,7 @@ namespace dqlite::vfs {
 
 class WritePredictor {
  public:
-  // Returns a number from 1 for the text of a statement, whatever its literals, blanks and semicolons; 0 for
-  // null.
+  // Returns a nonzero hash of a statement that ignores literals, white space and semicolons, or 0 for null.
   static size_t fingerprint(const char* sql);
 
   [[nodiscard]] bool writes_later(size_t fingerprint) const {
@@ -62,9 +61,9 @@ class WritePredictor {
     std::atomic<uint8_t> doublings{0};  // of the next pessimistic period
     std::atomic<uint8_t> passed{0};     // without the lock, since the last refusal
     std::atomic<bool> was_seen{false};
-    std::atomic<uint32_t> think_time_us{0};  // the longest of late, from first read to first write; 0: none
-    std::atomic<uint32_t> usual_us{0};       // the average
-    std::atomic<uint16_t> refused{0};        // share of those without the lock, in 65536ths
+    std::atomic<uint32_t> think_time_us{0};     // decaying maximum; 0: it has never written
+    std::atomic<uint32_t> usual_us{0};          // the average
+    std::atomic<uint16_t> refused{0};           // share of those without the lock, in 65536ths
     std::atomic<uint16_t> pessimistic_left{0};  // of the present pessimistic period
   };
 

@@ -67,7 +67,7 @@ void LockClient::begin_snapshot() {
 // Takes the lock before the snapshot in two cases [V-B4, B1]:
 //
 // - A statement writes, and its connection was skipped in the queue. Its busy handler sleeps by itself instead of in
-//   xSleep, so the lock always goes by before SQLite retries.
+//   xSleep, so the lock is always passed on before SQLite retries.
 // - The first statement after BEGIN reads, and transactions that began alike wrote in the end (WritePredictor), or the
 //   connection's last transaction was refused its write. Once it has the lock, nobody changes what it reads.
 bool LockClient::lock_before_snapshot() {

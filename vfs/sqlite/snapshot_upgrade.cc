@@ -21,8 +21,9 @@ bool SnapshotUpgrade::upgrade(Freedom freedom, std::optional<DatabaseView>& tip)
 
 // True if page 1 has changed only in the size and the free list.
 //
-// Staying pays for transactions that an application retries, such as its requests. One of a kind that has never
-// written (a shell, a script, a migration) is refused before it does its work, where SQLite would refuse it.
+// Keeping the old snapshot is useful for transactions that an application retries, such as its requests. One of a
+// kind that has never written (a shell, a script, a migration) is refused before it does its work, where SQLite would
+// refuse it.
 bool SnapshotUpgrade::may_stay() {
   if (!lock_.has_written_before() || was_refused_) return false;
   const Result<SharedPage> now = access_.state->tip_page(1);
