@@ -111,6 +111,25 @@ TEST(OutOfMemory, a_transaction_that_holds_two_databases_and_changes_one_or_none
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM two.n").c_str());
 }
 
+TEST(OutOfMemory, a_writer_that_waits_in_its_busy_handler_gets_an_error_and_no_exception) {
+  Sql holder(*node);
+  Sql waiter(*node);
+  holder.run("BEGIN IMMEDIATE");
+  const std::string text = "INSERT INTO t(x) VALUES(1)";
+  bool has_failed = true;
+  for (int granted = 0; has_failed; granted++) {
+    Sql fresh(*node);  // allocates the same way in each round, so that no allocation is skipped
+    fresh.busy_timeout(1);
+    fail_new_after(granted);
+    const int code = fresh.attempt(text);
+    has_failed = new_has_failed();
+    fail_new_after(-1);
+    CHECK_TRUE(code == SQLITE_BUSY || is_memory_error(code));
+  }
+  holder.run("COMMIT");
+  waiter.run(text);
+}
+
 TEST(OutOfMemory, B13_a_commit_in_parts_fails_whole_or_succeeds) {
   TemporaryDirectory here;
   const TransactionLimits limits{.memory_bytes = 8192, .fragment_bytes = 3000, .fragments_in_flight = 2};

@@ -348,7 +348,11 @@ int access_file(sqlite3_vfs*, const char* name, int flags, int* result) {
 }
 
 int sleep_for(sqlite3_vfs*, int microseconds) {
-  if (LockClient::sleep(microseconds)) return microseconds;
+  try {
+    if (LockClient::sleep(microseconds)) return microseconds;
+  } catch (const std::bad_alloc&) {
+    // The writer sleeps outside the queue, and keeps its place.
+  }
   return app_vfs->xSleep(app_vfs, microseconds);
 }
 
