@@ -24,7 +24,7 @@ std::vector<vfs::Connection*> connections_to(const ConnectionNode& node) {
 // Returns one that holds WRITE, or null.
 vfs::Connection* writing_connection(const ConnectionNode& node) {
   for (vfs::Connection* each : connections_to(node)) {
-    if (each->is_writing()) return each;
+    if (each->is_writing(node.connection->handle())) return each;
   }
   return nullptr;
 }

@@ -431,7 +431,7 @@ mutation("a database that was locked in an old term counts as locked", "vfs/acce
 mutation("a snapshot moves beside an older one of another database", CONNECTION, "!sibling->sees_tip()", "false")
 mutation("a transaction on an older snapshot may write page 1", "vfs/pages/allocation.h", "frame.number == 1 ||", "")
 mutation("a transaction stays on its snapshot although the schema has changed", UPGRADE, "differs_only_in_allocation(view_.page1(), **now)", "true")
-mutation("COMMIT validates only the database that has changes", CONNECTION, "if (sibling->is_writing() &&", "if (sibling == this &&")
+mutation("COMMIT validates only the database that has changes", CONNECTION, "if (sibling->is_writing(handle()) &&", "if (sibling == this &&")
 mutation("a COMMIT without changes is not validated", CONNECTION, "if (upgrade_.has_read_conflict() && !follows", "if (false && !follows")
 mutation("an open statement keeps an older snapshot beyond its COMMIT", UPGRADE, "return keeps_snapshot ||", "return (keeps_snapshot && false) ||")
 mutation("a transaction stays on its snapshot behind a plain database", CONNECTION,
@@ -454,6 +454,7 @@ mutation("a connection keeps the index of what was not committed", WRITE,
 mutation("whoever has the turn sees what is not committed, also in a SELECT", "vfs/sqlite/lock_client.cc",
          "return handle_.writing_statement() == refused_statement_;", "return true;")
 mutation("a ROLLBACK tells of rows that may never be", WRITE, "  view_.wait_until_committed();\n", "")
+mutation("a COMMIT takes the write of another handle along", "vfs/sqlite/commit_group.cc", "write->is_write_of(writer_) &&", "")
 
 # --- the write lock and leases ---
 LOCK = "vfs/lock/write_lock.cc"

@@ -41,7 +41,7 @@ PlainDatabases plain_databases_written(sqlite3* handle, WriteOf write_of) {
   bool is_after_ours = false;
   for (int i = 0; const char* schema = sqlite3_db_name(handle, i); i++) {
     if (const PendingWrite* ours = write_of(handle, schema)) {
-      is_after_ours |= !ours->is_idle();
+      is_after_ours |= ours->is_write_of(handle);
     } else if (sqlite3_txn_state(handle, schema) == SQLITE_TXN_WRITE) {
       const bool is_in_wal_mode = is_file(handle, schema) && uses_wal(handle, schema);
       journals += is_file(handle, schema) && !is_in_wal_mode ? 1 : 0;
@@ -75,9 +75,10 @@ sqlite3* take_super_journal(const char* name) {
   return std::exchange(super_journal, {}).handle;
 }
 
-// True for a database of this node that holds WRITE or is sealed, and is not committed yet.
+// True for a database of this node that the transaction has locked for writing, and has not committed yet.
 bool CommitGroup::is_member(const PendingWrite* write) const {
-  return (write->is_open() || write->phase() == PendingWrite::Phase::kSealed) &&
+  return write->is_write_of(writer_) &&
+         (write->is_open() || write->phase() == PendingWrite::Phase::kSealed) &&
          !write->is_committed_early() && write->database().node->directory() == node().directory();
 }
 

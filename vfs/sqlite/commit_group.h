@@ -46,9 +46,10 @@ sqlite3* take_super_journal(const char* name);
 
 class CommitGroup {
  public:
-  // `own` belongs to the database that SQLite calls. `all` belong to the connections of its handle.
-  CommitGroup(PendingWrite& own, std::vector<PendingWrite*> all, SqliteHandle& handle, int timeout_ms)
-      : own_(own), all_(std::move(all)), handle_(handle), timeout_ms_(timeout_ms) {}
+  // `own` belongs to the database that SQLite calls. `all` belong to the connections of `writer`, the handle that commits.
+  CommitGroup(PendingWrite& own, std::vector<PendingWrite*> all, const sqlite3* writer, SqliteHandle& handle,
+              int timeout_ms)
+      : own_(own), all_(std::move(all)), writer_(writer), handle_(handle), timeout_ms_(timeout_ms) {}
 
   // True if SQLite has sealed changes in any database of the node.
   [[nodiscard]] bool has_changes() const;
@@ -71,6 +72,7 @@ class CommitGroup {
 
   PendingWrite& own_;
   const std::vector<PendingWrite*> all_;
+  const sqlite3* const writer_;
   SqliteHandle& handle_;
   const int timeout_ms_;
 };

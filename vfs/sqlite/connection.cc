@@ -65,8 +65,8 @@ const PendingWrite* Connection::write_of(sqlite3* handle, const char* schema) {
   return connection != nullptr ? &connection->write_ : nullptr;
 }
 
-CommitGroup Connection::commit_group() {
-  return {write_, parts_of<PendingWrite, &Connection::write_>(handle()), handle_, options_.timeout_ms};
+CommitGroup Connection::commit_group(sqlite3* writer) {
+  return {write_, parts_of<PendingWrite, &Connection::write_>(writer), writer, handle_, options_.timeout_ms};
 }
 
 // SQLite's first check of the schema finds a database without pages, so that PRAGMA page_size and auto_vacuum still
@@ -427,7 +427,9 @@ int Connection::wal_write(const void* data, int amount, sqlite3_int64 offset) {
   }
   if (rc == SQLITE_OK) return rc;
   // In a COMMIT, SQLite now rolls back all databases of the transaction, also those that are sealed [V-A6].
-  for (Connection* sibling : ConnectionRegistry::of(handle())) sibling->write_.unseal();
+  for (Connection* sibling : ConnectionRegistry::of(handle())) {
+    if (sibling->is_writing(handle())) sibling->write_.unseal();
+  }
   return rc;
 }
 
@@ -440,20 +442,20 @@ int Connection::commit_phase_one() {
   if (upgrade_.has_write_conflict()) return upgrade_.refuse_commit();
   // Databases that the transaction has locked and not changed get no commit frame of their own.
   for (Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (sibling->is_writing() && sibling->upgrade_.has_read_conflict())
+    if (sibling->is_writing(handle()) && sibling->upgrade_.has_read_conflict())
       return sibling->upgrade_.refuse_commit();
   }
   join_super_journal(handle());
   const PlainDatabases plain = plain_databases_written(handle(), write_of);
-  return plain.hide_error || plain.would_stay ? commit_group().commit_early(plain) : SQLITE_OK;
+  return plain.hide_error || plain.would_stay ? commit_group(handle()).commit_early(plain) : SQLITE_OK;
 }
 
 int Connection::super_journal_deleted(const char* name) {
   sqlite3* handle = take_super_journal(name);
   if (handle == nullptr) return SQLITE_OK;
   for (Connection* sibling : ConnectionRegistry::of(handle)) {
-    if (!sibling->write_.is_open() || sibling->write_.is_committed_early()) continue;
-    if (!sibling->write_.outcome()) sibling->commit_transaction();
+    if (!sibling->is_writing(handle) || sibling->write_.is_committed_early()) continue;
+    if (!sibling->write_.outcome()) sibling->commit_transaction(handle);
     if (sibling->write_.outcome() != SQLITE_OK) return *sibling->write_.outcome();
   }
   return SQLITE_OK;
@@ -464,18 +466,18 @@ int Connection::super_journal_deleted(const char* name) {
 int Connection::commit_phase_two() {
   access_.node->app_threads().called();
   checkpoint_.follows_commit = true;
-  if (!write_.outcome()) commit_transaction();
+  if (!write_.outcome()) commit_transaction(handle());
   return write_.end_phase_two();
 }
 
 // Commits all databases of this node that the transaction has locked for writing, and sets their outcomes.
-void Connection::commit_transaction() {
-  CommitGroup group = commit_group();
+void Connection::commit_transaction(sqlite3* writer) {
+  CommitGroup group = commit_group(writer);
   if (group.has_changes()) return write_.set_outcome(group.commit());
   if (!write_.was_locked() || write_.is_committed_early()) return write_.set_outcome(SQLITE_OK);
   // A transaction that has changed other databases is not refused, because these may be committed already.
-  if (upgrade_.has_read_conflict() && !follows_foreign_database(handle(), write_of, write_) &&
-      !plain_databases_written(handle(), write_of).would_stay) {
+  if (upgrade_.has_read_conflict() && !follows_foreign_database(writer, write_of, write_) &&
+      !plain_databases_written(writer, write_of).would_stay) {
     lock_.queue_next_transaction();
     return write_.set_outcome(upgrade_.refuse_commit());
   }

@@ -91,14 +91,17 @@ class Connection {
 
   // --- for positions and outcomes ---
   [[nodiscard]] bool has_snapshot() const { return view_.has_read_lock(); }
-  [[nodiscard]] bool is_writing() const { return write_.is_open(); }
+  [[nodiscard]] bool is_write_of(const sqlite3* writer) const { return write_.is_write_of(writer); }
+  [[nodiscard]] bool is_writing(const sqlite3* writer) const {
+    return is_write_of(writer) && write_.is_open();
+  }
   // Returns a committed Raft log index at or above all that this connection has committed or read.
   [[nodiscard]] uint64_t position();
   // True after a write on the leader that this node did not show in time. `position` does not cover that.
   [[nodiscard]] bool lacks_own_write() const { return lacks_own_write_; }
   void set_lacks_own_write(bool lacks) { lacks_own_write_ = lacks; }
   // The name of the handle's write transaction on this node, if it has one. Naming it requires `is_writing`.
-  [[nodiscard]] TransactionName transaction_name() { return commit_group().name(); }
+  [[nodiscard]] TransactionName transaction_name() { return commit_group(handle()).name(); }
   void name_transaction(const TransactionName& named) { write_.set_name(named); }
 
   // --- in a forked child ---
@@ -126,7 +129,7 @@ class Connection {
   template <typename Part, Part Connection::*kPart>
   static std::vector<Part*> parts_of(sqlite3* handle);
   static const PendingWrite* write_of(sqlite3* handle, const char* schema);
-  CommitGroup commit_group();
+  CommitGroup commit_group(sqlite3* writer);
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] uint32_t page_size() const;
   int pragma(char** arguments);
@@ -142,7 +145,7 @@ class Connection {
   [[nodiscard]] SnapshotUpgrade::Freedom upgrade_freedom() const;
   int commit_phase_one();
   int commit_phase_two();
-  void commit_transaction();
+  void commit_transaction(sqlite3* writer);
   int lock_checkpoint();
   int checkpoint_now();
   void leak_inherited();

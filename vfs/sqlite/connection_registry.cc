@@ -33,8 +33,8 @@ std::vector<Connection*> ConnectionRegistry::of(sqlite3* handle, bool inherited)
   std::vector<Connection*> found;
   const MutexLock lock(all_connections.mutex);
   for (Connection* connection : all_connections.list) {
-    if (connection->handle() == handle && connection->is_inherited() == inherited)
-      found.push_back(connection);
+    const bool is_used = connection->handle() == handle || connection->is_write_of(handle);
+    if (is_used && connection->is_inherited() == inherited) found.push_back(connection);
   }
   return found;
 }

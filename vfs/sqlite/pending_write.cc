@@ -17,6 +17,7 @@ bool PendingWrite::change_phase(Phase to) {
                                                           : is_open();
   if (!DQLITE_CHECK(access_.node->checks(), is_valid_phase_change)) return false;
   phase_ = to;
+  if (to == Phase::kOpen || to == Phase::kNone) writer_ = to == Phase::kOpen ? handle_.get() : nullptr;
   return true;
 }
 

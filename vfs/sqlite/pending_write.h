@@ -14,6 +14,7 @@
 // Any other change fails the node (DQLITE_CHECK), which then commits nothing more. Called on the connection's thread.
 #pragma once
 
+#include <atomic>
 #include <optional>
 #include <span>
 
@@ -37,6 +38,11 @@ class PendingWrite {
         frames_(access.node->frame_list()) {}
 
   [[nodiscard]] Phase phase() const { return phase_; }
+  // True if `handle` began the present write. With a shared cache several handles use one connection, and none may
+  // touch the write of another [V-C4]. Any thread may call this.
+  [[nodiscard]] bool is_write_of(const sqlite3* handle) const {
+    return handle != nullptr && writer_ == handle;
+  }
   [[nodiscard]] bool is_open() const { return phase_ == Phase::kOpen; }
   [[nodiscard]] bool holds_write() const { return is_open() || phase_ == Phase::kCommitted; }
   [[nodiscard]] bool is_idle() const { return phase_ == Phase::kNone; }
@@ -90,7 +96,10 @@ class PendingWrite {
   [[nodiscard]] std::optional<int> outcome() const { return transaction_.outcome; }
 
   // --- in a forked child: neither uses the parent's node ---
-  void unlock_inherited() { phase_ = Phase::kNone; }
+  void unlock_inherited() {
+    phase_ = Phase::kNone;
+    writer_ = nullptr;
+  }
   void leak_inherited();
 
  private:
@@ -124,6 +133,7 @@ class PendingWrite {
   LockClient& lock_;
   const uint64_t max_mb_;
   Phase phase_ = Phase::kNone;
+  std::atomic<const sqlite3*> writer_{nullptr};  // only compared; null in the phase none
   Transaction transaction_;
   FrameList frames_;
   uint64_t committed_index_ = 0;

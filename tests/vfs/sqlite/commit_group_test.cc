@@ -18,6 +18,7 @@ TEST_GROUP_BASE(CommitGroup, ConnectionFixture) {
     second->run(kTables);
     a = std::make_unique<Parts>(*node);
     b = std::make_unique<Parts>(*node, "second.db");
+    b->raw = a->raw;  // both databases belong to one handle
     proposals = node->cluster().proposals();
   }
   void teardown() override {
@@ -28,7 +29,7 @@ TEST_GROUP_BASE(CommitGroup, ConnectionFixture) {
   }
 
   CommitGroup group() {
-    return {a->write, {&a->write, &b->write}, a->handle, Parts::kTimeoutMs};
+    return {a->write, {&a->write, &b->write}, a->handle.get(), a->handle, Parts::kTimeoutMs};
   }
   static void change(Parts & own, uint32_t sealed_frames = 1) {
     own.begin_write();

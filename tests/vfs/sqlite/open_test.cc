@@ -116,6 +116,22 @@ TEST(Open, V_C4_a_shared_cache_that_the_uri_asks_for_is_one_connection_to_the_no
   STRCMP_EQUAL("3", alone.value("SELECT count(*) FROM t").c_str());
 }
 
+TEST(Open, V_C4_a_commit_leaves_the_open_write_of_another_handle_with_the_same_cache_alone) {
+  Sql observer(*node);
+  observer.run("CREATE TABLE t(x)");
+  Sql one(*node, "app.db", "&cache=shared");
+  Sql two(*node, "app.db", "&cache=shared");
+  two.run("ATTACH 'file:" + node->directory() + "/other.db?vfs=dqlite' AS other; CREATE TABLE other.u(x)");
+  for (const std::string end : {"ROLLBACK", "COMMIT"}) {
+    one.run("BEGIN IMMEDIATE; INSERT INTO t VALUES('" + end + "')");
+    two.run("INSERT INTO other.u VALUES(1)");
+    CHECK_TRUE(node->database().write_lock().holder().exists);
+    one.run(end);
+  }
+  STRCMP_EQUAL("COMMIT", observer.value("SELECT group_concat(x) FROM t").c_str());
+  STRCMP_EQUAL("2", Sql(*node, "other.db").value("SELECT count(*) FROM u").c_str());
+}
+
 TEST(Open, V_C4_an_open_runs_nothing_on_the_handle_that_used_a_shared_cache_last) {
   Sql one(*node, "app.db", "&cache=shared");
   Sql two(*node, "app.db", "&cache=shared");
