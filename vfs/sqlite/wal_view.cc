@@ -119,6 +119,7 @@ bool WalView::show(const DatabaseView& view) {
   must_rebuild_ = false;
   drops_cache_ = false;
   has_own_frames_ = false;
+  is_lost_ = false;
   return true;
 }
 
