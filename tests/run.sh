@@ -84,8 +84,10 @@ files_with() {
   grep -rIlE "$1" . --exclude-dir={.git,build,'build-*'} | sort
 }
 
+# -Wthread-safety checks only the mutexes of codec/base/mutex.h, so the product has no others.
 check_names() {
-  tests/lib/scenarios.py && tests/lib/references.py && tests/lib/layers.py && tests/mutation/run --check
+  tests/lib/scenarios.py && tests/lib/references.py && tests/lib/layers.py && tests/mutation/run --check &&
+    ! grep -rnE 'std::[a-z_]*mutex' codec raft vfs extension --exclude=mutex.h
 }
 
 # Python and shell: the examples are type-checked, too. prologue.py is the beginning of programs that tests put together.

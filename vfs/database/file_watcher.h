@@ -43,7 +43,7 @@ class FileWatcher {
   std::function<void()> on_missing_ = [] {};
   std::atomic<Deadline> next_check_{};
   std::atomic<bool> has_error_{false};  // read without the mutex for speed, changed under it
-  Mutex file_mutex_;
+  Mutex file_mutex_;                    // guards no field; serializes all changes of the file
   Mutex mutex_;
   Status error_ DQLITE_GUARDED_BY(mutex_);
   bool is_restoring_ DQLITE_GUARDED_BY(mutex_) = false;
