@@ -461,7 +461,7 @@ LOCK = "vfs/lock/write_lock.cc"
 mutation("a waiter that is awake is overtaken", LOCK, " || !chosen.is_waiting", "")
 mutation("a waiter is overtaken without end", LOCK, "std::min(entry->chosen_at, now)", "now")
 mutation("a released lock is not passed on", LOCK, "  entries_.erase(entry);\n  if (was_holder) pass_on(now);", "  entries_.erase(entry);")
-mutation("nobody wakes up when a reservation expires", "vfs/lock/blocking_write_lock.cc", "  sleepers_.back()->wakes_at = expiry;\n", "")
+mutation("nobody wakes up when a reservation expires", "vfs/lock/blocking_write_lock.cc", "if (sleepers_.empty() ||", "if (true ||")
 LEASE = "vfs/access/lease_protocol.cc"
 mutation("a retried COMMIT is not looked up", LEASE, "  if (earlier) return earlier;\n", "  if (earlier) earlier = Status(Code::kNotFound, \"\");\n")
 mutation("a retry forgets the oldest attempt", LEASE, "if (!may_be_committed()) sent_.after", "sent_.after")
