@@ -117,6 +117,7 @@ struct MemberStatus {
 struct NodeStatus {
   NodeState node_state = NodeState::kNew;
   Identity identity;
+  uint32_t feature_level = kFirstFeatureLevel;  // the cluster's, as far as this node knows it to be committed
   Term term = 0;
   NodeId leader = 0;
   std::string leader_address;
@@ -204,6 +205,9 @@ class Node {
   // over. Returns when the cluster has agreed and this node knows. What may succeed in a moment (another
   // change is under way, or there is no leader) is tried until `deadline`.
   virtual Result<MemberAnswer> change_members(const MemberChange& change, Deadline deadline) = 0;
+  // Makes sure that the cluster has at least this feature level (raft/core/configuration.h). Returns at once if it has.
+  // kRefused names the members that run an older version, and kTimeout may name one whose version is unknown.
+  virtual Status raise_feature_level(uint32_t level, Deadline deadline) = 0;
   // Makes this member a cluster of one that keeps what it holds (raft/recovery/force_new_cluster.h), if `force`
   // is set and no majority of its voters answers. It may write on return, unless the text says that it must
   // be started again first. Without `force` nothing is changed. The text says what was done, or would be:
@@ -228,8 +232,9 @@ class Node {
   // Makes a follower apply entries up to `index` as soon as it can, not several at a time. Never waits.
   virtual void expect_entry(Index index) = 0;
   // Proposes a command that depends on no earlier entry, on whichever node leads. Returns the index at which
-  // it was committed.
-  virtual Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline) = 0;
+  // it was committed. `ended_stream`: see Proposal. The same stream may be ended more than once.
+  virtual Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline,
+                                         uint64_t ended_stream = 0) = 0;
   // Confirms that this node leads `term`, with a ReadIndex round that begins after the call. The applied
   // state is not waited for: a leader that published everything it acknowledged needs no more.
   virtual Status confirm_leadership(Term term, Deadline deadline) = 0;

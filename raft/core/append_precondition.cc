@@ -23,7 +23,8 @@ Status AppendPrecondition::check(const std::vector<Base>& bases, const LogWindow
   for (const Base& base : bases) {
     const auto found = newest_.find(base.stream);
     if (found != newest_.end()) {
-      const auto& [entry, proposal] = found->second;
+      const auto& [entry, proposal, is_end] = found->second;
+      if (is_end) return {Code::kNotCommitted, "the database was dropped, so nothing was written"};
       if (base.after != 0 ? base.after != proposal : base.newest != entry) {
         return mismatch(base, "the stream's newest entry is " + text(entry));
       }
@@ -46,6 +47,10 @@ Status AppendPrecondition::check(const std::vector<Base>& bases, const LogWindow
 
 void AppendPrecondition::appended(const std::vector<Base>& bases, EntryId entry, ProposalId proposal) {
   for (const Base& base : bases) newest_[base.stream] = {entry, proposal};
+}
+
+void AppendPrecondition::end_stream(uint64_t stream, EntryId entry) {
+  newest_[stream] = {.entry = entry, .is_end = true};
 }
 
 }  // namespace dqlite::raft

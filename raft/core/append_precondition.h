@@ -5,7 +5,8 @@
 // class remembers the newest entry of each stream that this leader has appended in its present term, and a
 // proposal must name that very entry as its base. A stream without such an entry is as it was before the term
 // began: its base is an entry from before the no-op, or the entry that created the stream, whose index is the
-// stream's name. Part of Core; used by one thread at a time.
+// stream's name. After an entry that ends a stream, every proposal that names the stream is refused.
+// Part of Core; used by one thread at a time.
 #pragma once
 
 #include <map>
@@ -22,11 +23,13 @@ class AppendPrecondition {
   // Returns kNotCommitted, with the reason, if a base is not the newest entry of its stream.
   [[nodiscard]] Status check(const std::vector<Base>& bases, const LogWindow& log) const;
   void appended(const std::vector<Base>& bases, EntryId entry, ProposalId proposal);
+  void end_stream(uint64_t stream, EntryId entry);
 
  private:
   struct Newest {
     EntryId entry;
     ProposalId proposal = 0;
+    bool is_end = false;
   };
 
   Index noop_ = 0;

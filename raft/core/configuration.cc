@@ -6,7 +6,6 @@ namespace dqlite::raft {
 
 namespace {
 
-constexpr uint8_t kVersion = 1;
 constexpr uint8_t kPromote = 1;
 constexpr uint8_t kPinned = 2;
 constexpr size_t kSmallestMember = 8 + 8 + 1 + 1 + 4;
@@ -79,7 +78,7 @@ std::string text(const Configuration& configuration) {
 Bytes encode(const Configuration& configuration) {
   Bytes bytes;
   codec::Writer writer(bytes);
-  writer.u8(kVersion);
+  writer.u8(static_cast<uint8_t>(configuration.feature_level));
   writer.u32(static_cast<uint32_t>(configuration.members.size()));
   for (const Member& member : configuration.members) {
     writer.u64(member.id);
@@ -95,10 +94,10 @@ Result<Configuration> decode_configuration(ByteView bytes) {
   codec::Reader reader(bytes);
   const uint8_t version = reader.u8();
   if (reader.failed()) return corrupt("no data", 0);
-  if (version != kVersion) {
+  if (version < kFirstFeatureLevel || version > kSupportedFeatureLevel) {
     return Status(Code::kUnsupported, "unsupported configuration entry: version " + std::to_string(version) +
-                                          ", but this build supports version " + std::to_string(kVersion) +
-                                          "; upgrade this node");
+                                          ", but this build supports versions up to " +
+                                          std::to_string(kSupportedFeatureLevel) + "; upgrade this node");
   }
   const uint32_t count = reader.u32();
   if (reader.failed() || count > reader.remaining() / kSmallestMember) {
@@ -106,6 +105,7 @@ Result<Configuration> decode_configuration(ByteView bytes) {
         std::to_string(count) + " members do not fit into " + std::to_string(bytes.size()) + " bytes", 1);
   }
   Configuration configuration;
+  configuration.feature_level = version;
   NodeId previous = 0;
   for (uint32_t i = 0; i < count; i++) {
     const size_t offset = reader.position();

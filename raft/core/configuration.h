@@ -3,6 +3,20 @@
 // A configuration takes effect when its entry is appended and is rolled back when the entry is truncated.
 // Changes are made one voter at a time (Ongaro's dissertation, 4.1), so that the majorities of any two
 // consecutive configurations overlap. The five conditions of a change are checked in raft/core/membership.cc.
+//
+// The feature level says what the cluster may use of the formats that older versions do not know. It rises only on
+// request, and only if every member supports it (raft/membership/feature_levels.h). It never falls. Because it is
+// part of the configuration, it is ordered with joins, and it outlives compaction.
+//
+//   level  since  adds
+//       1  0.1.0
+//       2  0.6.0  entries that end a stream (Proposal::ended_stream), with which databases are dropped
+//
+// Above level 1, older versions are kept away in three places. A member stores the level as the format version of
+// its identity file before it stores anything else of that level, so an older library refuses the directory before
+// it writes to it (IdentityFile::raise_feature_level). Members refuse the hello of an older member, and the leader
+// refuses an older node that asks to join.
+//
 // Pure functions; any thread may call them.
 #pragma once
 
@@ -17,6 +31,7 @@ namespace dqlite::raft {
 
 struct Configuration {
   std::vector<Member> members;  // ascending by id
+  uint32_t feature_level = kFirstFeatureLevel;
 
   [[nodiscard]] const Member* find(NodeId id) const;
   [[nodiscard]] const Member* find_instance(uint64_t instance) const;
@@ -32,8 +47,9 @@ const char* role_name(MemberRole role);
 std::string text(const Member& member);
 std::string text(const Configuration& configuration);
 
-// Format, little-endian: u8 version (1), u32 count, then for each member u64 id, u64 instance, u8 role, u8
-// flags (1: promote, 2: pinned), u32 length of the address, address. Example: voter 1, instance 11, at a:1:
+// Format, little-endian: u8 version (the feature level), u32 count, then for each member u64 id, u64 instance, u8
+// role, u8 flags (1: promote, 2: pinned), u32 length of the address, address. Example: level 1, with voter 1 of
+// instance 11 at a:1:
 //     01  01 00 00 00  01 00 00 00 00 00 00 00  0b 00 00 00 00 00 00 00  01  00  03 00 00 00  61 3a 31
 Bytes encode(const Configuration& configuration);
 Result<Configuration> decode_configuration(ByteView bytes);

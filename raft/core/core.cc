@@ -281,8 +281,12 @@ bool Core::majority_answers_without(NodeId id) {
   return state_->majority_answers_without(id);
 }
 
-Result<Index> Core::force_new_cluster(uint64_t instance, const std::string& address) {
-  return state_->force_new_cluster(instance, address);
+Result<Index> Core::raise_feature_level(uint32_t level) {
+  return state_->raise_feature_level(level);
+}
+
+Result<Index> Core::force_new_cluster(uint64_t instance, const std::string& address, uint32_t feature_level) {
+  return state_->force_new_cluster(instance, address, feature_level);
 }
 
 void Core::entries_read(NodeId peer, std::vector<Entry> entries) {

@@ -130,6 +130,9 @@ struct Proposal {
   // True: while this node leads, followers learn that the entry is committed only after it is applied here, and
   // then at once. So a follower can acknowledge the entry, and no later read on the leader lacks it.
   bool is_held = false;
+  // 0, or a stream that this entry ends: later proposals of the term that name the stream are refused. Those of later
+  // terms are computed on a state that has this entry. Needs kFeatureLevelEndedStreams.
+  uint64_t ended_stream = 0;
 
   [[nodiscard]] size_t size_bytes() const {
     return (payload ? payload->size() : 0) + (preface ? preface->size() : 0);
@@ -256,6 +259,8 @@ class Core {
   Result<Index> change_role(NodeId id, MemberRole role, bool pinned = false);
   Result<Index> change_address(NodeId id, const std::string& address);
   Result<Index> remove_member(NodeId id);
+  // The caller has checked that every member supports `level`. Appends nothing if the level is reached already.
+  Result<Index> raise_feature_level(uint32_t level);
   // Leader: whether `id` can lose its vote, since a majority of the other voters answers now, or since `id` does
   // not answer either. False: the members are being asked, so call it again.
   [[nodiscard]] bool majority_answers_without(NodeId id);
@@ -275,8 +280,10 @@ class Core {
   // Makes this member a cluster of its own. No message of another member may be passed in from then on. The
   // member keeps its whole log, including what may not be committed, appends a configuration of itself alone
   // in a new term, and leads soon after. Returns the index of that entry. Refused while this member leads,
-  // installs a snapshot or its vote is suspended.
-  Result<Index> force_new_cluster(uint64_t instance, const std::string& address);
+  // installs a snapshot or its vote is suspended. `feature_level`: that of the member's directory, which may be
+  // ahead of its log.
+  Result<Index> force_new_cluster(uint64_t instance, const std::string& address,
+                                  uint32_t feature_level = kFirstFeatureLevel);
   // False: the node votes and stores entries but does not campaign, as with a corrupt database, or before it
   // has a cluster id of its own.
   void set_may_campaign(bool may_campaign);

@@ -154,7 +154,8 @@ struct Core::State {
   Result<Index> change_role(NodeId id, MemberRole wanted, bool pinned);
   Result<Index> change_address(NodeId id, const std::string& address);
   Result<Index> remove_member(NodeId id);
-  Result<Index> force_new_cluster(uint64_t instance, const std::string& address);
+  Result<Index> raise_feature_level(uint32_t level);
+  Result<Index> force_new_cluster(uint64_t instance, const std::string& address, uint32_t feature_level);
   [[nodiscard]] Status may_change_membership() const;
   Result<Index> change_configuration(Configuration next);
   void note_catch_up(Progress& peer);

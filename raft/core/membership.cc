@@ -142,12 +142,21 @@ Result<Index> Core::State::remove_member(NodeId id) {
   return change_configuration(std::move(next));
 }
 
+Result<Index> Core::State::raise_feature_level(uint32_t level) {
+  if (role != Role::kLeader || fault) return may_change_membership();
+  if (configuration().feature_level >= level) return configurations.newest_index();
+  Configuration next = configuration();
+  next.feature_level = level;
+  return change_configuration(std::move(next));
+}
+
 // The only change that needs no agreement: the majority is lost, so none of the conditions above can be met.
 // It is safe because the result is another cluster, which no member of the old one talks to
 // (raft/recovery/force_new_cluster.h). Uncommitted entries stay, since the majority may have acknowledged them
 // before it was lost [C2]. The term rises, since this member may have voted for another one in the present
 // term.
-Result<Index> Core::State::force_new_cluster(uint64_t instance, const std::string& address) {
+Result<Index> Core::State::force_new_cluster(uint64_t instance, const std::string& address,
+                                             uint32_t feature_level) {
   if (fault) return Status(Code::kPoisoned, fault->message());
   if (role == Role::kLeader) {
     return Status(Code::kRefused, "nothing to recover: this node is the leader of its cluster");
@@ -166,6 +175,7 @@ Result<Index> Core::State::force_new_cluster(uint64_t instance, const std::strin
   heard = {};
   told_ends.clear();
   Configuration alone;
+  alone.feature_level = std::max(feature_level, configuration().feature_level);
   alone.members.push_back({options.self, instance, address, MemberRole::kVoter});
   const EntryId entry =
       append_as_leader(EntryKind::kConfiguration, std::make_shared<const Bytes>(encode(alone)));

@@ -65,6 +65,9 @@ struct SnapshotChunk {
   uint64_t data_checksum = 0;   // codec::checksum of this piece
   uint64_t total_checksum = 0;  // checksum of the whole stream; set in the last chunk only
   bool done = false;
+  // The level that the sender has committed now. It may be above that of `configuration`, because the state may
+  // hold the effects of entries after `last`.
+  uint32_t feature_level = kFirstFeatureLevel;
 };
 
 struct SnapshotAck {

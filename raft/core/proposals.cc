@@ -18,6 +18,7 @@ void Core::State::propose(Proposal proposal) {
   const EntryId entry = append_as_leader(EntryKind::kCommand, std::move(proposal.payload));
   if (proposal.is_held) held.insert(entry.index);
   append_precondition.appended(proposal.bases, entry, proposal.id);
+  if (proposal.ended_stream != 0) append_precondition.end_stream(proposal.ended_stream, entry);
   out.proposals.push_back({proposal.id, Status::ok(), entry});
 }
 
@@ -35,6 +36,14 @@ Status Core::State::admit(const Proposal& proposal) const {
   if (transfer) {
     return {Code::kBusy, "leadership is being transferred to member " + std::to_string(transfer->target) +
                              "; nothing was appended, so retry"};
+  }
+  if (proposal.ended_stream != 0 &&
+      configurations.at(commit).second.feature_level < kFeatureLevelEndedStreams) {
+    // A new leader may not know yet that the level is committed.
+    const bool is_rising = configuration().feature_level >= kFeatureLevelEndedStreams;
+    return {is_rising ? Code::kBusy : Code::kRefused,
+            "cannot drop a database: the cluster has not reached feature level " +
+                std::to_string(kFeatureLevelEndedStreams)};
   }
   // A proposal that would be the only uncommitted one is never too large.
   const size_t size = proposal.size_bytes();

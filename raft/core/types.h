@@ -17,6 +17,11 @@ using Index = uint64_t;  // position in the log, from 1; 0: before the first ent
 // so that an id is never used twice in one cluster. 0: no member yet.
 using NodeId = uint64_t;
 
+// Feature levels (raft/core/configuration.h). A version that announces no level supports only the first.
+constexpr uint32_t kFirstFeatureLevel = 1;
+constexpr uint32_t kFeatureLevelEndedStreams = 2;  // an entry may end a stream: a database is dropped
+constexpr uint32_t kSupportedFeatureLevel = 2;     // the highest that this build supports
+
 // Identifies an entry for good: two logs that hold the same index and term hold the same entry there.
 struct EntryId {
   Index index = 0;
@@ -88,6 +93,7 @@ enum class MemberAction : uint8_t {
   kTransfer = 1,  // make it the leader; without id and address: any member but the present leader
   kRemove = 2,
   kSetRole = 3,
+  kRaiseFeatureLevel = 4,  // concerns no single member
 };
 
 struct MemberChange {
@@ -95,6 +101,7 @@ struct MemberChange {
   NodeId id = 0;
   std::string address;
   MemberRole role = MemberRole::kVoter;  // the new role, for kSetRole
+  uint32_t feature_level = 0;            // for kRaiseFeatureLevel
 };
 
 // The end of messages that give a node's directory up: ids are never used twice, so the node must join again

@@ -8,7 +8,6 @@ namespace dqlite::raft {
 
 namespace {
 
-constexpr uint32_t kCopyVersion = 1;
 constexpr size_t kCopyHeaderBytes = 32;
 constexpr size_t kCopyGuardedFrom = 16;
 
@@ -16,31 +15,26 @@ uint64_t seed_of(uint32_t magic, uint32_t version) {
   return (uint64_t{magic} << 32) | version;
 }
 
-struct Copy {
-  uint32_t version = 0;
-  CheckedContent content;
-};
-
-std::optional<Copy> decode_copy(uint32_t magic, ByteView bytes) {
+std::optional<CheckedContent> decode_copy(uint32_t magic, ByteView bytes) {
   codec::Reader reader(bytes);
   if (reader.u32() != magic) return std::nullopt;
-  Copy copy;
+  CheckedContent copy;
   copy.version = reader.u32();
   uint64_t checksum = reader.u64();
-  copy.content.sequence = reader.u64();
+  copy.sequence = reader.u64();
   uint32_t length = reader.u32();
   reader.u32();
   ByteView body = reader.raw(length);  // fails without allocating if the length is wrong
   if (reader.failed()) return std::nullopt;
   ByteView guarded = bytes.subspan(kCopyGuardedFrom, kCopyHeaderBytes - kCopyGuardedFrom + length);
   if (codec::checksum(guarded, seed_of(magic, copy.version)) != checksum) return std::nullopt;
-  copy.content.body.assign(body.begin(), body.end());
+  copy.body.assign(body.begin(), body.end());
   return copy;
 }
 
 }  // namespace
 
-Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body) {
+Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body, uint32_t version) {
   Bytes guarded;
   codec::Writer inner(guarded);
   inner.u64(sequence);
@@ -51,35 +45,36 @@ Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body) {
   codec::Writer writer(file);
   for (int copy = 0; copy < 2; copy++) {
     writer.u32(magic);
-    writer.u32(kCopyVersion);
-    writer.u64(codec::checksum(guarded, seed_of(magic, kCopyVersion)));
+    writer.u32(version);
+    writer.u64(codec::checksum(guarded, seed_of(magic, version)));
     writer.raw(guarded);
     file.resize((file.size() + kCopyAlignment - 1) / kCopyAlignment * kCopyAlignment);
   }
   return file;
 }
 
-Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::string& path) {
-  std::optional<Copy> newest;
+Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::string& path,
+                                      uint32_t newest_version) {
+  std::optional<CheckedContent> newest;
   int valid_copies = 0;
   for (size_t at = 0; at + kCopyHeaderBytes <= file.size(); at += kCopyAlignment) {
-    std::optional<Copy> copy = decode_copy(magic, file.subspan(at));
+    std::optional<CheckedContent> copy = decode_copy(magic, file.subspan(at));
     if (!copy) continue;
-    if (copy->version != kCopyVersion) {
+    if (copy->version == 0 || copy->version > newest_version) {
       return Status(Code::kUnsupported, path + " has unsupported format version " +
                                             std::to_string(copy->version) + ": this build supports version " +
-                                            std::to_string(kCopyVersion) +
+                                            std::to_string(newest_version) +
                                             "; use the newer build that wrote the file");
     }
     valid_copies++;
-    if (!newest || copy->content.sequence > newest->content.sequence) newest = std::move(copy);
+    if (!newest || copy->sequence > newest->sequence) newest = std::move(copy);
   }
   if (!newest) {
     return Status(Code::kCorrupt, path + " (" + std::to_string(file.size()) +
                                       " bytes) is corrupt: no copy has a valid checksum");
   }
-  newest->content.valid_copies = valid_copies;
-  return std::move(newest->content);
+  newest->valid_copies = valid_copies;
+  return std::move(*newest);
 }
 
 Result<Bytes> read_whole_file(Disk& disk, const std::string& path) {
@@ -99,9 +94,10 @@ Result<Bytes> read_whole_file(Disk& disk, const std::string& path) {
   return bytes;
 }
 
-Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::string& path) {
+Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::string& path,
+                                    uint32_t newest_version) {
   const Result<Bytes> file = read_whole_file(disk, path);
-  return file ? decode_checked(magic, *file, path) : file.status();
+  return file ? decode_checked(magic, *file, path, newest_version) : file.status();
 }
 
 Result<std::optional<CheckedContent>> read_checked_if_exists(Disk& disk, uint32_t magic,

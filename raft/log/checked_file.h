@@ -7,7 +7,7 @@
 //
 //   offset  bytes  field
 //        0      4  magic: what file this is
-//        4      4  format version of the body (1)
+//        4      4  format version of the body (1, except in `identity`)
 //        8      8  checksum of all that follows, seeded with magic and version
 //       16      8  sequence number of the writing
 //       24      4  length of the body
@@ -35,18 +35,21 @@ struct CheckedContent {
   uint64_t sequence = 0;
   Bytes body;
   int valid_copies = 0;
+  uint32_t version = 1;
 };
 
 // Returns the content of the whole file: both copies, each on blocks of its own.
-Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body);
+Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body, uint32_t version = 1);
 
-// Returns kCorrupt if no copy is valid, and kUnsupported if a valid copy has a version that this build does
-// not know. `path` is for the message.
-Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::string& path);
+// Returns kCorrupt if no copy is valid, and kUnsupported if a valid copy has a version above `newest_version`.
+// `path` is for the message.
+Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::string& path,
+                                      uint32_t newest_version = 1);
 
 Result<Bytes> read_whole_file(Disk& disk, const std::string& path);
 // Reads and decodes the file at `path`.
-Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::string& path);
+Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::string& path,
+                                    uint32_t newest_version = 1);
 // Returns nothing if the file does not exist.
 Result<std::optional<CheckedContent>> read_checked_if_exists(Disk& disk, uint32_t magic,
                                                              const std::string& path);

@@ -2,7 +2,8 @@
 //
 // A field list is a function `fields(message, each)`: a static member of the message, or a free function for a
 // type of another folder. It passes the fields to `each` in the order of their bytes. `each.require` states
-// what the reader must check. Pure functions; any thread may call them.
+// what the reader must check. `each.appended` is for a last field that older versions do not know: it is left out
+// while it has the given value. Pure functions; any thread may call them.
 //
 //   integer, enumeration             little-endian, in the width of its type
 //   bool                             u8, 0 or 1
@@ -59,6 +60,10 @@ class FieldWriter : public codec::Writer {
   // Two flags in one byte, as the bits 1 and 2.
   void flags(bool first, bool second) { u8(static_cast<uint8_t>((first ? 1 : 0) | (second ? 2 : 0))); }
   void require(bool /*holds*/) {}
+  template <typename T>
+  void appended(const T& value, std::type_identity_t<T> absent) {
+    if (value != absent) write(value);
+  }
 
  private:
   void write(bool value) { u8(value ? 1 : 0); }
@@ -100,6 +105,11 @@ class FieldReader : public codec::Reader {
     require(bits <= 3);
   }
   void require(bool holds) { is_valid_ = is_valid_ && holds; }
+  template <typename T>
+  void appended(T& value, std::type_identity_t<T> absent) {
+    value = absent;
+    if (remaining() >= sizeof(T)) read(value);
+  }
   // True if all fields were there and valid, and no byte is left over.
   [[nodiscard]] bool is_well_formed() const { return is_valid_ && finished(); }
 

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -58,7 +59,7 @@ std::string ClusterId::text() const {
 
 int remembered_timeout_ms(Disk& disk, const std::string& directory) {
   const std::string path = directory + "/" + kIdentityName;
-  const Result<CheckedContent> content = read_checked(disk, kIdentityMagic, path);
+  const Result<CheckedContent> content = read_checked(disk, kIdentityMagic, path, kSupportedFeatureLevel);
   const Result<Identity> identity = content ? decode_identity(content->body, path) : content.status();
   return identity ? identity->timeout_ms : Identity().timeout_ms;
 }
@@ -100,7 +101,7 @@ Status IdentityFile::load() {
   std::string path = directory_ + "/" + kIdentityName;
   Result<Bytes> bytes = read_whole_file(disk_, path);
   if (!bytes) return bytes.status();
-  Result<CheckedContent> content = decode_checked(kIdentityMagic, *bytes, path);
+  Result<CheckedContent> content = decode_checked(kIdentityMagic, *bytes, path, kSupportedFeatureLevel);
   if (!content) {
     return content.status().code() == Code::kUnsupported
                ? content.status()
@@ -109,7 +110,9 @@ Status IdentityFile::load() {
   }
   Result<Identity> identity = decode_identity(content->body, path);
   if (!identity) return identity.status();
+  MutexLock writing_lock(writing_);
   identity_ = std::move(*identity);
+  feature_level_ = content->version;
   sequence_ = content->sequence;
   in_place_size_ = content->valid_copies == 2 ? bytes->size() : 0;
   was_copied_ = is_elsewhere(identity_);
@@ -142,7 +145,21 @@ Status IdentityFile::create() {
 }
 
 Status IdentityFile::save(const Identity& identity) {
-  Bytes bytes = encode_checked(kIdentityMagic, sequence_ + 1, write_fields(identity));
+  MutexLock writing_lock(writing_);
+  if (Status status = store(identity, feature_level()); !status) return status;
+  identity_ = identity;
+  was_copied_ = was_copied_ && is_elsewhere(identity);
+  return Status::ok();
+}
+
+Status IdentityFile::raise_feature_level(uint32_t level) {
+  if (level <= feature_level()) return Status::ok();
+  MutexLock writing_lock(writing_);
+  return store(identity_, std::max(level, feature_level()));
+}
+
+Status IdentityFile::store(const Identity& identity, uint32_t level) {
+  Bytes bytes = encode_checked(kIdentityMagic, sequence_ + 1, write_fields(identity), level);
   Status status = bytes.size() == in_place_size_
                       ? rewrite_copies(disk_, directory_ + "/" + kIdentityName, bytes)
                       : replace_file(disk_, directory_, kIdentityName, bytes);
@@ -152,8 +169,7 @@ Status IdentityFile::save(const Identity& identity) {
   }
   in_place_size_ = bytes.size();
   sequence_++;
-  identity_ = identity;
-  was_copied_ = was_copied_ && is_elsewhere(identity);
+  feature_level_ = level;
   return Status::ok();
 }
 

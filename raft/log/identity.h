@@ -8,6 +8,7 @@
 // leaves on disk what was there before.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -98,6 +99,12 @@ class IdentityFile final : public BootMemory {
   // Stores all but `boot_nonce`. Durable on return.
   Status save(const Identity& identity);
 
+  // The directory's feature level (raft/core/configuration.h), which is stored as the format version of `identity`.
+  // Every release reads that file first, and refuses a version that it does not know. Any thread may call these two.
+  [[nodiscard]] uint32_t feature_level() const { return feature_level_.load(); }
+  // Does nothing at or below the present level. Durable on return.
+  Status raise_feature_level(uint32_t level);
+
   // Any thread may call these two, in parallel with each other and with everything else.
   Status remember_peer(uint64_t instance, uint64_t boot_counter) override;
   [[nodiscard]] uint64_t peer_boot_counter(uint64_t instance) const override;
@@ -112,6 +119,7 @@ class IdentityFile final : public BootMemory {
   IdentityFile(Disk& disk, std::string directory) : disk_(disk), directory_(std::move(directory)) {}
   Status load();
   Status create();
+  Status store(const Identity& identity, uint32_t level) DQLITE_REQUIRES(writing_);
   Status load_peers();
   Status store_peers(std::map<uint64_t, uint64_t> peers) DQLITE_REQUIRES(writing_);
   Status find_location();
@@ -121,19 +129,21 @@ class IdentityFile final : public BootMemory {
   std::string directory_;
   DirectoryLock lock_;
   Identity identity_;
-  uint64_t sequence_ = 0;     // sequence number of the last write of `identity`
-  size_t in_place_size_ = 0;  // size of `identity` if both its copies are valid, else 0
+  std::atomic<uint32_t> feature_level_{kFirstFeatureLevel};
   bool was_copied_ = false;
   // Where the directory is now.
   std::string machine_id_;
   uint64_t device_ = 0;
   uint64_t inode_ = 0;
 
-  // Lock order: writing_, then mutex_. `writing_` serialises writes of `peers`, and is held over their disk
-  // calls.
+  // Lock order: writing_, then mutex_. `writing_` serialises writes of both files and changes of `identity_`, and is
+  // held over their disk calls.
   Mutex writing_;
   mutable Mutex mutex_;  // never held over a disk call
   std::map<uint64_t, uint64_t> peers_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t sequence_ DQLITE_GUARDED_BY(writing_) = 0;  // sequence number of the last write of `identity`
+  size_t in_place_size_ DQLITE_GUARDED_BY(writing_) =
+      0;  // size of `identity` if both its copies are valid, else 0
   uint64_t peers_sequence_ DQLITE_GUARDED_BY(writing_) = 0;
 };
 

@@ -70,6 +70,7 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
   hello.failure_domain = placement_.failure_domain;
   hello.weight = placement_.weight;
   hello.url = placement_.url;
+  hello.feature_level = kSupportedFeatureLevel;
   if (identity_.node_id != 0 && peer_records_.speak) {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
@@ -203,11 +204,18 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
   libraries_[hello.node_id] = {
       hello.boot_counter, hello.release.empty() ? kUnannouncedVersion : hello.release, hello.grants_leases};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
-  return Status::ok();
+  return judge_level(hello);
+}
+
+Status HandshakePolicy::judge_level(const net::Hello& hello) const {
+  if (hello.feature_level >= configuration_.feature_level) return Status::ok();
+  return {Code::kRefused, name_of(hello) +
+                              " runs an older version that does not support the cluster's feature level " +
+                              std::to_string(configuration_.feature_level) + "; upgrade that member"};
 }
 
 Status HandshakePolicy::judge_again(const net::Hello& hello) const {
-  if (!is_outdated(hello)) return Status::ok();
+  if (!is_outdated(hello)) return judge_level(hello);
   return {Code::kRefused, name_of(hello) +
                               " was started from a copied or restored directory (it has boot counter " +
                               std::to_string(hello.boot_counter) + ", but boot counter " +

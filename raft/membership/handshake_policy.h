@@ -5,7 +5,7 @@
 // counter went back, or stands still with another nonce: that is the sign of a directory that was copied or
 // restored from a backup, and such a member could vote twice [B7]. A start is refused, too, while another
 // process of the same member is heard [M13]. The identity file keeps the boot counters of peers durably; their
-// nonces are known only while this process runs.
+// nonces are known only while this process runs. Finally, a member must support the cluster's feature level.
 //
 // Members tell each other which starts they know, and at which addresses. So all of them refuse a copied
 // directory, even if only some have met the original, and the leader finds a member that has moved. Each
@@ -101,7 +101,8 @@ class HandshakePolicy {
   Status learn(const net::BootReport& report, bool from_leader);
   // Forgets what the leader last reported on who is alive, since that is too old.
   void forget_alive() { alive_.clear(); }
-  // Judges an accepted connection again: refused if a newer start of that member has shown itself since.
+  // Judges an accepted connection again: refused if a newer start of that member has shown itself since, or if
+  // the feature level has risen beyond what the member supports.
   [[nodiscard]] Status judge_again(const net::Hello& hello) const;
   // `hears` tells whether a start of a member, by instance and nonce, is heard at the moment.
   void set_hears(std::function<bool(uint64_t, uint64_t)> hears) { hears_ = std::move(hears); }
@@ -135,6 +136,7 @@ class HandshakePolicy {
   Status judge_member(const net::Hello& hello);
   Status welcome(const net::Hello& hello);
   Status judge_boot(const net::Hello& hello);
+  [[nodiscard]] Status judge_level(const net::Hello& hello) const;
   [[nodiscard]] bool is_outdated(const net::Hello& hello) const;
   [[nodiscard]] bool runs_elsewhere(const net::Hello& hello) const;
   [[nodiscard]] Boot newest(uint64_t instance) const;

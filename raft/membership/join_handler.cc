@@ -26,6 +26,14 @@ void JoinHandler::handle(net::ConnectionId from, const net::JoinRequest& request
         without_success(JoinCode::kRefused,
                         "a joining node must have listen=host:port, so that the other members can reach it"));
   }
+  if (const uint32_t level = core_.configuration().feature_level; request.feature_level < level) {
+    return network_.reply(
+        from,
+        without_success(
+            JoinCode::kRefused,
+            "the joining node runs an older version that does not support the cluster's feature level " +
+                std::to_string(level) + "; upgrade that node"));
+  }
   if (const Member* before = replacement_ == nullptr ? nullptr : replacement_->predecessor(request)) {
     const Status why = replacement_->make_room(*before, request);
     return network_.reply(from, without_success(JoinCode::kLater, why.message()));

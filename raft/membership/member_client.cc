@@ -36,11 +36,21 @@ void MemberClient::ask(uint64_t id, Ask& ask) {
   request.request_id = id;
   request.change = ask.change;
   if (to != core_.self()) {
-    if (network_.send_member_request(to, request)) ask.asked = to;
+    const Status understood = check_understood(to, ask.change);
+    if (understood.code() == Code::kRefused) return finish(id, understood);
+    if (understood && network_.send_member_request(to, request)) ask.asked = to;
     return;
   }
   ask.asked = to;
   ask_here_(request);  // `ask` may be gone
+}
+
+// An older version would take a request to raise the feature level for a malformed message.
+Status MemberClient::check_understood(NodeId id, const MemberChange& change) const {
+  if (change.action != MemberAction::kRaiseFeatureLevel) return Status::ok();
+  const Member* member = core_.configuration().find(id);
+  return check_level_(member != nullptr ? *member : Member{id, 0, network_.address_of(id)},
+                      change.feature_level);
 }
 
 NodeId MemberClient::next_to_ask(const Ask& ask) {

@@ -23,9 +23,16 @@ class MemberClient {
  public:
   // Hands a request to this node's own MembershipHandler, which may answer at once.
   using AskHere = std::function<void(const net::MemberRequest&)>;
+  // See FeatureLevels::check.
+  using CheckLevel = std::function<Status(const Member&, uint32_t level)>;
 
-  MemberClient(Core& core, net::Network& network, const EventLoop& loop, AskHere ask_here)
-      : core_(core), network_(network), loop_(loop), ask_here_(std::move(ask_here)) {}
+  MemberClient(Core& core, net::Network& network, const EventLoop& loop, AskHere ask_here,
+               CheckLevel check_level = {})
+      : core_(core),
+        network_(network),
+        loop_(loop),
+        ask_here_(std::move(ask_here)),
+        check_level_(std::move(check_level)) {}
 
   void begin(MemberChange change, Deadline deadline, MemberCompletion completion);
   // `from`: a member, or this node.
@@ -49,6 +56,7 @@ class MemberClient {
   };
 
   void ask(uint64_t id, Ask& ask);
+  [[nodiscard]] Status check_understood(NodeId id, const MemberChange& change) const;
   [[nodiscard]] NodeId next_to_ask(const Ask& ask);
   [[nodiscard]] static bool may_have_been_handed_over(const Ask& ask);
   [[nodiscard]] bool is_reached(const Ask& ask, const net::MemberReply& reply) const;
@@ -59,6 +67,7 @@ class MemberClient {
   net::Network& network_;
   const EventLoop& loop_;
   const AskHere ask_here_;
+  const CheckLevel check_level_;
   uint64_t next_id_ = 1;
   size_t next_member_ = 0;  // member to ask next while no leader is known
   std::map<uint64_t, Ask> asks_;

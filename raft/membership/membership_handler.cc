@@ -7,6 +7,8 @@ namespace dqlite::raft {
 void MembershipHandler::handle(net::ConnectionId from, const net::MemberRequest& request) {
   const Asker asker{from, request.request_id};
   if (core_.role() != Role::kLeader) return refer_to_leader(asker);
+  if (request.change.action == MemberAction::kRaiseFeatureLevel)
+    return raise_feature_level(asker, request.change.feature_level);
   const Result<NodeId> id = resolve(request.change);
   if (!id) return refuse(asker, id.status());
   if (request.change.action == MemberAction::kTransfer) return transfer(asker, *id);
@@ -161,6 +163,17 @@ void MembershipHandler::hand_over() {
   if (std::exchange(transfer_runs_, true)) return;
   transfer_target_ = 0;
   core_.transfer(0);
+}
+
+// --- feature level ---
+
+void MembershipHandler::raise_feature_level(const Asker& asker, uint32_t level) {
+  if (level > core_.configuration().feature_level) {
+    if (Status refusal = levels_.check_all(level); !refusal) return refuse(asker, refusal);
+  }
+  const Result<Index> raised = core_.raise_feature_level(level);
+  if (!raised) return refuse(asker, raised.status());
+  waiting_.push_back({asker, {*raised, core_.term()}, core_.term()});
 }
 
 // --- removal and roles ---

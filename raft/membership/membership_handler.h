@@ -11,6 +11,7 @@
 
 #include "raft/core/core.h"
 #include "raft/core/role_policy.h"
+#include "raft/membership/feature_levels.h"
 #include "raft/net/network.h"
 
 namespace dqlite::raft {
@@ -20,8 +21,13 @@ class MembershipHandler {
   using Answer = std::function<void(const net::MemberReply&)>;
 
   // `answer_here` takes the answers to this node's own requests.
-  MembershipHandler(Core& core, net::Network& network, const RoleTargets& targets, Answer answer_here)
-      : core_(core), network_(network), targets_(targets), answer_here_(std::move(answer_here)) {}
+  MembershipHandler(Core& core, net::Network& network, const RoleTargets& targets, FeatureLevels& levels,
+                    Answer answer_here)
+      : core_(core),
+        network_(network),
+        targets_(targets),
+        levels_(levels),
+        answer_here_(std::move(answer_here)) {}
 
   // `from`: 0 for this node itself. The answer may come before this returns.
   void handle(net::ConnectionId from, const net::MemberRequest& request);
@@ -54,6 +60,7 @@ class MembershipHandler {
   void transfer(const Asker& asker, NodeId target);
   [[nodiscard]] Status check_target(NodeId target) const;
   void change(const Asker& asker, NodeId id, const MemberChange& wanted);
+  void raise_feature_level(const Asker& asker, uint32_t level);
   void demote_second_voter();
   Status promote_successor();
   Status hand_over_first();
@@ -61,6 +68,7 @@ class MembershipHandler {
   Core& core_;
   net::Network& network_;
   const RoleTargets& targets_;
+  FeatureLevels& levels_;
   const Answer answer_here_;
   std::vector<Waiting> waiting_;
   std::vector<Asker> transfer_askers_;

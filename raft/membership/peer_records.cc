@@ -20,6 +20,7 @@ void PeerRecords::listen(const net::Hello& hello) {
   const auto [process, is_new] = processes_.try_emplace(hello.node_id, hello.boot_nonce);
   const bool is_new_process = is_new || process->second != hello.boot_nonce;
   process->second = hello.boot_nonce;
+  services_.levels.hello_received(hello);
   services_.core.hello_received(hello.node_id, hello.peer_record, is_new_process);
   if (hello.ended_start && services_.handshake.is_older_than(*hello.ended_start)) succeed(*hello.ended_start);
   if (hello.peer_record && is_new_process) check_for_lost_majority(hello.node_id, *hello.peer_record);

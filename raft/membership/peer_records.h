@@ -20,6 +20,7 @@
 #include "raft/log/disk.h"
 #include "raft/loop/event_loop.h"
 #include "raft/loop/worker.h"
+#include "raft/membership/feature_levels.h"
 #include "raft/membership/handshake_policy.h"
 #include "raft/net/network.h"
 #include "raft/recovery/repair_marker.h"
@@ -40,6 +41,7 @@ class PeerRecords {
     std::function<void(const RepairMarker&)> is_vote_suspended;
     // Gives this start of the member a higher number, durably.
     const std::function<void(uint64_t)>& renumber;
+    FeatureLevels& levels;  // also takes the hellos
   };
 
   PeerRecords(Services services, const ClusterId& cluster, Index committed_at_start);

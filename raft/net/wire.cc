@@ -22,9 +22,11 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
     writer(hello.ended_start.value_or(MemberStart()));
     writer.u64((hello.grants_leases ? kFeatureLeases : 0) |
                (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
-    if (!hello.url.empty() || !hello.release.empty()) writer(hello.url);
-    if (!hello.release.empty()) writer(hello.release);
+    const bool has_release = !hello.release.empty() || hello.feature_level != kFirstFeatureLevel;
+    if (!hello.url.empty() || has_release) writer(hello.url);
+    if (has_release) writer(hello.release);
   }
+  writer.appended(hello.feature_level, kFirstFeatureLevel);
   return seal_frame(type, std::move(frame));
 }
 
@@ -44,6 +46,7 @@ Result<Hello> read_hello(ByteView body, const char* name) {
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
     reader(hello.url, hello.release);  // a text that is missing or incomplete stays empty
   }
+  if (!reader.failed()) reader.appended(hello.feature_level, kFirstFeatureLevel);
   return hello;
 }
 

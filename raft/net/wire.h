@@ -32,8 +32,8 @@ struct MemberStart {
 // The first message of the side that connects. A node without a cluster has `node_id` 0 and no cluster id, and may
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record); and `url`
-// and `release`, unless both are empty. Older versions end before the peer record, the features or the release,
-// and ignore the rest.
+// and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
+// is 1. Older versions end before the peer record, the features, the release or the level, and ignore the rest.
 struct Hello {
   uint16_t min_version = kMinProtocolVersion;
   uint16_t max_version = kMaxProtocolVersion;
@@ -52,6 +52,7 @@ struct Hello {
   bool grants_leases = false;  // the sender grants leases on the write lock to other members while it leads
   std::string url{};           // as the user gave it, see NodeOptions
   std::string release{};       // version of the sender's library, such as "0.2.0"; empty before that version
+  uint32_t feature_level = kFirstFeatureLevel;  // the highest that the sender supports
   static void fields(auto& m, auto& each) {
     each(m.min_version, m.max_version, m.cluster_id, m.node_id, m.expected_id, m.instance, m.boot_counter,
          m.boot_nonce, m.address, m.failure_domain, m.weight);
@@ -104,6 +105,8 @@ struct JoinRequest {
   uint64_t instance = 0;
   std::string address;
   std::string target;  // what the user told it to join, for error messages
+  uint32_t feature_level =
+      kFirstFeatureLevel;  // not sent: the receiver copies it from the connection's hello
   static void fields(auto& m, auto& each) { each(m.instance, m.address, m.target); }
 };
 
@@ -139,7 +142,11 @@ struct ForwardRequest {
   static constexpr const char* kName = "forwarded command";
   uint64_t request_id = 0;
   Bytes payload;
-  static void fields(auto& m, auto& each) { each(m.request_id, m.payload); }
+  uint64_t ended_stream = 0;  // see Proposal
+  static void fields(auto& m, auto& each) {
+    each(m.request_id, m.payload);
+    each.appended(m.ended_stream, 0);
+  }
 };
 
 // The outcome of a ForwardRequest.
@@ -154,7 +161,7 @@ struct ForwardReply {
   }
 };
 
-// A membership change for the leader to make.
+// A membership change for the leader to make. kRaiseFeatureLevel goes only to members that support the level.
 struct MemberRequest {
   static constexpr FrameType kType = FrameType::kMemberRequest;
   static constexpr const char* kName = "membership change request";
@@ -162,7 +169,9 @@ struct MemberRequest {
   MemberChange change;
   static void fields(auto& m, auto& each) {
     each(m.request_id, m.change.action, m.change.id, m.change.address, m.change.role);
-    each.require(m.change.action >= MemberAction::kTransfer && m.change.action <= MemberAction::kSetRole);
+    each.appended(m.change.feature_level, 0);
+    each.require(m.change.action >= MemberAction::kTransfer &&
+                 m.change.action <= MemberAction::kRaiseFeatureLevel);
     each.require(m.change.role >= MemberRole::kVoter && m.change.role <= MemberRole::kSpare);
   }
 };

@@ -28,6 +28,7 @@ void fields(Is<TimeoutNow> auto& /*m*/, auto& /*each*/) {}
 void fields(Is<SnapshotChunk> auto& m, auto& each) {
   each(m.stream, m.last, m.configuration, m.configuration_index, m.offset, m.total, m.held, m.data,
        m.data_checksum, m.total_checksum, m.done);
+  each.appended(m.feature_level, kFirstFeatureLevel);
   each.require(!m.held || !m.data);
 }
 void fields(Is<SnapshotAck> auto& m, auto& each) {

@@ -255,7 +255,8 @@ void Driver::become_member(const MemberFiles& files, const net::Addresses& list)
                                 [this](uint64_t start) { renumber(start); },
                                 [this](const net::Address& address, net::Probes::Done done) {
                                   discovery_.identify(address, std::move(done));
-                                }};
+                                },
+                                [this](uint32_t level) { return parts_.file.raise_feature_level(level); }};
   member_ = std::make_unique<MemberRuntime>(services, files.identity, handshake_.address(), files);
   const auto finished = [this] { update_identity([](Identity& own) { own.forces_new_cluster = false; }); };
   recovery_ =

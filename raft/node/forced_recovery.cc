@@ -66,7 +66,7 @@ void ForcedRecovery::decided(const NewClusterPlan& plan, const Result<Identity>&
                                                 std::string(kAtNextStart)});
   }
   is_leaving_ = false;
-  Result<Index> at = member_.force_new_cluster(*identity);
+  Result<Index> at = member_.force_new_cluster(*identity, file_.feature_level());
   if (!at) {
     completion->complete(at.status());
     return events_.poison(at.status());

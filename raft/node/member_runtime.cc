@@ -73,11 +73,14 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       log_(files.log),
       core_(core_options(services.options, identity, files), files.recovered),
       links_(core_, services.network, services.handshake, services.options.election_ticks),
+      levels_({core_, services.handshake, services.network, services.reader, services.disk,
+               services.options.directory},
+              files.announced_levels),
       sender_(core_, services.network, services.loop, services.reader, services.state_machine,
               services.options.election_ticks, identity.boot_nonce),
       receiver_(core_, services.network, services.loop, services.reader, services.applier,
                 services.state_machine, services.disk, files.log, services.options.directory,
-                {[this](const LogStart& start) { installed(start); }, services.poison}),
+                {[this](const LogStart& start) { installed(start); }, services.poison, services.raise_level}),
       compactor_(
           core_, services.loop, services.reader, services.state_machine, files.log,
           services.options.log_tail_bytes, [this] { return sender_.pinned(); },
@@ -88,16 +91,16 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                     services.options.roles.grace_ms, static_cast<uint64_t>(services.options.tick_ms)}),
       handler_(core_, services.network, identity.cluster_id, &replacement_),
       forwarder_(core_, services.network, services.loop,
-                 [this](uint64_t ticket, SharedBytes payload) {
-                   Proposal proposal;
-                   proposal.payload = std::move(payload);
+                 [this](uint64_t ticket, Proposal proposal) {
                    propose_as({0, ticket}, std::move(proposal));
                  }),
       membership_handler_(
-          core_, services.network, services.options.roles,
+          core_, services.network, services.options.roles, levels_,
           [this](const net::MemberReply& reply) { member_client_.handle_reply(core_.self(), reply); }),
-      member_client_(core_, services.network, services.loop,
-                     [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); }),
+      member_client_(
+          core_, services.network, services.loop,
+          [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); },
+          [this](const Member& member, uint32_t level) { return levels_.check(member, level); }),
       role_manager_(core_, services.handshake, services.options),
       quorum_probe_(core_, services.network, services.handshake, services.options.election_ticks),
       state_queries_(identity.node_id, services.network, services.loop, services.state_machine,
@@ -105,7 +108,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       space_(files.log, services.writer, services.options),
       peer_records_({core_, services.network, services.loop, services.reader, services.disk,
                      services.handshake, services.options.directory,
-                     [this](const RepairMarker& marker) { restored(marker); }, services_.renumber},
+                     [this](const RepairMarker& marker) { restored(marker); }, services_.renumber, levels_},
                     identity.cluster_id, files.recovered.commit) {
   core_.applied(files.applied);
   apply_sent_ = applied_told_ = std::max(files.applied, files.recovered.start.last.index);
@@ -116,7 +119,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
   // A member whose vote is suspended does not know what it acknowledged, so it has not caught up before it is
   // repaired.
   if (core_.is_vote_suspended()) caught_up_at_ = std::numeric_limits<Index>::max();
-  services_.writer.begin(log_);
+  services_.writer.begin(log_, services_.raise_level);
   services_.applier.begin(log_, apply_sent_);
   services_.shared.caught_up.store(false);
   if (identity.removed) become_removed();
@@ -204,15 +207,22 @@ void MemberRuntime::propose_to_core(Origin origin, Proposal proposal) {
   core_.propose(std::move(proposal));
 }
 
-void MemberRuntime::propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion) {
+void MemberRuntime::propose_anywhere(SharedBytes payload, uint64_t ended_stream, Deadline deadline,
+                                     IndexCompletion completion) {
   if (is_removed()) return completion->complete(refusal_of_removed());
-  forwarder_.begin(std::move(payload), deadline, std::move(completion));
+  forwarder_.begin(std::move(payload), ended_stream, deadline, std::move(completion));
 }
 
 void MemberRuntime::change_members(const MemberChange& change, Deadline deadline,
                                    MemberCompletion completion) {
   if (is_removed()) return completion->complete(refusal_of_removed());
   member_client_.begin(change, deadline, std::move(completion));
+}
+
+void MemberRuntime::raise_feature_level(uint32_t level, Deadline deadline, MemberCompletion completion) {
+  if (core_.committed_configuration().feature_level >= level) return completion->complete(MemberAnswer());
+  change_members({.action = MemberAction::kRaiseFeatureLevel, .address = "", .feature_level = level},
+                 deadline, std::move(completion));
 }
 
 void MemberRuntime::confirm_leadership(Term term, const StatusCompletion& completion) {
@@ -281,7 +291,7 @@ NewClusterPlan MemberRuntime::new_cluster_plan() const {
   return plan;
 }
 
-Result<Index> MemberRuntime::force_new_cluster(const Identity& identity) {
+Result<Index> MemberRuntime::force_new_cluster(const Identity& identity, uint32_t feature_level) {
   for (NodeId peer : services_.network.peers()) link_lost(peer);
   services_.network.keep_peers({});
   // Members of the old cluster are refused on connections that exist already.
@@ -291,7 +301,7 @@ Result<Index> MemberRuntime::force_new_cluster(const Identity& identity) {
   log_->set_cluster_id(identity.cluster_id.high, identity.cluster_id.low);
   handler_.set_cluster(identity.cluster_id);
   peer_records_.change_cluster(identity.cluster_id);
-  return core_.force_new_cluster(identity.instance, own_address_);
+  return core_.force_new_cluster(identity.instance, own_address_, feature_level);
 }
 
 // --- outputs ---

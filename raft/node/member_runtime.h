@@ -10,6 +10,7 @@
 #include <unordered_map>
 
 #include "codec/base/clock.h"
+#include "raft/membership/feature_levels.h"
 #include "raft/membership/handshake_policy.h"
 #include "raft/membership/join_handler.h"
 #include "raft/membership/member_client.h"
@@ -53,6 +54,7 @@ struct MemberServices {
   std::function<void()> removed;             // this node learned that the cluster removed it
   std::function<void(uint64_t)> renumber{};  // gives this start of the node that number
   std::function<void(const net::Address&, net::Probes::Done)> identify{};  // see MemberReplacement
+  RaiseDirectoryLevel raise_level{};
 };
 
 class MemberRuntime {
@@ -74,8 +76,10 @@ class MemberRuntime {
   void expect_entry(Index index) { waited_for_ = std::max(waited_for_, index); }
   [[nodiscard]] bool is_gathering() const { return core_.is_gathering(); }
   [[nodiscard]] bool moves_snapshot() const { return sender_.is_sending() || receiver_.is_receiving(); }
-  void propose_anywhere(SharedBytes payload, Deadline deadline, IndexCompletion completion);
+  void propose_anywhere(SharedBytes payload, uint64_t ended_stream, Deadline deadline,
+                        IndexCompletion completion);
   void change_members(const MemberChange& change, Deadline deadline, MemberCompletion completion);
+  void raise_feature_level(uint32_t level, Deadline deadline, MemberCompletion completion);
   void inquire(NodeId member, SharedBytes question, Clock::duration silence, AnswerCompletion completion) {
     state_queries_.ask(member, std::move(question), silence, std::move(completion));
   }
@@ -102,8 +106,8 @@ class MemberRuntime {
     return !core_.is_vote_suspended() && !core_.is_installing();
   }
   // Forgets the other members and makes this one a cluster of one, as its identity already says. Returns the
-  // index of the entry that does it.
-  Result<Index> force_new_cluster(const Identity& identity);
+  // index of the entry that does it. `feature_level`: that of the directory.
+  Result<Index> force_new_cluster(const Identity& identity, uint32_t feature_level);
 
   // --- from the other threads, by way of the loop ---
   void ticket_decided(uint64_t ticket, const Result<Index>& outcome) { forwarder_.decided(ticket, outcome); }
@@ -187,6 +191,7 @@ class MemberRuntime {
   const std::shared_ptr<Log> log_;
   Core core_;
   PeerLinks links_;
+  FeatureLevels levels_;
   SnapshotSender sender_;
   SnapshotReceiver receiver_;
   Compactor compactor_;

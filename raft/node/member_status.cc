@@ -166,6 +166,7 @@ std::string MemberRuntime::problem_of(const Member& member) const {
 }
 
 void MemberRuntime::fill(NodeStatus& status) const {
+  status.feature_level = core_.committed_configuration().feature_level;
   status.term = core_.term();
   const std::optional<Member> leader = removed_ ? std::nullopt : known_leader(core_, services_.network);
   status.leader = leader ? leader->id : 0;

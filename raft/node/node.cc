@@ -103,6 +103,7 @@ class RealNode final : public Node {
   Status found_without_missing(Deadline deadline) override;
   void set_discovery_addresses(const std::string& addresses) override;
   Result<MemberAnswer> change_members(const MemberChange& change, Deadline deadline) override;
+  Status raise_feature_level(uint32_t level, Deadline deadline) override;
   Result<std::string> recover(bool force, Deadline deadline) override;
   void stop(Deadline deadline) override;
   bool leave(Deadline deadline) override;
@@ -115,7 +116,7 @@ class RealNode final : public Node {
     if (shared_.applied.load() < index)
       post_to_member([index](MemberRuntime& member) { member.expect_entry(index); });
   }
-  Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline) override;
+  Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline, uint64_t ended_stream) override;
   Status confirm_leadership(Term term, Deadline deadline) override {
     return call_on_loop<Status>(&MemberRuntime::confirm_leadership, term)
         ->wait(deadline)
@@ -386,6 +387,15 @@ Result<MemberAnswer> RealNode::change_members(const MemberChange& change, Deadli
   return answer;
 }
 
+Status RealNode::raise_feature_level(uint32_t level, Deadline deadline) {
+  const std::optional<Result<MemberAnswer>> answer =
+      call_on_loop<Result<MemberAnswer>>(&MemberRuntime::raise_feature_level, level, deadline)
+          ->wait(deadline + kGrace);
+  // kUnknown would tell the caller that its own operation may have taken effect.
+  if (answer && answer->status().code() != Code::kUnknown) return answer->status();
+  return timed_out("the cluster to raise its feature level");
+}
+
 // Waits beyond the deadline if it must, since the caller has to know the decision.
 Result<std::string> RealNode::recover(bool force, Deadline deadline) {
   if (!failed_) return recover_failed(force);
@@ -483,9 +493,9 @@ void RealNode::propose(Proposal proposal) {
   }
 }
 
-Result<Index> RealNode::propose_anywhere(SharedBytes payload, Deadline deadline) {
-  const auto completion =
-      call_on_loop<Result<Index>>(&MemberRuntime::propose_anywhere, std::move(payload), deadline);
+Result<Index> RealNode::propose_anywhere(SharedBytes payload, Deadline deadline, uint64_t ended_stream) {
+  const auto completion = call_on_loop<Result<Index>>(&MemberRuntime::propose_anywhere, std::move(payload),
+                                                      ended_stream, deadline);
   // The loop ends the request at the deadline, with the reason.
   return completion->wait(deadline + kGrace)
       .value_or(

@@ -12,10 +12,12 @@ bool may_be_tried_again(Code code) {
 
 }  // namespace
 
-void Forwarder::begin(SharedBytes payload, Deadline deadline, IndexCompletion completion) {
+void Forwarder::begin(SharedBytes payload, uint64_t ended_stream, Deadline deadline,
+                      IndexCompletion completion) {
   const uint64_t id = next_id_++;
   Command& command = commands_[id];
   command.payload = std::move(payload);
+  command.ended_stream = ended_stream;
   command.deadline = deadline;
   command.completion = std::move(completion);
   try_now(id, command);
@@ -25,7 +27,7 @@ void Forwarder::try_now(uint64_t id, Command& command) {
   if (command.proposed || command.sent_to != 0) return;
   if (core_.role() == Role::kLeader) {
     command.proposed = true;
-    propose_(id, command.payload);
+    propose_(id, {.payload = command.payload, .ended_stream = command.ended_stream});
     return;
   }
   const NodeId leader = core_.leader();
@@ -33,6 +35,7 @@ void Forwarder::try_now(uint64_t id, Command& command) {
   net::ForwardRequest request;
   request.request_id = id;
   request.payload = *command.payload;
+  request.ended_stream = command.ended_stream;
   if (network_.send_forward(leader, request)) command.sent_to = leader;
 }
 
@@ -59,7 +62,8 @@ void Forwarder::try_waiting() {
 void Forwarder::handle_request(net::ConnectionId from, net::ForwardRequest request) {
   const uint64_t ticket = next_id_++;
   guests_[ticket] = {from, request.request_id};
-  propose_(ticket, std::make_shared<const Bytes>(std::move(request.payload)));
+  propose_(ticket, {.payload = std::make_shared<const Bytes>(std::move(request.payload)),
+                    .ended_stream = request.ended_stream});
 }
 
 void Forwarder::decided(uint64_t ticket, const Result<Index>& outcome) {

@@ -20,13 +20,13 @@ namespace dqlite::raft {
 
 class Forwarder {
  public:
-  // `propose` hands a payload to the core; `decided` gets the outcome, with the same ticket.
-  using Propose = std::function<void(uint64_t ticket, SharedBytes payload)>;
+  // `propose` hands a proposal to the core; `decided` gets the outcome, with the same ticket.
+  using Propose = std::function<void(uint64_t ticket, Proposal proposal)>;
 
   Forwarder(Core& core, net::Network& network, const EventLoop& loop, Propose propose)
       : core_(core), network_(network), loop_(loop), propose_(std::move(propose)) {}
 
-  void begin(SharedBytes payload, Deadline deadline, IndexCompletion completion);
+  void begin(SharedBytes payload, uint64_t ended_stream, Deadline deadline, IndexCompletion completion);
   void handle_request(net::ConnectionId from, net::ForwardRequest request);
   void handle_reply(NodeId from, const net::ForwardReply& reply);
   void handle_link_lost(NodeId peer);
@@ -38,6 +38,7 @@ class Forwarder {
  private:
   struct Command {
     SharedBytes payload;
+    uint64_t ended_stream = 0;
     Deadline deadline;
     IndexCompletion completion;
     NodeId sent_to = 0;     // leader that has it; 0: none

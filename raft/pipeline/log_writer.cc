@@ -73,7 +73,20 @@ void LogWriter::fill_batch() {
   }
 }
 
+Status LogWriter::raise_level_for_batch() {
+  uint32_t level = kFirstFeatureLevel;
+  for (const Persist& persist : batch_) {
+    for (const Entry& entry : persist.entries) {
+      if (entry.kind != EntryKind::kConfiguration || !entry.payload) continue;
+      const Result<Configuration> configuration = decode_configuration(*entry.payload);
+      if (configuration) level = std::max(level, configuration->feature_level);
+    }
+  }
+  return level == kFirstFeatureLevel ? Status::ok() : raise_level_(level);
+}
+
 Status LogWriter::write_batch() {
+  if (Status raised = raise_level_for_batch(); !raised) return raised;
   const Deadline began = base::is_logging() ? Clock::now() : Deadline::max();
   Status written = log_->append(batch_);
   if (began != Deadline::max()) report_if_slow(Clock::now() - began, batch_bytes_);

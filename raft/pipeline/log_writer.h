@@ -18,6 +18,10 @@
 
 namespace dqlite::raft {
 
+// Raises the feature level of the node's directory, durably (IdentityFile::raise_feature_level). Any thread may call
+// it. It is called only for levels above the first, and before anything of that level is stored.
+using RaiseDirectoryLevel = std::function<Status(uint32_t level)>;
+
 class LogWriter {
  public:
   struct Events {
@@ -31,7 +35,10 @@ class LogWriter {
 
   Status start();
   // Called before the first `put`.
-  void begin(std::shared_ptr<Log> log) { log_ = std::move(log); }
+  void begin(std::shared_ptr<Log> log, RaiseDirectoryLevel raise_level = {}) {
+    log_ = std::move(log);
+    raise_level_ = std::move(raise_level);
+  }
   // Queues a persist. The executor begins with it at the next `wake`, or earlier.
   void put(Persist persist);
   void wake() { mailbox_.wake(); }
@@ -50,10 +57,12 @@ class LogWriter {
   void work();
   void end();
   void fill_batch();
+  Status raise_level_for_batch();
   Status write_batch();
 
   const Events events_;
-  std::shared_ptr<Log> log_;  // guarded by the mailbox's lock when it is handed over
+  std::shared_ptr<Log> log_;         // guarded by the mailbox's lock when it is handed over
+  RaiseDirectoryLevel raise_level_;  // handed over with `log_`
   Mailbox<Persist> mailbox_;
   std::atomic<bool> closing_{false};
   std::atomic<Index> final_commit_{0};

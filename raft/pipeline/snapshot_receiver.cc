@@ -130,6 +130,7 @@ bool SnapshotReceiver::take(const SnapshotChunk& chunk) {
     return false;
   }
   stream.whole = chunk.done;
+  stream.feature_level = chunk.feature_level;
   reader_.post(
       [this, id = stream.id, incoming = stream.incoming, offset = chunk.offset, size, data = chunk.data] {
         Status& status = incoming->failure;
@@ -173,8 +174,9 @@ void SnapshotReceiver::acknowledge(NodeId to, const SnapshotAck& ack) {
 }
 
 void SnapshotReceiver::begin_install() {
-  reader_.post([this, incoming = stream_->incoming, start = stream_->start] {
-    Status noted = write_install_marker(disk_, directory_, start);
+  reader_.post([this, incoming = stream_->incoming, start = stream_->start, level = stream_->feature_level] {
+    Status noted = level == kFirstFeatureLevel ? Status::ok() : events_.raise_level(level);
+    if (noted) noted = write_install_marker(disk_, directory_, start);
     if (!noted) {
       loop_.post([this, start, noted] { finished(start, noted); });
       return;

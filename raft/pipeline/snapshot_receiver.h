@@ -25,6 +25,7 @@
 #include "raft/loop/worker.h"
 #include "raft/net/network.h"
 #include "raft/pipeline/applier.h"
+#include "raft/pipeline/log_writer.h"
 #include "raft/state_machine.h"
 
 namespace dqlite::raft {
@@ -36,6 +37,8 @@ class SnapshotReceiver {
     std::function<void(const LogStart&)> installed;
     // Called if the node cannot continue.
     std::function<void(const Status&)> failed;
+    // Called on the reader thread, before the marker is written.
+    RaiseDirectoryLevel raise_level{};
   };
 
   SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, Worker& reader, Applier& applier,
@@ -66,6 +69,7 @@ class SnapshotReceiver {
     uint64_t id = 0;
     NodeId from = 0;
     LogStart start;
+    uint32_t feature_level = kFirstFeatureLevel;  // of the newest piece
     uint64_t total = 0;
     uint64_t taken = 0;  // handed to the reader
     uint64_t stored = 0;

@@ -124,6 +124,7 @@ void SnapshotSender::send_piece(uint64_t id, Stream& stream, uint64_t offset, By
   chunk.last = stream.start.last;
   chunk.configuration = stream.configuration;
   chunk.configuration_index = stream.start.configuration_index;
+  chunk.feature_level = core_.committed_configuration().feature_level;
   chunk.offset = offset;
   chunk.total = stream.total;
   chunk.data_checksum = checksum;

@@ -42,7 +42,8 @@ bool is_beyond(const Log& log, EntryId held) {
   return held.term != 0 && log.term_at(held.index) != held.term;
 }
 
-Status append_configuration(Log& log, const Identity& identity, const NodeOptions& options, EntryId held) {
+Status append_configuration(Log& log, const IdentityFile& file, const NodeOptions& options, EntryId held) {
+  const Identity& identity = file.identity();
   Member self{identity.node_id, identity.instance, options.listen, MemberRole::kVoter};
   const Member* before = newest_configuration(log.recovered()).find(identity.node_id);
   if (before != nullptr) self.address = before->address;
@@ -58,8 +59,10 @@ Status append_configuration(Log& log, const Identity& identity, const NodeOption
   // Members' ids are indexes of earlier entries, so no-ops fill the log up to this member's id.
   Index next = log.last_index() + 1;
   for (; next <= identity.node_id; next++) persist.entries.push_back({next, term, EntryKind::kNoop, nullptr});
+  // The directory has the level even if the entry that raised it is lost.
+  const Configuration alone{{self}, file.feature_level()};
   persist.entries.push_back(
-      {next, term, EntryKind::kConfiguration, std::make_shared<const Bytes>(encode(Configuration{{self}}))});
+      {next, term, EntryKind::kConfiguration, std::make_shared<const Bytes>(encode(alone))});
   return log.append({persist});
 }
 
@@ -149,7 +152,7 @@ Status finish_new_cluster(Disk& disk, const NodeOptions& options, IdentityFile& 
   {
     Result<std::unique_ptr<Log>> log = open_what_is_left(disk, options, file.identity());
     if (!log) return log.status();
-    Status appended = append_configuration(**log, file.identity(), options, state_machine.newest_held());
+    Status appended = append_configuration(**log, file, options, state_machine.newest_held());
     if (!appended) return appended;
   }
   // Markers of the old cluster go: neither its repair nor its snapshot will be completed.

@@ -13,10 +13,12 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "raft/log/identity.h"
 #include "raft/log/log.h"
 #include "raft/node.h"
+#include "raft/recovery/announced_levels.h"
 
 namespace dqlite::raft {
 
@@ -32,6 +34,7 @@ struct MemberFiles {
   std::string damage{};
   std::string lost{};                  // the damage alone, without what is done about it
   bool may_force_new_cluster = false;  // failed, and no other member could help
+  std::vector<AnnouncedLevel> announced_levels{};
 };
 
 // Opens the files of a member, and brings its log into agreement with the state machine. If making it a

@@ -302,9 +302,9 @@ mutation("a damaged log that goes on alone is in a term that it was in before", 
          "std::max({log.hard_state().term, log.highest_term(), held.term}) + 1;", "log.hard_state().term + 1;")
 mutation("new entries lie below what the databases hold", LONE, "  if (is_beyond(log, held)) {", "  if (false && is_beyond(log, held)) {")
 mutation("the end of a decision comes before the log says so", LONE,
-         "    Status appended = append_configuration(**log, file.identity(), options, state_machine.newest_held());",
+         "    Status appended = append_configuration(**log, file, options, state_machine.newest_held());",
          "    Status appended = end_new_cluster(file);\n"
-         "    if (appended) appended = append_configuration(**log, file.identity(), options, state_machine.newest_held());")
+         "    if (appended) appended = append_configuration(**log, file, options, state_machine.newest_held());")
 mutation("the old cluster's id is forgotten with its segments in the log", LONE,
          "  identity.former_clusters.push_back(identity.cluster_id);\n", "")
 mutation("a moved directory that is alone leads", "raft/recovery/member_files.cc", "!file.was_copied()) return files;", "true) return files;")

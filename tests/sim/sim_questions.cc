@@ -65,7 +65,7 @@ void SimProcess::write_anywhere(size_t padding, Micros timeout) {
   auto payload = std::make_shared<const Bytes>(encode(write, padding));
   post([this, payload, timeout, completion] {
     if (!poisoned_)
-      member_->propose_anywhere(payload, now() + std::chrono::microseconds(timeout), completion);
+      member_->propose_anywhere(payload, 0, now() + std::chrono::microseconds(timeout), completion);
   });
 }
 

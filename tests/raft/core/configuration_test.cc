@@ -56,7 +56,7 @@ TEST(Configuration, every_cut_of_the_bytes_is_corrupt) {
 
 TEST(Configuration, bytes_that_cannot_be_right_are_refused) {
   Bytes version = encode(three());
-  version[0] = 2;
+  version[0] = kSupportedFeatureLevel + 1;
   CHECK(decode_configuration(version).status().code() == Code::kUnsupported);
   Bytes many = encode(three());
   many[4] = 0xff;  // says that there are some 4 billion members

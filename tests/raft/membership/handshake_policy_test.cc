@@ -272,3 +272,14 @@ TEST(HandshakePolicy, A13_who_was_started_from_an_older_directory_learns_which_s
   CHECK(handshake->is_older_than({own.boot_counter, own.boot_nonce + 1}));
   CHECK(handshake->is_older_than({own.boot_counter + 1, 0}));
 }
+
+TEST(HandshakePolicy, a_member_must_support_the_feature_level) {
+  net::Hello hello = of_member_2();
+  WORKS(handshake->judge_hello(hello));
+  handshake->set_configuration({{member_2()}, kFeatureLevelEndedStreams});
+  FAILS_WITH(Code::kRefused, "upgrade that member", handshake->judge_again(hello));
+  FAILS_WITH(Code::kRefused, "member 2 at there:2 runs an older version", handshake->judge_hello(hello));
+  FAILS_WITH(Code::kRefused, "feature level 2", handshake->judge_answer(2, hello));
+  hello.feature_level = kFeatureLevelEndedStreams;
+  WORKS(handshake->judge_hello(hello));
+}

@@ -69,6 +69,8 @@ std::map<std::string, Body> bodies() {
   SnapshotChunk held = chunk;
   held.data = nullptr;
   held.held = true;
+  SnapshotChunk with_level = chunk;
+  with_level.feature_level = 2;
   return {
       {"vote_request", VoteRequest{.pre_vote = true, .transfer = false, .last = {0x41, 0x42}}},
       {"vote_response", VoteResponse{.pre_vote = false, .granted = true}},
@@ -82,6 +84,7 @@ std::map<std::string, Body> bodies() {
       {"timeout_now", TimeoutNow{}},
       {"snapshot_chunk", chunk},
       {"snapshot_chunk_held", held},
+      {"snapshot_chunk_with_level", with_level},
       {"snapshot_ack",
        SnapshotAck{.stream = 0x51, .next_offset = 0x52, .installed = false, .failed = true, .held = {0x53}}},
       {"read_request", ReadRequest{.number = 0x54}},
@@ -115,6 +118,13 @@ std::map<std::string, Bytes> present_frames() {
   of_member.url = "https://db1";
   of_member.release = "1.2.3";
   frames["greeting_with_release"] = encode(of_member);
+  of_member.feature_level = 2;
+  frames["greeting_with_level"] = encode(of_member);
+  of_member.peer_record.reset();
+  frames["greeting_of_joiner_with_level"] = encode(of_member);
+  frames["forward_request_with_end"] = encode(ForwardRequest{0x67, {1, 2, 3}, 0x6a});
+  frames["member_request_with_level"] =
+      encode(MemberRequest{0x71, {MemberAction::kRaiseFeatureLevel, 0, "", MemberRole::kVoter, 2}});
   for (const auto& [name, body] : bodies()) frames[name] = encode(Message{0x01, 0x02, 0x03, body});
   return frames;
 }

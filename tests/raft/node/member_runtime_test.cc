@@ -150,7 +150,7 @@ TEST(MemberRuntime, C2_a_member_that_continues_alone_hears_and_tells_the_old_clu
   old.cluster_id = {5, 5};
   old.node_id = 2;
   network.accepted_hellos = {old};
-  const Result<Index> at = member->force_new_cluster(alone);
+  const Result<Index> at = member->force_new_cluster(alone, kFirstFeatureLevel);
   WORKS(at.status());
   LONGS_EQUAL(2, *at);
   CHECK(network.kept.has_value() && network.kept->empty());
