@@ -1,9 +1,11 @@
 // The layout of a command, version 1. Integers are little-endian.
 //
 //   u8   version            1. It also stands for what is used inside: XXH3 for hashes, LZ4 for pages [B16]
-//   u8   kind               1 CREATE DATABASE, 2 TRANSACTION, 3 CHECKPOINT, 4 PART, 5 CLOSE, 6 ABORT
+//   u8   kind               1 CREATE DATABASE, 2 TRANSACTION, 3 CHECKPOINT, 4 PART, 5 CLOSE, 6 ABORT,
+//                           7 DROP DATABASE (feature level 2)
 //
 //   CREATE DATABASE          u32 page size, u32 length of the name, the name
+//   DROP DATABASE            u64 its id, from 1
 //   CHECKPOINT               nothing more
 //   TRANSACTION              u16 number of databases (1 or more), then for each, ascending by id:
 //
@@ -59,7 +61,8 @@ enum class Kind : uint8_t {
   kCheckpoint = 3,
   kPart = 4,
   kClose = 5,
-  kAbort = 6
+  kAbort = 6,
+  kDropDatabase = 7
 };
 
 constexpr size_t kHeadSize = 1 + 1;
@@ -142,6 +145,12 @@ void put(Bytes& out, const TransactionAbort& abort) {
   writer.u64(abort.set);
 }
 
+void put(Bytes& out, const DropDatabase& drop) {
+  Writer writer(out);
+  put_head(writer, Kind::kDropDatabase);
+  writer.u64(drop.database);
+}
+
 void put(Bytes& out, const Checkpoint&) {
   Writer writer(out);
   put_head(writer, Kind::kCheckpoint);
@@ -170,8 +179,10 @@ class Decoder {
         return whole<Transaction>(&Decoder::close);
       case Kind::kAbort:
         return whole<TransactionAbort>(&Decoder::abort);
+      case Kind::kDropDatabase:
+        return whole<DropDatabase>(&Decoder::drop_database);
     }
-    return unsupported("kind", kind, "kinds 1 to 6");
+    return unsupported("kind", kind, "kinds 1 to 7");
   }
 
  private:
@@ -197,6 +208,12 @@ class Decoder {
                      " bytes, expected a file name of 1 to 255 bytes without a slash");
     }
     return Status::ok();
+  }
+
+  Status drop_database(DropDatabase& drop) {
+    drop.database = reader_.u64();
+    if (reader_.failed()) return truncated("DROP DATABASE");
+    return drop.database == 0 ? corrupt("database 0, expected an id of at least 1") : Status::ok();
   }
 
   Status transaction(Transaction& transaction) {

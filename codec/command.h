@@ -74,7 +74,14 @@ struct TransactionAbort {
 // Asks every node to carry out a checkpoint as soon as it can. Changes no state.
 struct Checkpoint {};
 
-using Command = std::variant<CreateDatabase, Transaction, Checkpoint, TransactionFragment, TransactionAbort>;
+// Removes a database, if it still exists. No transaction on it follows in the log, although fragments may. Needs
+// feature level 2.
+struct DropDatabase {
+  DatabaseId database = 0;
+};
+
+using Command = std::variant<CreateDatabase, Transaction, Checkpoint, TransactionFragment, TransactionAbort,
+                             DropDatabase>;
 
 // True for a name that `decode` accepts: 1 to 255 bytes, no slash, no NUL, neither "." nor "..". A name must
 // be checked before it is proposed.

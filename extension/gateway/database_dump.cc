@@ -20,13 +20,6 @@ constexpr size_t kDumpPart = 256 << 10;
 constexpr uint64_t kMostBytes = (32ULL << 30) - (1 << 20);
 constexpr uint64_t kUnknownDatabase = 1002;  // as in Canonical's dqlite
 
-vfs::Database* find_database(vfs::DatabaseSet& databases, std::string_view name) {
-  for (vfs::Database* database : databases.databases()) {
-    if (database->name() == name) return database;
-  }
-  return nullptr;
-}
-
 bool send_file(ClientSocket& socket, int descriptor, uint64_t size) {
   Bytes part(kDumpPart);
   for (uint64_t offset = 0; offset < size;) {
@@ -52,7 +45,7 @@ Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) 
   static std::atomic<uint64_t> count{0};
   // As any read after a start, this waits until the node shows what it had acknowledged before.
   (void)node.databases().wait_timed_out(std::chrono::milliseconds(node.timeout_ms()));
-  vfs::Database* database = find_database(node.databases(), name);
+  const vfs::SharedDatabase database = node.databases().find_name(std::string(name));
   if (Status there = database == nullptr ? Status::ok() : node.databases().has_state(*database); !there)
     return failure_of(there);
   if (database == nullptr || (database->committed().mark.page_count == 0 && database->availability())) {

@@ -21,7 +21,8 @@ uint64_t code_for_clients(int code) {
 
 bool is_of_this_vfs(int code) {
   return code == vfs::kLeadershipLost || code == vfs::kNodeFailed || code == vfs::kSnapshotLost ||
-         code == vfs::kReadUnconfirmed || code_for_clients(code) != static_cast<uint64_t>(code);
+         code == vfs::kReadUnconfirmed || code == vfs::kDropped ||
+         code_for_clients(code) != static_cast<uint64_t>(code);
 }
 
 }  // namespace

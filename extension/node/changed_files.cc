@@ -82,7 +82,7 @@ Result<OpenedDatabases> replace_changed_files(const vfs::NodePaths& paths) {
       vfs::DatabaseSet::open(vfs::posix_files(), paths, vfs::DatabaseSet::IfChanged::kMoveAside);
   if (!databases) return databases.status();
   std::string notice;
-  for (vfs::Database* database : (*databases)->databases()) {
+  for (const vfs::SharedDatabase& database : (*databases)->databases()) {
     const vfs::DatabaseFile& file = database->versions().file();
     if (file.aside_path().empty() && !file.is_lost()) continue;
     notice += (notice.empty() ? "" : "; ") + file.path();

@@ -12,8 +12,9 @@ namespace dqlite::extension {
 using raft::NodeState;
 
 bool ClusterBootstrap::has_records() {
-  std::vector<vfs::Database*> all = databases_.databases();
-  return std::any_of(all.begin(), all.end(), [](vfs::Database* database) { return database->id() != 0; });
+  std::vector<vfs::SharedDatabase> all = databases_.databases();
+  return std::any_of(all.begin(), all.end(),
+                     [](const vfs::SharedDatabase& database) { return database->id() != 0; });
 }
 
 // Extends `deadline` by the time that the check takes, so that founding the cluster has all of its own.

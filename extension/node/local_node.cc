@@ -282,7 +282,7 @@ HealthFacts LocalNode::health_facts() {
   }
   facts.warnings.push_back(vfs::plain_write_warning(*databases_));
   facts.warnings.push_back(base::event_log_trouble());
-  for (vfs::Database* database : databases_->databases()) {
+  for (const vfs::SharedDatabase& database : databases_->databases()) {
     facts.storage_faults.push_back(database->availability().message());
     facts.warnings.push_back(database->long_wait(Clock::now()));
   }

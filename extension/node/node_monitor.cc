@@ -43,7 +43,7 @@ std::vector<std::string> NodeMonitor::file_faults() {
 void NodeMonitor::check_files(vfs::DatabaseSet& databases) {
   std::vector<std::string> faults;
   const Deadline deadline = Clock::now() + kRewriteTime;
-  for (vfs::Database* database : databases.databases()) {
+  for (const vfs::SharedDatabase& database : databases.databases()) {
     if (const Status checked = database->file_watcher().check(deadline); !checked)
       faults.push_back(checked.message());
   }
@@ -93,7 +93,7 @@ void NodeMonitor::log_warnings(vfs::DatabaseSet& databases, const Health& health
 
 std::string long_writers(vfs::DatabaseSet& databases) {
   std::vector<std::string> writers;
-  for (vfs::Database* database : databases.databases()) {
+  for (const vfs::SharedDatabase& database : databases.databases()) {
     const std::string holder = database->write_lock().long_holder();
     if (!holder.empty()) writers.push_back(database->name() + ": " + holder);
   }

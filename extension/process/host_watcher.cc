@@ -79,7 +79,7 @@ void HostWatcher::attach_former_host(LocalNode& node, HostWatcher* earlier) {
     first_generation_ = earlier->first_generation_;
     serving_ = earlier->serving_.load();
   }
-  for (const vfs::Database* database : node.databases().databases())
+  for (const vfs::SharedDatabase& database : node.databases().databases())
     accepted_.emplace(database->name(), vfs::OpenParameters{});
   base::start_thread("dqlite-watch", [this] { run(); }).detach();
 }

@@ -91,7 +91,7 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
     const std::string original = connection->node().directory() + "/" + connection->name();
     return write_guest_backup(*access->state, original, *target, pause);
   }
-  const Result<vfs::Database*> database = local->databases().open_database(connection->name(), false);
+  const Result<vfs::SharedDatabase> database = local->databases().open_database(connection->name(), false);
   if (!database) return database.status();
   return vfs::write_backup(vfs::posix_files(), **database, *target, pause);
 }

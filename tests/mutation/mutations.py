@@ -478,7 +478,7 @@ mutation("a proposal is matched by its checksums instead of its name", "vfs/data
 mutation("a foreign entry leaves the proposals on the tip", TIP, "  discard_all_but(0);\n  append(frames, mark);", "  append(frames, mark);")
 # FollowerTip.G46_nothing_is_committed_under_the_lease_of_a_deposed_leader_W6
 mutation("a new term leaves the proposals on a follower's tip", SET,
-         "  for (Database* database : databases()) database->discard_all();\n  follow_term_.store(term);", "  follow_term_.store(term);")
+         "  for (const SharedDatabase& database : databases()) database->discard_all();\n  follow_term_.store(term);", "  follow_term_.store(term);")
 # FollowerTip.commits_whose_proposals_a_quarantine_discards_learn_their_outcomes_W13
 mutation("a quarantine leaves the proposals on a follower's tip", SET, "  if (write_term() == 0) database.discard_all();\n", "")
 # LinkHandler.G45_a_proposal_that_is_damaged_or_made_on_another_copy_is_refused_W19

@@ -89,7 +89,7 @@ CheckpointReport TestNode::checkpoint() {
 }
 
 Database& TestNode::database(const std::string& name) {
-  Result<Database*> found = databases_->open_database(name, false);
+  Result<SharedDatabase> found = databases_->open_database(name, false);
   if (!found) FAIL(found.status().message().c_str());
   return **found;
 }

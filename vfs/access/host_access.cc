@@ -134,7 +134,7 @@ HostWriter& HostAccess::writer(Database& database) {
 }
 
 Result<DatabaseAccess> HostAccess::access(const std::string& name, int timeout_ms) {
-  const Result<Database*> database = databases_.open_database(name, false);
+  const Result<SharedDatabase> database = databases_.open_database(name, false);
   if (!database) return database.status();
   return DatabaseAccess{this, std::make_unique<LocalSnapshot>(databases_, **database, timeout_ms),
                         &writer(**database)};
@@ -268,7 +268,7 @@ Status HostAccess::commit_pages(std::span<CommitPart> parts, const CommitTerms& 
   const bool needs_drain = parts.size() > 1 || has_changes(parts[0]);
   CommitTerms rest = terms;
   for (CommitPart& part : parts) {
-    part.change.database = &database_of(part);
+    part.change.database = database_of(part).shared_from_this();
     if (needs_drain && part.grant.lease != nullptr && part.grant.lease->has_proposed()) {
       (void)database_of(part).wait_drained(begin + std::chrono::milliseconds(terms.timeout_ms / 2));
       rest.timeout_ms =
@@ -289,7 +289,7 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
   std::vector<HeldLock> unchanged;
   for (CommitPart& part : parts) {
     is_stale |= part.grant.term != term;
-    part.change.database = &database_of(part);
+    part.change.database = database_of(part).shared_from_this();
     if (part.change.frames.empty()) {
       unchanged.push_back({&part.access->write_lock(), part.change.holder});
     } else {

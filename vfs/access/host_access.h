@@ -49,6 +49,7 @@ class HostWriter final : public WriteAccess {
 
   DatabaseSet& databases_;
   Database& database_;
+  const SharedDatabase owned_ = database_.shared_from_this();
   const std::unique_ptr<LeaseClient>& lease_client_;
   FollowerTip follower_tip_;
   std::atomic<bool> has_requested_{false};  // there may be an offer

@@ -57,6 +57,7 @@ class LocalSnapshot final : public StateAccess {
 
   DatabaseSet& databases_;
   Database& database_;
+  const SharedDatabase owned_ = database_.shared_from_this();
   const std::chrono::milliseconds timeout_;
   const ReadState* read_state_ = nullptr;
   ReadSnapshot reader_;

@@ -80,7 +80,7 @@ Status send_encoded(Link& link, uint64_t lease, const CommitPart& part, bool may
     sharing::Pages pages{.lease = lease, .database = part.access->name(), .page_size = size};
     for (; next < order.size() && pages.encoded.size() < sharing::kMostPagesBytes / size; next++) {
       Result<sharing::Pages::Encoded> encoded =
-          encode_frame(change.frames[order[next]], has_base ? change.database : nullptr);
+          encode_frame(change.frames[order[next]], has_base ? change.database.get() : nullptr);
       if (!encoded) return encoded.status();
       pages.encoded.push_back(std::move(*encoded));
     }

@@ -56,7 +56,7 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
   // Allocated before anything is proposed: after that, a lack of memory must not look like a refusal.
   const auto pending = std::make_shared<Pending>();
   After after;
-  for (const DatabaseCommit& part : parts) after[part.database] = {};
+  for (const DatabaseCommit& part : parts) after[part.database.get()] = {};
   pending->parts = std::move(parts);
   pending->name = name;
   pending->admit = std::move(admit);
@@ -83,19 +83,20 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
   }
   if (Status status = wait(*pending, deadline); !status) return status;
   for (size_t i = 0; i < pending->parts.size(); i++) {
-    after.find(pending->parts[i].database)->second = pending->marks[i];
+    after.find(pending->parts[i].database.get())->second = pending->marks[i];
   }
   return after;
 }
 
-// Checks that no database file was deleted or replaced. Waits half of the time at most for a deleted one to
+// Checks that no database was dropped, and that no file was deleted or replaced. Waits half of the time at most for a deleted one to
 // be written anew: the rest is for the cluster, where a time-out leaves the outcome unknown.
 Status Committer::check_paths(const std::vector<DatabaseCommit>& parts, Deadline deadline) {
   const Deadline now = Clock::now();
   const Deadline half = now + (deadline - now) / 2;
   for (const DatabaseCommit& part : parts) {
-    if (Status checked = part.database->file_watcher().check(half); !checked)
-      return {Code::kNotCommitted, checked.message()};
+    const Status checked = part.database->is_dropped() ? part.database->availability()
+                                                       : part.database->file_watcher().check(half);
+    if (!checked) return {Code::kNotCommitted, checked.message()};
   }
   return Status::ok();
 }
@@ -171,7 +172,9 @@ Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
 }
 
 bool Committer::has_overdue(const Database& database) {
-  const auto is_of_database = [&database](const DatabaseCommit& part) { return part.database == &database; };
+  const auto is_of_database = [&database](const DatabaseCommit& part) {
+    return part.database.get() == &database;
+  };
   const Deadline now = Clock::now();
   MutexLock lock(mutex_);
   const Deadline latest = now - timer_.limit();

@@ -38,7 +38,7 @@ namespace dqlite::vfs {
 
 // What one connection brings to a COMMIT for one database.
 struct DatabaseCommit {
-  Database* database = nullptr;
+  SharedDatabase database;
   WriteLock::Owner holder = nullptr;  // of the database's write lock
   DatabaseView base;                  // the state that the frames depend on: the tip
   std::vector<PageImage> frames;

@@ -148,8 +148,8 @@ Status Committer::propose_remote(RemoteProposal remote) {
   pending->total_bytes = &size_bytes_;
   size_bytes_ += pending->bytes;
   tip.file.reset();  // nobody reads from it, and no checkpoint should keep old pages for it
-  pending->parts.push_back(
-      {&database, nullptr, std::move(tip), std::move(decoded->frames), change->page_count, true});
+  pending->parts.push_back({database.shared_from_this(), nullptr, std::move(tip), std::move(decoded->frames),
+                            change->page_count, true});
   pending->marks.push_back(decoded->mark);
   pending->name = remote.name;
   pending->admit = std::move(remote.admit);
@@ -191,7 +191,9 @@ Status Committer::propose_on_tips(const Handle& pending, ReplicatedProposal prop
       if (fits_grant && !mark.changes_schema) listed.entry = proposal.payload;
       if (part.database->put_on_tip(base, part.frames, mark, write_term_, std::move(listed))) continue;
       discard(*pending, id);
-      return base_is_lost();
+      return part.database->is_dropped()
+                 ? Status(Code::kNotCommitted, part.database->availability().message())
+                 : base_is_lost();
     }
     Status proposed = propose(pending, std::move(proposal));
     if (!proposed) discard(*pending, id);

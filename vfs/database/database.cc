@@ -61,7 +61,7 @@ void Database::changed() {
 
 void Database::tell_observer() {
   DatabaseObserver* observer = readers_.observer().get();
-  if (observer != nullptr && !observer->changed(wal_, versions_.current(), !is_quarantined_))
+  if (observer != nullptr && !observer->changed(wal_, versions_.current(), !is_quarantined_ && !is_dropped_))
     readers_.retire_observer();
 }
 
@@ -176,6 +176,7 @@ Result<Bytes> Database::find_page(uint32_t page_number, uint64_t hash) {
 
 Status Database::check_page(uint32_t page_number) {
   MutexLock work(file_watcher_.file_mutex());
+  if (is_dropped_) return Status::ok();
   DatabaseFile& file = versions_.file();
   // Whatever is read after a failure may come from the kernel's cache, and not from the disk.
   if (!file.failure()) return {Code::kPoisoned, file.failure().message()};
@@ -186,6 +187,7 @@ Status Database::check_page(uint32_t page_number) {
 
 Status Database::repair(const std::vector<PageImage>& pages) {
   MutexLock work(file_watcher_.file_mutex());
+  if (is_dropped_) return availability();
   if (Status checked = file_watcher_.check_now(); checked.code() == Code::kCorrupt) return checked;
   return versions_.file().repair(pages);
 }
@@ -218,7 +220,7 @@ bool Database::put_on_tip(const CommitMark& base, const std::vector<PageImage>& 
                           const CommitMark& mark, const std::atomic<uint64_t>& term, TipProposal proposal) {
   MutexLock lock(mutex_);
   // Compared under the mutex: whoever ends the term changes it first, and then discards what is here.
-  if (term.load() != mark.term || !is_same_commit(base, wal_.tip())) return false;
+  if (is_dropped_ || term.load() != mark.term || !is_same_commit(base, wal_.tip())) return false;
   proposals_.append(std::move(proposal));
   try {
     append(frames, mark);
@@ -329,6 +331,11 @@ void Database::quarantine(const std::string& reason) {
 }
 
 Status Database::availability() {
+  if (is_dropped_) {
+    return {
+        Code::kNotFound,
+        name_ + " was dropped; close this connection. A new connection to that name opens a new database"};
+  }
   if (!is_quarantined_.load(std::memory_order_acquire)) return Status::ok();
   MutexLock lock(mutex_);
   if (!is_quarantined_) return Status::ok();
@@ -384,7 +391,20 @@ void Database::publish(const std::vector<PageImage>& frames, const CommitMark& m
   readers_.prune();
 }
 
+Status Database::drop() {
+  MutexLock work(file_watcher_.file_mutex());
+  file_watcher_.stop();
+  {
+    MutexLock lock(mutex_);
+    is_dropped_ = true;
+    discard_all_but(0);
+    changed();
+  }
+  return versions_.file().remove();
+}
+
 Status Database::prepare_replacing() {
+  if (is_dropped_) return availability();
   const Status checked = file_watcher_.check_now();
   if (checked.code() == Code::kRefused) return {Code::kBusy, checked.message()};
   const bool is_damaged = file_watcher_.is_overwritten() || versions_.file().is_lost();
@@ -453,6 +473,7 @@ void Database::replaced_by(const CheckpointRecord& record) {
 
 Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
+  if (is_dropped_) return DatabaseCheckpoint{{}, durable_index};
   if (Status served = availability(); !served) return Status(Code::kBusy, served.message());
   if (Status checked = file_watcher_.check_now(); !checked) {
     return Status(checked.code() == Code::kCorrupt ? Code::kCorrupt : Code::kBusy, checked.message());

@@ -8,6 +8,8 @@
 // Threads: connections read and propose on the application's threads, the applier thread publishes commits,
 // and the checkpoint thread moves frames to the file.
 //
+// Lifetime: a dropped database is destroyed with its last user, so whatever outlives a call keeps a SharedDatabase.
+//
 // Locks: `mutex_` is held for short steps, and never over a disk call. FileWatcher::file_mutex is taken before it.
 #pragma once
 
@@ -59,7 +61,7 @@ struct WalSize {
   uint64_t all_bytes = 0;      // in memory and in spill files, also what only a long reader needs
 };
 
-class Database {
+class Database : public std::enable_shared_from_this<Database> {
  public:
   Database(std::string name, std::unique_ptr<DatabaseFile> file, const TransactionLimits& limits,
            const LockTimings& timings, Checks& checks);
@@ -86,7 +88,7 @@ class Database {
       wait_watcher_();
     }
     waiting_for_decisions_++;
-    while (!holds(wal_) && decided_.wait_until(mutex_, deadline)) {
+    while (!holds(wal_) && !is_dropped_ && decided_.wait_until(mutex_, deadline)) {
     }
     waiting_for_decisions_--;
     return holds(wal_);
@@ -134,8 +136,8 @@ class Database {
   };
   Changes changes_since(const DatabaseView& shown, const PageSet& known);
   // Puts the state that `frames` make of `base` on the tip. The caller proposes it next, and releases the write
-  // lock only after that. False, and nothing has changed: `base` is not the tip, or `term` is not `mark.term` any
-  // more [A1].
+  // lock only after that. False, and nothing has changed: `base` is not the tip, `term` is not `mark.term` any
+  // more [A1], or the database is dropped.
   bool put_on_tip(const CommitMark& base, const std::vector<PageImage>& frames, const CommitMark& mark,
                   const std::atomic<uint64_t>& term, TipProposal proposal);
   // The newest commit, the tip, and the proposals between them.
@@ -174,7 +176,7 @@ class Database {
   // reason only.
   void quarantine(const std::string& reason);
   [[nodiscard]] bool is_quarantined() const { return is_quarantined_; }
-  // Ok, or why the copy is quarantined.
+  // Ok, or why the database cannot be used: it is quarantined (kCorrupt) or dropped (kNotFound).
   [[nodiscard]] Status availability();
   // The newest log entry that was skipped because the copy was quarantined; 0: none.
   [[nodiscard]] uint64_t skipped_entry();
@@ -195,6 +197,10 @@ class Database {
   Status replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
                        Deadline deadline);
   void skip_entry(uint64_t index);
+  // Refuses all further transactions, and removes the files. Open snapshots can be read to their end. May be repeated
+  // after a failure.
+  Status drop();
+  [[nodiscard]] bool is_dropped() const { return is_dropped_; }  // any thread
   // Makes the file, as it was found, the first state of a new cluster [B8].
   Status adopt(uint64_t id, uint64_t term);
 
@@ -245,6 +251,7 @@ class Database {
   CheckpointPlanner planner_ DQLITE_GUARDED_BY(mutex_);
   uint64_t epoch_ DQLITE_GUARDED_BY(mutex_) = 1;
   std::atomic<bool> is_quarantined_{false};  // read without the mutex for speed, changed under it
+  std::atomic<bool> is_dropped_{false};      // likewise, and also under FileWatcher::file_mutex
   std::string quarantine_reason_ DQLITE_GUARDED_BY(mutex_);
   uint64_t skipped_entry_ DQLITE_GUARDED_BY(mutex_) = 0;
   std::function<void()> wait_watcher_ = [] {};
@@ -252,5 +259,7 @@ class Database {
   Condition decided_;  // the newest commit changed, or proposals were discarded
   uint32_t waiting_for_decisions_ DQLITE_GUARDED_BY(mutex_) = 0;
 };
+
+using SharedDatabase = std::shared_ptr<Database>;
 
 }  // namespace dqlite::vfs

@@ -9,11 +9,11 @@ Status FileWatcher::check(Deadline deadline) {
   const Deadline now = Clock::now();
   Deadline next = next_check_.load(std::memory_order_relaxed);
   const bool is_due = now >= next && next_check_.compare_exchange_strong(next, now + kCheckInterval);
-  if (is_due && has_record() && (has_error_ || !versions_.file().has_path())) {
+  if (is_due && is_watched() && (has_error_ || !versions_.file().has_path())) {
     if (file_mutex_.try_lock()) {
       const MutexLock work(file_mutex_, std::adopt_lock);
       const Status found = versions_.file().check_path();
-      if (found) return check_now();  // quick, because the file is at its path
+      if (found || is_stopped_) return check_now();  // quick, because the file is at its path
       MutexLock lock(mutex_);
       set_error(found, found.code() != Code::kRefused);
     } else {
@@ -22,7 +22,7 @@ Status FileWatcher::check(Deadline deadline) {
       if (found.code() != Code::kNotFound)
         found = {Code::kBusy, versions_.current()->record().name + " is being written; try again"};
       MutexLock lock(mutex_);
-      if (!has_error_) set_error(found, true);
+      if (!has_error_ && !is_stopped_) set_error(found, true);
     }
     on_missing_();
   }
@@ -34,7 +34,7 @@ Status FileWatcher::check(Deadline deadline) {
 }
 
 Status FileWatcher::check_now() {
-  if (!has_record()) return Status::ok();
+  if (!is_watched()) return Status::ok();
   const Result<bool> restored = versions_.file().ensure_path();
   if (restored && *restored) {
     base::queue_log(versions_.file().path() +
@@ -59,6 +59,12 @@ Status FileWatcher::restore_at_exit() {
   }
   const MutexLock work(file_mutex_, std::adopt_lock);
   return check_now();
+}
+
+void FileWatcher::stop() {
+  is_stopped_ = true;
+  MutexLock lock(mutex_);
+  set_error(Status::ok(), false);
 }
 
 bool FileWatcher::is_overwritten() {

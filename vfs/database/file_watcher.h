@@ -31,17 +31,22 @@ class FileWatcher {
   // Restores the file when the process exits, because what is only in a deleted file would be lost. Waits for a
   // running checkpoint, which checks the path too, only if the file is known to be missing.
   Status restore_at_exit();
+  // Ends all checks, because the database is dropped.
+  void stop() DQLITE_REQUIRES(file_mutex_);
   // True if the last check found that another program wrote over the file.
   [[nodiscard]] bool is_overwritten();
 
  private:
-  [[nodiscard]] bool has_record() const { return versions_.current()->record().database != 0; }
+  [[nodiscard]] bool is_watched() const {
+    return !is_stopped_ && versions_.current()->record().database != 0;
+  }
   void set_error(Status error, bool is_restoring) DQLITE_REQUIRES(mutex_);
 
   FileVersions& versions_;
   const std::function<void()> on_restored_;
   std::function<void()> on_missing_ = [] {};
   std::atomic<Deadline> next_check_{};
+  std::atomic<bool> is_stopped_{false};
   std::atomic<bool> has_error_{false};  // read without the mutex for speed, changed under it
   Mutex file_mutex_;                    // guards no field; serializes all changes of the file
   Mutex mutex_;

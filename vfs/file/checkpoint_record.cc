@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <charconv>
 #include <cstring>
+#include <initializer_list>
+#include <string_view>
 
 #include "codec/checksum.h"
 #include "codec/page.h"
@@ -31,16 +33,31 @@ Status damaged(const std::string& what) {
   return {Code::kCorrupt, what};
 }
 
-// Parses the name of a record: "db-7.a" and "db-7.b" give 7.
-std::optional<uint64_t> database_of(const std::string& name) {
-  constexpr size_t kPrefix = 3;
-  if (name.size() < kPrefix + 3 || name.compare(0, kPrefix, "db-") != 0) return std::nullopt;
-  if (!name.ends_with(".a") && !name.ends_with(".b")) return std::nullopt;
+// Parses the name of a file of a database: "db-7.a" with the suffix ".a" gives 7.
+std::optional<uint64_t> database_of(std::string_view name, std::string_view suffix) {
+  constexpr std::string_view kPrefix = "db-";
+  if (!name.starts_with(kPrefix) || !name.ends_with(suffix)) return std::nullopt;
   uint64_t id = 0;
-  const char* end = name.data() + name.size() - 2;
-  auto [stop, error] = std::from_chars(name.data() + kPrefix, end, id);
+  const char* end = name.data() + name.size() - suffix.size();
+  auto [stop, error] = std::from_chars(name.data() + kPrefix.size(), end, id);
   if (error != std::errc() || stop != end) return std::nullopt;
   return id;
+}
+
+// Returns the databases that have a file with one of these suffixes, ascending.
+Result<std::vector<uint64_t>> databases_with(Files& files, const std::string& node_directory,
+                                             std::initializer_list<std::string_view> suffixes) {
+  auto names = files.list(node_directory);
+  if (!names) return names.status();
+  std::vector<uint64_t> ids;
+  for (const std::string& name : *names) {
+    for (const std::string_view suffix : suffixes) {
+      if (auto id = database_of(name, suffix)) ids.push_back(*id);
+    }
+  }
+  std::sort(ids.begin(), ids.end());
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+  return ids;
 }
 
 }  // namespace
@@ -146,15 +163,11 @@ RecordStore::RecordStore(Files& files, std::string node_directory, uint64_t data
       stem_(node_directory_ + "/db-" + std::to_string(database)) {}
 
 Result<std::vector<uint64_t>> RecordStore::list(Files& files, const std::string& node_directory) {
-  auto names = files.list(node_directory);
-  if (!names) return names.status();
-  std::vector<uint64_t> ids;
-  for (const std::string& name : *names) {
-    if (auto id = database_of(name)) ids.push_back(*id);
-  }
-  std::sort(ids.begin(), ids.end());
-  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
-  return ids;
+  return databases_with(files, node_directory, {".a", ".b"});
+}
+
+Result<std::vector<uint64_t>> RecordStore::list_dropped(Files& files, const std::string& node_directory) {
+  return databases_with(files, node_directory, {".dropped"});
 }
 
 Result<FoundRecords> RecordStore::load() {
@@ -233,6 +246,15 @@ Status RecordStore::mark_repair(RecordSlot slot, const CheckpointRecord& record)
 
 Status RecordStore::remove(RecordSlot slot) {
   return files_.remove(path(slot));
+}
+
+Status RecordStore::remove_all() {
+  for (const std::string& each : {path(RecordSlot::kA), path(RecordSlot::kB), stem_ + ".new", sums_path(),
+                                  copy_path(), copy_path() + ".new"}) {
+    if (Status status = files_.remove(each); !status) return status;
+  }
+  if (Status status = files_.sync_directory(node_directory_); !status) return status;
+  return files_.remove(dropped_path());
 }
 
 }  // namespace dqlite::vfs

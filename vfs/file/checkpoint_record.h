@@ -72,6 +72,8 @@ class RecordStore {
   RecordStore(Files& files, std::string node_directory, uint64_t database);
 
   static Result<std::vector<uint64_t>> list(Files& files, const std::string& node_directory);
+  // Returns the databases that have a file at `dropped_path`.
+  static Result<std::vector<uint64_t>> list_dropped(Files& files, const std::string& node_directory);
 
   Result<FoundRecords> load();
   // Writes a record under a temporary name, syncs and renames it, and syncs the directory. Durable on return.
@@ -83,6 +85,10 @@ class RecordStore {
   // Removes a record without a sync. If the record comes back after a crash, the stamp in the file's header
   // tells which one is true.
   Status remove(RecordSlot slot);
+  // Removes all that a dropped database has in the node's directory, and `dropped_path` last.
+  Status remove_all();
+  // Path of the file that marks the database as dropped (database_file_remove.cc).
+  [[nodiscard]] std::string dropped_path() const { return stem_ + ".dropped"; }
   // Path of the page sums (page_sums.h).
   [[nodiscard]] std::string sums_path() const { return stem_ + ".sums"; }
   // Path of the copy that waits for the database's own name (database_file_path.cc).

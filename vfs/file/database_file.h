@@ -171,6 +171,11 @@ class DatabaseFile {
   // kRefused: another file has the name, and is left alone, or the directory is gone. kCorrupt: another
   // program wrote into the file. The message says what to do.
   Result<bool> ensure_path();
+  // Removes the file and its records, durably. Only reads may follow, which find the pages as they were. May be
+  // repeated after a failure. A file without a record is removed only if it is empty.
+  Status remove();
+  // Completes the removals that a crash interrupted. Called when a node starts, before `list`.
+  static Status finish_removals(Files& files, const std::string& node_directory);
   // Unlocks the file for the next host. Only reads may follow: a page that it has changed is kBusy [G30].
   void release();
 

@@ -108,6 +108,10 @@ struct DatabaseFile::State {
   Status reopen_if_deleted();
   Status check_adopted(const CheckpointRecord& first);
 
+  // Removing a dropped database (database_file_remove.cc).
+  Status remove_unwritten();
+  Status mark_dropped(bool has_name);
+
   // Reads (database_file.cc).
   void begin_copy(std::vector<uint32_t> page_numbers);
   void end_copy(uint32_t page_size, uint32_t page_count, PageSums new_sums);

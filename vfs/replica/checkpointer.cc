@@ -144,7 +144,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
   report.index = durable;
   Status failure;
   const uint64_t corrupt_pages = databases_.repairer().pages_found();
-  for (Database* database : databases_.databases()) {
+  for (const SharedDatabase& database : databases_.databases()) {
     Result<DatabaseCheckpoint> done = database->checkpoint(durable, Clock::now() + kLockWait);
     if (!done) {
       if (failure.is_ok()) failure = done.status();
@@ -182,7 +182,7 @@ void Checkpointer::work() {
   while (!stopping_) {
     if (std::exchange(is_file_lost_, false)) {
       const MutexUnlock unlock(mutex_);
-      for (Database* database : databases_.databases()) database->file_watcher().restore();
+      for (const SharedDatabase& database : databases_.databases()) database->file_watcher().restore();
       continue;
     }
     const Time now = Clock::now();

@@ -46,6 +46,9 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
       if_changed == IfChanged::kRefuse ? DatabaseFile::open : DatabaseFile::open_or_move_aside;
   std::unique_ptr<DatabaseSet> set(new DatabaseSet(files, std::move(paths), timings));
   if (Status status = SpillFile::sweep(files, set->paths_.node_directory); !status) return status;
+  if (Status status = DatabaseFile::finish_removals(files, set->paths_.node_directory); !status)
+    return status;
+  if (Status status = set->catalog_.load(); !status) return status;
   Result<std::vector<uint64_t>> ids = DatabaseFile::list(files, set->paths_.node_directory);
   if (!ids) return ids.status();
   for (uint64_t id : *ids) {
@@ -58,12 +61,11 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
                                         " refer to the same database, " + name);
     }
     const DatabaseFile& opened = **file;
-    auto database = std::make_unique<Database>(name, std::move(*file), set->limits_, timings, set->checks_);
+    auto database = std::make_shared<Database>(name, std::move(*file), set->limits_, timings, set->checks_);
     if (opened.is_lost()) database->quarantine(loss_of(opened).message());
     if (opened.is_lost() && opened.aside_path().empty()) set->permissions_.restore(name);
     set->permissions_.remember(name);
-    MutexLock lock(set->mutex_);
-    set->databases_[name] = std::move(database);
+    set->catalog_.add(database);
   }
   if (!ids->empty()) set->permissions_.refresh();
   if (Status status = finish_installation(*set); !status) return status;
@@ -74,13 +76,13 @@ void DatabaseSet::attach(Replicator& replicator) {
   replicator_ = &replicator;
   checks_.on_failure([&replicator](const Status& reason) { replicator.fail(reason); });
   committer_ = std::make_unique<Committer>(replicator, write_term_, limits_, timings_);
-  for (Database* database : databases()) watch(*database);
+  for (const SharedDatabase& database : databases()) watch(*database);
   checkpointer_ = std::make_unique<Checkpointer>(*this, replicator);
 }
 
 void DatabaseSet::begin_reading() {
   verifier_.begin_answering();
-  for (Database* database : databases()) {
+  for (const SharedDatabase& database : databases()) {
     const DatabaseFile& file = database->versions().file();
     if (file.is_lost()) repairer_.resync(*database, loss_of(file));
   }
@@ -89,7 +91,7 @@ void DatabaseSet::begin_reading() {
 void DatabaseSet::release_files() {
   stop_reading();
   checkpointer_->stop();
-  for (Database* database : databases()) database->versions().file().release();
+  for (const SharedDatabase& database : databases()) database->versions().file().release();
 }
 
 bool DatabaseSet::wait_timed_out(std::chrono::milliseconds timeout) {
@@ -146,38 +148,15 @@ void DatabaseSet::watch(Database& database) {
   database.file_watcher().on_missing([this] { checkpointer_->file_lost(); });
 }
 
-Database* DatabaseSet::find_name(const std::string& name) {
-  MutexLock lock(mutex_);
-  auto found = databases_.find(name);
-  return found == databases_.end() ? nullptr : found->second.get();
-}
-
-Database* DatabaseSet::find_id(uint64_t id) {
-  for (Database* database : databases()) {
-    if (database->id() == id) return database;
-  }
-  return nullptr;
-}
-
-std::vector<Database*> DatabaseSet::databases() {
-  MutexLock lock(mutex_);
-  std::vector<Database*> all;
-  for (auto& [name, database] : databases_) all.push_back(database.get());
-  return all;
-}
-
-bool DatabaseSet::knows(const std::string& name) {
-  return find_name(name) != nullptr;
-}
-
-Result<Database*> DatabaseSet::open_database(const std::string& name, bool create) {
-  if (Database* known = find_name(name); known != nullptr && known->versions().file().has_file())
+Result<SharedDatabase> DatabaseSet::open_database(const std::string& name, bool create) {
+  if (SharedDatabase known = find_name(name);
+      known != nullptr && !known->is_dropped() && known->versions().file().has_file())
     return known;
   // Opened one at a time: two objects of one file would share its locks, and the first to be destroyed would
   // drop them.
   MutexLock opening(opening_);
   const bool is_new = base::inode_at(paths_.directory + "/" + name) == 0;
-  if (Database* known = find_name(name)) {
+  if (SharedDatabase known = find_name(name)) {
     DatabaseFile& file = known->versions().file();
     Status opened = file.has_file() ? Status::ok() : file.open_late(create);
     if (opened) permissions_.follow(name, is_new);
@@ -198,21 +177,38 @@ void DatabaseSet::allow_without_file(const std::string& name) {
   add(name, DatabaseFile::without_file(files_, paths_.directory, paths_.node_directory, name));
 }
 
-Database* DatabaseSet::add(const std::string& name, std::unique_ptr<DatabaseFile> file) {
-  auto database = std::make_unique<Database>(name, std::move(file), limits_, timings_, checks_);
+SharedDatabase DatabaseSet::add(const std::string& name, std::unique_ptr<DatabaseFile> file) {
+  auto database = std::make_shared<Database>(name, std::move(file), limits_, timings_, checks_);
   watch(*database);
-  MutexLock lock(mutex_);
-  return databases_.try_emplace(name, std::move(database)).first->second.get();
+  catalog_.add(database);
+  return database;
 }
 
 Status DatabaseSet::adopt(const std::string& name) {
-  Database* database = find_name(name);
+  const SharedDatabase database = find_name(name);
   if (database == nullptr) return {Code::kNotFound, "no database " + name + " in " + paths_.directory};
-  return database->adopt(1, 1);
+  Status adopted = database->adopt(1, 1);
+  catalog_.add(database);
+  return adopted;
+}
+
+Status DatabaseSet::drop_unwritten(Database& database) {
+  MutexLock applying(applying_);
+  if (database.id() != 0) return {Code::kBusy, database.name() + " has just been created; try again"};
+  return database.is_dropped() ? Status::ok() : remove(database);
+}
+
+Status DatabaseSet::remove(Database& database) {
+  MutexLock opening(opening_);
+  if (Status status = database.drop(); !status)
+    return status.in("cannot remove the files of " + database.name());
+  catalog_.remove(database);
+  return Status::ok();
 }
 
 bool DatabaseSet::has_data() {
-  for (Database* database : databases()) {
+  if (catalog_.last_drop().index != 0) return true;
+  for (const SharedDatabase& database : databases()) {
     if (database->id() != 0 || !database->versions().file().found().empty) return true;
   }
   return false;
@@ -228,7 +224,7 @@ void DatabaseSet::enter_term(uint64_t term) {
 
 void DatabaseSet::follow(uint64_t term) {
   follow_term_.store(0);  // first: see Database::put_on_tip
-  for (Database* database : databases()) database->discard_all();
+  for (const SharedDatabase& database : databases()) database->discard_all();
   follow_term_.store(term);
 }
 
@@ -257,6 +253,8 @@ Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
     status = apply_create(index, term, *create);
   } else if (const auto* transaction = std::get_if<codec::Transaction>(&*command)) {
     status = apply_transaction(index, term, *transaction);
+  } else if (const auto* drop = std::get_if<codec::DropDatabase>(&*command)) {
+    status = apply_drop({index, term}, *drop);
   } else if (std::holds_alternative<codec::Checkpoint>(*command)) {
     checkpointer_->request(index);
   } else if (const auto* fragment = std::get_if<codec::TransactionFragment>(&*command)) {
@@ -271,10 +269,10 @@ Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
 }
 
 Status DatabaseSet::apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command) {
-  if (find_id(index) != nullptr) return Status::ok();  // in its record already
+  if (find_id(index) != nullptr || catalog_.was_dropped(index)) return Status::ok();  // applied before
   // A second CREATE was proposed by somebody who had no answer to the first one in time, or by another
   // leader. The first one counts.
-  Database* known = find_name(command.name);
+  SharedDatabase known = find_name(command.name);
   if (known != nullptr && known->id() != 0 && known->id() < index) return Status::ok();
   Status status;
   for (int i = 0; i < kCreateAttempts; i++) {
@@ -285,7 +283,7 @@ Status DatabaseSet::apply_create(uint64_t index, uint64_t term, const codec::Cre
 }
 
 Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Point content) {
-  Result<Database*> database = open_database(command.name, true);
+  Result<SharedDatabase> database = open_database(command.name, true);
   if (!database) return database.status();
   if ((*database)->id() != 0) {
     return {Code::kCorrupt, "Raft log entry " + std::to_string(id) + " creates " + command.name +
@@ -299,17 +297,31 @@ Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Po
   const bool is_own_proposal = content.term != 0 && content.term == write_term();
   if (!is_own_proposal) copy_modes_.restrict_copy(command.name, replicator_);
   permissions_.follow(command.name, false);
-  return (*database)->create(id, command.page_size, content.index, content.term);
+  Status created = (*database)->create(id, command.page_size, content.index, content.term);
+  catalog_.add(*database);
+  return created;
+}
+
+// Stores the drop first, because a replay skips the entries of a missing database only up to there.
+Status DatabaseSet::apply_drop(Point entry, const codec::DropDatabase& command) {
+  stage_.end_sets_of(command.database);
+  const SharedDatabase database = find_id(command.database);
+  if (database == nullptr) return Status::ok();
+  return stage_.wait_for_space([&] {
+    const Status stored = catalog_.store_last_drop(entry);
+    return stored ? remove(*database) : stored;
+  });
 }
 
 Status DatabaseSet::apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command) {
   struct Decoded {
-    Database* database;
+    SharedDatabase database;
     DecodedChange change;
   };
   std::vector<Decoded> decoded;
   for (const codec::DatabaseChange& change : command.changes) {
-    Database* database = find_id(change.database);
+    const SharedDatabase database = find_id(change.database);
+    if (database == nullptr && index < catalog_.last_drop().index) continue;  // it was dropped later
     if (database == nullptr) {
       return {Code::kCorrupt, "Raft log entry " + std::to_string(index) + " changes database " +
                                   std::to_string(change.database) + ", which this node does not have"};
@@ -349,6 +361,7 @@ Result<DecodedChange> DatabaseSet::decode(Database& database, const codec::Trans
 }
 
 void DatabaseSet::quarantine(Database& database, const Status& reason) {
+  if (database.is_dropped()) return;
   database.quarantine(reason.message());
   if (write_term() == 0) database.discard_all();
   repairer_.resync(database, reason);
@@ -356,13 +369,14 @@ void DatabaseSet::quarantine(Database& database, const Status& reason) {
 
 Status DatabaseSet::apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
                                    bool is_own) {
-  Database* database = find_id(command.change.database);
-  if (database == nullptr) {
+  const SharedDatabase database = find_id(command.change.database);
+  if (database == nullptr && !catalog_.was_dropped(command.change.database)) {
     return {Code::kCorrupt, "Raft log entry " + std::to_string(index) + " contains pages of database " +
                                 std::to_string(command.change.database) + ", which this node does not have"};
   }
-  const bool is_needed = !is_own && index > database->committed().mark.index && database->availability();
-  Status added = stage_.add(command, index, term, applied_point(), is_needed ? database : nullptr);
+  const bool is_needed =
+      database != nullptr && !is_own && index > database->committed().mark.index && database->availability();
+  Status added = stage_.add(command, index, term, applied_point(), is_needed ? database.get() : nullptr);
   if (!is_about_the_copy(added)) return added;
   stage_.end(command.set);
   quarantine(*database, added);
@@ -377,8 +391,7 @@ void DatabaseSet::end_sets(const codec::Transaction& command) {
 
 PendingFrames DatabaseSet::pending_frames() {
   PendingFrames sum;
-  MutexLock lock(mutex_);
-  for (auto& [name, database] : databases_) {
+  for (const SharedDatabase& database : databases()) {
     const WalSize size = database->wal_size();
     sum.frames += size.frames;
     sum.bytes += size.pending_bytes;
@@ -389,7 +402,7 @@ PendingFrames DatabaseSet::pending_frames() {
 uint64_t DatabaseSet::checkpoint_space() {
   constexpr uint64_t kRecords = 1 << 20;  // records and page sums
   uint64_t bytes = kRecords + 2 * (stage_.size_bytes() + committer_->size_bytes());
-  for (Database* database : databases()) bytes += database->checkpoint_space();
+  for (const SharedDatabase& database : databases()) bytes += database->checkpoint_space();
   return bytes;
 }
 
@@ -417,7 +430,7 @@ void DatabaseSet::leadership_gained(uint64_t term) {
 void DatabaseSet::leadership_lost() {
   write_term_.store(0);  // first: see Database::put_on_tip
   follow_term_.store(0);
-  for (Database* database : databases()) {
+  for (const SharedDatabase& database : databases()) {
     database->discard_all();
     database->write_lock().end_term();
   }
@@ -445,7 +458,7 @@ DatabaseSet::Point DatabaseSet::settled_point() {
 DatabaseSet::Point DatabaseSet::durable_point() {
   Point applied = settled_point();
   Point point = applied;
-  for (Database* database : databases()) {
+  for (const SharedDatabase& database : databases()) {
     if (database->id() == 0) continue;
     uint64_t term = applied.term;
     uint64_t index = database->durable_point(applied.index, &term);
@@ -455,8 +468,8 @@ DatabaseSet::Point DatabaseSet::durable_point() {
 }
 
 DatabaseSet::Point DatabaseSet::newest_checkpoint() {
-  Point newest;
-  for (Database* database : databases()) {
+  Point newest = catalog_.last_drop();
+  for (const SharedDatabase& database : databases()) {
     if (database->id() == 0) continue;
     const DatabaseView view = database->committed();
     const CheckpointRecord& record = view.file->record();
@@ -465,8 +478,8 @@ DatabaseSet::Point DatabaseSet::newest_checkpoint() {
   return newest;
 }
 
-Result<Database*> DatabaseSet::find_or_create(const CheckpointRecord& record) {
-  if (Database* known = find_id(record.database)) return known;
+Result<SharedDatabase> DatabaseSet::find_or_create(const CheckpointRecord& record) {
+  if (SharedDatabase known = find_id(record.database)) return known;
   // The database is unknown here. Its record gets an index below its CREATE, so that the copy counts as
   // newer, also that of an adopted file, which is as old as its CREATE.
   Status created = create(record.database, {record.name, record.page_size}, {record.database - 1, 0});
@@ -476,7 +489,8 @@ Result<Database*> DatabaseSet::find_or_create(const CheckpointRecord& record) {
 
 Result<bool> DatabaseSet::install(const CheckpointRecord& record, const DatabaseFile::PageSource& source) {
   MutexLock applying(applying_);
-  Result<Database*> database = find_or_create(record);
+  if (catalog_.was_dropped(record.database)) return false;
+  Result<SharedDatabase> database = find_or_create(record);
   if (!database) return database.status();
   // Compares with the file, and not with what is published: the log that could rebuild the rest goes with the
   // old state.
@@ -491,7 +505,7 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, const Database
 Status DatabaseSet::install_file(const CheckpointRecord& record, const std::string& path,
                                  std::vector<uint64_t> hashes) {
   MutexLock applying(applying_);
-  Result<Database*> database = find_or_create(record);
+  Result<SharedDatabase> database = find_or_create(record);
   if (!database) return database.status();
   return (*database)->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout);
 }
@@ -525,7 +539,7 @@ Status DatabaseSet::checkpoint_locally(Deadline deadline) {
   checkpointer_->wait_for_guests({});
   // Checks the names of the files first: there may be nothing to checkpoint, which would check them as well.
   Status path_error;
-  for (Database* database : databases()) {
+  for (const SharedDatabase& database : databases()) {
     Status checked = database->file_watcher().restore_at_exit();
     if (path_error) path_error = std::move(checked);
   }
@@ -544,7 +558,7 @@ uint64_t DatabaseSet::checkpoint_bound() {
 
 std::vector<DatabaseStatus> DatabaseSet::status() {
   std::vector<DatabaseStatus> all;
-  for (Database* database : databases()) {
+  for (const SharedDatabase& database : databases()) {
     if (!database->versions().file().has_file()) continue;
     DatabaseView view = database->committed();
     const WalSize wal = database->wal_size();

@@ -9,7 +9,6 @@
 
 #include <atomic>
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -25,6 +24,7 @@
 #include "vfs/database/transaction_limits.h"
 #include "vfs/lock/app_threads.h"
 #include "vfs/lock/failover_grace.h"
+#include "vfs/replica/catalog.h"
 #include "vfs/replica/checkpointer.h"
 #include "vfs/replica/copy_modes.h"
 #include "vfs/replica/node_permissions.h"
@@ -76,6 +76,7 @@ class DatabaseSet {
   // Connects the consensus. It starts after the set, since it replays into it; connections come after both.
   void attach(Replicator& replicator);
   [[nodiscard]] Replicator& replicator() { return *replicator_; }
+  [[nodiscard]] Catalog& catalog() { return catalog_; }
   [[nodiscard]] Committer& committer() { return *committer_; }
   [[nodiscard]] Outcomes& outcomes() { return outcomes_; }
   [[nodiscard]] FailoverGrace& failover_grace() { return failover_grace_; }
@@ -95,16 +96,18 @@ class DatabaseSet {
   // Returns the database of that name. An unknown one is opened as a file without a record: kNotFound if the
   // file is missing and not to be created, kRefused if it is no file that a node could replicate. If it has
   // content and a cluster exists already, NodeProvider::database_opened refuses it [B8].
-  Result<Database*> open_database(const std::string& name, bool create);
+  Result<SharedDatabase> open_database(const std::string& name, bool create);
   // Lets `open_database` find an empty database of that name without creating its file, if there is none. The
   // file is created by the first write, or by an open with `create`.
   void allow_without_file(const std::string& name);
-  [[nodiscard]] bool knows(const std::string& name);
+  [[nodiscard]] bool knows(const std::string& name) { return find_name(name) != nullptr; }
+  // Drops a database that the cluster has not created, on this node alone. kBusy: it has been created meanwhile.
+  Status drop_unwritten(Database& database);
   // Makes the file of `name`, which has content and no record, the first state of a new cluster. It becomes
   // entry (1, 1), which is in no log, so that every new member gets a snapshot [B8]. To be followed by
   // Replicator::bootstrap(adopted).
   Status adopt(const std::string& name);
-  // True if any file here has content or a record: such a node cannot join another cluster.
+  // True if any file here has content or a record, or a database was dropped: such a node cannot join another cluster.
   [[nodiscard]] bool has_data();
   // The term in which this node may write, or 0.
   [[nodiscard]] uint64_t write_term() const { return write_term_.load(std::memory_order_acquire); }
@@ -155,7 +158,7 @@ class DatabaseSet {
   // The newest entry whose effects on every database are in the files.
   using Point = LogPoint;
   Point durable_point();
-  // The newest checkpoint of any database: that one would skip an entry at or below it [A5].
+  // The newest checkpoint of any database, or the newest drop: an entry at or below it could be skipped [A5].
   Point newest_checkpoint();
   [[nodiscard]] Point applied_point();
   // The applied point, but never within a transaction whose fragments are still arriving: whoever has the
@@ -168,8 +171,10 @@ class DatabaseSet {
   [[nodiscard]] uint64_t applied_transactions() const {
     return committer_->committed_count() + others_transactions_;
   }
-  [[nodiscard]] std::vector<Database*> databases();
-  [[nodiscard]] Database* find_id(uint64_t id);  // null if there is none
+  [[nodiscard]] std::vector<SharedDatabase> databases() { return catalog_.list().databases; }
+  // These two return null if there is no such database.
+  [[nodiscard]] SharedDatabase find_id(uint64_t id) { return catalog_.find_id(id); }
+  [[nodiscard]] SharedDatabase find_name(const std::string& name) { return catalog_.find_name(name); }
   [[nodiscard]] PendingFrames pending_frames();
 
   // Moves one database to the state of a copy that arrived (vfs/replica/snapshot.h). Called on the applier
@@ -177,6 +182,8 @@ class DatabaseSet {
   Result<bool> install(const CheckpointRecord& record, const DatabaseFile::PageSource& source);
   // Gives the file at `path` to a database that has no page here: see DatabaseFile::take.
   Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);
+  // Removes a database that the cluster has dropped. Called on the applier thread, with `applying` held.
+  Status remove(Database& database);
   // Called when all databases have moved. The log continues after `last`, which is before the first fragment of
   // any open set.
   void installed(Point last);
@@ -191,6 +198,7 @@ class DatabaseSet {
 
   Status apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command);
   Status create(uint64_t id, const codec::CreateDatabase& command, Point content);
+  Status apply_drop(Point entry, const codec::DropDatabase& command);
   Status apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command);
   Status apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
                         bool is_own);
@@ -200,12 +208,11 @@ class DatabaseSet {
   // Discards the proposals of a follower, and admits only those of `term` from now on.
   void follow(uint64_t term);
   void end_sets(const codec::Transaction& command);
-  Result<Database*> find_or_create(const CheckpointRecord& record);
+  Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
   // True if nobody leads, or if this node does and may not write yet.
   [[nodiscard]] bool may_lead_soon();
   void watch(Database& database);
-  Database* add(const std::string& name, std::unique_ptr<DatabaseFile> file);
-  Database* find_name(const std::string& name);
+  SharedDatabase add(const std::string& name, std::unique_ptr<DatabaseFile> file);
 
   Files& files_;
   const NodePaths paths_;
@@ -215,6 +222,7 @@ class DatabaseSet {
   CopyModes copy_modes_{paths_.directory};
   TransactionLimits limits_;
   TransactionStage stage_;
+  Catalog catalog_{files_, paths_.node_directory};
   std::atomic<uint64_t> others_transactions_{0};
   Outcomes outcomes_;
   FailoverGrace failover_grace_{timings_};
@@ -231,9 +239,8 @@ class DatabaseSet {
   std::atomic<Deadline> leaderless_{Deadline::min()};
   std::atomic<Deadline> first_wait_{Deadline::min()};  // when wait_timed_out() first had to wait; min: never
   Mutex applying_;  // serializes entries and snapshots; taken before the others here
-  Mutex opening_;   // held while a file is opened that is not in databases_ yet; before mutex_
+  Mutex opening_;   // held while a database enters or leaves the catalog
   Mutex mutex_;
-  std::map<std::string, std::unique_ptr<Database>> databases_ DQLITE_GUARDED_BY(mutex_);
   Point applied_ DQLITE_GUARDED_BY(mutex_);
   // Last members: their threads use the others, and the verifier's uses the repairer.
   Repairer repairer_{*this};

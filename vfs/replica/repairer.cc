@@ -26,7 +26,7 @@ void Repairer::begin(Database& database, uint32_t page_number, const Status& fau
   try {
     {
       MutexLock lock(mutex_);
-      if (stopping_ || !pages_.emplace(&database, page_number).second) return;
+      if (stopping_ || !pages_.emplace(database.shared_from_this(), page_number).second) return;
       pages_found_++;
       start_thread();
       if (pages_.size() > 1) return;
@@ -63,7 +63,8 @@ void Repairer::resync(Database& database, const Status& reason) {
   {
     MutexLock lock(mutex_);
     if (stopping_) return;
-    const auto [known, is_new] = differences_.try_emplace(&database, Difference{reason, Deadline::max()});
+    const auto [known, is_new] =
+        differences_.try_emplace(database.shared_from_this(), Difference{reason, Deadline::max()});
     known->second.reports++;
     if (!is_new) return;
     start_thread();
@@ -141,7 +142,7 @@ void Repairer::repair_all() {
 }
 
 void Repairer::resync_all() {
-  std::map<Database*, Difference> differences;
+  std::map<SharedDatabase, Difference> differences;
   {
     MutexLock lock(mutex_);
     differences = differences_;
@@ -166,7 +167,7 @@ void Repairer::resync_all() {
 bool Repairer::resync_copy(Database& database, Difference& difference) {
   const std::string& path = database.versions().file().path();
   // A snapshot may have replaced the copy meanwhile.
-  if (database.availability()) return true;
+  if (database.availability() || database.is_dropped()) return true;
   const auto is_running = [this] {
     MutexLock lock(mutex_);
     return !stopping_;
@@ -177,6 +178,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
     databases_.verifier().suspect();  // whatever damaged the file may have continued while pages travelled
     return true;
   }
+  if (database.is_dropped()) return true;
   base::queue_log("cannot fetch " + path + " from another member yet: " + resynced.message());
   const auto now = Clock::now();
   // A leader may fetch a file that was lost before its start, so it need not wait for a successor (Resync).
@@ -215,13 +217,13 @@ void Repairer::resync_overwritten(Database& database, const Status& reason) {
 }
 
 // Returns the last page that was checked.
-Repairer::Page Repairer::repair_batch(Page first) {
+Repairer::Page Repairer::repair_batch(const Page& first) {
   Database& database = *first.first;
   const auto end = Clock::now() + kRepairBatchTime;
   Batch batch;
   Page last = first;
-  for (std::optional<Page> page = first; page && page->first == &database; page = next_after(page)) {
-    if (!fetch_page(database, page->second, batch)) return {&database, UINT32_MAX};
+  for (std::optional<Page> page = first; page && page->first == first.first; page = next_after(page)) {
+    if (!fetch_page(database, page->second, batch)) return {first.first, UINT32_MAX};
     last = *page;
     if (batch.size() == kRepairBatchPages || Clock::now() >= end) break;
   }
@@ -235,7 +237,7 @@ bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch
   DatabaseFile& file = database.versions().file();
   const Status present = database.check_page(page_number);
   if (present) {  // a checkpoint or a new copy has replaced the page
-    forget({&database, page_number});
+    forget({database.shared_from_this(), page_number});
     return true;
   }
   if (present.code() == Code::kPoisoned) {
@@ -260,7 +262,7 @@ bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch
 void Repairer::write_batch(Database& database, const Batch& batch) {
   if (batch.empty() || !database.repair(batch)) return;
   for (const PageImage& page : batch) {
-    forget({&database, page.number});
+    forget({database.shared_from_this(), page.number});
     base::queue_log("page " + std::to_string(page.number) + " of " + database.versions().file().path() +
                     " was repaired with a copy from another member");
   }

@@ -65,7 +65,7 @@ class Repairer {
     Deadline retry_at{};
     uint64_t reports = 0;
   };
-  using Page = std::pair<Database*, uint32_t>;
+  using Page = std::pair<SharedDatabase, uint32_t>;
   // Pages of one database that have arrived, and are written with one sync.
   using Batch = std::vector<PageImage>;
 
@@ -73,7 +73,7 @@ class Repairer {
   bool wait_for_work();
   void repair_all();
   std::optional<Page> next_after(const std::optional<Page>& page);
-  Page repair_batch(Page first);
+  Page repair_batch(const Page& first);
   bool fetch_page(Database& database, uint32_t page_number, Batch& batch);
   void write_batch(Database& database, const Batch& batch);
   void resync_overwritten(Database& database, const Status& reason);
@@ -88,7 +88,7 @@ class Repairer {
   Condition wake_;
   std::set<Page> pages_ DQLITE_GUARDED_BY(mutex_);
   uint64_t pages_found_ DQLITE_GUARDED_BY(mutex_) = 0;
-  std::map<Database*, Difference> differences_ DQLITE_GUARDED_BY(mutex_);
+  std::map<SharedDatabase, Difference> differences_ DQLITE_GUARDED_BY(mutex_);
   bool has_corrupt_copy_ DQLITE_GUARDED_BY(mutex_) = false;  // as the replicator knows, or is about to learn
   bool has_news_ DQLITE_GUARDED_BY(mutex_) = false;
   bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 #include <optional>
+#include <set>
 
 #include "codec/checksum.h"
 #include "vfs/replica/incoming_stream.h"
@@ -16,10 +17,11 @@ const std::string& directory_of(const DatabaseSet& databases) {
   return databases.paths().node_directory;
 }
 
-// True if this node has no page of the database that would have to be protected.
+// True if this node needs the database, and has no page of it that would have to be protected.
 bool is_empty_here(DatabaseSet& databases, const CheckpointRecord& record) {
-  Database* database = databases.find_id(record.database);
-  return database == nullptr || database->committed().file_page_count == 0;
+  const SharedDatabase database = databases.find_id(record.database);
+  if (database == nullptr) return !databases.catalog().was_dropped(record.database);
+  return database->committed().file_page_count == 0;
 }
 
 // Finds the database whose pages come first in the arrived file, if the file can become its own.
@@ -31,11 +33,26 @@ std::optional<size_t> find_reusable(DatabaseSet& databases, const SnapshotHeader
   return std::nullopt;
 }
 
+// Removes the databases that the sender has dropped. Their names may be those of others in the stream.
+Status remove_dropped(DatabaseSet& databases, const SnapshotHeader& header, size_t& moved) {
+  std::set<uint64_t> listed;
+  for (const CheckpointRecord& record : header.databases) listed.insert(record.database);
+  MutexLock applying(databases.applying());
+  for (const SharedDatabase& database : databases.databases()) {
+    const uint64_t id = database->id();
+    if (id == 0 || id >= header.last_drop.index || listed.contains(id)) continue;
+    moved++;
+    if (Status status = databases.remove(*database); !status) return status;
+  }
+  return Status::ok();
+}
+
 // Moves every database to a stream that is complete and durable, and removes the stream. `moved`: how many
 // have moved.
 Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream, size_t& moved) {
   const Result<SnapshotHeader> header = stream->header();
   if (!header) return header.status();
+  if (Status status = remove_dropped(databases, *header, moved); !status) return status;
   const auto copy = [&](size_t i) {
     Result<bool> installed = databases.install(header->databases[i], stream->pages_of(i));
     if (installed && *installed) moved++;
@@ -65,6 +82,7 @@ Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> 
     }
     if (!taken) return taken;
   }
+  if (Status status = databases.catalog().store_last_drop(header->last_drop); !status) return status;
   databases.installed(header->last);
   return IncomingStream::remove_complete(databases.files(), directory_of(databases));
 }
@@ -76,9 +94,12 @@ Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databa
   std::unique_ptr<SnapshotReader> reader(new SnapshotReader);
   // Read first: entries that are applied afterwards only make the files newer than this says.
   DatabaseSet::Point last = databases.settled_point();
-  for (Database* database : databases.databases()) {
+  const Catalog::Listing listing = databases.catalog().list();
+  reader->header_.last_drop = listing.last_drop;
+  for (const SharedDatabase& database : listing.databases) {
     if (database->id() == 0) continue;
-    if (Status served = database->availability(); !served) return served;
+    // One that is dropped from here on can still be read, and the receiver finds its DROP in the log.
+    if (database->is_quarantined()) return database->availability();
     auto part = std::make_unique<Part>();
     part->database = database;
     reader->parts_.push_back(std::move(part));

@@ -10,8 +10,9 @@
 //
 //   1. every database in the stream is compared with its rolling checksum
 //   2. the stream is made durable, with a note that an installation has begun
-//   3. each database here moves to its state in the stream
-//   4. the stream is removed
+//   3. databases that the sender has dropped are removed
+//   4. each database here moves to its state in the stream
+//   5. the sender's newest drop is stored, and the stream is removed
 //
 // A database that has no page here takes the arrived file as its own, if its pages come first there. All
 // others move through the checkpoint journal. After a crash `finish_installation` completes the steps at the
@@ -45,7 +46,7 @@ class SnapshotReader {
 
  private:
   struct Part {
-    Database* database = nullptr;
+    SharedDatabase database;
     PinnedVersion file;
     ReadSnapshot reader;
     uint64_t begin = 0;  // offset of its first page in the stream

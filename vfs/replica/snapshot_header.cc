@@ -9,6 +9,7 @@ namespace {
 
 constexpr uint32_t kMagic = 0x4e535144;  // "DQSN"
 constexpr uint16_t kVersion = 1;
+constexpr uint16_t kVersionWithDrops = 2;
 constexpr uint32_t kLongest = 16 << 20;
 constexpr size_t kUnit = 4096;
 
@@ -42,10 +43,15 @@ Bytes encode(const SnapshotHeader& header) {
   Bytes bytes;
   codec::Writer writer(bytes);
   writer.u32(kMagic);
-  writer.u16(kVersion);
+  const bool has_drops = header.last_drop.index != 0;
+  writer.u16(has_drops ? kVersionWithDrops : kVersion);
   writer.u32(0);
   writer.u64(header.last.index);
   writer.u64(header.last.term);
+  if (has_drops) {
+    writer.u64(header.last_drop.index);
+    writer.u64(header.last_drop.term);
+  }
   writer.u32(static_cast<uint32_t>(header.databases.size()));
   for (const CheckpointRecord& record : header.databases) {
     writer.u64(record.database);
@@ -75,10 +81,10 @@ Result<SnapshotHeader> decode_snapshot_header(ByteView bytes) {
   const size_t size = snapshot_header_size(bytes);
   if (size == 0) return unusable_snapshot("it does not begin with a snapshot header");
   const uint16_t version = codec::Reader(bytes.subspan(4)).u16();
-  if (version != kVersion) {
+  if (version != kVersion && version != kVersionWithDrops) {
     return Status(Code::kUnsupported, "the received snapshot has unsupported format version " +
                                           std::to_string(version) +
-                                          " (this build supports version 1); upgrade this node");
+                                          " (this build supports versions 1 and 2); upgrade this node");
   }
   if (bytes.size() != size) return unusable_snapshot("its header is truncated");
   const ByteView checked = bytes.first(size - 8);
@@ -89,6 +95,7 @@ Result<SnapshotHeader> decode_snapshot_header(ByteView bytes) {
   SnapshotHeader header;
   header.last.index = reader.u64();
   header.last.term = reader.u64();
+  if (version == kVersionWithDrops) header.last_drop = {reader.u64(), reader.u64()};
   if (Status status = read_databases(reader, header); !status) return status;
   return header;
 }

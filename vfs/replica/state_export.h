@@ -36,6 +36,7 @@ class StateExport {
   Status begin(uint64_t at_least);
 
   Database& database_;
+  const SharedDatabase owned_ = database_.shared_from_this();
   ReadSnapshot reader_;
   DatabaseView view_;
   std::vector<PageImage> changes_;  // pages that are newer than the file's, ascending

@@ -132,14 +132,14 @@ void Verifier::run() {
 Result<Bytes> Verifier::read_all() {
   rested_at_ = Clock::now();
   std::vector<CopyFinding> findings;
-  for (Database* database : databases_.databases()) {
+  for (const SharedDatabase& database : databases_.databases()) {
     if (database->id() == 0) continue;
     const auto read = [&] { return verify_copy(*database, [this] { return rest(); }); };
     CopyFinding finding = read();
     // Read once more, before the whole copy is given up.
     if (differs_somewhere(finding)) finding = read();
     if (differs_somewhere(finding)) databases_.quarantine(*database, finding.status);
-    findings.push_back(std::move(finding));
+    if (!database->is_dropped()) findings.push_back(std::move(finding));
   }
   return encode_findings(findings);
 }
@@ -160,7 +160,7 @@ Result<Bytes> Verifier::find_answer(const Question& question) {
   const auto* page = std::get_if<PageName>(&question);
   const auto* state = std::get_if<StateName>(&question);
   const uint64_t id = page != nullptr ? page->database : state->database;
-  Database* database = databases_.find_id(id);
+  const SharedDatabase database = databases_.find_id(id);
   if (database == nullptr)
     return Status(Code::kNotFound, "this member has no database with ID " + std::to_string(id));
   return page != nullptr ? database->find_page(page->page_number, page->hash)

@@ -98,9 +98,9 @@ bool LeaseServer::refuse(Link& link, const Status& reason) {
 }
 
 // A database that nobody has written to yet may be unknown to a leader, or to the next host.
-Result<Database*> LeaseServer::open_database(const std::string& name, Origin origin) {
+Result<SharedDatabase> LeaseServer::open_database(const std::string& name, Origin origin) {
   if (!codec::is_database_name(name)) return Status(Code::kInvalid, "invalid database name '" + name + "'");
-  Result<Database*> database = node_.databases().open_database(name, true);
+  Result<SharedDatabase> database = node_.databases().open_database(name, true);
   if (!database || (*database)->id() != 0 || (*database)->versions().file().found().empty) return database;
   return Status(Code::kRefused, (*database)->versions().file().path() +
                                     (origin == Origin::kMember ? " on the leader" : "") +
@@ -130,7 +130,7 @@ CommitCounts LeaseServer::commit_counts() {
 
 bool LeaseServer::hold_write_locks(std::list<LeasedLock>& locks, Deadline deadline) {
   bool has_all = true;
-  for (Database* database : node_.databases().databases()) {
+  for (const SharedDatabase& database : node_.databases().databases()) {
     if (database->id() == 0 && !node_.leads_here()) continue;  // a lease would create its file on the leader
     has_all &=
         hold(locks.emplace_back(leases_, node_.writer(*database), LockOwner{"a leadership transfer", false}),

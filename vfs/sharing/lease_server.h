@@ -72,7 +72,7 @@ class LeaseServer {
   [[nodiscard]] LeaseService& service() { return service_; }
   [[nodiscard]] LeaseTable& leases() { return leases_; }
   void count_guest(int change) { guests_ += change; }
-  Result<Database*> open_database(const std::string& name, Origin origin);
+  Result<SharedDatabase> open_database(const std::string& name, Origin origin);
   Result<std::shared_ptr<Publisher>> publisher(Database& database);
   // Called after a transaction of a follower.
   void committed_for(uint64_t member);

@@ -40,7 +40,7 @@ Deadline LeaseSession::silent_since() const {
 bool LeaseSession::serve(const sharing::Acquire& request) {
   if (has_lease()) return false;
   asked_at_ = Clock::now();
-  const Result<Database*> database = server_.open_database(request.database, peer_.origin);
+  const Result<SharedDatabase> database = server_.open_database(request.database, peer_.origin);
   if (!database) return server_.refuse(link_, database.status());
   HostWriter& writer = server_.node().writer(**database);
   std::unique_ptr<LeasedLock> leased =
@@ -229,7 +229,7 @@ bool LeaseSession::serve(const sharing::Pages& request) {
     content += size;
   }
   if (is_encoded) {
-    const Result<Database*> database = server_.open_database(request.database, peer_.origin);
+    const Result<SharedDatabase> database = server_.open_database(request.database, peer_.origin);
     for (const sharing::Pages::Encoded& sent : request.encoded) {
       if (!database || sent.number == 0) return false;
       store(frames, sent.number, decode_sent_page(**database, sent, request.page_size));
@@ -271,7 +271,7 @@ Result<sharing::Outcome> LeaseSession::commit(const sharing::Commit& request, co
     parts[i] = {&locks[i]->writer, std::move(locks[i]->grant)};
     upstream_leases += parts[i].grant.lease != nullptr ? 1 : 0;
     DatabaseCommit& change = parts[i].change;
-    change.database = &locks[i]->writer.database();
+    change.database = locks[i]->writer.database().shared_from_this();
     change.holder = locks[i].get();
     change.base.mark.checksum = sent.base_checksum;
     change.base.mark.page_count = sent.base_page_count;

@@ -99,7 +99,7 @@ bool LinkHandler::dispatch(const sharing::Frame& frame) {
 }
 
 bool LinkHandler::serve(const sharing::Map& request) {
-  const Result<Database*> database = server_.open_database(request.database, peer_.origin);
+  const Result<SharedDatabase> database = server_.open_database(request.database, peer_.origin);
   if (!database) return refuse(database.status());
   const auto refuse_for_shortage = [this](const Status& reason) {
     if (peer_.origin == Origin::kGuest) server_.refusals().note_refusal(reason.message(), Clock::now());
@@ -143,7 +143,7 @@ bool LinkHandler::serve(const sharing::Wait& request) {
     status = server_.node().read_barrier(Clock::now() + timeout);
   } else if (request.what == sharing::Wait::kCheckpoint) {
     status = server_.node().checkpoint(Clock::now() + timeout, {});
-  } else if (const Result<Database*> database = server_.open_database(request.database, peer_.origin);
+  } else if (const Result<SharedDatabase> database = server_.open_database(request.database, peer_.origin);
              !database) {
     status = database.status();
   } else {

@@ -58,6 +58,7 @@ class Publisher final : public DatabaseObserver {
   Result<sharing::Done> read_file(uint64_t file_version, uint32_t page_number);
 
   Database& database_;
+  const SharedDatabase owned_ = database_.shared_from_this();
   const HeldDescriptor descriptor_;
   const SharedMemory memory_;
   Published& published_;

@@ -270,8 +270,7 @@ int Connection::move_snapshot() {
   if (int rc = is_first_attempt ? schema_.lock_read() : SQLITE_OK; rc != SQLITE_OK) return rc;
   access_.node->app_threads().called();
   if (int rc = is_first_attempt ? wait_until_current() : SQLITE_OK; rc != SQLITE_OK) return rc;
-  if (Status served = access_.state->availability(); !served)
-    return handle_.fail(kSnapshotLost, served.message());
+  if (int rc = check_available(); rc != SQLITE_OK) return rc;
   if (is_first_attempt && lock_.lock_before_snapshot()) view_.drop_cache();
   view_.set_read_lock(true);
   upgrade_.begin_snapshot();
@@ -279,9 +278,14 @@ int Connection::move_snapshot() {
   while (true) {
     const LockClient::Snapshot next = lock_.open_snapshot();
     if (view_.begin(next.view, next.only_committed)) return SQLITE_OK;
-    if (Status served = access_.state->availability(); !served)
-      return handle_.fail(kSnapshotLost, served.message());
+    if (int rc = check_available(); rc != SQLITE_OK) return rc;
   }
+}
+
+int Connection::check_available() {
+  const Status served = access_.state->availability();
+  if (served) return SQLITE_OK;
+  return handle_.fail(served.code() == Code::kNotFound ? kDropped : kSnapshotLost, served.message());
 }
 
 // Waits until the node has what a new transaction has to see.

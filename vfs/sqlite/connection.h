@@ -136,6 +136,7 @@ class Connection {
   int pragma(char** arguments);
   int lock_read();
   int move_snapshot();
+  int check_available();
   int wait_until_current();
   void follow_node();
   int unlock_read();

@@ -27,6 +27,8 @@ constexpr int kNodeFailed = SQLITE_IOERR | (43 << 8);
 constexpr int kSnapshotLost = SQLITE_IOERR | (44 << 8);
 // No majority confirms a leader, as read=linearizable needs.
 constexpr int kReadUnconfirmed = SQLITE_IOERR | (45 << 8);
+// The database was dropped: close the connection.
+constexpr int kDropped = SQLITE_CANTOPEN | (40 << 8);
 
 // Keeps the message of a failure for `dqlite_last_error()`, and writes it to SQLite's error log. Null for
 // `connection`: there is none yet, as in a failed open, so the message is kept for the process. Any thread.

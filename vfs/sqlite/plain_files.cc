@@ -115,7 +115,7 @@ void report_plain_write(const char* path) noexcept {
 
 std::string plain_write_warning(DatabaseSet& databases) {
   // The write that founds a cluster may leave a database of one page.
-  for (Database* database : databases.databases()) {
+  for (const SharedDatabase& database : databases.databases()) {
     if (database->committed().mark.page_count > 1) return "";
   }
   const std::string& node_directory = databases.paths().node_directory;

@@ -336,7 +336,7 @@ int delete_file(sqlite3_vfs*, const char* name, int sync_directory) {
 
 int access_file(sqlite3_vfs*, const char* name, int flags, int* result) {
   return guarded([&] {
-    if (belongs_to_database(name, "-wal")) {
+    if (is_replicated_wal(name)) {
       *result = 1;
       return SQLITE_OK;
     }
@@ -391,7 +391,7 @@ Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool cre
   if (!request.parameters.join) {
     if (Status settled = settle_found_file(databases, request.path.name); !settled) return settled;
   }
-  Result<Database*> database = databases.open_database(request.path.name, create);
+  Result<SharedDatabase> database = databases.open_database(request.path.name, create);
   if (!database) return database.status();
   const Status placed =
       (*database)->file_watcher().check(Clock::now() + std::chrono::milliseconds(timeout_ms));

@@ -85,7 +85,7 @@ TEST_GROUP(Committer) {
   DatabaseCommit part(uint8_t value, const std::string& name = "app.db") {
     Database& database = node->database(name);
     DatabaseCommit part;
-    part.database = &database;
+    part.database = database.shared_from_this();
     part.holder = &connection;
     part.base = LocalSnapshot(node->databases(), database, 0).begin_write(in(std::chrono::seconds(60)));
     part.page_count = part.base.mark.page_count;
@@ -204,7 +204,7 @@ TEST(Committer, B14_the_proposal_names_what_each_database_depends_on_in_order) {
   std::vector<DatabaseCommit> parts;
   parts.push_back(part(1));
   DatabaseCommit of_other;
-  of_other.database = &other;
+  of_other.database = other.shared_from_this();
   of_other.holder = &connection;
   of_other.base = other.committed();
   of_other.page_count = of_other.base.mark.page_count;

@@ -107,7 +107,7 @@ Machine::~Machine() {
 void Machine::checkpoint() {
   replicator().wait_idle();
   DatabaseSet& databases = node_->databases();
-  for (Database* database : databases.databases())
+  for (const SharedDatabase& database : databases.databases())
     STRCMP_EQUAL(
         "", database->checkpoint(databases.checkpoint_bound(), far_deadline()).status().message().c_str());
 }
@@ -155,7 +155,7 @@ void Machine::kill(Uncommitted entries) {
     replicator().stop();
     replicator().set_node_state(NodeState::kFailed);
     replicator().set_caught_up(true);
-    for (Database* database : node_->databases().databases()) database->observe(nullptr);
+    for (const SharedDatabase& database : node_->databases().databases()) database->observe(nullptr);
     do {
       node_->databases().failed({Code::kPoisoned, "killed"});
     } while (!lease_server->close(Clock::now() + kGlance));

@@ -27,6 +27,7 @@ TEST(ErrorCodes, the_numbers_are_fixed) {
   CHECK_EQUAL(10 | 43 << 8, kNodeFailed);
   CHECK_EQUAL(10 | 44 << 8, kSnapshotLost);
   CHECK_EQUAL(10 | 45 << 8, kReadUnconfirmed);
+  CHECK_EQUAL(14 | 40 << 8, kDropped);
 }
 
 TEST(ErrorCodes, a_message_belongs_to_its_connection_and_else_to_the_process) {

@@ -1,0 +1,51 @@
+// Removes the files of a dropped database. Each step is durable before the next one begins:
+//
+//   1. the database file is renamed to dqlite-node/db-<id>.dropped, which frees its name. If another file has that
+//      name, it is left alone, and db-<id>.dropped is created empty
+//   2. the checkpoint records and all other files of the database are deleted
+//   3. db-<id>.dropped is deleted
+//
+// A start that finds db-<id>.dropped does steps 2 and 3. So it never has to judge a file that has the name by then.
+#include "vfs/file/database_file_state.h"
+
+namespace dqlite::vfs {
+
+Status DatabaseFile::finish_removals(Files& files, const std::string& node_directory) {
+  const Result<std::vector<uint64_t>> ids = RecordStore::list_dropped(files, node_directory);
+  if (!ids) return ids.status();
+  for (const uint64_t id : *ids) {
+    if (Status status = RecordStore(files, node_directory, id).remove_all(); !status) return status;
+  }
+  return Status::ok();
+}
+
+Status DatabaseFile::remove() {
+  State& state = *state_;
+  if (state.record.database == 0) return state.remove_unwritten();
+  const bool has_name = state.is_at_path(*state.file);
+  if (Status status = state.mark_dropped(has_name); !status) return status;
+  // A failed checkpoint leaves its journal, which would be taken for that of the next file with this name.
+  if (Status status = has_name ? state.files.remove(state.journal_path) : Status::ok(); !status)
+    return status;
+  if (Status status = state.files.sync_directory(state.directory); !status) return status;
+  return state.records->remove_all();
+}
+
+Status DatabaseFile::State::remove_unwritten() {
+  if (!has_file || !is_at_path(*file)) return Status::ok();
+  const Result<FileInfo> info = file->info();
+  return info && info->size_bytes == 0 ? files.remove(path) : info.status();
+}
+
+Status DatabaseFile::State::mark_dropped(bool has_name) {
+  const std::string marker = records->dropped_path();
+  // The rename fails if the node's directory is a file system of its own.
+  if (!has_name || !files.rename(path, marker)) {
+    if (Status status = has_name ? files.remove(path) : Status::ok(); !status) return status;
+    const Status created = files.create_new(marker).status();
+    if (!created && created.code() != Code::kRefused) return created;  // kRefused: an earlier attempt made it
+  }
+  return files.sync_directory(node_directory);
+}
+
+}  // namespace dqlite::vfs
