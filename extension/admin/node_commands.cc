@@ -4,8 +4,11 @@
 #include <array>
 #include <chrono>
 #include <cstdio>
+#include <filesystem>
 #include <list>
 
+#include "codec/command.h"
+#include "extension/node/database_drop.h"
 #include "raft/core/configuration.h"
 #include "raft/net/address.h"
 
@@ -58,6 +61,23 @@ Result<SqlRows> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
       static_cast<unsigned long long>(report->index), static_cast<unsigned long long>(report->pages),
       static_cast<unsigned long long>(after - std::min(before, after)), duration.count());
   return one_value(std::string(json.data()));
+}
+
+// Takes the name of a database, or its absolute path. A relative path could be that of another process.
+Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
+  const std::filesystem::path given = text_at(call.arguments, 0);
+  std::error_code ignored;
+  const bool is_path =
+      given.is_absolute() && std::filesystem::equivalent(given.parent_path(), node.directory(), ignored);
+  const std::string name = is_path ? given.filename() : given;
+  if (!codec::is_database_name(name)) {
+    return Status(Code::kInvalid,
+                  "invalid argument to dqlite_drop(): expected the name of a database file in " +
+                      node.directory() + ", as in dqlite_drop('tenant.db')");
+  }
+  const Result<uint64_t> index = drop_database(node, name, call.deadline());
+  if (!index) return index.status();
+  return one_value(static_cast<int64_t>(*index));
 }
 
 Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
@@ -144,6 +164,7 @@ const AdminCommand kJoinCommand = {"dqlite_join", join_cluster};
 const AdminCommand kFoundCommand = {"dqlite_found", found_without_missing, AdminCommand::Effect::kOnce};
 const AdminCommand kLeaderCommand = {"dqlite_leader", name_leader};
 const AdminCommand kCheckpointCommand = {"dqlite_checkpoint", checkpoint_cluster};
+const AdminCommand kDropCommand = {"dqlite_drop", drop_named_database, AdminCommand::Effect::kOnce};
 const AdminCommand kRecoverCommand = {"dqlite_recover", recover_node, AdminCommand::Effect::kOnce};
 const AdminCommand kTransferCommand = {"dqlite_transfer", transfer_leadership, AdminCommand::Effect::kOnce};
 const AdminCommand kRemoveCommand = {"dqlite_remove", remove_member, AdminCommand::Effect::kOnce};

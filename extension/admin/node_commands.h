@@ -11,6 +11,7 @@ extern const AdminCommand kJoinCommand;
 extern const AdminCommand kFoundCommand;
 extern const AdminCommand kLeaderCommand;
 extern const AdminCommand kCheckpointCommand;
+extern const AdminCommand kDropCommand;
 extern const AdminCommand kRecoverCommand;
 extern const AdminCommand kTransferCommand;
 extern const AdminCommand kRemoveCommand;

@@ -134,6 +134,19 @@ Status restore(const Invocation& invocation) {
   return Status::ok();
 }
 
+Status drop_database(const Invocation& invocation) {
+  Target& target = invocation.target;
+  const std::string& name = invocation.arguments[0];
+  Status ready = target.open_database(Target::Database::kAny);
+  if (ready) ready = invocation.confirm("Delete " + name + " with all its data, on every member?");
+  if (!ready) return ready;
+  const Result<Table> result = with_progress("dropping " + one_line(name), {}, [&] {
+    return target.query("SELECT dqlite_drop(?) AS \"index\"", {name});
+  });
+  if (result) invocation.report(*result, "dropped " + name + " at log index " + result->at(0, "index").text);
+  return result.status();
+}
+
 Status verify(const Invocation& invocation) {
   Target& target = invocation.target;
   if (Status opened = target.open_database(Target::Database::kAny); !opened) return opened;

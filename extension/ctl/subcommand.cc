@@ -96,6 +96,16 @@ constexpr Subcommand kSubcommands[] = {
          "After Ctrl-C the database is unchanged, unless the commit had begun.",
      .example = "/backup/app.db --database /var/lib/app/app.db",
      .run = restore},
+    {.name = "drop",
+     .arguments = "NAME",
+     .least_arguments = 1,
+     .most_arguments = 1,
+     .summary = "delete a database on all members",
+     .details =
+         "Asks for confirmation, and deletes the database NAME with its files. The name can be used again at once.\n"
+         "After the first drop, the cluster cannot be downgraded below version 0.6.0.",
+     .example = "tenant.db --database /var/lib/app",
+     .run = drop_database},
     {.name = "verify",
      .arguments = "",
      .summary = "check every member's copy of every database for corruption",

@@ -59,6 +59,7 @@ Status recover_cluster(const Invocation& invocation);
 Status checkpoint(const Invocation& invocation);
 Status back_up(const Invocation& invocation);
 Status restore(const Invocation& invocation);
+Status drop_database(const Invocation& invocation);
 Status verify(const Invocation& invocation);
 Status create_key(const Invocation& invocation);
 Status run_sql(const Invocation& invocation);

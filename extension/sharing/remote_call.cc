@@ -24,10 +24,11 @@ constexpr AdminCommand kPingCommand = {"ping",
 
 const AdminCommand* find_command(const std::string& name) {
   for (const AdminCommand* command :
-       {&kPingCommand,     &kJoinCommand,     &kFoundCommand,  &kLeaderCommand,     &kCheckpointCommand,
-        &kRecoverCommand,  &kTransferCommand, &kRemoveCommand, &kRoleCommand,       &kClusterCommand,
-        &kStatusCommand,   &kVerifyCommand,   &kRouteCommand,  &kFirstWriteCommand, &kCatchUpCommand,
-        &kSecurityCommand, &kPositionCommand, &kWaitCommand,   &kOutcomeCommand,    &kHealthCommand}) {
+       {&kPingCommand,    &kJoinCommand,     &kFoundCommand,    &kLeaderCommand, &kCheckpointCommand,
+        &kDropCommand,    &kRecoverCommand,  &kTransferCommand, &kRemoveCommand, &kRoleCommand,
+        &kClusterCommand, &kStatusCommand,   &kVerifyCommand,   &kRouteCommand,  &kFirstWriteCommand,
+        &kCatchUpCommand, &kSecurityCommand, &kPositionCommand, &kWaitCommand,   &kOutcomeCommand,
+        &kHealthCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

@@ -276,6 +276,7 @@ constexpr Function kFunctions[] = {
     {"dqlite_found", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kFoundCommand>>},
     {"dqlite_leader", 0, 0, kWithNode<leader_address>},
     {"dqlite_checkpoint", 0, SQLITE_DIRECTONLY, kWithNode<checkpoint>},
+    {"dqlite_drop", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kDropCommand>>},
     {"dqlite_backup", 1, SQLITE_DIRECTONLY, guarded<backup>},
     {"dqlite_backup", 2, SQLITE_DIRECTONLY, guarded<backup>},
     {"dqlite_transfer", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},
