@@ -13,6 +13,7 @@
 #include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
 #include "extension/node/node_condition.h"
+#include "vfs/os/descriptor_cache.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -291,6 +292,7 @@ HealthFacts LocalNode::health_facts() {
 
 void LocalNode::check_health() {
   try {
+    vfs::DescriptorCache::of_process().close_idle(Clock::now());
     monitor_.take_sample(*access_, *databases_, consensus_->is_caught_up());
     databases_->permissions().refresh();
     monitor_.check_files(*databases_);

@@ -128,10 +128,10 @@ void DatabaseFile::release() {
 }
 
 void DatabaseFile::forget_cached() {
-  DataFile* file = nullptr;
+  std::shared_ptr<DataFile> file;
   {
     const SharedLock guard(state_->reads);
-    file = state_->file.get();  // never closed, so it may be used without the lock
+    file = state_->file;
   }
   file->forget_cached();
 }

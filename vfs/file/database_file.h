@@ -16,8 +16,8 @@
 // SQLite, rolls it back to the old one. The stamp in its header tells which record is true.
 //
 // While the file is open it is guarded against stock SQLite by open-file-description locks on SQLite's lock
-// bytes: RESERVED always, EXCLUSIVE while pages are copied. The process opens one descriptor per inode and
-// never closes it, since closing any descriptor drops the application's own POSIX locks on the file [V-C6].
+// bytes: RESERVED always, EXCLUSIVE while pages are copied. They also hold while an idle file has no
+// descriptor (vfs/os/virtual_file.h).
 //
 // Threads: `read` may be called by any thread at any time. All else is called by one thread at a time, unless
 // a comment says more. The caller makes sure that no reader still needs a page that a checkpoint overwrites.
@@ -156,7 +156,7 @@ class DatabaseFile {
 
   // Replaces a file that has no page yet by the one at `path`, without copying. That is a plain, synced file
   // which begins with the pages of `next`; `hashes` are theirs, from page 1. Nobody may have it open, since
-  // this object never closes its descriptor of it [V-C6]. kUnsupported, and nothing has changed: the database
+  // closing that descriptor would be unsafe [V-C6]. kUnsupported, and nothing has changed: the database
   // has pages, or another program has its old file open and would never see the new one.
   Status take(
       const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes, Deadline deadline,

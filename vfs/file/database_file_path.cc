@@ -149,6 +149,7 @@ Status DatabaseFile::State::restore_copy() {
   {
     const ExclusiveLock guard(reads);
     file = std::move(*restored);
+    generation++;  // a read of the former file may fail once that is unlocked, and is retried
   }
   lock = std::move(restored_lock);
   auto info = file->info();

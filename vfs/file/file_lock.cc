@@ -14,7 +14,7 @@ constexpr auto kLongestPause = std::chrono::microseconds(4000);
 }  // namespace
 
 FileLock::~FileLock() {
-  // Unlocks the bytes and leaves the descriptor open [V-C6]. A failure can be reported to nobody.
+  // The file may have other owners. A failure can be reported to nobody.
   (void)file_->lock(kPendingByte, kGuestByte - kPendingByte, LockKind::kNone);
 }
 

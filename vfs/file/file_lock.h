@@ -19,16 +19,9 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "vfs/os/files.h"
+#include "vfs/os/lock_bytes.h"
 
 namespace dqlite::vfs {
-
-constexpr uint64_t kPendingByte = 0x40000000;
-constexpr uint64_t kReservedByte = kPendingByte + 1;
-constexpr uint64_t kSharedFirst = kPendingByte + 2;
-constexpr uint64_t kSharedSize = 510;
-// The last of these bytes is read-locked by guests, and left out by the node: it keeps stock writers away
-// while there is no host [G26, G27].
-constexpr uint64_t kGuestByte = kSharedFirst + kSharedSize - 1;
 
 // Number of the page with the lock bytes. SQLite stores nothing there, and it counts as zeros.
 constexpr uint32_t lock_byte_page(uint32_t page_size) {

@@ -3,7 +3,7 @@
 //
 // raft/log/disk.h is the counterpart for the Raft log. The two are separate because `vfs` and `raft` do not
 // include each other, and because databases need what SQLite's locking asks for: open-file-description locks,
-// and one descriptor per inode that stays open as long as the process runs [V-C6].
+// and descriptors that are closed only while the application has no lock on the file [V-C6].
 //
 // All calls block. Several threads may read a file at once.
 #pragma once
@@ -61,8 +61,8 @@ class DataFile {
 class Files {
  public:
   virtual ~Files() = default;
-  // Opens a database file: returns the same object for the same inode, and never closes its descriptor
-  // [V-C6].
+  // Opens a database file: returns the same object for the same inode. Its locks end with its last owner. An idle
+  // one may have no descriptor (vfs/os/virtual_file.h).
   virtual Result<std::shared_ptr<DataFile>> open_database(const std::string& path, bool create) = 0;
   // Opens any other file of the node, whose descriptor is closed with the object. `create` truncates an
   // existing file.

@@ -1,0 +1,291 @@
+#include "vfs/os/virtual_file.h"
+
+#include <algorithm>
+#include <mutex>
+#include <new>
+#include <utility>
+
+#include "codec/base/fork.h"
+
+namespace dqlite::vfs {
+namespace {
+
+Status inherited_file() {
+  return refused_in_child("the database file");
+}
+
+}  // namespace
+
+// Keeps the descriptor open during one call.
+class VirtualFile::Use {
+ public:
+  enum Mode : uint8_t { kReopen, kIfOpen };  // kIfOpen does not count as use
+
+  explicit Use(VirtualFile& file, Mode mode = kReopen) : file_(file) {
+    if (mode == kReopen && !file.is_used_.load(std::memory_order_relaxed)) file.is_used_ = true;
+    is_open_ = (file.users_.fetch_add(1, std::memory_order_acquire) & kClosed) == 0;
+    if (is_open_) return;
+    file.users_--;
+    if (file.cache_.is_the_parents()) {
+      failure_ = inherited_file();
+    } else if (mode == kReopen) {
+      const MutexLock lock(file.mutex_);
+      failure_ = file.ensure_open();
+      is_open_ = failure_.is_ok();
+      if (is_open_) file.users_++;
+    }
+  }
+  ~Use() {
+    if (is_open_) file_.users_.fetch_sub(1, std::memory_order_release);
+  }
+  Use(const Use&) = delete;
+  Use& operator=(const Use&) = delete;
+
+  explicit operator bool() const { return is_open_; }
+  PosixFile* operator->() const { return file_.file_.get(); }
+  [[nodiscard]] const Status& failure() const { return failure_; }
+
+ private:
+  VirtualFile& file_;
+  bool is_open_ = false;
+  Status failure_;
+};
+
+VirtualFile::~VirtualFile() {
+  if (cache_.is_the_parents()) {
+    for (const Pinned& pinned : pins_) pinned.pin->abandon();
+    return;
+  }
+  cache_.forget(key_, true);
+  if (position_) cache_.note_closed(*position_);
+  cache_.retry_closes();
+  if (file_ != nullptr) cache_.discard(key_, std::move(file_));
+}
+
+// --- opening and closing ---
+
+void VirtualFile::attach(std::unique_ptr<PosixFile> file) {
+  const MutexLock lock(mutex_);
+  set_descriptor(std::move(file));
+}
+
+void VirtualFile::set_descriptor(std::unique_ptr<PosixFile> file) {
+  file_ = std::move(file);
+  users_ &= ~kClosed;
+  is_used_ = true;
+  position_ = cache_.note_opened(shared_from_this());
+}
+
+Status VirtualFile::ensure_open() {
+  if (file_ != nullptr) return Status::ok();
+  // Without a pin, the inode's number may belong to another file by now.
+  if (pins_.empty()) return {Code::kNotFound, "cannot reopen " + path_ + ": the node has released it"};
+  cache_.make_room();
+  Result<std::unique_ptr<PosixFile>> file = cache_.reopen(path_, key_);
+  if (file) set_descriptor(std::move(*file));
+  return file.status();
+}
+
+void VirtualFile::found_at(const std::string& path) {
+  const MutexLock lock(mutex_);
+  path_ = path;
+}
+
+void VirtualFile::moved_to(const std::string& path) {
+  const MutexLock lock(mutex_);
+  path_ = path;
+  if (file_ != nullptr) file_->moved_to(path);
+}
+
+bool VirtualFile::was_used(Deadline now) {
+  if (!is_used_.exchange(false)) return false;
+  idle_since_ = now;
+  return true;
+}
+
+bool VirtualFile::try_close() {
+  if (!mutex_.try_lock()) return false;
+  const MutexLock lock(mutex_, std::adopt_lock);
+  if (uint32_t none = 0; !users_.compare_exchange_strong(none, kClosed)) return false;
+  bool is_closed = false;
+  try {
+    is_closed = !is_dirty_ && remember() && close_descriptor();
+  } catch (const std::bad_alloc&) {
+    // The descriptor stays open.
+  }
+  if (!is_closed) users_ &= ~kClosed;
+  if (is_closed && position_) cache_.note_closed(*position_);
+  if (is_closed) position_.reset();
+  return is_closed;
+}
+
+bool VirtualFile::remember() {
+  const Result<FileInfo> info = file_->info();
+  Result<Ownership> ownership = file_->ownership();
+  const Result<size_t> size = file_->read(0, remembered_.header);
+  if (!info || !ownership || !size) return false;
+  remembered_.info = *info;
+  remembered_.ownership = std::move(*ownership);
+  remembered_.header_size = *size;
+  return true;
+}
+
+// The lock that makes the close safe must end with it, so it cannot be on a description that is pinned.
+bool VirtualFile::close_descriptor() {
+  const bool needs_pin = pins_.empty() || !locks_.empty();
+  pins_.reserve(pins_.size() + 1);
+  std::unique_ptr<FilePin> pin = needs_pin ? FilePin::of(file_->descriptor()) : nullptr;
+  if (needs_pin && pin == nullptr) return false;
+  Result<std::unique_ptr<PosixFile>> second = needs_pin ? cache_.reopen(path_, key_) : std::unique_ptr<PosixFile>();
+  if (!second) return false;
+  PosixFile& guard = needs_pin ? **second : *file_;
+  const base::NoFork no_fork;  // a child with the guard's descriptor would keep all readers out
+  if (!DescriptorCache::exclude_other_locks(guard)) {
+    if (needs_pin) cache_.discard(key_, std::move(*second));
+    return false;
+  }
+  file_.reset();
+  second->reset();
+  if (needs_pin) {
+    std::erase_if(pins_, [](const Pinned& pinned) { return pinned.locks.empty(); });
+    pins_.push_back({std::move(pin), std::exchange(locks_, {})});
+  }
+  return true;
+}
+
+// --- reads ---
+
+bool VirtualFile::is_as_remembered() {
+  if (file_ != nullptr) return false;
+  struct stat found {};
+  if (::stat(path_.c_str(), &found) != 0) return true;
+  const FileInfo there = info_from(found);
+  return key_of(there) != key_ || there == remembered_.info;
+}
+
+Result<size_t> VirtualFile::read(uint64_t offset, std::span<uint8_t> out) {
+  if (offset == 0 && out.size() <= std::tuple_size_v<decltype(Remembered::header)>) {
+    const Use use(*this, Use::kIfOpen);
+    if (use) return use->read(offset, out);
+    if (!use.failure()) return use.failure();
+    const MutexLock lock(mutex_);
+    if (is_as_remembered()) {
+      const size_t size = std::min(out.size(), remembered_.header_size);
+      std::copy_n(remembered_.header.begin(), size, out.begin());
+      return size;
+    }
+  }
+  const Use use(*this);
+  if (use) return use->read(offset, out);
+  if (cache_.is_the_parents()) return use.failure();
+  const MutexLock lock(mutex_);
+  if (file_ != nullptr) return file_->read(offset, out);
+  if (pins_.empty()) return use.failure();
+  return pins_.front().pin->read(offset, out, path_);
+}
+
+Result<FileInfo> VirtualFile::info() {
+  const Use use(*this, Use::kIfOpen);
+  if (use) return use->info();
+  if (!use.failure()) return use.failure();
+  const MutexLock lock(mutex_);
+  if (is_as_remembered()) return remembered_.info;
+  const Status opened = ensure_open();
+  return opened ? file_->info() : opened;
+}
+
+void VirtualFile::forget_cached() {
+  if (const Use use(*this); use) use->forget_cached();
+}
+
+bool VirtualFile::is_open_elsewhere() {
+  const Use use(*this, Use::kIfOpen);
+  return !use || use->is_open_elsewhere();
+}
+
+Status VirtualFile::copy_owner_to(const std::string& path) {
+  const Use use(*this);
+  if (use) return use->copy_owner_to(path);
+  if (cache_.is_the_parents()) return use.failure();
+  const MutexLock lock(mutex_);
+  return give_owner(remembered_.ownership, path);
+}
+
+// --- changes ---
+
+Status VirtualFile::write(uint64_t offset, ByteView bytes) {
+  const Use use(*this);
+  if (!use) return use.failure();
+  is_dirty_ = true;
+  return use->write(offset, bytes);
+}
+
+Status VirtualFile::truncate(uint64_t size) {
+  const Use use(*this);
+  if (!use) return use.failure();
+  is_dirty_ = true;
+  return use->truncate(size);
+}
+
+// After a failure the descriptor stays, since it remembers the error.
+Status VirtualFile::sync() {
+  const Use use(*this);
+  if (!use) return use.failure();
+  is_dirty_ = true;
+  Status synced = use->sync();
+  is_dirty_ = !synced;
+  return synced;
+}
+
+void VirtualFile::begin_write_back() {
+  if (const Use use(*this, Use::kIfOpen); use) use->begin_write_back();
+}
+
+// --- locks ---
+
+Status VirtualFile::lock(uint64_t offset, uint64_t length, LockKind kind) {
+  if (cache_.is_the_parents()) return inherited_file();
+  const Range range{offset, length, kind};
+  const MutexLock guard(mutex_);
+  for (const Pinned& pinned : pins_) {
+    if (std::ranges::find(pinned.locks, range) != pinned.locks.end()) return Status::ok();
+  }
+  if (kind == LockKind::kNone) {
+    if (Status unlocked = unlock_pinned(range); !unlocked || file_ == nullptr) return unlocked;
+  } else {
+    if (Status opened = ensure_open(); !opened) return opened;
+    is_used_ = true;
+    locks_.reserve(locks_.size() + 1);
+  }
+  if (Status locked = file_->lock(offset, length, kind); !locked) return locked;
+  std::erase_if(locks_, [&](const Range& held) { return range.contains(held); });
+  if (kind != LockKind::kNone) locks_.push_back(range);
+  return Status::ok();
+}
+
+// A pin can only release all its locks at once. Read locks that must stay move to the descriptor first. A write lock
+// cannot move, so a pin that still has one keeps its read locks, too, which exclude nobody else.
+Status VirtualFile::unlock_pinned(const Range& range) {
+  const auto is_unlocked = [&](const Range& held) { return range.contains(held); };
+  const auto is_write_lock = [](const Range& held) { return held.kind == LockKind::kWrite; };
+  Status status;
+  for (size_t i = pins_.size(); i-- > 0;) {
+    std::vector<Range>& held = pins_[i].locks;
+    if (std::erase_if(held, is_unlocked) == 0 || std::ranges::any_of(held, is_write_lock)) continue;
+    Status opened = Status(Code::kFull, "out of memory");
+    try {
+      opened = ensure_open();
+      if (opened) locks_.insert(locks_.end(), held.begin(), held.end());
+    } catch (const std::bad_alloc&) {
+      // Destructors unlock, and the pin must go in any case.
+    }
+    for (const Range& kept : held) {
+      if (status) status = opened ? file_->lock(kept.offset, kept.length, kept.kind) : opened;
+    }
+    pins_.erase(pins_.begin() + static_cast<ptrdiff_t>(i));
+    if (pins_.empty() && file_ == nullptr) cache_.forget(key_, false);
+  }
+  return status;
+}
+
+}  // namespace dqlite::vfs
