@@ -97,7 +97,8 @@ std::vector<Bytes> samples() {
           encode(rich_transaction()),
           encode(example_part()),
           encode(example_close()),
-          encode(TransactionAbort{9})};
+          encode(TransactionAbort{9}),
+          encode(DropDatabase{9})};
 }
 
 }  // namespace
@@ -180,6 +181,13 @@ TEST(Command, an_abort_names_its_set) {
   LONGS_EQUAL(9, std::get<TransactionAbort>(*decoded).set);
 }
 
+TEST(Command, a_drop_names_its_database) {
+  CHECK(encode(DropDatabase{9}) == (Bytes{1, 7, 9, 0, 0, 0, 0, 0, 0, 0}));
+  const Result<Command> decoded = decode(encode(DropDatabase{9}));
+  LONGS_EQUAL(9, std::get<DropDatabase>(*decoded).database);
+  CHECK(decode(encode(DropDatabase{0})).status().code() == Code::kCorrupt);
+}
+
 TEST(Command, a_part_without_a_name_or_pages_is_refused) {
   struct {
     Command command;
@@ -210,7 +218,7 @@ TEST(Command, B16_a_version_kind_or_form_this_build_does_not_know_is_unsupported
     uint8_t value;
     const char* message;
   } const cases[] = {{0, 0, "version 0"},    {0, 2, "version 2"},    {0, 255, "version 255"},
-                     {1, 0, "kind 0"},       {1, 7, "kind 7"},       {1, 255, "kind 255"},
+                     {1, 0, "kind 0"},       {1, 8, "kind 8"},       {1, 255, "kind 255"},
                      {40, 0, "page form 0"}, {40, 5, "page form 5"}, {40, 255, "page form 255"}};
   for (const auto& wrong : cases) {
     Bytes payload = kExample;

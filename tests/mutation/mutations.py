@@ -425,7 +425,7 @@ mutation("the next writer waits for the commit of the one before", COMMITTER,
          "  }\n  if (Status status = wait(*pending, deadline); !status) return status;\n  for",
          "  if (Status status = wait(*pending, deadline); !status) return status;\n  }\n  for")
 mutation("of two databases one keeps what the other did not take", PARTS,
-         "      discard(*pending, id);\n      return base_is_lost();", "      return base_is_lost();")
+         "      discard(*pending, id);\n      return part.database->is_dropped()", "      return part.database->is_dropped()")
 mutation("a database that was locked in an old term counts as locked", "vfs/access/host_access.cc",
          "    is_stale |= part.grant.term != term;\n", "")
 mutation("a snapshot moves beside an older one of another database", CONNECTION, "!sibling->sees_tip()", "false")

@@ -11,7 +11,7 @@ import subprocess
 from controlling import CTL, ControllingTest, Terminal
 from processes import free_port, wait_until
 
-SUBCOMMANDS = ("status", "wait", "transfer", "remove", "role", "found", "recover", "checkpoint", "backup", "restore", "verify", "key", "sql")
+SUBCOMMANDS = ("status", "wait", "transfer", "remove", "role", "found", "recover", "checkpoint", "backup", "restore", "drop", "verify", "key", "sql")
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 
 
@@ -173,6 +173,19 @@ class HealthyTest(ControllingTest):
         self.assertIn("readonly", self.ctl("sql", "INSERT INTO t VALUES(1)", *reader, code=1))
         self.assertIn("a client key cannot change the members", self.ctl("remove", 1, "--yes", *writer, code=1))
         self.assertIn("not authorized", self.ctl("sql", f"SELECT * FROM dqlite_health('{self.addresses['n1']}')", *writer, code=1))
+
+    def test_drop_asks_first_and_needs_the_right_to_write(self):
+        self.ctl("key", "web.pem", "--client", "web", *self.here("n1"))
+        self.ctl("key", "report.pem", "--client", "report", "--read-only", *self.here("n1"))
+        for name in ("a.db", "b.db"):
+            self.nodes["n1"].do(f"connect('file:n1/{name}?vfs=dqlite').execute('CREATE TABLE t(x)').fetchall()")
+        remote = ("--node", self.addresses["n2"], "--yes", "--tls")
+        self.assertIn("add --yes", self.ctl("drop", "a.db", *self.here("n2"), code=2))
+        self.assertIn("not authorized", self.ctl("drop", "a.db", *remote, "report.pem", code=1))
+        self.assertIn("no database of that name", self.ctl("drop", "c.db", *remote, "web.pem", code=1))
+        self.assertRegex(self.ctl("drop", "a.db", *remote, "web.pem"), r"^dropped a.db at log index \d+\n$")
+        self.assertGreater(self.ctl_json("drop", "b.db", "--yes", *self.here("n3"))["index"], 0)
+        wait_until(lambda: not list(self.directory.glob("n?/[ab].db")), "the files to go")
 
     def test_a_backup_is_restored_on_all_members_and_a_bad_file_on_none(self):
         self.nodes["n1"].sql("INSERT INTO t SELECT randomblob(500) FROM pragma_function_list")

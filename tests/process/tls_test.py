@@ -260,7 +260,8 @@ class ClientsTest(EncryptedTest):
         key = self.client_key("report", "read")
         reader, before = self.client(key).open("app.db"), self.leader.status("transactions")
         for sql in ("INSERT INTO t VALUES(2)", "DROP TABLE t", "PRAGMA user_version = 7", "PRAGMA query_only = 0; DELETE FROM t", "VACUUM",
-                    "PRAGMA wal_checkpoint", "SELECT dqlite_checkpoint()", "ATTACH 'file:n1/app.db?vfs=dqlite' AS again"):
+                    "PRAGMA wal_checkpoint", "SELECT dqlite_checkpoint()", "SELECT dqlite_drop('app.db')",
+                    "ATTACH 'file:n1/app.db?vfs=dqlite' AS again"):
             self.assertRegex(self.failure(reader.execute, sql)[1], "readonly|not authorized", sql)
         self.assertEqual(14, self.failure(self.client(key).open, "new.db")[0])
         self.assertEqual([[1]], reader.query("SELECT x FROM t"))

@@ -112,6 +112,8 @@ void FakeReplicator::note_newest(const LogEntry& entry, uint64_t index, uint64_t
   Result<codec::Command> command = codec::decode(*entry.payload);
   if (!command) return;
   if (std::holds_alternative<codec::CreateDatabase>(*command)) newest_[index] = {index, entry.term, proposal};
+  if (const auto* drop = std::get_if<codec::DropDatabase>(&*command))
+    newest_[drop->database] = {index, entry.term, 0};
   if (const auto* transaction = std::get_if<codec::Transaction>(&*command)) {
     for (const codec::DatabaseChange& change : transaction->changes) {
       newest_[change.database] = {index, entry.term, proposal};
@@ -317,6 +319,11 @@ void FakeReplicator::set_node_state(NodeState node_state) {
   std::lock_guard lock(mutex_);
   node_state_ = node_state;
   changed_.notify_all();
+}
+
+void FakeReplicator::drop(uint64_t database) {
+  std::lock_guard lock(mutex_);
+  append({term_, std::make_shared<const Bytes>(codec::encode(codec::DropDatabase{database}))}, 0);
 }
 
 void FakeReplicator::commit_foreign(SharedBytes payload) {

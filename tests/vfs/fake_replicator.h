@@ -79,6 +79,8 @@ class FakeReplicator : public Replicator {
   // Tells `listener` of each entry from now on, on the applier thread: before it is applied, or after if it is held.
   using Listener = std::function<void(uint64_t index, const LogEntry& entry)>;
   void at_commit(Listener listener);
+  // Appends the drop of a database, after which proposals for it are refused.
+  void drop(uint64_t database);
   // Commits an entry of another leader, in a new term.
   void commit_foreign(SharedBytes payload);
   // Follows another leader, which has this log: entries that are missing here are committed.

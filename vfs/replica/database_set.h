@@ -177,6 +177,8 @@ class DatabaseSet {
   [[nodiscard]] SharedDatabase find_name(const std::string& name) { return catalog_.find_name(name); }
   [[nodiscard]] PendingFrames pending_frames();
 
+  // True if the next snapshot must not begin as a copy of this node's state, because its header has another size.
+  [[nodiscard]] std::atomic<bool>& needs_empty_stream() { return needs_empty_stream_; }
   // Moves one database to the state of a copy that arrived (vfs/replica/snapshot.h). Called on the applier
   // thread. False if its file has that state already.
   Result<bool> install(const CheckpointRecord& record, const DatabaseFile::PageSource& source);
@@ -224,6 +226,7 @@ class DatabaseSet {
   TransactionStage stage_;
   Catalog catalog_{files_, paths_.node_directory};
   std::atomic<uint64_t> others_transactions_{0};
+  std::atomic<bool> needs_empty_stream_{false};
   Outcomes outcomes_;
   FailoverGrace failover_grace_{timings_};
   Replicator* replicator_ = nullptr;

@@ -179,7 +179,7 @@ Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::open(DatabaseSet& databa
       IncomingStream::open(databases.files(), directory_of(databases));
   if (!stream) return stream.status();
   std::unique_ptr<SnapshotWriter> writer(new SnapshotWriter(databases, std::move(*stream)));
-  if (!writer->stream_->is_empty()) return writer;
+  if (databases.needs_empty_stream().exchange(false) || !writer->stream_->is_empty()) return writer;
   if (Status status = writer->copy_local_state(); !status) return status;
   return writer;
 }
@@ -221,7 +221,9 @@ SnapshotWriter::~SnapshotWriter() {
 }
 
 Status SnapshotWriter::write(uint64_t offset, ByteView bytes) {
-  return stream_->write(offset, bytes);
+  Status written = stream_->write(offset, bytes);
+  if (written.code() == Code::kBusy) databases_.needs_empty_stream() = true;
+  return written;
 }
 
 Status SnapshotWriter::install() {

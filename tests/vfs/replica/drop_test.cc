@@ -1,0 +1,264 @@
+// Dropped databases: what their connections see, what stays on the disk, and what restarts, snapshots and power
+// failures make of them.
+#include <algorithm>
+#include <cstdlib>
+#include <filesystem>
+#include <set>
+
+#include "tests/lib/sanitizers.h"
+#include "tests/vfs/fault_files.h"
+#include "tests/vfs/fixture.h"
+#include "tests/vfs/locked_files.h"
+#include "vfs/replica/snapshot.h"
+
+using namespace dqlite;
+using namespace dqlite::vfs;
+using namespace dqlite::vfs::test;
+
+namespace {
+
+// With DQLITE_EVERY_CALL=1 the machine is stopped at every call to the disk, otherwise at a sample.
+uint64_t call_step() {
+  if (std::getenv("DQLITE_EVERY_CALL") != nullptr) return 1;
+#if defined(DQLITE_THREAD_SANITIZER) || defined(DQLITE_ADDRESS_SANITIZER)
+  return 23;
+#else
+  return 5;
+#endif
+}
+
+// With these limits a few rows are sent in fragments.
+constexpr TransactionLimits kFragmentLimits{8 << 10, 4 << 10, 2};
+
+// A node on a disk that can lose power.
+struct NodeOnDisk {
+  NodeOnDisk(FaultDisk& disk, const std::string& directory, std::vector<LogEntry> log, uint64_t dropped = 0)
+      : files(disk), locked(files), node(directory, std::move(log), kFragmentLimits, locked, dropped) {}
+
+  FaultFiles files;
+  LockedFiles locked;
+  TestNode node;
+};
+
+void create_with(TestNode& node, const std::string& name, const std::string& row) {
+  Sql(node, name).run("PRAGMA page_size=1024; CREATE TABLE t(x); INSERT INTO t VALUES('" + row + "')");
+}
+
+void drop_and_wait(TestNode& node, const std::string& name) {
+  node.cluster().drop(node.database(name).id());
+  node.cluster().wait_idle();
+}
+
+// Returns name, ID and checksum of each database, and the names of the node's files for databases that are gone.
+std::string inventory(TestNode& node) {
+  std::string text;
+  std::set<std::string> stems;
+  for (const SharedDatabase& database : node.databases().databases()) {
+    text += database->name() + " " + std::to_string(database->id()) + " " +
+            std::to_string(database->committed().mark.checksum) + "\n";
+    stems.insert("db-" + std::to_string(database->id()));
+  }
+  const Result<std::vector<std::string>> own =
+      node.databases().files().list(node.directory() + "/dqlite-node");
+  for (const std::string& name : *own) {
+    if (name.starts_with("db-") && !stems.contains(name.substr(0, name.find('.')))) text += name + "\n";
+  }
+  const Result<std::vector<std::string>> beside = node.databases().files().list(node.directory());
+  for (const std::string& name : *beside) {
+    if (name.ends_with(".db") && !node.databases().knows(name)) text += name + "\n";
+  }
+  return text;
+}
+
+Bytes stream_of(TestNode& node) {
+  const Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.databases());
+  CHECK_TRUE(reader.is_ok());
+  return *(*reader)->read(0, (*reader)->size_bytes());
+}
+
+Status receive(TestNode& node, const Bytes& stream) {
+  const Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.databases());
+  if (!writer) return writer.status();
+  const Status written = (*writer)->write(0, stream);
+  return written ? (*writer)->install() : written;
+}
+
+// Drops and creates databases between checkpoints, changes of leader, and transactions over two databases.
+std::vector<LogEntry> history_with_drops(TestNode& node) {
+  for (const char* name : {"app.db", "tenant.db", "job.db"}) create_with(node, name, "first");
+  const std::string both =
+      "ATTACH 'file:" + node.directory() +
+      "/tenant.db?vfs=dqlite' AS tenant; BEGIN; INSERT INTO main.t VALUES(randomblob(9000));"
+      "INSERT INTO tenant.t VALUES(randomblob(9000)); COMMIT;"
+      "BEGIN; INSERT INTO main.t VALUES(1); INSERT INTO tenant.t VALUES(1); COMMIT";
+  node.checkpoint();
+  Sql(node).run(both);
+  drop_and_wait(node, "tenant.db");
+  create_with(node, "tenant.db", "second");
+  node.cluster().lose_leadership(true);
+  node.cluster().gain_leadership();
+  Sql(node).run(both);
+  node.checkpoint();
+  drop_and_wait(node, "job.db");
+  Sql(node).run(both);
+  drop_and_wait(node, "tenant.db");
+  create_with(node, "tenant.db", "third");
+  return node.cluster().log();
+}
+
+}  // namespace
+
+TEST_GROUP(Drop) {
+  TemporaryDirectory directory;
+  TemporaryDirectory other_directory;
+};
+
+TEST(Drop, connections_get_an_error_and_never_the_rows_of_the_next_database) {
+  TestNode node(directory.path());
+  create_with(node, "tenant.db", "old");
+  Sql reader(node, "tenant.db");
+  STRCMP_EQUAL("old", reader.value("SELECT x FROM t").c_str());
+  Sql unused(node, "tenant.db");
+  drop_and_wait(node, "tenant.db");
+  CHECK_EQUAL(kDropped, unused.attempt("SELECT x FROM t"));
+  create_with(node, "tenant.db", "new");
+  for (const char* statement : {"SELECT x FROM t", "INSERT INTO t VALUES(1)"}) {
+    CHECK_EQUAL(kDropped, reader.attempt(statement));
+    STRCMP_CONTAINS("tenant.db was dropped", reader.message().c_str());
+  }
+  STRCMP_EQUAL("new", Sql(node, "tenant.db").value("SELECT group_concat(x) FROM t").c_str());
+}
+
+TEST(Drop, files_and_memory_go) {
+  TestNode node(directory.path());
+  create_with(node, "tenant.db", "old");
+  node.checkpoint();
+  const std::weak_ptr<Database> database = node.databases().find_name("tenant.db");
+  drop_and_wait(node, "tenant.db");
+  STRCMP_EQUAL("", inventory(node).c_str());
+  CHECK_FALSE(std::filesystem::exists(directory.path() + "/tenant.db"));
+  CHECK_TRUE(database.expired());
+}
+
+TEST(Drop, an_open_transaction_reads_on_and_commits_in_none_of_its_databases) {
+  TestNode node(directory.path());
+  create_with(node, "app.db", "kept");
+  create_with(node, "tenant.db", "old");
+  node.checkpoint();
+  Sql sql(node);
+  sql.run("ATTACH 'file:" + directory.path() + "/tenant.db?vfs=dqlite' AS tenant");
+  sql.run("BEGIN; INSERT INTO main.t VALUES(1); INSERT INTO tenant.t VALUES(1)");
+  drop_and_wait(node, "tenant.db");
+  STRCMP_EQUAL("old,1", sql.value("SELECT group_concat(x) FROM tenant.t").c_str());
+  CHECK_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  STRCMP_CONTAINS("tenant.db was dropped", sql.message().c_str());
+  STRCMP_EQUAL("kept", Sql(node).value("SELECT group_concat(x) FROM t").c_str());
+}
+
+TEST(Drop, another_file_that_has_the_name_is_left_alone) {
+  TestNode node(directory.path());
+  create_with(node, "tenant.db", "old");
+  const uint64_t id = node.database("tenant.db").id();
+  const std::string path = directory.path() + "/tenant.db";
+  Sql(other_directory.path() + "/other.db").run("CREATE TABLE other(x)");
+  const std::string other = file_content(other_directory.path() + "/other.db");
+  std::filesystem::rename(other_directory.path() + "/other.db", path);
+  node.cluster().drop(id);
+  node.cluster().drop(id);  // as when two callers ask at once
+  node.cluster().wait_idle();
+  STRCMP_EQUAL("tenant.db\n", inventory(node).c_str());
+  CHECK_TRUE(other == file_content(path));
+}
+
+TEST(Drop, a_node_that_is_stopped_at_any_call_ends_with_the_same_databases) {
+  TestNode leader(other_directory.path(), {}, kFragmentLimits);
+  const std::vector<LogEntry> log = history_with_drops(leader);
+  uint64_t call = 1;
+  for (bool is_stopped = true; is_stopped; call += call_step()) {
+    FaultDisk disk(call);
+    uint64_t droppable = 0;
+    {
+      NodeOnDisk run(disk, directory.path(), {});
+      disk.fail_call(call, Fault::kStop);
+      std::vector<LogEntry> known;
+      for (size_t i = 0; i < log.size() && !disk.stopped(); i++) {
+        known.push_back(log[i]);
+        run.node.cluster().follow(known);
+        run.node.cluster().wait_idle();
+        if (log[i].is_checkpoint()) run.node.databases().checkpointer().try_all(i + 1, Deadline::max());
+        // A real node applies nothing after a failure, and so drops no more of its log.
+        if (!disk.stopped()) droppable = run.node.databases().durable_point().index;
+      }
+      is_stopped = disk.stopped();
+    }
+    call % 4 == 0 ? disk.kill_processes() : disk.lose_power();
+    NodeOnDisk run(disk, directory.path(), log, call % 2 == 0 ? droppable : 0);
+    STRCMP_EQUAL(inventory(leader).c_str(), inventory(run.node).c_str());
+  }
+  CHECK(call > 100);
+}
+
+TEST(Drop, a_snapshot_that_is_stopped_at_any_call_removes_what_the_sender_has_dropped) {
+  TestNode leader(other_directory.path(), {}, kFragmentLimits);
+  const std::vector<LogEntry> log = history_with_drops(leader);
+  const std::vector<LogEntry> early(log.begin(), std::ranges::find_if(log, &LogEntry::is_checkpoint) + 1);
+  const Bytes stream = stream_of(leader);  // the files are behind the log, so entries follow
+  const uint64_t last =
+      decode_snapshot_header(ByteView(stream).first(snapshot_header_size(stream)))->last.index;
+  uint64_t call = 1;
+  for (bool is_stopped = true; is_stopped; call += call_step()) {
+    FaultDisk disk(call);
+    {
+      NodeOnDisk run(disk, directory.path(), early);
+      disk.fail_call(call, Fault::kStop);
+      const Status installed = receive(run.node, stream);
+      is_stopped = disk.stopped();
+      CHECK_TRUE(is_stopped || installed.is_ok());
+    }
+    call % 4 == 0 ? disk.kill_processes() : disk.lose_power();
+    if (is_stopped) {
+      NodeOnDisk run(disk, directory.path(), {});
+      CHECK_TRUE(receive(run.node, stream).is_ok());
+    }
+    NodeOnDisk run(disk, directory.path(), log, last);
+    STRCMP_EQUAL(inventory(leader).c_str(), inventory(run.node).c_str());
+  }
+  CHECK(call > 50);
+}
+
+TEST(Drop, an_older_snapshot_brings_no_database_back) {
+  TestNode node(directory.path());
+  create_with(node, "tenant.db", "old");
+  node.checkpoint();
+  const Bytes stream = stream_of(node);
+  drop_and_wait(node, "tenant.db");
+  CHECK_TRUE(receive(node, stream).is_ok());
+  STRCMP_EQUAL("", inventory(node).c_str());
+}
+
+TEST(Drop, a_snapshot_that_is_being_sent_stays_whole) {
+  TestNode node(directory.path());
+  create_with(node, "tenant.db", "old");
+  node.checkpoint();
+  const Bytes before = stream_of(node);
+  const Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.databases());
+  drop_and_wait(node, "tenant.db");
+  create_with(node, "tenant.db", "new");
+  node.checkpoint();
+  CHECK_TRUE(before == *(*reader)->read(0, before.size()));
+}
+
+TEST(Drop, a_snapshot_arrives_although_its_header_is_longer_than_the_receivers) {
+  FaultDisk disk;
+  NodeOnDisk leader(disk, other_directory.path(), {});
+  create_with(leader.node, "app.db", "first");
+  leader.node.checkpoint();
+  FaultDisk other_disk;
+  NodeOnDisk follower(other_disk, directory.path(), leader.node.cluster().log());
+  for (int i = 0; i < 20; i++) create_with(leader.node, std::string(200, 'x') + std::to_string(i), "more");
+  leader.node.checkpoint();
+  const Bytes stream = stream_of(leader.node);
+  CHECK_TRUE(receive(follower.node, stream).code() == Code::kBusy);
+  CHECK_TRUE(receive(follower.node, stream).is_ok());
+  STRCMP_EQUAL(inventory(leader.node).c_str(), inventory(follower.node).c_str());
+}
