@@ -31,6 +31,10 @@ constexpr size_t kFrameHeadBytes = 9;
 constexpr size_t kMostBodyBytes = 64 << 20;
 constexpr size_t kMostPagesBytes = 256 << 10;  // of the pages in one Pages, when they are decoded
 
+// A name can mean another database after a drop, so requests also carry the ID of the database that they mean. This is
+// the ID of one that the sender knows only by name. 0 is sent by versions before 0.6.0.
+constexpr uint64_t kAnyDatabase = UINT64_MAX;
+
 enum class Kind : uint8_t {
   kHello = 1,
   kFailure,
@@ -89,8 +93,14 @@ struct Acquire {
   uint32_t is_again = 0;    // 1: for a finished transaction whose lease has ended
   uint32_t is_early = 0;    // set by older versions, and ignored
   uint32_t takes_tip = 0;   // 1: a follower that can put the leader's proposals on its own tip
+  uint64_t database_id = 0;
+  // A follower's newest applied entry and newest drop, as log indexes. A name alone is accepted only if both nodes
+  // have applied the same drops.
+  uint64_t applied = 0;
+  uint64_t last_drop = 0;
   static void fields(auto& m, auto& each) {
-    each(m.database, m.timeout_ms, m.is_again, m.is_early, m.takes_tip);
+    each(m.database, m.timeout_ms, m.is_again, m.is_early, m.takes_tip, m.database_id, m.applied,
+         m.last_drop);
   }
 };
 
@@ -143,10 +153,11 @@ struct Heartbeat {
   static void fields(auto& m, auto& each) { each(m.was_called, m.is_for_guest, m.idle_ms); }
 };
 
-// Ends the lease. No answer.
+// Ends the lease, or a mapping. No answer.
 struct Release {
   static constexpr Kind kKind = Kind::kRelease;
-  static void fields(auto&, auto& each) { each(); }
+  uint64_t mapping = 0;  // 0: the lease
+  static void fields(auto& m, auto& each) { each(m.mapping); }
 };
 
 // Frames for the next Commit: whole and in SQLite's order, or encoded and only the last of each page. No answer. If a
@@ -222,7 +233,8 @@ struct Outcome {
 struct Map {
   static constexpr Kind kKind = Kind::kMap;
   std::string database{};
-  static void fields(auto& m, auto& each) { each(m.database); }
+  uint64_t database_id = 0;
+  static void fields(auto& m, auto& each) { each(m.database, m.database_id); }
 };
 
 // Asks for what is not in the shared memory. Answer: Done; for a frame with its page number, or 0.
@@ -249,7 +261,13 @@ struct Wait {
   uint32_t what = 0;
   uint32_t timeout_ms = 0;
   std::string database{};
-  static void fields(auto& m, auto& each) { each(m.what, m.timeout_ms, m.database); }
+  uint64_t database_id = 0;
+  // Not 0: asks what became of this Commit, whose database was dropped. Done has its log index.
+  uint64_t name = 0;
+  uint64_t sent_after = 0;
+  static void fields(auto& m, auto& each) {
+    each(m.what, m.timeout_ms, m.database, m.database_id, m.name, m.sent_after);
+  }
 };
 
 // A request of the extension, such as an open or an SQL function. Answer: Done.

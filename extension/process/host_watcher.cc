@@ -14,6 +14,7 @@
 #include "extension/process/exit_handler.h"
 #include "extension/sharing/guest_listener.h"
 #include "raft/log/directory_lock.h"
+#include "vfs/os/descriptor_cache.h"
 
 namespace dqlite::extension {
 namespace {
@@ -87,10 +88,16 @@ void HostWatcher::attach_former_host(LocalNode& node, HostWatcher* earlier) {
 Result<vfs::OpenedNode> HostWatcher::open(const vfs::OpenRequest& request, bool create) {
   if (request.parameters.may_host == false && may_host_.exchange(false)) announce();
   const Deadline deadline = open_deadline(request.parameters);
-  for (Backoff backoff; !was_accepted(request);) {
-    Status opened = ask_host(request, create, deadline, {});
-    if (!opened && (opened.code() != Code::kUnknown || !backoff.pause(deadline))) return opened;
+  // The host checks each open of a database that is not mapped, because it may have been dropped.
+  const bool is_known = request.path.name == vfs::kNodeOnly || guest_.has_mapped(request.path.name);
+  Status opened;
+  if (!is_known || !was_accepted(request)) {
+    Backoff backoff;
+    do {
+      opened = ask_host(request, create, deadline, {});
+    } while (opened.code() == Code::kUnknown && backoff.pause(deadline));
   }
+  if (!opened) return opened;
   return vfs::OpenedNode{&guest_, request.parameters.timeout_ms.value_or(timeout_ms_)};
 }
 
@@ -106,9 +113,10 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
   const Result<HostSettings> host = open_at_host(guest_, request, create, deadline, continues);
   if (!host) return host.status();
   const vfs::OpenParameters& parameters = request.parameters;
+  const bool is_new = !was_accepted(request);
   const MutexLock lock(mutex_);
   take_settings(*host, parameters);
-  accepted_.emplace(request.path.name, parameters);
+  if (is_new) accepted_.emplace(request.path.name, parameters);
   return Status::ok();
 }
 
@@ -192,6 +200,7 @@ void HostWatcher::watch() {
       dialer_.set_fault("");
     }
     consider_volunteering();
+    vfs::DescriptorCache::of_process().close_idle(Clock::now());
     if (is_next(announce())) take_over();
     if (own_node_ != nullptr) return;
     if (!guest_.watch_host(Clock::now() + kWatchStep)) backoff.pause(Deadline::max());
@@ -269,15 +278,8 @@ void HostWatcher::move_in(LocalNode& node) {
     if (!guest_.watch_host(step)) std::this_thread::sleep_until(step);
     return;
   }
+  guest_.renew_mappings(timeout_ms_);
   const MutexLock lock(mutex_);
-  const auto accepted = accepted_;
-  for (const auto& [name, parameters] : accepted) {
-    const MutexUnlock unlock(mutex_);
-    // A database that nobody has written to is in no log. Connections report a failure when they move.
-    (void)node.databases().open_database(name, true);
-    // An access maps the new host generation, which pins the file for reads that are open in the old one [G8].
-    (void)guest_.access(name, timeout_ms_);
-  }
   if (own_node_ == &node) guest_.supersede(node.access());
 }
 

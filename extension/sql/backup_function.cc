@@ -8,6 +8,7 @@
 #include "extension/sharing/guest_backup.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/remote_backup.h"
+#include "vfs/access/database_identity.h"
 #include "vfs/database/backup.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -79,8 +80,8 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
   Result<std::string> target = check_target(path);
   if (!target) return target.status();
   const ConnectionNode node{connection};  // an attached database may belong to another node than the main one
-  const Result<vfs::DatabaseAccess> access =
-      connection->node().access(connection->name(), connection->options().timeout_ms);
+  const Result<vfs::DatabaseAccess> access = connection->node().access_id(
+      connection->name(), connection->database_id(), connection->options().timeout_ms);
   if (!access) return access.status();
   if (Status status = wait_to_read(node, *access); !status) return status;
   if (access->state->committed().mark.page_count == 0 && access->state->availability())
@@ -91,7 +92,8 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
     const std::string original = connection->node().directory() + "/" + connection->name();
     return write_guest_backup(*access->state, original, *target, pause);
   }
-  const Result<vfs::SharedDatabase> database = local->databases().open_database(connection->name(), false);
+  const Result<vfs::SharedDatabase> database =
+      vfs::find_database(local->databases(), connection->name(), access->write->id());
   if (!database) return database.status();
   return vfs::write_backup(vfs::posix_files(), **database, *target, pause);
 }

@@ -36,6 +36,13 @@ void each_sharing_message(const auto& visit) {
   visit(sharing::Grant{1, 2, 3, 4, 1, 5, 6, {{7, {8, 9}}, {0, {10}}}},
         "06 0100000000000000 0200000000000000 0300000000000000 0400000000000000 01000000 0500000000000000 "
         "06000000 02000000 0700000000000000 020000000809 0000000000000000 010000000a");
+  visit(
+      sharing::Acquire{"a", 2, 1, 0, 1, 3, 4, 5},
+      "04 0100000061 02000000 01000000 00000000 01000000 0300000000000000 0400000000000000 0500000000000000");
+  visit(sharing::Release{1}, "08 0100000000000000");
+  visit(sharing::Map{"a", 1}, "0c 0100000061 0100000000000000");
+  visit(sharing::Wait{0, 1, "a", 2, 3, 4},
+        "0e 00000000 01000000 0100000061 0200000000000000 0300000000000000 0400000000000000");
   visit(sharing::Proposal{1, 2, {3, 4}}, "10 0100000000000000 0200000000000000 020000000304");
 }
 
@@ -64,7 +71,9 @@ Result<Message> from_kind_and_body(const std::string& hex) {
 TEST_GROUP(SharingCodec){};
 
 TEST(SharingCodec, a_frame_has_its_length_its_checksum_and_its_kind_in_front) {
-  CHECK_TRUE(framed(sharing::Map{"a"}) == from_spaced_hex("05000000 6bee30b2 0c 0100000061"));
+  Bytes frame = from_spaced_hex("00000000 00000000 00 0100000061");
+  sharing::seal_frame(frame, 0, sharing::Kind::kMap);
+  CHECK_TRUE(frame == from_spaced_hex("05000000 6bee30b2 0c 0100000061"));
 }
 
 TEST(SharingCodec, the_bytes_of_version_1_are_written_and_read) {

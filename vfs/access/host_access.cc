@@ -4,6 +4,7 @@
 #include <new>
 
 #include "codec/base/log_queue.h"
+#include "vfs/access/database_identity.h"
 #include "vfs/access/local_snapshot.h"
 #include "vfs/access/remote_commit.h"
 
@@ -35,6 +36,7 @@ void note_unapplied(const std::string& database) {
 }  // namespace
 
 Result<WriteGrant> HostWriter::request_grant(Deadline deadline, int timeout_ms, Need need) {
+  if (is_dropped()) return dropped_error(name());
   if (databases_.committer().has_overdue(database_) && !database_.wait_drained(deadline))
     return awaits_majority();
   const uint64_t term = databases_.write_term();
@@ -124,20 +126,42 @@ void HostWriter::release(WriteLock::Owner owner) {
   if (has_requested_) lease_client_->maintain(*this);
 }
 
+// Reads the ID last, so that a database without one has had none at `applied`.
+void HostWriter::identify(sharing::Acquire& request) {
+  request.database = name();
+  request.applied = databases_.applied_point().index;
+  request.last_drop = databases_.catalog().last_drop().index;
+  request.database_id = id_to_send(id());
+}
+
+Result<uint64_t> HostWriter::outcome_after_drop(uint64_t name, uint64_t sent_after, Deadline deadline) {
+  return find_outcome_after_drop(databases_, id(), name, sent_after, deadline);
+}
+
 void HostAccess::lease_from(Dialer& leader, Clock::duration idle) {
   lease_client_ = std::make_unique<LeaseClient>(leader, timings(), timings().leader_check, idle);
 }
 
-HostWriter& HostAccess::writer(Database& database) {
+std::shared_ptr<HostWriter> HostAccess::writer(Database& database) {
   MutexLock lock(mutex_);
-  return writers_.try_emplace(&database, databases_, database, lease_client_).first->second;
+  if (std::shared_ptr<HostWriter> known = writers_.find(&database)) return known;
+  auto created = std::make_shared<HostWriter>(databases_, database, lease_client_);
+  writers_.set(&database, created);
+  return created;
 }
 
-Result<DatabaseAccess> HostAccess::access(const std::string& name, int timeout_ms) {
-  const Result<SharedDatabase> database = databases_.open_database(name, false);
+std::shared_ptr<WriteAccess> HostAccess::find_writer(const WriteAccess* address) {
+  MutexLock lock(mutex_);
+  return writers_.find_address(address);
+}
+
+Result<DatabaseAccess> HostAccess::access_id(const std::string& name, uint64_t id, int timeout_ms) {
+  const Result<SharedDatabase> database =
+      id != 0 ? find_database(databases_, name, id) : databases_.open_database(name, false);
   if (!database) return database.status();
-  return DatabaseAccess{this, std::make_unique<LocalSnapshot>(databases_, **database, timeout_ms),
-                        &writer(**database)};
+  const std::shared_ptr<HostWriter> shared = writer(**database);
+  return DatabaseAccess{this, std::make_unique<LocalSnapshot>(databases_, **database, timeout_ms, shared),
+                        shared.get()};
 }
 
 FrameList HostAccess::frame_list() {

@@ -3,13 +3,13 @@
 #pragma once
 
 #include <atomic>
-#include <map>
 #include <memory>
 
 #include "vfs/access/commit_statistics.h"
 #include "vfs/access/follower_tip.h"
 #include "vfs/access/lease_client.h"
 #include "vfs/access/node_access.h"
+#include "vfs/access/weak_map.h"
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs {
@@ -25,6 +25,8 @@ class HostWriter final : public WriteAccess {
   [[nodiscard]] Database& database() { return database_; }
   [[nodiscard]] FollowerTip& follower_tip() { return follower_tip_; }
   [[nodiscard]] const std::string& name() const override { return database_.name(); }
+  [[nodiscard]] uint64_t id() override { return database_.id(); }
+  [[nodiscard]] bool is_dropped() override { return database_.is_dropped(); }
   [[nodiscard]] BlockingWriteLock& write_lock() override { return database_.write_lock(); }
   Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms) override {
     return request_grant(deadline, timeout_ms, Need::kLockAndTip);
@@ -36,6 +38,8 @@ class HostWriter final : public WriteAccess {
   Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms, Need need);
   void claim(const WriteGrant& grant) override;
   void release(WriteLock::Owner owner) override;
+  void identify(sharing::Acquire& request) override;
+  Result<uint64_t> outcome_after_drop(uint64_t name, uint64_t sent_after, Deadline deadline) override;
   // Cancels the lease that this node requested as a follower. Called with the write lock, once the node leads.
   void cancel_lease();
   // Waits until this node has applied the entry `index` of the database. False: it has not by `deadline`.
@@ -74,10 +78,12 @@ class HostAccess final : public NodeAccess {
   // True if this node leads or may request a lease, even during the failover grace.
   [[nodiscard]] bool can_write(bool may_lease);
   [[nodiscard]] DatabaseSet& databases() { return databases_; }
-  [[nodiscard]] HostWriter& writer(Database& database);
+  // Returns the one writer of `database`, which ends with its last owner.
+  [[nodiscard]] std::shared_ptr<HostWriter> writer(Database& database);
   [[nodiscard]] CommitStatistics& statistics() { return statistics_; }
 
-  Result<DatabaseAccess> access(const std::string& name, int timeout_ms) override;
+  Result<DatabaseAccess> access_id(const std::string& name, uint64_t id, int timeout_ms) override;
+  std::shared_ptr<WriteAccess> find_writer(const WriteAccess* address) override;
   [[nodiscard]] const std::string& directory() const override { return databases_.paths().directory; }
   bool knows(const std::string& name) override { return databases_.knows(name); }
   FrameList frame_list() override;
@@ -107,7 +113,7 @@ class HostAccess final : public NodeAccess {
   std::atomic<NodeAccess*> successor_{nullptr};
   std::atomic<bool> is_released_{false};
   Mutex mutex_;
-  std::map<Database*, HostWriter> writers_ DQLITE_GUARDED_BY(mutex_);
+  WeakMap<Database*, HostWriter> writers_ DQLITE_GUARDED_BY(mutex_);
   std::unique_ptr<LeaseClient> lease_client_;  // null: a follower refuses writes
 };
 

@@ -4,6 +4,8 @@
 #include <new>
 #include <utility>
 
+#include "vfs/database/dropped_error.h"
+
 namespace dqlite::vfs {
 
 Result<sharing::Grant> Lease::await(Deadline deadline) {
@@ -42,9 +44,12 @@ Status Lease::send_request(Deadline deadline) {
   unadopted_.reset();
   round_size_ = proposal_count_ = 0;
   is_for_guest_ = false;
+  sharing::Acquire request = request_;
+  access_->identify(request);
+  if (access_->is_dropped()) return dropped_error(access_->name());
   Result<std::shared_ptr<Link>> link = links_.take(deadline);
   if (!link) return link.status();
-  (void)(*link)->send(request_, deadline);  // a refusal may have arrived although this fails [G44]
+  (void)(*link)->send(request, deadline);  // a refusal may have arrived although this fails [G44]
   link_ = std::move(*link);
   heard_at_ = heartbeat_at_ = Clock::now();
   return Status::ok();

@@ -17,6 +17,7 @@
 #include <string>
 
 #include "codec/base/mutex.h"
+#include "vfs/access/write_access.h"
 #include "vfs/link/link_pool.h"
 #include "vfs/lock/blocking_write_lock.h"
 
@@ -25,9 +26,11 @@ namespace dqlite::vfs {
 class Lease {
  public:
   // `local`: the lock whose holder will use the lease. Null: the lease is claimed from the start.
-  Lease(LinkPool& links, const LockTimings& timings, sharing::Acquire request, BlockingWriteLock* local)
+  Lease(LinkPool& links, const LockTimings& timings, WriteAccess& access, sharing::Acquire request,
+        BlockingWriteLock* local)
       : links_(links),
         timings_(timings),
+        access_(access.shared_from_this()),
         request_(std::move(request)),
         local_(local),
         wanted_until_(local != nullptr ? Deadline::min() : Deadline::max()) {}
@@ -88,6 +91,7 @@ class Lease {
 
   LinkPool& links_;
   const LockTimings& timings_;
+  const std::shared_ptr<WriteAccess> access_;  // which owns the local lock
   const sharing::Acquire request_;
   std::atomic<BlockingWriteLock*> local_;
   std::atomic<bool> was_called_{false};

@@ -19,8 +19,9 @@ LeaseClient::~LeaseClient() {
   if (thread_.joinable()) thread_.join();
 }
 
-std::shared_ptr<Lease> LeaseClient::make_lease(sharing::Acquire request, BlockingWriteLock* local) {
-  auto lease = std::make_shared<Lease>(links_, timings_, std::move(request), local);
+std::shared_ptr<Lease> LeaseClient::make_lease(WriteAccess& access, sharing::Acquire request,
+                                               BlockingWriteLock* local) {
+  auto lease = std::make_shared<Lease>(links_, timings_, access, std::move(request), local);
   leases_.push_back(lease);
   if (const Deadline due = Clock::now() + timings_.lease_check; due < next_check_) {
     next_check_ = due;
@@ -34,16 +35,14 @@ std::shared_ptr<Lease> LeaseClient::pending_lease(WriteAccess& access, int timeo
   MutexLock lock(mutex_);
   std::shared_ptr<Lease>& lease = pending_[&access];
   if (lease == nullptr)
-    lease = make_lease(
-        {.database = access.name(), .timeout_ms = static_cast<uint32_t>(timeout_ms), .takes_tip = 1},
-        &access.write_lock());
+    lease = make_lease(access, {.timeout_ms = static_cast<uint32_t>(timeout_ms), .takes_tip = 1},
+                       &access.write_lock());
   return lease;
 }
 
-std::shared_ptr<Lease> LeaseClient::lease_for_retry(const WriteAccess& access, int timeout_ms) {
+std::shared_ptr<Lease> LeaseClient::lease_for_retry(WriteAccess& access, int timeout_ms) {
   MutexLock lock(mutex_);
-  return make_lease(
-      {.database = access.name(), .timeout_ms = static_cast<uint32_t>(timeout_ms), .is_again = 1}, nullptr);
+  return make_lease(access, {.timeout_ms = static_cast<uint32_t>(timeout_ms), .is_again = 1}, nullptr);
 }
 
 Result<uint64_t> LeaseClient::next_name() {

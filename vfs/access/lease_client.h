@@ -43,12 +43,12 @@ class LeaseClient {
   // Releases the pending lease of `access` if it is granted and the local lock is free.
   void maintain(const WriteAccess& access);
   // Returns a lease for a COMMIT that is sent again. It is claimed from the start.
-  std::shared_ptr<Lease> lease_for_retry(const WriteAccess& access, int timeout_ms);
+  std::shared_ptr<Lease> lease_for_retry(WriteAccess& access, int timeout_ms);
   // Returns a name that no other transaction has.
   Result<uint64_t> next_name();
 
  private:
-  std::shared_ptr<Lease> make_lease(sharing::Acquire request, BlockingWriteLock* local)
+  std::shared_ptr<Lease> make_lease(WriteAccess& access, sharing::Acquire request, BlockingWriteLock* local)
       DQLITE_REQUIRES(mutex_);
   void maintain(std::shared_ptr<Lease> lease) noexcept;
   void run();

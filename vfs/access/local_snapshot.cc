@@ -1,11 +1,13 @@
 #include "vfs/access/local_snapshot.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace dqlite::vfs {
 
-LocalSnapshot::LocalSnapshot(DatabaseSet& databases, Database& database, int timeout_ms)
-    : databases_(databases), database_(database), timeout_(timeout_ms) {
+LocalSnapshot::LocalSnapshot(DatabaseSet& databases, Database& database, int timeout_ms,
+                             std::shared_ptr<WriteAccess> writer)
+    : databases_(databases), database_(database), writer_(std::move(writer)), timeout_(timeout_ms) {
   MutexLock lock(database_.mutex());
   database_.readers().add(reader_);
   read_state_ = &database_.readers().read_state();

@@ -3,13 +3,16 @@
 #pragma once
 
 #include "vfs/access/state_access.h"
+#include "vfs/access/write_access.h"
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs {
 
 class LocalSnapshot final : public StateAccess {
  public:
-  LocalSnapshot(DatabaseSet& databases, Database& database, int timeout_ms);
+  // `writer` is kept alive for the connection.
+  LocalSnapshot(DatabaseSet& databases, Database& database, int timeout_ms,
+                std::shared_ptr<WriteAccess> writer = nullptr);
   ~LocalSnapshot() override { database_.remove_reader(reader_); }
   LocalSnapshot(const LocalSnapshot&) = delete;
   LocalSnapshot& operator=(const LocalSnapshot&) = delete;
@@ -58,6 +61,7 @@ class LocalSnapshot final : public StateAccess {
   DatabaseSet& databases_;
   Database& database_;
   const SharedDatabase owned_ = database_.shared_from_this();
+  const std::shared_ptr<WriteAccess> writer_;
   const std::chrono::milliseconds timeout_;
   const ReadState* read_state_ = nullptr;
   ReadSnapshot reader_;

@@ -21,7 +21,7 @@ class NodeAccess;
 struct DatabaseAccess {
   NodeAccess* node = nullptr;
   std::unique_ptr<StateAccess> state;
-  WriteAccess* write = nullptr;
+  WriteAccess* write = nullptr;  // lives as long as `state`
 };
 
 class NodeAccess {
@@ -32,7 +32,14 @@ class NodeAccess {
   virtual ~NodeAccess() = default;
 
   // Returns what one connection needs of a database that the node has opened.
-  virtual Result<DatabaseAccess> access(const std::string& name, int timeout_ms) = 0;
+  Result<DatabaseAccess> access(const std::string& name, int timeout_ms) {
+    return access_id(name, 0, timeout_ms);
+  }
+  // Does the same for a connection that has used the database `id` before, unless that is 0. Fails if that database was
+  // dropped, even if another one has its name.
+  virtual Result<DatabaseAccess> access_id(const std::string& name, uint64_t id, int timeout_ms) = 0;
+  // Returns the object at `address`, or null if it has ended.
+  virtual std::shared_ptr<WriteAccess> find_writer(const WriteAccess* address) = 0;
   [[nodiscard]] virtual const std::string& directory() const = 0;
   // True if a database of that name is known in this process.
   [[nodiscard]] virtual bool knows(const std::string& name) = 0;

@@ -9,6 +9,7 @@
 #include "codec/page_diff.h"
 #include "vfs/access/lease_protocol.h"
 #include "vfs/commit/change_codec.h"
+#include "vfs/database/dropped_error.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -24,6 +25,7 @@ class RemoteCommit {
   using Delivery = CommitAttempt::Delivery;
 
   Status lease_again();
+  Status outcome_after_drop(uint64_t name, const Status& dropped);
   CommitAttempt attempt(uint64_t name);
   CommitAttempt receive_outcome(std::shared_ptr<Link> link, Deadline deadline);
 
@@ -31,6 +33,7 @@ class RemoteCommit {
   const std::span<CommitPart> parts_;
   const CommitTerms& terms_;
   CommitRetry& retry_;
+  WriteAccess* last_leased_ = nullptr;  // the database at which `lease_again` has stopped
   Deadline deadline_ = Clock::now() + std::chrono::milliseconds(terms_.timeout_ms);
   // True until pages have been sent. A retry sends pages that decode on any tip, because the leader may have moved on.
   bool is_first_delivery_ = !retry_.may_be_committed();
@@ -100,6 +103,7 @@ Status RemoteCommit::run(uint64_t name) {
     const Status leased = has_time ? lease_again() : result.status;
     if (terms_.is_gone && terms_.is_gone())
       return {Code::kUnknown, "the guest process closed its connection"};
+    if (has_time && is_drop(leased) && retry_.may_be_committed()) return outcome_after_drop(name, leased);
     if (!has_time || !leased)
       return retry_.give_up(leased.message().empty() ? client_.links().dialer().silence() : leased.message());
   }
@@ -113,10 +117,28 @@ Status RemoteCommit::lease_again() {
             [](const CommitPart* a, const CommitPart* b) { return a->access->name() < b->access->name(); });
   for (CommitPart* part : ordered) {
     part->grant.lease = client_.lease_for_retry(*part->access, terms_.timeout_ms);
+    last_leased_ = part->access;
     if (const Result<sharing::Grant> granted = part->grant.lease->await(deadline_); !granted)
       return granted.status();
   }
   return Status::ok();
+}
+
+// No transaction that changes a database follows its drop in the log, so the log up to there decides. That does not hold
+// for a database which the transaction has only locked.
+Status RemoteCommit::outcome_after_drop(uint64_t name, const Status& dropped) {
+  for (CommitPart& part : parts_) part.grant = {};
+  sharing::Commit sent;
+  retry_.describe(sent);
+  const Result<uint64_t> index = last_leased_->outcome_after_drop(name, sent.sent_after, deadline_);
+  if (index) {
+    for (CommitPart& part : parts_) part.after = {.index = *index};
+    return Status::ok();
+  }
+  const bool is_changed =
+      !std::ranges::find(parts_, last_leased_, &CommitPart::access)->change.frames.empty();
+  const bool is_certain = is_changed && index.status().code() == Code::kNotCommitted;
+  return (is_certain ? CommitRetry() : retry_).give_up(dropped.message());
 }
 
 CommitAttempt RemoteCommit::attempt(uint64_t name) {

@@ -6,7 +6,7 @@
 //   guest ──lease──▶ its host, a follower ──lease──▶ the leader's host
 //
 // So whatever concerns threads and interpreter locks is settled within one process [G22]. Any thread; an object
-// lives as long as its node.
+// ends with its last connection or lease.
 #pragma once
 
 #include <functional>
@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/sharing.h"
 #include "vfs/commit/committer.h"
 #include "vfs/lock/blocking_write_lock.h"
 
@@ -28,10 +29,13 @@ struct WriteGrant {
   std::shared_ptr<Lease> lease{};  // null: this process leads
 };
 
-class WriteAccess {
+class WriteAccess : public std::enable_shared_from_this<WriteAccess> {
  public:
   virtual ~WriteAccess() = default;
   [[nodiscard]] virtual const std::string& name() const = 0;
+  // Returns 0 until this process knows that the cluster has created the database.
+  [[nodiscard]] virtual uint64_t id() = 0;
+  [[nodiscard]] virtual bool is_dropped() = 0;
   [[nodiscard]] virtual BlockingWriteLock& write_lock() = 0;
   // Returns a message that names a long holder of `write_lock`, or nothing.
   [[nodiscard]] std::string why_busy(bool for_member = false) {
@@ -47,6 +51,11 @@ class WriteAccess {
   virtual void claim(const WriteGrant& grant) = 0;
   // Releases `write_lock`, and a pending lease that no other connection wants.
   virtual void release(WriteLock::Owner owner) = 0;
+  // Fills in the fields of `request` that say which database is meant.
+  virtual void identify(codec::sharing::Acquire& request) = 0;
+  // Returns the log index of a transaction that was sent before the database was dropped. kNotCommitted or kUnknown
+  // otherwise. The arguments are those of codec::sharing::Commit.
+  virtual Result<uint64_t> outcome_after_drop(uint64_t name, uint64_t sent_after, Deadline deadline) = 0;
 };
 
 // One database of a transaction.

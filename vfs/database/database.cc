@@ -4,6 +4,7 @@
 #include <new>
 
 #include "codec/checksum.h"
+#include "vfs/database/dropped_error.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -331,11 +332,7 @@ void Database::quarantine(const std::string& reason) {
 }
 
 Status Database::availability() {
-  if (is_dropped_) {
-    return {
-        Code::kNotFound,
-        name_ + " was dropped; close this connection. A new connection to that name opens a new database"};
-  }
+  if (is_dropped_) return dropped_error(name_);
   if (!is_quarantined_.load(std::memory_order_acquire)) return Status::ok();
   MutexLock lock(mutex_);
   if (!is_quarantined_) return Status::ok();
@@ -400,6 +397,7 @@ Status Database::drop() {
     discard_all_but(0);
     changed();
   }
+  write_lock_.end_term();  // wakes the writers in its queue
   return versions_.file().remove();
 }
 

@@ -1,5 +1,6 @@
 #include "vfs/sharing/guest_database.h"
 
+#include "vfs/access/database_identity.h"
 #include "vfs/file/file_lock.h"
 
 namespace dqlite::vfs {
@@ -16,6 +17,7 @@ Result<WriteGrant> GuestDatabase::request_grant(Deadline deadline, int timeout_m
   const Result<sharing::Grant> granted = lease->await(deadline);
   if (!granted) return granted.status();
   node_.note_answer();
+  if (is_dropped()) return dropped_error(name_);  // a request without an ID may have met the next database
   const std::shared_ptr<Mapping> known = newest();
   known->wait_until(
       lease->granted_at() + node_.timings().grace_for_host_commit.load(), [&](const PublishedState& state) {
@@ -29,20 +31,63 @@ void GuestDatabase::release(WriteLock::Owner owner) {
   node_.lease_client().maintain(*this);
 }
 
+void GuestDatabase::read_identity() {
+  if (id_ == 0) id_ = newest_->state().database;
+  is_dropped_ = is_dropped_ || newest_->published().is_dropped;
+}
+
+uint64_t GuestDatabase::id() {
+  MutexLock lock(mutex_);
+  read_identity();
+  return id_;
+}
+
+bool GuestDatabase::is_dropped() {
+  MutexLock lock(mutex_);
+  read_identity();
+  return is_dropped_;
+}
+
+void GuestDatabase::identify(sharing::Acquire& request) {
+  request.database = name_;
+  request.database_id = id_to_send(id());
+}
+
+Status GuestDatabase::wait(sharing::Wait::What what, Deadline deadline) {
+  if (is_dropped()) return dropped_error(name_);
+  return node_.wait({.what = what, .database = name_, .database_id = id_to_send(id())}, deadline).status();
+}
+
+// A follower may learn the ID after the leader has refused the retry.
+Result<uint64_t> GuestDatabase::outcome_after_drop(uint64_t name, uint64_t sent_after, Deadline deadline) {
+  (void)newest()->wait_until(deadline, [](const PublishedState& state) { return state.database != 0; });
+  if (id() == 0) return Status(Code::kUnknown, "");
+  const Result<sharing::Done> done =
+      node_.wait({.database = name_, .database_id = id(), .name = name, .sent_after = sent_after}, deadline);
+  if (!done) return done.status();
+  return done->number;
+}
+
 std::shared_ptr<Mapping> GuestDatabase::newest() {
   MutexLock lock(mutex_);
   return newest_;
 }
 
 Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline) {
-  const Result<std::shared_ptr<Mapping>> mapped = node_.map(name_, deadline);
+  if (is_dropped()) return dropped_error(name_);
+  const uint64_t asked = id();
+  const Result<std::shared_ptr<Mapping>> mapped = node_.map(name_, asked, deadline);
   move_on();  // the last generation may have caught up since the last check
   MutexLock lock(mutex_);
   const Code code = mapped.status().code();
   if (code != Code::kTimeout) refusal_ = code == Code::kPoisoned ? Status::ok() : mapped.status();
+  read_identity();
+  is_dropped_ = is_dropped_ || is_drop(mapped.status());
+  if (is_dropped_) return dropped_error(name_);
   if (!mapped) return mapped.status();
   silent_at_ = UINT64_MAX;
   const std::shared_ptr<Mapping>& next = *mapped;
+  if (asked != id_ && (*mapped)->state().database != id_) return {Code::kBusy, ""};  // it has just got its ID
   const bool is_older =
       next->link()->generation() < newest_->link()->generation() || next->published().is_retired != 0;
   if (newest_ != outdated && (newest_->is_current() || is_older)) return Status::ok();  // another was faster
@@ -99,7 +144,7 @@ bool GuestDatabase::wait_timed_out(int timeout_ms) {
 
 Status GuestDatabase::wait_caught_up(const std::shared_ptr<Mapping>& known, int timeout_ms) {
   Status status =
-      node_.wait(sharing::Wait::kCaughtUp, "", Clock::now() + std::chrono::milliseconds(timeout_ms));
+      node_.wait({sharing::Wait::kCaughtUp}, Clock::now() + std::chrono::milliseconds(timeout_ms)).status();
   if (status && known->is_current()) known->is_caught_up = true;
   // A host that does not answer is waited for once.
   if (known->is_caught_up || status.code() == Code::kTimeout) known->may_be_behind = false;
@@ -111,10 +156,10 @@ bool GuestDatabase::follow(const std::shared_ptr<ReadLink>& link) {
   if (!known->is_current() || known->link() != link) (void)renew(known, Clock::now() + kFollowTime);
   known = newest();
   // A node that was restored or recovered may never reach the old index.
-  if (move_on() != known && node_.wait(sharing::Wait::kCaughtUp, "", Clock::now(), [] { return false; }))
+  if (move_on() != known && node_.wait({sharing::Wait::kCaughtUp}, Clock::now(), [] { return false; }))
     known->is_caught_up = known->is_current();
   MutexLock lock(mutex_);
-  return shown_->is_current() && superseded_.empty();
+  return (is_dropped_ || shown_->is_current()) && superseded_.empty();
 }
 
 void GuestDatabase::teach(WritePredictor& other) {
@@ -127,6 +172,7 @@ void GuestDatabase::stop_guarding() {
 
 void GuestDatabase::discard() {
   MutexLock lock(mutex_);
+  read_identity();
   shown_->discard();
   newest_->discard();
 }

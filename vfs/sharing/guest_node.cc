@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "vfs/access/remote_commit.h"
+#include "vfs/database/dropped_error.h"
 #include "vfs/sharing/guest_database.h"
 #include "vfs/sharing/shared_state.h"
 
@@ -27,28 +28,63 @@ GuestNode::GuestNode(Files& files, NodePaths paths, Dialer& host, const LockTimi
 
 GuestNode::~GuestNode() = default;
 
-Result<DatabaseAccess> GuestNode::access(const std::string& name, int timeout_ms) {
+Result<DatabaseAccess> GuestNode::access_id(const std::string& name, uint64_t id, int timeout_ms) {
   std::optional<SharedState::Presence> presence;
-  GuestDatabase* database = nullptr;
-  {
-    MutexLock lock(mutex_);
-    if (connections_ != 0) {
-      connections_++;
-      presence.emplace(this);
-    }
-    if (const auto known = databases_.find(name); known != databases_.end()) database = known->second.get();
+  if (MutexLock lock(mutex_); connections_ != 0) {
+    connections_++;
+    presence.emplace(this);
   }
-  if (!presence) return successor()->access(name, timeout_ms);
-  if (database == nullptr) {
-    Result<std::shared_ptr<Mapping>> mapping =
-        map(name, Clock::now() + std::chrono::milliseconds(timeout_ms) + timings_.reply_margin);
-    if (!mapping) return mapping.status();
-    auto created = std::make_unique<GuestDatabase>(*this, name, std::move(*mapping));
-    MutexLock lock(mutex_);
-    database = databases_.try_emplace(name, std::move(created)).first->second.get();
-  }
+  if (!presence) return successor()->access_id(name, id, timeout_ms);
+  const Result<std::shared_ptr<GuestDatabase>> database = open(name, id, timeout_ms);
+  if (!database) return database.status();
+  if (MutexLock lock(mutex_); successor_ == nullptr) recent_.add(*database, Clock::now());
   return DatabaseAccess{this, std::make_unique<SharedState>(std::move(*presence), *database, timeout_ms),
-                        database};
+                        database->get()};
+}
+
+std::shared_ptr<GuestDatabase> GuestNode::find(const std::string& name) {
+  MutexLock lock(mutex_);
+  return databases_.find(name);
+}
+
+Result<std::shared_ptr<GuestDatabase>> GuestNode::open(const std::string& name, uint64_t id, int timeout_ms) {
+  const auto is_meant = [id](const std::shared_ptr<GuestDatabase>& database) {
+    return database != nullptr && !database->is_dropped() && (id == 0 || id == database->id());
+  };
+  std::shared_ptr<GuestDatabase> known = find(name);
+  if (known != nullptr) known->mapping(timeout_ms);  // a new host may know of a drop
+  if (is_meant(known)) return known;
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms) + timings_.reply_margin;
+  Result<std::shared_ptr<Mapping>> mapping = map(name, id, deadline);
+  while (id == 0 && is_drop(mapping.status()) && Clock::now() < deadline) mapping = map(name, id, deadline);
+  if (!mapping) return mapping.status();
+  auto created = std::make_shared<GuestDatabase>(*this, name, std::move(*mapping));
+  MutexLock lock(mutex_);
+  known = databases_.find(name);
+  if (is_meant(known)) return known;  // another thread was faster
+  names_.insert(name);
+  if (!created->is_dropped()) databases_.set(name, created);
+  return created;
+}
+
+std::shared_ptr<WriteAccess> GuestNode::find_writer(const WriteAccess* address) {
+  MutexLock lock(mutex_);
+  return databases_.find_address(address);
+}
+
+bool GuestNode::has_mapped(const std::string& name) {
+  const std::shared_ptr<GuestDatabase> known = find(name);
+  return known != nullptr && !known->is_dropped();
+}
+
+void GuestNode::release_unused(Deadline now) {
+  MutexLock lock(mutex_);
+  recent_.trim(now);
+  if (read_link_ != nullptr) read_link_->send_releases();
+}
+
+void GuestNode::renew_mappings(int timeout_ms) {
+  for (const std::shared_ptr<GuestDatabase>& database : databases()) database->mapping(timeout_ms);
 }
 
 // A process that has become the host stops being its own guest, so that it pays nothing when it is alone.
@@ -56,16 +92,18 @@ void GuestNode::connection_left() {
   MutexLock lock(mutex_);
   if (--connections_ != 0) return;
   if (read_link_ != nullptr) read_link_->shut_down();
-  for (const auto& [name, database] : databases_) database->discard();
+  for (const std::shared_ptr<GuestDatabase>& database : databases_.values()) database->discard();
   lease_client_.links().clear();
 }
 
 void GuestNode::supersede(NodeAccess& own) {
-  for (GuestDatabase* database : databases()) {
-    const Result<DatabaseAccess> access = own.access(database->name(), 0);
+  for (const std::shared_ptr<GuestDatabase>& database : databases()) {
+    const Result<DatabaseAccess> access = own.access_id(database->name(), database->id(), 0);
     if (access) database->teach(access->state->write_predictor());
   }
   if (successor_.exchange(&own) == nullptr) connection_left();
+  MutexLock lock(mutex_);
+  recent_.clear();
 }
 
 void GuestNode::stop() {
@@ -73,21 +111,18 @@ void GuestNode::stop() {
   lease_client_.links().clear();
   MutexLock lock(mutex_);
   if (read_link_ != nullptr) read_link_->shut_down();
-  for (const auto& [name, database] : databases_) database->stop_guarding();
+  for (const std::shared_ptr<GuestDatabase>& database : databases_.values()) database->stop_guarding();
 }
 
 bool GuestNode::knows(const std::string& name) {
   if (former_ != nullptr && former_->knows(name)) return true;
   MutexLock lock(mutex_);
-  return databases_.contains(name);
+  return names_.contains(name);
 }
 
-std::vector<GuestDatabase*> GuestNode::databases() {
+std::vector<std::shared_ptr<GuestDatabase>> GuestNode::databases() {
   MutexLock lock(mutex_);
-  std::vector<GuestDatabase*> all;
-  all.reserve(databases_.size());
-  for (const auto& [name, database] : databases_) all.push_back(database.get());
-  return all;
+  return databases_.values();
 }
 
 Result<std::shared_ptr<ReadLink>> GuestNode::read_link(Deadline deadline) {
@@ -107,12 +142,12 @@ Result<std::shared_ptr<ReadLink>> GuestNode::read_link(Deadline deadline) {
   }
 }
 
-Result<std::shared_ptr<Mapping>> GuestNode::map(const std::string& name, Deadline deadline) {
+Result<std::shared_ptr<Mapping>> GuestNode::map(const std::string& name, uint64_t id, Deadline deadline) {
   for (;; lease_client_.links().pause(deadline)) {
     const Result<std::shared_ptr<ReadLink>> link = read_link(deadline);
     if (!link) return link.status();
     Result<std::shared_ptr<Mapping>> mapping =
-        Mapping::open(host_, *link, files_, paths_.directory, name, deadline);
+        Mapping::open(host_, *link, files_, paths_.directory, name, id, deadline);
     if (mapping && (*mapping)->is_current()) return mapping;
     const bool is_unanswered = mapping || mapping.status().code() == Code::kTimeout;
     if (!is_unanswered && mapping.status().code() != Code::kBusy) return mapping;
@@ -123,7 +158,8 @@ Result<std::shared_ptr<Mapping>> GuestNode::map(const std::string& name, Deadlin
 
 bool GuestNode::follow(const std::shared_ptr<ReadLink>& link) {
   bool is_settled = true;
-  for (GuestDatabase* database : databases()) is_settled &= database->follow(link);
+  for (const std::shared_ptr<GuestDatabase>& database : databases()) is_settled &= database->follow(link);
+  release_unused(Clock::now());
   return is_settled;
 }
 
@@ -191,15 +227,16 @@ Result<Bytes> GuestNode::call(ByteView request, Deadline deadline,
   return std::move(done->bytes);
 }
 
-Status GuestNode::wait(sharing::Wait::What what, const std::string& database, Deadline deadline,
-                       const std::function<bool()>& keeps_waiting) {
+Result<sharing::Done> GuestNode::wait(sharing::Wait request, Deadline deadline,
+                                      const std::function<bool()>& keeps_waiting) {
   const Deadline end = deadline + timings_.reply_margin;
   for (;; lease_client_.links().pause(end)) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()).count();
-    const sharing::Wait request{what, static_cast<uint32_t>(std::max<int64_t>(left, 0)), database};
-    Status status = ask(request, end, keeps_waiting).status();
-    if (status.code() != Code::kUnknown) return status;
-    if (Clock::now() >= end || (keeps_waiting && !keeps_waiting())) return {Code::kTimeout, status.message()};
+    request.timeout_ms = static_cast<uint32_t>(std::max<int64_t>(left, 0));
+    Result<sharing::Done> done = ask(request, end, keeps_waiting);
+    if (done.status().code() != Code::kUnknown) return done;
+    if (Clock::now() >= end || (keeps_waiting && !keeps_waiting()))
+      return Status(Code::kTimeout, done.status().message());
   }
 }
 
@@ -221,10 +258,11 @@ Status GuestNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) 
 // The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.
 Status GuestNode::checkpoint(Deadline deadline, const BusyHandler& busy_handler) {
   bool may_wait = static_cast<bool>(busy_handler);
-  return wait(sharing::Wait::kCheckpoint, "", deadline, [&] {
+  const auto keeps_waiting = [&] {
     may_wait = may_wait && busy_handler();
     return true;
-  });
+  };
+  return wait({sharing::Wait::kCheckpoint}, deadline, keeps_waiting).status();
 }
 
 }  // namespace dqlite::vfs

@@ -4,14 +4,16 @@
 
 #include <atomic>
 #include <functional>
-#include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "vfs/access/lease_client.h"
 #include "vfs/access/node_access.h"
+#include "vfs/access/weak_map.h"
 #include "vfs/replica/database_set.h"
+#include "vfs/sharing/recent_databases.h"
 
 namespace dqlite::vfs {
 
@@ -33,6 +35,13 @@ class GuestNode final : public NodeAccess {
   // Keeps in touch with the host until `deadline`: moves the databases to a new generation, and frees old ones. One
   // thread calls this again and again. False, at once: no host is there, or it has just ended.
   bool watch_host(Deadline deadline);
+  // Lets go of the databases that no connection has open, unless they were opened shortly before `now`. `watch_host`
+  // calls this.
+  void release_unused(Deadline now);
+  // True if a connection to `name` needs nothing from the host.
+  [[nodiscard]] bool has_mapped(const std::string& name);
+  // Maps the present host generation of all open databases. That pins their files for older reads [G8].
+  void renew_mappings(int timeout_ms);
   // True if a host has not ended its link yet.
   [[nodiscard]] bool is_in_touch();
   // Called when this process is the host, and its node has caught up: connections move there.
@@ -47,7 +56,8 @@ class GuestNode final : public NodeAccess {
   // can, and the files are not guarded.
   void stop();
 
-  Result<DatabaseAccess> access(const std::string& name, int timeout_ms) override;
+  Result<DatabaseAccess> access_id(const std::string& name, uint64_t id, int timeout_ms) override;
+  std::shared_ptr<WriteAccess> find_writer(const WriteAccess* address) override;
   [[nodiscard]] const std::string& directory() const override { return paths_.directory; }
   bool knows(const std::string& name) override;
   FrameList frame_list() override {
@@ -62,7 +72,9 @@ class GuestNode final : public NodeAccess {
   Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) override;
   void await_leader(Deadline) override {}  // the host's LeaseSession does
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
-  Status read_barrier(Deadline deadline) override { return wait(sharing::Wait::kReadBarrier, "", deadline); }
+  Status read_barrier(Deadline deadline) override {
+    return wait({sharing::Wait::kReadBarrier}, deadline).status();
+  }
   Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;
 
   // --- for its databases ---
@@ -71,10 +83,10 @@ class GuestNode final : public NodeAccess {
   // A number that rises with each new host and each answer: a host that was silent is worth asking again.
   [[nodiscard]] uint64_t answer_count() { return generation() + answers_; }
   void note_answer() { answers_++; }
-  Result<std::shared_ptr<Mapping>> map(const std::string& name, Deadline deadline);
+  Result<std::shared_ptr<Mapping>> map(const std::string& name, uint64_t id, Deadline deadline);
   // Asks the host, and the next one if that ends meanwhile. kTimeout: none answered.
-  Status wait(sharing::Wait::What what, const std::string& database, Deadline deadline,
-              const std::function<bool()>& keeps_waiting = {});
+  Result<sharing::Done> wait(sharing::Wait request, Deadline deadline,
+                             const std::function<bool()>& keeps_waiting = {});
   // Called when a connection is closed or has moved.
   void connection_left();
 
@@ -83,7 +95,9 @@ class GuestNode final : public NodeAccess {
   template <typename Request>
   Result<sharing::Done> ask(const Request& request, Deadline deadline,
                             const std::function<bool()>& keeps_waiting);
-  std::vector<GuestDatabase*> databases();
+  std::shared_ptr<GuestDatabase> find(const std::string& name);
+  Result<std::shared_ptr<GuestDatabase>> open(const std::string& name, uint64_t id, int timeout_ms);
+  std::vector<std::shared_ptr<GuestDatabase>> databases();
   bool follow(const std::shared_ptr<ReadLink>& link);
 
   Files& files_;
@@ -98,9 +112,11 @@ class GuestNode final : public NodeAccess {
   std::atomic<uint64_t> answers_{0};
   Mutex mutex_;
   std::shared_ptr<ReadLink> read_link_ DQLITE_GUARDED_BY(mutex_);
-  std::map<std::string, std::unique_ptr<GuestDatabase>> databases_ DQLITE_GUARDED_BY(mutex_);
-  int connections_ DQLITE_GUARDED_BY(mutex_) = 1;  // and 1 until `supersede`
-  LeaseClient lease_client_;                       // last: its thread uses the databases' locks
+  WeakMap<std::string, GuestDatabase> databases_ DQLITE_GUARDED_BY(mutex_);  // the newest of each name
+  RecentDatabases recent_ DQLITE_GUARDED_BY(mutex_);
+  std::set<std::string> names_ DQLITE_GUARDED_BY(mutex_);  // all that were ever opened, for `knows`
+  int connections_ DQLITE_GUARDED_BY(mutex_) = 1;          // and 1 until `supersede`
+  LeaseClient lease_client_;                               // last: its thread uses the databases' locks
 };
 
 }  // namespace dqlite::vfs

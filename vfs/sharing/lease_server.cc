@@ -6,6 +6,7 @@
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "codec/command.h"
+#include "vfs/access/database_identity.h"
 #include "vfs/sharing/link_handler.h"
 #include "vfs/sharing/publisher.h"
 
@@ -98,8 +99,14 @@ bool LeaseServer::refuse(Link& link, const Status& reason) {
 }
 
 // A database that nobody has written to yet may be unknown to a leader, or to the next host.
-Result<SharedDatabase> LeaseServer::open_database(const std::string& name, Origin origin) {
+Result<SharedDatabase> LeaseServer::open_database(const std::string& name, uint64_t id, Origin origin) {
   if (!codec::is_database_name(name)) return Status(Code::kInvalid, "invalid database name '" + name + "'");
+  if (id == 0 && node_.databases().catalog().last_drop().index != 0) {
+    return Status(Code::kRefused,
+                  "dqlite version too old: this cluster has dropped a database, which versions before 0.6.0 "
+                  "cannot tell from a new one of the same name; restart this program with the newer library");
+  }
+  if (id != 0 && id != sharing::kAnyDatabase) return find_database(node_.databases(), name, id);
   Result<SharedDatabase> database = node_.databases().open_database(name, true);
   if (!database || (*database)->id() != 0 || (*database)->versions().file().found().empty) return database;
   return Status(Code::kRefused, (*database)->versions().file().path() +
@@ -107,14 +114,26 @@ Result<SharedDatabase> LeaseServer::open_database(const std::string& name, Origi
                                     " contains data that does not belong to the cluster; move the file away");
 }
 
-Result<std::shared_ptr<Publisher>> LeaseServer::publisher(Database& database) {
+Result<std::shared_ptr<Publisher>> LeaseServer::add_guest(Database& database, const void* key,
+                                                          std::string who, SharedMemory slots) {
   MutexLock lock(publishing_);
-  std::weak_ptr<Publisher>& known = publishers_[&database];
-  if (std::shared_ptr<Publisher> running = known.lock(); running && !running->is_retired()) return running;
-  Result<std::shared_ptr<Publisher>> started =
-      Publisher::start(database, node_.databases().paths().node_directory);
-  if (started) known = *started;
-  return started;
+  std::shared_ptr<Publisher> publisher = publishers_.find(&database);
+  if (publisher == nullptr || publisher->is_retired()) {
+    Result<std::shared_ptr<Publisher>> started =
+        Publisher::start(database, node_.databases().paths().node_directory);
+    if (!started) return started;
+    publisher = std::move(*started);
+    publishers_.set(&database, publisher);
+  }
+  publisher->add_guest(key, std::move(who), std::move(slots));
+  return publisher;
+}
+
+// A host that exits retires nothing, because its guests read on in that memory until the next host has caught up.
+void LeaseServer::remove_guest(Publisher& publisher, const void* key) {
+  publisher.remove_guest(key);
+  MutexLock lock(publishing_);
+  if (!is_leaving()) publisher.retire_if_unused();
 }
 
 void LeaseServer::committed_for(uint64_t member) {

@@ -13,6 +13,7 @@
 #include "vfs/sharing/commit_counts.h"
 #include "vfs/sharing/guest_refusals.h"
 #include "vfs/sharing/lease_table.h"
+#include "vfs/sharing/shared_memory.h"
 
 namespace dqlite::vfs {
 
@@ -72,8 +73,12 @@ class LeaseServer {
   [[nodiscard]] LeaseService& service() { return service_; }
   [[nodiscard]] LeaseTable& leases() { return leases_; }
   void count_guest(int change) { guests_ += change; }
-  Result<SharedDatabase> open_database(const std::string& name, Origin origin);
-  Result<std::shared_ptr<Publisher>> publisher(Database& database);
+  // Returns the database that a request means. `id`: see sharing::kAnyDatabase.
+  Result<SharedDatabase> open_database(const std::string& name, uint64_t id, Origin origin);
+  // These two do what the publisher's do, and start and retire the publisher.
+  Result<std::shared_ptr<Publisher>> add_guest(Database& database, const void* key, std::string who,
+                                               SharedMemory slots);
+  void remove_guest(Publisher& publisher, const void* key);
   // Called after a transaction of a follower.
   void committed_for(uint64_t member);
   // These two return false if the client has not taken the reply within `lease_timeout`.
@@ -99,7 +104,7 @@ class LeaseServer {
   GuestRefusals refusals_;
   std::atomic<int> guests_{0};
   Mutex publishing_;  // taken before a database's mutex
-  std::map<Database*, std::weak_ptr<Publisher>> publishers_ DQLITE_GUARDED_BY(publishing_);
+  WeakMap<Database*, Publisher> publishers_ DQLITE_GUARDED_BY(publishing_);
   Mutex mutex_;
   Condition thread_exits_;
   std::list<Served> served_ DQLITE_GUARDED_BY(mutex_);

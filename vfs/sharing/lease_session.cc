@@ -8,6 +8,7 @@
 #include "codec/page.h"
 #include "codec/page_diff.h"
 #include "vfs/access/lease_protocol.h"
+#include "vfs/database/dropped_error.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -18,16 +19,17 @@ Status host_is_exiting() {
 
 // kBusy: the page is not the one that was encoded, usually because the tip is not its base. The client then sends a
 // form that needs no base. The hash decides, so the result is correct even if the lease has ended.
-Result<Bytes> decode_sent_page(Database& database, const sharing::Pages::Encoded& sent, uint32_t page_size) {
+Result<Bytes> decode_sent_page(Database* database, const sharing::Pages::Encoded& sent, uint32_t page_size) {
+  if (database == nullptr) return Status(Code::kBusy, "the leader does not have this database");
   const auto form = static_cast<codec::PageForm>(static_cast<uint8_t>(sent.form));
   const Result<SharedPage> previous =
-      codec::needs_previous(form) ? database.tip_page(sent.number) : SharedPage();
+      codec::needs_previous(form) ? database->tip_page(sent.number) : SharedPage();
   if (!previous) return previous.status();
   const ByteView base = *previous != nullptr ? ByteView(**previous) : ByteView();
   Result<Bytes> page = codec::decode_page(form, sent.bytes, base, page_size);
   if (page && codec::page_hash(sent.number, *page) == sent.hash) return page;
   return Status(Code::kBusy,
-                "the leader cannot decode page " + std::to_string(sent.number) + " of " + database.name());
+                "the leader cannot decode page " + std::to_string(sent.number) + " of " + database->name());
 }
 
 }  // namespace
@@ -37,14 +39,29 @@ Deadline LeaseSession::silent_since() const {
   return std::max(link_.last_heard(), asked_at_);
 }
 
+Result<SharedDatabase> LeaseSession::requested_database(const sharing::Acquire& request) {
+  if (is_member() && request.database_id == sharing::kAnyDatabase &&
+      (request.last_drop > databases_.applied_point().index ||
+       request.applied < databases_.catalog().last_drop().index)) {
+    databases_.replicator().tell_commit();
+    return Status(Code::kBusy,
+                  "cannot write yet: this node or the leader is still applying the drop of a database");
+  }
+  Result<SharedDatabase> database =
+      server_.open_database(request.database, request.database_id, peer_.origin);
+  // A node that is installing a snapshot takes a database which it has not received yet for a dropped one.
+  if (is_member() && is_drop(database.status()) && !server_.node().leads_here()) return leader_changed();
+  return database;
+}
+
 bool LeaseSession::serve(const sharing::Acquire& request) {
   if (has_lease()) return false;
   asked_at_ = Clock::now();
-  const Result<SharedDatabase> database = server_.open_database(request.database, peer_.origin);
+  const Result<SharedDatabase> database = requested_database(request);
   if (!database) return server_.refuse(link_, database.status());
-  HostWriter& writer = server_.node().writer(**database);
+  const std::shared_ptr<HostWriter> writer = server_.node().writer(**database);
   std::unique_ptr<LeasedLock> leased =
-      is_member() ? server_.leases().take_kept(peer_.member, writer) : nullptr;
+      is_member() ? server_.leases().take_kept(peer_.member, *writer) : nullptr;
   if (leased == nullptr)
     leased = std::make_unique<LeasedLock>(server_.leases(), writer, LockOwner{peer_.name, !is_member()});
   const Status acquired = wait_in_queue(*leased, request);
@@ -81,6 +98,7 @@ sharing::Grant LeaseSession::describe_lease(const LeasedLock& leased, bool with_
 Status LeaseSession::wait_in_queue(LeasedLock& leased, const sharing::Acquire& request) {
   BlockingWriteLock& write_lock = leased.writer.write_lock();
   while (!server_.is_leaving()) {
+    if (leased.writer.is_dropped()) return dropped_error(leased.writer.name());
     if (Status writable = become_writable(leased, request); !writable) return writable;
     const Deadline step = Clock::now() + databases_.timings().queue_report;
     const bool has_lock =
@@ -229,10 +247,11 @@ bool LeaseSession::serve(const sharing::Pages& request) {
     content += size;
   }
   if (is_encoded) {
-    const Result<SharedDatabase> database = server_.open_database(request.database, peer_.origin);
+    // If the name means another database by now, the COMMIT fails on the dropped one of its lease.
+    const SharedDatabase database = databases_.find_name(request.database);
     for (const sharing::Pages::Encoded& sent : request.encoded) {
-      if (!database || sent.number == 0) return false;
-      store(frames, sent.number, decode_sent_page(**database, sent, request.page_size));
+      if (sent.number == 0) return false;
+      store(frames, sent.number, decode_sent_page(database.get(), sent, request.page_size));
     }
   }
   return serve(sharing::Heartbeat{1});
@@ -315,8 +334,10 @@ Status LeaseSession::commit_as_leader(const sharing::Commit& request, std::span<
     if (request.sent_term != 0 && !database.wait_drained(deadline))
       return {Code::kBusy, "timed out waiting for a majority to confirm the transaction"};
     DatabaseView tip = database.tip();
-    leased.push_back({database.name(), part.grant.term, database.committed().mark.index,
-                      is_same_content(tip.mark, part.change.base.mark)});
+    // A client that knew no ID may have sent its earlier attempt to a dropped database of this name.
+    const uint64_t newest = std::max(database.committed().mark.index, databases_.catalog().last_drop().index);
+    leased.push_back(
+        {database.name(), part.grant.term, newest, is_same_content(tip.mark, part.change.base.mark)});
     part.change.base = std::move(tip);
     // A retried proposal is still on the follower's tip, and its COMMIT returns when it is applied there [G71].
     part.change.is_held = request.sent_term != 0;

@@ -40,6 +40,7 @@ class LeaseSession {
   using Locks = std::vector<std::unique_ptr<LeasedLock>>;
 
   [[nodiscard]] bool is_member() const { return peer_.origin == Origin::kMember; }
+  Result<SharedDatabase> requested_database(const sharing::Acquire& request);
   Status wait_in_queue(LeasedLock& leased, const sharing::Acquire& request);
   Status become_writable(LeasedLock& leased, const sharing::Acquire& request);
   Result<WriteGrant> request_grant(LeasedLock& leased, const sharing::Acquire& request, Deadline deadline);

@@ -2,8 +2,8 @@
 
 namespace dqlite::vfs {
 
-LeasedLock::LeasedLock(LeaseTable& leases, HostWriter& database, LockOwner client)
-    : LockOwner(std::move(client)), table(leases), writer(database) {
+LeasedLock::LeasedLock(LeaseTable& leases, std::shared_ptr<HostWriter> database, LockOwner client)
+    : LockOwner(std::move(client)), table(leases), owned_writer(std::move(database)) {
   table.count_lock(1);
 }
 

@@ -14,13 +14,14 @@ class LeaseTable;
 
 // A place in the queue for another process, and later its write lock. The destructor releases the lock.
 struct LeasedLock : LockOwner {
-  LeasedLock(LeaseTable& leases, HostWriter& database, LockOwner client);
+  LeasedLock(LeaseTable& leases, std::shared_ptr<HostWriter> database, LockOwner client);
   ~LeasedLock();
   LeasedLock(const LeasedLock&) = delete;
   LeasedLock& operator=(const LeasedLock&) = delete;
 
   LeaseTable& table;
-  HostWriter& writer;
+  const std::shared_ptr<HostWriter> owned_writer;
+  HostWriter& writer = *owned_writer;
   WriteGrant grant;
 };
 

@@ -6,6 +6,7 @@
 #include <array>
 
 #include "codec/base/log_queue.h"
+#include "vfs/access/database_identity.h"
 #include "vfs/sharing/publisher.h"
 
 namespace dqlite::vfs {
@@ -25,7 +26,7 @@ bool decode_and_serve(auto& handler, const sharing::Frame& frame) {
 }  // namespace
 
 LinkHandler::~LinkHandler() {
-  for (const auto& [number, publisher] : mappings_) publisher->remove_guest(this);
+  for (const auto& [number, mapped] : mappings_) server_.remove_guest(*mapped.publisher, &mapped);
   if (last_mapping_ != 0 && peer_.origin == Origin::kGuest) server_.count_guest(-1);
 }
 
@@ -48,7 +49,7 @@ void LinkHandler::run() {
     } else if (session_.has_lease() && link_.last_heard() <= heard) {
       return base::queue_log(peer_.name + " is not responding and has lost the write lock");
     } else {
-      for (const auto& [number, publisher] : mappings_) publisher->database().release_unread();
+      for (const auto& [number, mapped] : mappings_) mapped.database->release_unread();
     }
   }
 }
@@ -78,7 +79,7 @@ bool LinkHandler::dispatch(const sharing::Frame& frame) {
     case sharing::Kind::kHeartbeat:
       return decode_and_serve<sharing::Heartbeat>(session_, frame);
     case sharing::Kind::kRelease:
-      return decode_and_serve<sharing::Release>(session_, frame);
+      return decode_and_serve<sharing::Release>(*this, frame);
     case sharing::Kind::kPages:
       return decode_and_serve<sharing::Pages>(session_, frame);
     case sharing::Kind::kCommit:
@@ -99,26 +100,38 @@ bool LinkHandler::dispatch(const sharing::Frame& frame) {
 }
 
 bool LinkHandler::serve(const sharing::Map& request) {
-  const Result<SharedDatabase> database = server_.open_database(request.database, peer_.origin);
+  const Result<SharedDatabase> database =
+      server_.open_database(request.database, request.database_id, peer_.origin);
   if (!database) return refuse(database.status());
   const auto refuse_for_shortage = [this](const Status& reason) {
     if (peer_.origin == Origin::kGuest) server_.refusals().note_refusal(reason.message(), Clock::now());
     return refuse(reason);
   };
-  const Result<std::shared_ptr<Publisher>> publisher = server_.publisher(**database);
-  if (!publisher) return refuse_for_shortage(publisher.status());
   const Result<HeldDescriptor> descriptor =
       SharedMemory::create(sizeof(ReaderSlots), databases_.paths().node_directory);
   if (!descriptor) return refuse_for_shortage(descriptor.status());
   Result<SharedMemory> slots = SharedMemory::map(*descriptor, sizeof(ReaderSlots), 0);
   if (!slots) return refuse_for_shortage(slots.status());
-  if (peer_.origin == Origin::kGuest) server_.refusals().note_success();
-  std::erase_if(mappings_, [](const auto& mapping) { return mapping.second->is_retired(); });
+  // Allocated first, so that an exception leaves no entry without a publisher.
+  std::map<uint64_t, Mapped> added{{last_mapping_ + 1, {*database}}};
+  Mapped& mapped = added.begin()->second;
+  const Result<std::shared_ptr<Publisher>> publisher =
+      server_.add_guest(**database, &mapped, peer_.name, std::move(*slots));
+  if (!publisher) return refuse_for_shortage(publisher.status());
+  mapped.publisher = *publisher;
+  std::erase_if(mappings_, [](const auto& mapping) { return mapping.second.publisher->is_retired(); });
+  mappings_.merge(added);
   if (last_mapping_++ == 0 && peer_.origin == Origin::kGuest) server_.count_guest(1);
-  mappings_[last_mapping_] = *publisher;
-  (*publisher)->add_guest(this, peer_.name, std::move(*slots));
+  if (peer_.origin == Origin::kGuest) server_.refusals().note_success();
   link_.queue(sharing::Done{last_mapping_, Bytes(databases_.replicator().is_caught_up() ? 1 : 0)});
   return link_.flush(Deadline::max(), std::array{(*publisher)->descriptor(), descriptor->number()}).is_ok();
+}
+
+bool LinkHandler::serve(const sharing::Release& request) {
+  if (request.mapping == 0) return session_.serve(request);
+  if (const auto entry = mappings_.extract(request.mapping))
+    server_.remove_guest(*entry.mapped().publisher, &entry.mapped());
+  return true;
 }
 
 // Waits without a limit for a guest that is stopped, because its snapshots would end with the link.
@@ -128,12 +141,22 @@ bool LinkHandler::serve(const sharing::Read& request) {
     return refuse(
         {Code::kBusy,
          "read snapshot lost: this node's copy of the database was replaced by a newer one; retry the read"});
-  const Result<sharing::Done> done = mapping->second->read(request);
+  const Result<sharing::Done> done = mapping->second.publisher->read(request);
   if (done.status().code() == Code::kCorrupt) databases_.verifier().suspect();
   return done ? link_.send(*done, Deadline::max()).is_ok() : refuse(done.status());
 }
 
+bool LinkHandler::serve_outcome(const sharing::Wait& request) {
+  const Result<uint64_t> index =
+      find_outcome_after_drop(databases_, request.database_id, request.name, request.sent_after,
+                              Clock::now() + std::chrono::milliseconds(request.timeout_ms));
+  if (index) return server_.reply<sharing::Done>(link_, sharing::Done{*index});
+  // The guest would retry after kUnknown.
+  return refuse({index.status().code() == Code::kNotCommitted ? Code::kNotCommitted : Code::kTimeout, ""});
+}
+
 bool LinkHandler::serve(const sharing::Wait& request) {
+  if (request.name != 0) return serve_outcome(request);
   const std::chrono::milliseconds timeout(request.timeout_ms);
   Status status;
   if (request.what == sharing::Wait::kCaughtUp) {
@@ -143,7 +166,8 @@ bool LinkHandler::serve(const sharing::Wait& request) {
     status = server_.node().read_barrier(Clock::now() + timeout);
   } else if (request.what == sharing::Wait::kCheckpoint) {
     status = server_.node().checkpoint(Clock::now() + timeout, {});
-  } else if (const Result<SharedDatabase> database = server_.open_database(request.database, peer_.origin);
+  } else if (const Result<SharedDatabase> database =
+                 server_.open_database(request.database, request.database_id, peer_.origin);
              !database) {
     status = database.status();
   } else {

@@ -22,11 +22,18 @@ class LinkHandler {
 
   // Each of these serves one request, and returns false if the link has to be closed.
   bool serve(const sharing::Map& request);
+  bool serve(const sharing::Release& request);
   bool serve(const sharing::Read& request);
   bool serve(const sharing::Wait& request);
   bool serve(const sharing::Call& request);
 
  private:
+  struct Mapped {
+    SharedDatabase database;
+    std::shared_ptr<Publisher> publisher{};
+  };
+
+  bool serve_outcome(const sharing::Wait& request);
   Status check_hello();
   bool dispatch(const sharing::Frame& frame);
   bool refuse(const Status& reason) { return server_.refuse(link_, reason); }
@@ -36,7 +43,7 @@ class LinkHandler {
   Link& link_;
   LinkPeer peer_;
   LeaseSession session_{server_, link_, peer_};
-  std::map<uint64_t, std::shared_ptr<Publisher>> mappings_;
+  std::map<uint64_t, Mapped> mappings_;  // the address of a value is its key in the publisher
   uint64_t last_mapping_ = 0;
 };
 

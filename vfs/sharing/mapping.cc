@@ -6,6 +6,7 @@
 
 #include "codec/checksum.h"
 #include "codec/page.h"
+#include "vfs/access/database_identity.h"
 #include "vfs/file/file_lock.h"
 #include "vfs/file/page_cache.h"
 
@@ -35,10 +36,25 @@ Mapping::Mapping(Dialer& host, std::shared_ptr<ReadLink> link, SharedMemory memo
 
 Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_ptr<ReadLink>& link,
                                                Files& files, const std::string& directory,
-                                               const std::string& name, Deadline deadline) {
+                                               const std::string& name, uint64_t id, Deadline deadline) {
   std::vector<HeldDescriptor> descriptors;
-  const Result<sharing::Done> done = link->call(sharing::Map{name}, deadline, descriptors);
+  const Result<sharing::Done> done = link->call(sharing::Map{name, id_to_send(id)}, deadline, descriptors);
   if (!done) return done.status();
+  Result<std::shared_ptr<Mapping>> mapping = map(host, link, files, directory, name, descriptors);
+  if (!mapping) {
+    link->release(done->number);
+    return mapping;
+  }
+  (*mapping)->number_ = done->number;
+  (*mapping)->is_caught_up = !done->bytes.empty();
+  (*mapping)->may_be_behind = done->bytes.empty();
+  return mapping;
+}
+
+Result<std::shared_ptr<Mapping>> Mapping::map(Dialer& host, const std::shared_ptr<ReadLink>& link,
+                                              Files& files, const std::string& directory,
+                                              const std::string& name,
+                                              const std::vector<HeldDescriptor>& descriptors) {
   if (descriptors.size() != 2)
     return Status(Code::kFull, "cannot open " + name +
                                    ": too many open files; close some files or raise the limit (ulimit -n)");
@@ -48,14 +64,12 @@ Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_p
   Result<SharedMemory> slots = SharedMemory::map(descriptors[1], sizeof(ReaderSlots));
   if (!slots) return slots.status();
   Result<std::shared_ptr<DataFile>> file = files.open_database(directory + "/" + name, false);
+  if (!file && memory->as<Published>().is_dropped) return dropped_error(name);
   if (!file) return file.status();
   if (Status guarded = (*file)->lock(kGuestByte, 1, LockKind::kRead); !guarded) return guarded;
   auto mapping = std::make_shared<Mapping>(host, link, std::move(*memory), std::move(*slots));
-  mapping->number_ = done->number;
   mapping->name_ = name;
   mapping->file_ = std::move(*file);
-  mapping->is_caught_up = !done->bytes.empty();
-  mapping->may_be_behind = done->bytes.empty();
   return mapping;
 }
 
@@ -90,7 +104,7 @@ PublishedState Mapping::state() const {
 bool Mapping::wait_until(Deadline deadline, const std::function<bool(const PublishedState&)>& condition) {
   std::atomic<uint32_t>& is_awaited = published_.writable.is_awaited;
   while (!condition(state())) {
-    if (!is_current() || Clock::now() >= deadline) return false;
+    if (!is_current() || published_.is_dropped || Clock::now() >= deadline) return false;
     const uint32_t token = SharedMemory::prepare_wait(is_awaited);
     if (!condition(state()))
       SharedMemory::wait(is_awaited, token, std::min(deadline, Clock::now() + kHostCheckInterval));

@@ -30,8 +30,11 @@ class Mapping {
 
   static Result<std::shared_ptr<Mapping>> open(Dialer& host, const std::shared_ptr<ReadLink>& link,
                                                Files& files, const std::string& directory,
-                                               const std::string& name, Deadline deadline);
+                                               const std::string& name, uint64_t id, Deadline deadline);
   Mapping(Dialer& host, std::shared_ptr<ReadLink> link, SharedMemory memory, SharedMemory slots);
+  ~Mapping() { link_->release(number_); }
+  Mapping(const Mapping&) = delete;
+  Mapping& operator=(const Mapping&) = delete;
 
   [[nodiscard]] Published& published() const { return published_; }
   [[nodiscard]] const std::shared_ptr<ReadLink>& link() const { return link_; }
@@ -81,6 +84,10 @@ class Mapping {
   Result<PageImage> ask_frame(const ReaderSlot& slot, const sharing::Read& request, uint32_t page_size,
                               int timeout_ms);
   Status ask_file(uint64_t file_version, uint32_t page_number, std::span<uint8_t> out, int timeout_ms);
+  static Result<std::shared_ptr<Mapping>> map(Dialer& host, const std::shared_ptr<ReadLink>& link,
+                                              Files& files, const std::string& directory,
+                                              const std::string& name,
+                                              const std::vector<HeldDescriptor>& descriptors);
   std::optional<uint64_t> hash_in_file(const ReaderSlot& slot, uint32_t page_number);
   bool read_checked(uint32_t page_number, uint64_t hash, std::span<uint8_t> out);
 

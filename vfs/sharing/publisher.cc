@@ -12,8 +12,6 @@ namespace {
 // Room for pages that the file may gain. Those beyond it are read by message.
 constexpr size_t kFileGrowth = 1 << 20;
 constexpr size_t kFileGrowthUnderLimit = 1 << 16;
-// Changes that are published for nobody. That costs about as much as to begin anew for the next guest.
-constexpr uint64_t kMostChangesUnread = 10000;
 
 // Returns nothing if the frames are gone; for kFrame, an image of page 0.
 std::optional<PageImage> find_frame(Database& database, const sharing::Read& request) {
@@ -77,6 +75,7 @@ Result<std::shared_ptr<Publisher>> Publisher::start(Database& database, const st
   auto publisher =
       std::make_shared<Publisher>(database, std::move(region->descriptor), std::move(region->memory));
   publisher->published_.writable.write_predictor.learn_from(database.write_predictor());
+  publisher->published_.takes_release = true;
   MutexLock lock(publisher->file_mutex_);
   database.observe(publisher);
   const DatabaseView view = database.committed();
@@ -144,6 +143,8 @@ bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is
       wal.newest().index != state_.newest.index || wal.tip().sequence < state_.tip.sequence;
   add_frames(wal);
   if (wal.tip().is_proposed() && !wal.tip().is_remote) published_.own_until = wal.tip().sequence;
+  const bool is_dropped = database_.is_dropped();
+  if (is_dropped) published_.is_dropped = true;
   state_.number++;
   state_.newest = wal.newest();
   state_.tip = wal.tip();
@@ -153,10 +154,9 @@ bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is
   state_.is_page1_proposed = wal.is_proposed(1);
   published_.states[state_.number % Published::kStates] = state_;
   published_.number = state_.number;
-  if (is_decision) SharedMemory::wake(published_.writable.is_awaited);
-  MutexLock lock(mutex_);
-  changes_unread_ = guests_.empty() ? changes_unread_ + 1 : 0;
-  return changes_unread_ < kMostChangesUnread;
+  if (is_decision || is_dropped) SharedMemory::wake(published_.writable.is_awaited);
+  // The snapshots of a dropped database are read to their end. One that was never created has no pages.
+  return !is_dropped || state_.database != 0;
 }
 
 void Publisher::retire() noexcept {
@@ -177,6 +177,14 @@ void Publisher::remove_guest(const void* key) {
     guests_.remove_if([key](const Guest& guest) { return guest.key == key; });
   }
   database_.release_unread();
+}
+
+void Publisher::retire_if_unused() {
+  if (MutexLock lock(mutex_); !guests_.empty()) return;
+  MutexLock lock(database_.mutex());
+  if (database_.readers().observer().get() != this) return;
+  database_.write_predictor().learn_from(published_.writable.write_predictor);
+  database_.readers().retire_observer();
 }
 
 // A slot that changes meanwhile may show a mixture. Its new snapshot is of the newest state, for which

@@ -1,8 +1,9 @@
 // The host's side of the shared memory of one database (shared_layout.h): copies each new state and its frames
 // there, and answers for what is not.
 //
-// A publisher is made for the first guest. It retires when the copy is replaced, or when nobody has read for
-// a while, so that a process alone pays nothing. Any thread; `mutex_` is taken after the database's.
+// A publisher is made for the first guest. It retires when the copy is replaced, or when its last guest has gone,
+// so that a process alone pays nothing. The database owns it, and its other owners keep the database alive.
+// Any thread; `mutex_` is taken after the database's.
 #pragma once
 
 #include <list>
@@ -30,6 +31,8 @@ class Publisher final : public DatabaseObserver {
   // Keeps what the ReaderSlots in `slots` hold, until `remove_guest` is called with the same `key`.
   void add_guest(const void* key, std::string who, SharedMemory slots);
   void remove_guest(const void* key);
+  // Must not run at the same time as `add_guest`.
+  void retire_if_unused();
   Result<sharing::Done> read(const sharing::Read& request);
 
   bool changed(const MemoryWal& wal, const PinnedVersion& file, bool is_served) noexcept override;
@@ -58,14 +61,12 @@ class Publisher final : public DatabaseObserver {
   Result<sharing::Done> read_file(uint64_t file_version, uint32_t page_number);
 
   Database& database_;
-  const SharedDatabase owned_ = database_.shared_from_this();
   const HeldDescriptor descriptor_;
   const SharedMemory memory_;
   Published& published_;
-  // The next three are guarded by the database's mutex.
+  // The next two are guarded by the database's mutex.
   PublishedState state_;
   const FileVersion* file_ = nullptr;
-  uint64_t changes_unread_ = 0;
   Mutex file_mutex_;  // also guards changes of the PublishedFilePages
   uint32_t file_page_count_ DQLITE_GUARDED_BY(file_mutex_) = 0;
   Mutex mutex_;

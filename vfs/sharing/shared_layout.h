@@ -68,6 +68,8 @@ struct Published {
   std::atomic<uint64_t> high_water;  // the highest sequence ever
   std::atomic<uint64_t> is_retired;  // nothing more is published here
   std::atomic<uint64_t> own_until;   // the last frame that a thread of the host has proposed
+  std::atomic<bool> takes_release;   // the host frees a mapping at sharing::Release
+  std::atomic<bool> is_dropped;      // set before the state that is not served
   // Rings, by the number of a state, of a discard, and by sequence.
   alignas(64) std::array<PublishedState, kStates> states;
   std::array<std::atomic<uint64_t>, kStates> last_kept;  // the last frame that a discard left

@@ -3,13 +3,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "vfs/database/dropped_error.h"
+
 namespace dqlite::vfs {
 
-SharedState::SharedState(Presence node, GuestDatabase& database, int timeout_ms)
+SharedState::SharedState(Presence node, std::shared_ptr<GuestDatabase> database, int timeout_ms)
     : node_(std::move(node)),
-      database_(database),
+      database_(std::move(database)),
       timeout_ms_(timeout_ms),
-      slot_(Mapping::take_slot(database.mapping(timeout_ms))) {}
+      slot_(Mapping::take_slot(database_->mapping(timeout_ms))) {}
 
 bool SharedState::is_unchanged() const {
   return state_number_ != 0 && mapping().published().number == state_number_ && mapping().is_current();
@@ -18,7 +20,7 @@ bool SharedState::is_unchanged() const {
 // Called between snapshots.
 void SharedState::follow_host() {
   if (mapping().is_current()) return;
-  const std::shared_ptr<Mapping> next = database_.mapping(timeout_ms_);
+  const std::shared_ptr<Mapping> next = database_->mapping(timeout_ms_);
   if (next.get() == &mapping()) return;
   slot_ = Mapping::take_slot(next);
   state_number_ = 0;
@@ -29,7 +31,7 @@ PublishedState SharedState::newest_state() {
   PublishedState state = mapping().state();
   if (mapping().is_current()) return state;
   for (;;) {
-    const std::shared_ptr<Mapping> next = database_.mapping(timeout_ms_);
+    const std::shared_ptr<Mapping> next = database_->mapping(timeout_ms_);
     state = next->state();
     if (!next->is_superseded) return state;
   }
@@ -54,7 +56,8 @@ Status SharedState::has_state() {
   if (said_of_state_ && mapping().is_current() && mapping().link()->wait_ended(Clock::now()))
     return *said_of_state_;
   const std::chrono::milliseconds timeout(said_of_state_ ? 0 : timeout_ms_);
-  Status answer = node_->wait(sharing::Wait::kHasState, database_.name(), Clock::now() + timeout);
+  Status answer = database_->wait(sharing::Wait::kHasState, Clock::now() + timeout);
+  if (is_drop(answer)) return Status::ok();  // `availability` reports it
   if (!said_of_state_ || answer.code() != Code::kTimeout) said_of_state_ = std::move(answer);
   return *said_of_state_;
 }
@@ -62,15 +65,16 @@ Status SharedState::has_state() {
 bool SharedState::wait_timed_out() {
   if (mapping().is_current() && !mapping().may_be_behind) return false;
   follow_host();
-  return database_.wait_timed_out(timeout_ms_);
+  return database_->wait_timed_out(timeout_ms_);
 }
 
 Status SharedState::availability() {
   if (!unreadable_) return std::exchange(unreadable_, {});
   if (is_unchanged()) return Status::ok();
-  if (newest_state().is_served) return mapping().is_current() ? Status::ok() : database_.refusal();
-  return node_->wait(sharing::Wait::kAvailable, database_.name(),
-                     Clock::now() + std::chrono::milliseconds(timeout_ms_));
+  const bool is_served = newest_state().is_served;
+  if (database_->is_dropped()) return dropped_error(database_->name());
+  if (is_served) return mapping().is_current() ? Status::ok() : database_->refusal();
+  return database_->wait(sharing::Wait::kAvailable, Clock::now() + std::chrono::milliseconds(timeout_ms_));
 }
 
 DatabaseView SharedState::committed() {
@@ -81,7 +85,7 @@ DatabaseView SharedState::committed() {
 // Reads under a slot of its own.
 Result<SharedPage> SharedState::page_at(CommitMark PublishedState::*mark, uint32_t page_number) {
   for (;;) {
-    const std::shared_ptr<Mapping> shown = database_.mapping(timeout_ms_);
+    const std::shared_ptr<Mapping> shown = database_->mapping(timeout_ms_);
     const Mapping::Slot slot = Mapping::take_slot(shown);
     const PublishedState state = shown->state();
     if (!shown->hold(*slot, state, (state.*mark).sequence)) continue;
@@ -166,7 +170,7 @@ void SharedState::end_read(DatabaseView&, bool comes_again) {
 bool SharedState::page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) {
   const Status status = mapping().page_numbers(*slot_, from, to, out, timeout_ms_);
   // Unless the frames were discarded or replaced, the next attempt would fail as well.
-  if (!status && to <= valid() && database_.mapping(timeout_ms_).get() == &mapping()) unreadable_ = status;
+  if (!status && to <= valid() && database_->mapping(timeout_ms_).get() == &mapping()) unreadable_ = status;
   return status.is_ok();
 }
 

@@ -16,7 +16,7 @@ class SharedState final : public StateAccess {
   };
   using Presence = std::unique_ptr<GuestNode, Leave>;
 
-  SharedState(Presence node, GuestDatabase& database, int timeout_ms);
+  SharedState(Presence node, std::shared_ptr<GuestDatabase> database, int timeout_ms);
 
   Status has_state() override;
   bool wait_timed_out() override;
@@ -66,7 +66,7 @@ class SharedState final : public StateAccess {
   Result<SharedPage> page_at(CommitMark PublishedState::*mark, uint32_t page_number);
 
   const Presence node_;
-  GuestDatabase& database_;
+  const std::shared_ptr<GuestDatabase> database_;
   const int timeout_ms_;
   Mapping::Slot slot_;
   uint32_t page_size_ = 0;

@@ -9,6 +9,7 @@
 #include "codec/base/log_queue.h"
 #include "codec/big_endian.h"
 #include "codec/page.h"
+#include "vfs/database/dropped_error.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -257,7 +258,9 @@ int Connection::move_snapshot() {
   }
   write_.lock_read();
   pass_on_log_lines();  // messages of the node's threads, for sqlite3_log
-  if (access_.node->successor() != nullptr) follow_node();
+  if (access_.node->successor() != nullptr) {
+    if (const Status moved = follow_node(); is_drop(moved)) return handle_.fail(kDropped, moved.message());
+  }
   if (access_.node->is_retired()) {
     return handle_.fail(
         kSnapshotLost,
@@ -283,9 +286,9 @@ int Connection::move_snapshot() {
 }
 
 int Connection::check_available() {
-  const Status served = access_.state->availability();
+  const Status served = lock_.has_seen_drop() ? dropped_error(name()) : access_.state->availability();
   if (served) return SQLITE_OK;
-  return handle_.fail(served.code() == Code::kNotFound ? kDropped : kSnapshotLost, served.message());
+  return handle_.fail(is_drop(served) ? kDropped : kSnapshotLost, served.message());
 }
 
 // Waits until the node has what a new transaction has to see.
@@ -305,21 +308,23 @@ int Connection::wait_until_current() {
 
 // Moves to the node that this process runs by now, or is a guest of. The databases of one transaction stay
 // together, unless their node shows a stale state.
-void Connection::follow_node() {
-  if (view_.is_second_attempt()) return;
+Status Connection::follow_node() {
+  if (view_.is_second_attempt()) return Status::ok();
   for (const Connection* sibling : ConnectionRegistry::of(handle())) {
     if (sibling != this && sibling->access_.node == access_.node && sibling->view_.has_read_lock() &&
         !access_.node->is_retired())
-      return;
+      return Status::ok();
   }
+  if (access_.write->is_dropped()) return dropped_error(name());
   NodeAccess* newest = access_.node->successor();
   while (newest->successor() != nullptr) newest = newest->successor();
-  Result<DatabaseAccess> access = newest->access(name(), options_.timeout_ms);
-  if (!access) return;
+  Result<DatabaseAccess> access = newest->access_id(name(), access_.write->id(), options_.timeout_ms);
+  if (!access) return access.status();
   lock_.release();
   access_ = std::move(*access);
   lock_.reset();
   view_.invalidate();  // the same epoch and sequence may be another state there [G9]
+  return Status::ok();
 }
 
 int Connection::unlock_read() {
@@ -332,6 +337,7 @@ int Connection::unlock_read() {
   // The application acts on what it has read, so that must be committed before SQLite returns [B15, V-A4].
   if (!view_.header_has_changed() && !lock_.has_requested_write()) view_.wait_until_committed();
   view_.end();
+  if (database_id_ == 0) database_id_ = access_.write->id();
   return SQLITE_OK;
 }
 
@@ -473,6 +479,7 @@ int Connection::commit_phase_two() {
   access_.node->app_threads().called();
   checkpoint_.follows_commit = true;
   if (!write_.outcome()) commit_transaction(handle());
+  if (database_id_ == 0) database_id_ = access_.write->id();
   return write_.end_phase_two();
 }
 

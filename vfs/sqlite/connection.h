@@ -110,8 +110,10 @@ class Connection {
   // shared memory are missing here, and their mutexes may be locked, so they are neither used nor destroyed [G18, G19].
   // Until `reopen`, SQLite may only release its locks and close the connection.
   void inherit() { is_inherited_ = true; }
-  // Any thread may call these two.
+  // Any thread may call these three.
   [[nodiscard]] bool is_inherited() const { return is_inherited_.load(std::memory_order_relaxed); }
+  // Returns the ID of the database as of the last transaction; 0: it had none.
+  [[nodiscard]] uint64_t database_id() const { return database_id_; }
   [[nodiscard]] const OpenRequest& request() const { return request_; }
   // kRefused, with what to do, while a transaction of the parent is open.
   [[nodiscard]] Status check_reopen() const;
@@ -138,7 +140,7 @@ class Connection {
   int move_snapshot();
   int check_available();
   int wait_until_current();
-  void follow_node();
+  Status follow_node();
   int unlock_read();
   int lock_write();
   int acquire_write();
@@ -154,6 +156,7 @@ class Connection {
 
   DatabaseAccess access_;
   std::atomic<bool> is_inherited_{false};
+  std::atomic<uint64_t> database_id_{access_.write->id()};  // a forked child cannot ask `access_`
   const ConnectionOptions options_;
   SqliteHandle handle_;
   std::atomic<std::thread::id> last_thread_;  // that took or released a lock

@@ -3,12 +3,14 @@
 #include <algorithm>
 #include <exception>
 
+#include "vfs/database/dropped_error.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
 namespace {
 
-// What this thread waits for in xSleep: a write lock or a leader. Both objects live as long as the process.
+// What this thread waits for in xSleep: a write lock or a leader. Another thread may close the connection meanwhile,
+// so `sleep` uses the writer only after the node has found it.
 struct Awaited {
   NodeAccess* node = nullptr;
   WriteAccess* writer = nullptr;     // null if the thread waits for a leader
@@ -199,6 +201,8 @@ void LockClient::begin_write(const WriteGrant& grant) {
 
 int LockClient::refuse(const Status& reason) {
   release();
+  has_seen_drop_ |= is_drop(reason);
+  if (has_seen_drop_) return handle_.fail(kDropped, reason.message());
   switch (reason.code()) {
     case Code::kNoQuorum:
       return handle_.fail(kNoQuorum, reason.message());
@@ -252,6 +256,8 @@ bool LockClient::sleep(int microseconds) {
     awaited.node->await_leader(end);
     return true;
   }
+  const std::shared_ptr<WriteAccess> writer = awaited.node->find_writer(awaited.writer);
+  if (writer == nullptr) return false;
   if (awaited.has_lock) {
     await_grant(end);
     return true;

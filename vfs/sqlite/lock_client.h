@@ -101,6 +101,8 @@ class LockClient : public LockOwner {
   // --- refusals ---
   // Releases the lock, and says why this connection cannot write at all.
   int refuse(const Status& reason);
+  // True if the reason was that the database is dropped. The leader may say so before this node has applied the drop.
+  [[nodiscard]] bool has_seen_drop() const { return has_seen_drop_; }
   // Returns SQLITE_BUSY after `try_acquire`, and prepares the statement's retry.
   int refuse_statement(const Attempt& attempt);
   // Releases the lock, and makes the connection's next transaction take it before it reads [B1].
@@ -140,6 +142,7 @@ class LockClient : public LockOwner {
   const int timeout_ms_;
   const PartsOf<LockClient> clients_of_;
   bool may_lease_ = true;
+  bool has_seen_drop_ = false;
 
   State state_ = State::kReading;
   Prediction prediction_;

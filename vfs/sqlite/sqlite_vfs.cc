@@ -11,6 +11,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/memory_retry.h"
+#include "vfs/database/dropped_error.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/parameter_names.h"
@@ -58,18 +59,20 @@ int guarded(Function&& function) noexcept {
   }
 }
 
-[[gnu::cold]] bool reopen_or_report(sqlite3* handle) {
+[[gnu::cold]] int reopen_or_report(sqlite3* handle) {
   return guarded([&] {
-           const Status status = reopen_inherited(handle);
-           if (!status) report_error(handle, SQLITE_IOERR, status.message());
-           return status ? SQLITE_OK : SQLITE_IOERR;
-         }) == SQLITE_OK;
+    const Status status = reopen_inherited(handle);
+    if (status) return SQLITE_OK;
+    const int code = is_drop(status) ? kDropped : SQLITE_IOERR;
+    report_error(handle, code, status.message());
+    return code;
+  });
 }
 
 // Each call that needs the node asks this first, so that a connection which a forked child has inherited is
 // opened again. False, with a message for the application, if it cannot be.
 bool reach_node(sqlite3_file* file) {
-  return !connection(file).is_inherited() || reopen_or_report(connection(file).handle());
+  return !connection(file).is_inherited() || reopen_or_report(connection(file).handle()) == SQLITE_OK;
 }
 
 template <typename... Arguments>
@@ -145,7 +148,8 @@ int main_shm_map(sqlite3_file* file, int region, int size, int extend, void vola
 int main_shm_lock(sqlite3_file* file, int offset, int count, int flags) {
   if (connection(file).is_inherited()) {
     if (connection(file).shm_lock_inherited(offset, flags)) return SQLITE_OK;
-    if (!reach_node(file)) return SQLITE_IOERR_SHMLOCK;
+    if (const int rc = reopen_or_report(connection(file).handle()); rc != SQLITE_OK)
+      return rc == kDropped ? rc : SQLITE_IOERR_SHMLOCK;
   }
   return guarded([&] { return connection(file).shm_lock(offset, count, flags); });
 }
@@ -431,7 +435,8 @@ Status reopen_inherited(sqlite3* handle) {
   for (Connection* each : inherited) {
     const std::string& name = each->request().path.name;
     const Result<OpenedNode> node = node_provider->open(each->request(), false);
-    Result<DatabaseAccess> access = node ? node->node->access(name, node->timeout_ms) : node.status();
+    Result<DatabaseAccess> access =
+        node ? node->node->access_id(name, each->database_id(), node->timeout_ms) : node.status();
     if (!access) return access.status().in("cannot reopen " + name + " after fork()");
     each->reopen(std::move(*access));
   }

@@ -449,7 +449,8 @@ TEST(FollowerTip, a_lack_of_memory_in_the_retry_of_a_proposal_gives_true_answers
 }
 
 TEST(FollowerTip, a_lack_of_memory_while_the_tip_is_adopted_leaves_a_tip_that_the_log_commits) {
-  HostWriter& access = follower.node().access().writer(copy());
+  const std::shared_ptr<HostWriter> owned = follower.node().access().writer(copy());
+  HostWriter& access = *owned;
   RoundWriter own(host, false);
   const LockOwner owner;
   bool has_failed = true;

@@ -118,7 +118,8 @@ TEST(FollowerWrite, G46_a_follower_that_is_elected_within_its_commit_commits_its
 
 TEST(FollowerWrite, G23_a_follower_that_is_elected_stops_waiting_for_the_last_leader) {
   own.run("BEGIN IMMEDIATE");
-  HostWriter& writer = follower.node().access().writer(follower.node().database());
+  const std::shared_ptr<HostWriter> owned = follower.node().access().writer(follower.node().database());
+  HostWriter& writer = *owned;
   const LockOwner owner;
   CHECK_TRUE(writer.write_lock().acquire(&owner));
   std::future<int> statement = std::async(std::launch::async, [&] {
@@ -133,7 +134,8 @@ TEST(FollowerWrite, G23_a_follower_that_is_elected_stops_waiting_for_the_last_le
 }
 
 TEST(FollowerWrite, G23_an_elected_follower_does_not_keep_a_lease_that_it_requested_from_itself) {
-  HostWriter& writer = follower.node().access().writer(follower.node().database());
+  const std::shared_ptr<HostWriter> owned = follower.node().access().writer(follower.node().database());
+  HostWriter& writer = *owned;
   const LockOwner owner;
   CHECK_TRUE(writer.write_lock().acquire(&owner));
   follower.route.before_dial = [&] { follower.lead(); };

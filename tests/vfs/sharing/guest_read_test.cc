@@ -51,7 +51,7 @@ TEST(GuestRead, a_proposal_is_shown_only_when_it_is_committed) {
 }
 
 TEST(GuestRead, G3_a_state_cannot_be_held_once_there_is_a_newer_one) {
-  const std::shared_ptr<Mapping> mapping = *guest.node.map("app.db", far_deadline());
+  const std::shared_ptr<Mapping> mapping = *guest.node.map("app.db", 0, far_deadline());
   const Mapping::Slot slot = Mapping::take_slot(mapping);
   PublishedState state = mapping->state();
   own.run(kRaise);
@@ -119,7 +119,11 @@ TEST(GuestRead, G5_a_committed_snapshot_outlasts_more_discards_than_are_remember
 
 TEST(GuestRead, G5_a_host_that_stops_while_it_discards_frames_leaves_a_readable_state) {
   std::future<int> code = own.propose(host, kRaise);
-  const int descriptor = (*host.lease_server().publisher(host.node().database()))->descriptor();
+  const int descriptor = [&] {
+    Database& database = host.node().database();
+    MutexLock lock(database.mutex());
+    return static_cast<Publisher&>(*database.readers().observer()).descriptor();
+  }();
   const Result<SharedMemory> memory = SharedMemory::map(HeldDescriptor(::dup(descriptor)), sizeof(Published));
   memory->as<Published>().last_kept[1] = host.node().database().committed().mark.sequence;
   memory->as<Published>().discards = 1;
@@ -194,7 +198,7 @@ TEST(GuestRead, a_link_that_broke_is_replaced_for_the_next_snapshot) {
 TEST(GuestRead, a_late_answer_is_not_taken_for_the_next_one) {
   Session(host, "", "other.db").fill("t", 3);
   guest.route.hold_next(Kind::kDone);
-  CHECK_TRUE(guest.node.map("app.db", Clock::now()).status().code() == Code::kTimeout);
+  CHECK_TRUE(guest.node.map("app.db", 0, Clock::now()).status().code() == Code::kTimeout);
   eventually([&] { return guest.route.is_holding(); });
   guest.route.release();
   LONGS_EQUAL(3, Session(guest, "", "other.db").number(kSumOfAll));

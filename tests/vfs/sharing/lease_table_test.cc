@@ -9,11 +9,13 @@ using namespace dqlite::vfs::test;
 TEST_GROUP(LeaseTable) {
   TemporaryDirectory directory{TemporaryDirectory::Place::kMemory};
   TestNode node{directory.path()};
-  HostWriter& writer = node.access().writer(**node.databases().open_database("app.db", true));
+  const std::shared_ptr<HostWriter> owned =
+      node.access().writer(**node.databases().open_database("app.db", true));
+  HostWriter& writer = *owned;
   LeaseTable table;
 
   std::unique_ptr<LeasedLock> acquire() {
-    auto leased = std::make_unique<LeasedLock>(table, writer, LockOwner{"a guest"});
+    auto leased = std::make_unique<LeasedLock>(table, owned, LockOwner{"a guest"});
     CHECK_TRUE(writer.write_lock().acquire(leased.get()));
     return leased;
   }

@@ -1,0 +1,151 @@
+"""What guests keep of databases that they have closed, and what guests and followers see of a drop."""
+
+import os
+import pathlib
+import random
+
+from processes import IS_LONG, free_port, wait_until
+from sharing import SharingTest
+
+DROPPED = 14 | 40 << 8
+DATABASES = 10000 if IS_LONG else 100
+DROPS = 300 if IS_LONG else 15
+
+HELPERS = """
+def uri_of(name, node="n1"):
+    return f"file:{node}/{name}?vfs=dqlite&timeout=60000"
+def use(name, *statements):
+    own = connect(uri_of(name), timeout=60)
+    rows = [own.execute(each).fetchall() for each in statements][-1]
+    own.close()
+    return rows
+def error_of(connection, statement):
+    try: return connection.execute(statement).fetchall()
+    except sqlite3.Error as error: return error.sqlite_errorcode
+def in_child(connection, statement):
+    reader, writer = os.pipe()
+    if os.fork() == 0:
+        os.write(writer, repr(error_of(connection, statement)).encode())
+        os._exit(0)
+    os.wait()
+    return os.read(reader, 1000).decode()
+
+# The first writer of a database chooses its tag, and all others copy it.
+commits, faults, works = 0, [], True
+def work(node, seed):
+    import random
+    global commits
+    choices = random.Random(seed)
+    while works:
+        own, tags, is_dropped = connect(uri_of("x.db", node), timeout=60), set(), False
+        for _ in range(choices.randrange(1, 30)):
+            try:
+                writes = not tags or choices.random() < 0.5
+                own.execute("BEGIN IMMEDIATE" if writes else "BEGIN")
+                if writes:
+                    own.execute("CREATE TABLE IF NOT EXISTS t(tag)")
+                    own.execute("INSERT INTO t VALUES(coalesce((SELECT tag FROM t), random()))")
+                seen = {tag for tag, in own.execute("SELECT tag FROM t")}
+                own.execute("COMMIT")
+                tags |= seen
+                commits += writes
+                if len(tags) != 1 or is_dropped: faults.append((tags, is_dropped))
+            except sqlite3.Error as error:
+                is_dropped |= error.sqlite_errorcode == 14 | 40 << 8
+                if error.sqlite_errorcode not in (14 | 40 << 8, 10 | 42 << 8): faults.append((error.sqlite_errorcode, error_of(own, "SELECT dqlite_last_error()")))
+                if own.in_transaction: own.execute("ROLLBACK")
+        own.close()
+def guarded_work(*arguments):
+    try: work(*arguments)
+    except sqlite3.Error as error: faults.append((repr(error), error_of(connect(":memory:"), "SELECT dqlite_last_error()")))
+def begin_work(node, seed):
+    global worker
+    worker = threading.Thread(target=guarded_work, args=(node, seed))
+    worker.start()
+def end_work():
+    global works
+    works = False
+    worker.join()
+    return faults
+"""
+
+
+def shared_mappings(program):
+    return pathlib.Path(f"/proc/{program.pid}/maps").read_text().count("/memfd:dqlite")
+
+
+def descriptors_of(program, *parts):
+    """Counts the descriptors whose path contains one of `parts`."""
+    count = 0
+    for entry in os.scandir(f"/proc/{program.pid}/fd"):
+        try:
+            count += any(part in os.readlink(entry.path) for part in parts)
+        except FileNotFoundError:
+            pass
+    return count
+
+
+class GuestLifetime(SharingTest):
+    def idle(self, prefix=(), before=""):
+        return super().idle(prefix, HELPERS + before)
+
+    def test_a_guest_uses_more_databases_than_it_has_descriptors(self):
+        host, guest = self.found(), self.enter()
+        guest.do("resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))")
+        for number in range(DATABASES):
+            self.assertEqual([(number,)], guest.do(f"use('{number}.db', 'CREATE TABLE t AS SELECT {number}', 'SELECT * FROM t')"))
+        self.assertLess(shared_mappings(guest), 50)
+        self.assertLess(shared_mappings(host), 50)
+        guest.kill()
+        wait_until(lambda: shared_mappings(host) + descriptors_of(host, "memfd") == 0, "the host to free the memory")
+
+    def test_an_old_connection_is_refused_in_a_forked_child_and_after_a_take_over(self):
+        host, guest = self.found(), self.enter()
+        create = "use('x.db', 'CREATE TABLE t AS SELECT 1', 'SELECT * FROM t')"
+        host.do(create)
+        for name in ("first", "second"):
+            guest.do(f"globals().update({name}=connect(uri_of('x.db')))")
+            self.assertEqual([(1,)], guest.do(f"error_of({name}, 'SELECT * FROM t')"))
+        host.sql("SELECT dqlite_drop('x.db')")
+        self.assertEqual([(1,)], guest.do(create))
+        self.assertEqual(str(DROPPED), guest.do("in_child(first, 'SELECT * FROM t')"))
+        self.assertEqual(DROPPED, guest.do("error_of(first, 'SELECT * FROM t')"))
+        host.kill()
+        self.host_among(guest)
+        for name in ("first", "second"):
+            self.assertEqual(DROPPED, guest.do(f"error_of({name}, 'INSERT INTO t VALUES(2)')"))
+        self.assertEqual([(1,)], guest.do("use('x.db', 'SELECT * FROM t')"))
+
+    def test_a_take_over_does_not_bring_a_dropped_file_back(self):
+        host, guest = self.found(), self.enter()
+        guest.do("use('x.db', 'CREATE TABLE t(x)')")
+        guest.sql("SELECT dqlite_drop('x.db')")
+        host.kill()
+        self.host_among(guest).insert(1)
+        self.assertFalse((self.directory / "n1" / "x.db").exists())
+
+    def test_a_connection_sees_one_database_while_its_name_is_dropped_and_used_again(self):
+        seed = int(os.environ.get("DQLITE_SEED", 1))
+        choices = random.Random(seed)
+        (self.directory / "n2").mkdir()
+        first, second = (f"file:{node}/app.db?vfs=dqlite&timeout=60000" for node in ("n1", "n2"))
+        address = f"127.0.0.1:{free_port()}"
+        programs = [self.found(f"{first}&listen={address}"), self.enter(first),
+                    self.enter(f"{second}&listen=127.0.0.1:{free_port()}&join={address}"), self.enter(second)]
+        for program in programs:
+            program.insert(1)
+
+        def kept():
+            return [(shared_mappings(each), descriptors_of(each, "memfd", "x.db", "(deleted)")) for each in programs]
+        before = kept()
+        for number, program in enumerate(programs):
+            program.do(f"begin_work('n{1 + number // 2}', {seed + number})")
+        for _ in range(DROPS):
+            writer = choices.choice(programs)
+            commits = writer.do("commits")
+            wait_until(lambda: writer.do(f"faults or commits > {commits} + 1"), "commits to the new database")
+            choices.choice(programs).sql("SELECT dqlite_drop('x.db')")
+        self.assertEqual([[]] * 4, [program.do("end_work()") for program in programs])
+        for program in programs:  # also removes a database that was opened there and never written
+            program.do("error_of(node, \"SELECT dqlite_drop('x.db')\")")
+        wait_until(lambda: kept() == before, "descriptors and mappings to be freed")
