@@ -3,11 +3,14 @@
 #include <algorithm>
 #include <functional>
 
+#include "codec/base/node_files.h"
 #include "codec/command.h"
+#include "extension/node/node_condition.h"
 #include "raft/node.h"
 #include "raft/recovery/force_new_cluster.h"
 #include "raft/recovery/offline_log.h"
 #include "vfs/file/changed_file.h"
+#include "vfs/os/launcher.h"
 #include "vfs/sqlite/stock_settlement.h"
 
 namespace dqlite::extension {
@@ -26,19 +29,20 @@ const vfs::KnownFile* find(const Files& files, uint64_t database) {
 }
 
 // Fails if the entry changed a database in a way that its file does not show yet.
-Status check_entry(const Files& files, const raft::Entry& entry) {
+Status check_entry(const Files& files, uint64_t last_drop, const raft::Entry& entry) {
   if (entry.kind != raft::EntryKind::kCommand || !entry.payload) return Status::ok();
   const Result<codec::Command> command = codec::decode(*entry.payload);
   if (!command) return command.status();
   if (const auto* transaction = std::get_if<codec::Transaction>(&*command)) {
     for (const codec::DatabaseChange& change : transaction->changes) {
       const vfs::KnownFile* file = find(files, change.database);
-      if (file != nullptr && file->record.index >= entry.index) continue;
+      if (file != nullptr ? file->record.index >= entry.index : change.database < last_drop) continue;
       return refuse("Raft log entry " + std::to_string(entry.index) +
                     " is a transaction that had not been checkpointed when the node stopped");
     }
   }
-  if (std::holds_alternative<codec::CreateDatabase>(*command) && find(files, entry.index) == nullptr) {
+  if (std::holds_alternative<codec::CreateDatabase>(*command) && entry.index > last_drop &&
+      find(files, entry.index) == nullptr) {
     return refuse("Raft log entry " + std::to_string(entry.index) +
                   " creates a database that has no file yet");
   }
@@ -49,6 +53,7 @@ Status check_entry(const Files& files, const raft::Entry& entry) {
 Result<Files> find_changed(const Files& files) {
   Files changed;
   for (const vfs::KnownFile& file : files) {
+    if (base::inode_at(file.path) == 0) continue;
     if (Status settled = vfs::settle_with_sqlite(file.path); !settled) return settled;
     const Result<bool> is_changed = vfs::was_changed_by_sqlite(vfs::posix_files(), file);
     if (!is_changed) return is_changed.status();
@@ -81,17 +86,21 @@ Result<OpenedDatabases> replace_changed_files(const vfs::NodePaths& paths) {
   Result<std::unique_ptr<vfs::DatabaseSet>> databases =
       vfs::DatabaseSet::open(vfs::posix_files(), paths, vfs::DatabaseSet::IfChanged::kMoveAside);
   if (!databases) return databases.status();
-  std::string notice;
+  std::vector<std::string> notices;
   for (const vfs::SharedDatabase& database : (*databases)->databases()) {
     const vfs::DatabaseFile& file = database->versions().file();
     if (file.aside_path().empty() && !file.is_lost()) continue;
-    notice += (notice.empty() ? "" : "; ") + file.path();
-    notice += file.aside_path().empty()
-                  ? " was missing or empty when this node started; it is replaced with the cluster's copy"
-                  : " was changed by another program while this node was down; it is replaced with the "
-                    "cluster's copy, and the changed file was moved to " +
-                        file.aside_path() + "; delete that file when you no longer need it";
+    notices.push_back(
+        file.path() +
+        (file.aside_path().empty()
+             ? " was missing or empty when this node started; it is replaced with the cluster's copy; to delete a database, call dqlite_drop('" +
+                   database->name() + "')"
+             : " was changed by another program while this node was down; it is replaced with the "
+               "cluster's copy, and the changed file was moved to " +
+                   file.aside_path() + "; delete that file when you no longer need it"));
   }
+  const std::string notice = joined(abridged(std::move(notices)));
+  if (!notice.empty()) vfs::report_warning_to_launcher(notice);
   return OpenedDatabases{std::move(*databases), notice};
 }
 
@@ -100,8 +109,11 @@ Result<std::string> take_changed_files(const vfs::NodePaths& paths, raft::Identi
   if (!is_member(identity)) return refuse("it is not a cluster member, or its node directory is a copy");
   const Result<Files> files = vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory);
   if (!files) return files.status();
-  const Result<raft::OfflineLog> log = read_log(
-      paths, identity.identity(), [&](const raft::Entry& entry) { return check_entry(*files, entry); });
+  vfs::Catalog catalog(vfs::posix_files(), paths.node_directory);
+  if (Status loaded = catalog.load(); !loaded) return loaded;
+  const Result<raft::OfflineLog> log = read_log(paths, identity.identity(), [&](const raft::Entry& entry) {
+    return check_entry(*files, catalog.last_drop().index, entry);
+  });
   if (!log) return log.status();
   if (!log->is_alone) return refuse("its cluster has other members, whose copies would diverge");
   const Result<Files> changed = find_changed(*files);
@@ -128,14 +140,16 @@ Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::Identi
   if (databases) return OpenedDatabases{std::move(*databases), ""};
   const Status refusal = databases.status();
   if (has_other_members(paths, identity)) return replace_changed_files(paths);
-  if (refusal.code() != Code::kRefused || !may_call_sqlite) return refusal;
-  const Result<std::string> taken = take_changed_files(paths, identity);
-  if (taken.status().code() == Code::kRefused)
-    return Status(refusal.code(), refusal.message() + ". " + taken.status().message());
-  if (!taken) return refusal;
-  databases = vfs::DatabaseSet::open(vfs::posix_files(), paths);
+  const bool may_take = refusal.code() == Code::kRefused && may_call_sqlite;
+  const Result<std::string> taken = may_take ? take_changed_files(paths, identity) : std::string();
+  const std::string why_not = taken.status().code() == Code::kRefused ? ". " + taken.status().message() : "";
+  // Only a member that is known to be alone can do without a database.
+  if (!is_member(identity) ||
+      !read_log(paths, identity.identity(), [](const raft::Entry&) { return Status::ok(); }))
+    return Status(refusal.code(), refusal.message() + why_not);
+  databases = vfs::DatabaseSet::open(vfs::posix_files(), paths, vfs::DatabaseSet::IfChanged::kLeave);
   if (!databases) return databases.status();
-  return OpenedDatabases{std::move(*databases), *taken};
+  return OpenedDatabases{std::move(*databases), taken ? *taken : "", why_not};
 }
 
 }  // namespace dqlite::extension

@@ -13,6 +13,9 @@
 //   1. the decision that the node is a cluster of one is stored (raft/recovery/force_new_cluster.h)
 //   2. each changed file gets a checkpoint record above the end of the log (vfs/file/changed_file.h)
 //   3. the log begins after those records, when the node is opened
+//
+// If it cannot take a file over, or if the file is missing, it serves its other databases (DatabaseFile::open_or_leave).
+//
 // Called on the thread that opens the node.
 #pragma once
 
@@ -26,7 +29,8 @@ namespace dqlite::extension {
 
 struct OpenedDatabases {
   std::unique_ptr<vfs::DatabaseSet> databases;
-  std::string notice;  // what was done about changed files; empty if there were none
+  std::string notice;     // what was done about changed files; empty if there were none
+  std::string refusal{};  // why changed files were not taken over
 };
 
 // Without `may_call_sqlite` nothing is taken over. kRefused: the message says what to do.

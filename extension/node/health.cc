@@ -112,13 +112,17 @@ Health assess_health(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
   Messages faults;
   add_messages(faults, facts.storage_faults);
+  const bool serves_the_rest =
+      status.members.size() == 1 && facts.has_sound_database && !facts.database_faults.empty();
+  if (!serves_the_rest) add_messages(faults, facts.database_faults);
   const bool is_unfit = !faults.empty() || !facts.expired_certificate.empty();
   add_messages(faults, {facts.missing_voters});
   add_messages(faults, facts.problems);
   Messages write_faults;
   std::string cause;  // of a state that needs attention, in more detail than `normal_obstacle`
   if (takes_part(status)) {
-    add_messages(faults, {status.corruption, status.log_full, delay_of(status), unreachable_leader(status)});
+    add_messages(faults, {serves_the_rest ? "" : status.corruption, status.log_full, delay_of(status),
+                          unreachable_leader(status)});
     add_messages(write_faults, {leader_obstacle(facts)});
     // An expired certificate explains by itself why no member answers.
     if (facts.expired_certificate.empty()) cause = missing_leader(status);
@@ -140,7 +144,7 @@ Health assess_health(const HealthFacts& facts) {
   }
   health.summary = health.is_ready ? condition_of(status) : joined(obstacles);
   add_messages(health.warnings, {status.warning, cause});
-  for (const Messages& messages : {faults, write_faults, facts.warnings})
+  for (const Messages& messages : {faults, facts.database_faults, write_faults, facts.warnings})
     add_messages(health.warnings, messages);
   add_messages(health.warnings, {facts.expired_certificate});
   return health;

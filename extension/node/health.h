@@ -23,6 +23,10 @@ struct HealthFacts {
   // Reasons why this node could commit no transaction as the leader, whichever member it came from. They are
   // problems, and a leader hands over.
   std::vector<std::string> storage_faults;
+  // Storage faults that concern single databases. If the node is the only member and serves other databases, they are
+  // only warnings, because no other node could serve better.
+  std::vector<std::string> database_faults;
+  bool has_sound_database = false;
   // Reasons why a read or a write would fail on this node. They make it not ready, and are warnings, too.
   std::vector<std::string> problems;
   // Conditions that need attention although the node serves.

@@ -12,8 +12,10 @@
 #include "codec/base/random.h"
 #include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
+#include "extension/node/database_drop.h"
 #include "extension/node/node_condition.h"
 #include "vfs/os/descriptor_cache.h"
+#include "vfs/sqlite/open_mark.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -91,6 +93,7 @@ Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, Start how) 
 
 LocalNode::~LocalNode() {
   if (consensus_) consensus_->stop(Clock::now() + kUndoTime);
+  if (deleted_files_) deleted_files_->stop();
   if (databases_) databases_->stop_reading();  // their threads use the node, to ask and answer members
   if (databases_) databases_->checkpointer().stop();
 }
@@ -131,6 +134,11 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   if (!opened) return opened.status();
   if (!opened->notice.empty()) add_notice(opened->notice);
   databases_ = std::move(opened->databases);
+  adoption_refusal_ = std::move(opened->refusal);
+  if (parameters.on_delete) remembered->set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
+  const bool drops_deleted = remembered->value("on_delete") == "drop";
+  if (Status status = vfs::OpenMark::enable(directory(), drops_deleted); !status) return status;
+  databases_->defer_restores(drops_deleted);
   databases_->attach(replicator_);
   inherits_guests_ = how == Start::kTakeOver || hooks_.has_guests();
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
@@ -143,6 +151,10 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   founding_gate_->begin(*consensus_);
   log_start();
   start_lease_server();
+  if (!drops_deleted) return Status::ok();
+  deleted_files_ = std::make_unique<DeletedFiles>(
+      *databases_, [this] { return has_original_directory(); },
+      [this](vfs::Database& database) { return drop_database(*this, database, deadline()).status(); });
   return Status::ok();
 }
 
@@ -268,7 +280,6 @@ HealthFacts LocalNode::health_facts() {
   facts.is_meant_to_join = is_meant_to_join_;
   facts.missing_voters = founding_gate_->obstacle();
   facts.expired_certificate = security_.expiry();
-  facts.storage_faults = monitor_.file_faults();
   facts.storage_faults.push_back(databases_->apply_waits_for());
   facts.problems.push_back(why_unreachable(facts.status));
   if (const std::string cause = lease_server_->refusals().cause(Clock::now()); !cause.empty())
@@ -283,10 +294,7 @@ HealthFacts LocalNode::health_facts() {
   }
   facts.warnings.push_back(vfs::plain_write_warning(*databases_));
   facts.warnings.push_back(base::event_log_trouble());
-  for (const vfs::SharedDatabase& database : databases_->databases()) {
-    facts.storage_faults.push_back(database->availability().message());
-    facts.warnings.push_back(database->long_wait(Clock::now()));
-  }
+  monitor_.add_facts(*databases_, facts);
   return facts;
 }
 
@@ -310,7 +318,31 @@ Status LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(timeout_ms_);
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
+  if (Status settled = settle_file(request.path.name); !settled) return settled;
   return vfs::open_on_node(*databases_, request, create, timeout_ms, prepare);
+}
+
+Status LocalNode::settle_file(const std::string& name) {
+  if (deleted_files_) deleted_files_->before_open(name);
+  const vfs::SharedDatabase database = databases_->find_name(name);
+  if (database == nullptr || !database->versions().file().is_absent()) return Status::ok();
+  const bool is_missing = base::inode_at(directory() + "/" + name) == 0;
+  // No member has a copy that this would destroy, and a file that comes back can be adopted.
+  if (is_missing && deleted_files_ && consensus_->status().members.size() == 1) {
+    const Status dropped = drop_database(*this, *database, deadline()).status();
+    if (database->is_dropped()) return Status::ok();
+    base::queue_log(dropped.message());
+  }
+  const Status reopened = databases_->reopen(*database);
+  return reopened ? reopened
+                  : Status(Code::kRefused, reopened.message() + (is_missing ? "" : adoption_refusal_));
+}
+
+void LocalNode::drop_deleted_at_exit(Deadline deadline) {
+  if (!deleted_files_) return;
+  const Deadline end = part_of_time(deadline, 1, 2);
+  deleted_files_->before_exit(
+      end, [&](vfs::Database& database) { return drop_database(*this, database, end).status(); });
 }
 
 Status LocalNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
@@ -362,12 +394,14 @@ bool LocalNode::begin_stop() {
 }
 
 void LocalNode::stop_for_successor(Deadline deadline) {
+  drop_deleted_at_exit(deadline);
   consensus_->leave(deadline);
   databases_->failed(shut_down_status());
   databases_->checkpointer().end();
 }
 
 void LocalNode::stop_as_last(Deadline deadline) {
+  drop_deleted_at_exit(deadline);
   const Deadline applied = part_of_time(deadline, 1, inherits_guests_ ? 2 : 4);
   const Deadline stopped = part_of_time(deadline, 5, 8);
   // Entries that are not applied in time are in the log.
@@ -383,6 +417,7 @@ void LocalNode::stop_as_last(Deadline deadline) {
 bool LocalNode::release_locks(Deadline deadline) {
   if (!lease_server_->close(deadline) || !consensus_->leave(deadline)) return false;
   leader_balancer_->join();
+  if (deleted_files_) deleted_files_->stop();
   access_->note_release();
   databases_->release_files();
   const base::NoFork no_fork;  // a child closes the descriptor of the lock

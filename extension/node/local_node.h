@@ -15,6 +15,7 @@
 #include "codec/base/mutex.h"
 #include "extension/node/client_counts.h"
 #include "extension/node/cluster_bootstrap.h"
+#include "extension/node/deleted_files.h"
 #include "extension/node/leader_balancer.h"
 #include "extension/node/leader_dialer.h"
 #include "extension/node/node_addresses.h"
@@ -116,6 +117,9 @@ class LocalNode {
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
   void start_lease_server();
   void log_start();
+  // Deals with a file that was deleted, or that was unusable at the start, before its database is opened.
+  Status settle_file(const std::string& name);
+  void drop_deleted_at_exit(Deadline deadline);
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
   // Joins the cluster of `join`, or tells a member where to find the others.
   Status find_cluster(const vfs::OpenParameters& parameters);
@@ -133,6 +137,7 @@ class LocalNode {
   NodeSecurity security_;
   ClientLimits client_limits_;
   int timeout_ms_ = 0;
+  std::string adoption_refusal_;  // see OpenedDatabases
   std::optional<raft::Identity> previous_identity_;
 
   Mutex mutex_;
@@ -153,6 +158,7 @@ class LocalNode {
   std::unique_ptr<vfs::HostAccess> access_;
   std::unique_ptr<vfs::LeaseServer> lease_server_;
   std::unique_ptr<LeaderBalancer> leader_balancer_;
+  std::unique_ptr<DeletedFiles> deleted_files_;  // null without on_delete=drop
 };
 
 // Stores the parameters of `before` again, so that a node that cannot start with new ones starts with the old ones.

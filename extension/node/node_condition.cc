@@ -86,6 +86,15 @@ Status with_refusal(Status outcome, const raft::Node& node) {
   return {outcome.code(), outcome.message() + "; " + refusing->problem};
 }
 
+std::vector<std::string> abridged(std::vector<std::string> messages) {
+  constexpr size_t kMostMessages = 4;
+  if (messages.size() <= kMostMessages) return messages;
+  const size_t others = messages.size() - (kMostMessages - 1);
+  messages.resize(kMostMessages);
+  messages.back() = std::to_string(others) + " more databases need attention; see dqlite_databases";
+  return messages;
+}
+
 std::string joined(const std::vector<std::string>& messages) {
   std::string all;
   for (const std::string& message : messages) all += (all.empty() ? "" : "; ") + message;

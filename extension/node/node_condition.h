@@ -20,6 +20,8 @@ std::string why_unreachable(const raft::NodeStatus& status);
 // Adds to a failure for lack of a leader that a member runs and refuses this node or cannot reach it: starting
 // more machines would not help then. Returns any other outcome as it is.
 Status with_refusal(Status outcome, const raft::Node& node);
+// Shortens a list with a message for each of many databases to the first few, and a count of the others.
+std::vector<std::string> abridged(std::vector<std::string> messages);
 // Returns the messages as one text.
 std::string joined(const std::vector<std::string>& messages);
 

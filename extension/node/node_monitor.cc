@@ -13,6 +13,8 @@ namespace {
 
 // A deleted database file that is written anew within this time is no fault. The reader thread waits meanwhile.
 constexpr std::chrono::milliseconds kRewriteTime{200};
+// Idle files whose header one check reads. Opens, commits and checkpoints check their own file.
+constexpr size_t kFilesPerCheck = 32;
 
 // Returns the message without its seconds and megabytes, so that a lasting warning is logged only once.
 std::string without_amounts(const std::string& message) {
@@ -35,25 +37,44 @@ std::vector<NodeMonitor::Sample> NodeMonitor::history() {
   return {history_.begin(), history_.end()};
 }
 
-std::vector<std::string> NodeMonitor::file_faults() {
-  const MutexLock lock(mutex_);
-  return file_faults_;
+void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) const {
+  if (!has_directory_) {
+    facts.storage_faults.push_back(
+        databases.paths().node_directory +
+        " was deleted or moved while the node was running; move it back, or stop the process");
+  }
+  std::vector<std::string> faults;
+  std::vector<std::string> warnings;
+  const Deadline now = Clock::now();
+  for (const vfs::SharedDatabase& database : databases.databases()) {
+    vfs::FileWatcher& watcher = database->file_watcher();
+    const Status fault = database->is_quarantined() ? database->availability() : watcher.lasting_error();
+    if (!fault) faults.push_back(fault.message());
+    if (fault && !facts.has_sound_database) facts.has_sound_database = database->id() != 0;
+    if (std::string wait = database->long_wait(now); !wait.empty()) warnings.push_back(std::move(wait));
+    if (std::string notice = watcher.notice(); !notice.empty()) warnings.push_back(std::move(notice));
+  }
+  facts.database_faults = abridged(std::move(faults));
+  for (std::string& warning : abridged(std::move(warnings))) facts.warnings.push_back(std::move(warning));
 }
 
 void NodeMonitor::check_files(vfs::DatabaseSet& databases) {
-  std::vector<std::string> faults;
   const Deadline deadline = Clock::now() + kRewriteTime;
-  for (const vfs::SharedDatabase& database : databases.databases()) {
-    if (const Status checked = database->file_watcher().check(deadline); !checked)
-      faults.push_back(checked.message());
+  const bool has_changed = directory_watch_.has_changed(databases.paths().directory);
+  const std::vector<vfs::SharedDatabase> all = databases.databases();
+  if (next_file_ >= all.size()) next_file_ = 0;
+  for (size_t i = 0; i < all.size(); i++) {
+    vfs::FileWatcher& watcher = all[i]->file_watcher();
+    // The watcher keeps the result.
+    if (watcher.has_error() || (i >= next_file_ && i < next_file_ + kFilesPerCheck)) {
+      (void)watcher.check(deadline);
+    } else if (has_changed && watcher.has_lost_name()) {
+      (void)watcher.check_name(deadline);
+    }
   }
+  next_file_ += kFilesPerCheck;
   // Otherwise only the next write to the log would find that out.
-  if (const std::string& directory = databases.paths().node_directory;
-      base::inode_at(directory + "/identity") == 0)
-    faults.push_back(directory +
-                     " was deleted or moved while the node was running; move it back, or stop the process");
-  const MutexLock lock(mutex_);
-  file_faults_ = std::move(faults);
+  has_directory_ = base::inode_at(databases.paths().node_directory + "/identity") != 0;
 }
 
 void NodeMonitor::take_sample(vfs::HostAccess& access, vfs::DatabaseSet& databases, bool is_caught_up) {
@@ -97,7 +118,7 @@ std::string long_writers(vfs::DatabaseSet& databases) {
     const std::string holder = database->write_lock().long_holder();
     if (!holder.empty()) writers.push_back(database->name() + ": " + holder);
   }
-  return joined(writers);
+  return joined(abridged(std::move(writers)));
 }
 
 }  // namespace dqlite::extension

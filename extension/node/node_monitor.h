@@ -4,6 +4,7 @@
 // One thread at a time calls the three updating methods. Any thread may call the others.
 #pragma once
 
+#include <atomic>
 #include <deque>
 #include <optional>
 #include <set>
@@ -12,6 +13,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
+#include "extension/node/directory_watch.h"
 #include "extension/node/health.h"
 #include "vfs/access/host_access.h"
 #include "vfs/replica/database_set.h"
@@ -30,14 +32,15 @@ class NodeMonitor {
 
   // Does nothing if the last sample is younger than kInterval.
   void take_sample(vfs::HostAccess& access, vfs::DatabaseSet& databases, bool is_caught_up);
+  // Checks some of the files, in rotation, and the names of all if the directory has changed.
   void check_files(vfs::DatabaseSet& databases);
   // Logs the warnings that were absent at the last call.
   void log_warnings(vfs::DatabaseSet& databases, const Health& health);
 
   // The oldest comes first.
   [[nodiscard]] std::vector<Sample> history();
-  // Returns what the last check found wrong with the node's files.
-  [[nodiscard]] std::vector<std::string> file_faults();
+  // Adds what is wrong with the node's directory and its databases.
+  void add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) const;
 
  private:
   struct Counters {
@@ -50,9 +53,11 @@ class NodeMonitor {
 
   std::optional<Counters> counters_;  // at the last sample
   std::set<std::string> troubles_;    // those of the last check, without their amounts
+  DirectoryWatch directory_watch_;
+  size_t next_file_ = 0;
+  std::atomic<bool> has_directory_{true};
   Mutex mutex_;
   std::deque<Sample> history_ DQLITE_GUARDED_BY(mutex_);
-  std::vector<std::string> file_faults_ DQLITE_GUARDED_BY(mutex_);
 };
 
 // Returns who has held a write lock for more than a second, or an empty text.

@@ -9,12 +9,15 @@
 
 #include "codec/base/log_queue.h"
 #include "codec/base/memory_retry.h"
+#include "codec/base/node_files.h"
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
 #include "extension/process/exit_handler.h"
 #include "extension/sharing/guest_listener.h"
 #include "raft/log/directory_lock.h"
 #include "vfs/os/descriptor_cache.h"
+#include "vfs/os/launcher.h"
+#include "vfs/sqlite/open_mark.h"
 
 namespace dqlite::extension {
 namespace {
@@ -90,8 +93,11 @@ Result<vfs::OpenedNode> HostWatcher::open(const vfs::OpenRequest& request, bool 
   const Deadline deadline = open_deadline(request.parameters);
   // The host checks each open of a database that is not mapped, because it may have been dropped.
   const bool is_known = request.path.name == vfs::kNodeOnly || guest_.has_mapped(request.path.name);
+  // Only the host can restore or drop a file that was deleted or replaced.
+  const bool needs_host =
+      vfs::OpenMark::is_enabled(directory()) || base::inode_at(directory() + "/" + request.path.name) == 0;
   Status opened;
-  if (!is_known || !was_accepted(request)) {
+  if (!is_known || needs_host || !was_accepted(request)) {
     Backoff backoff;
     do {
       opened = ask_host(request, create, deadline, {});
@@ -110,10 +116,17 @@ Deadline HostWatcher::open_deadline(const vfs::OpenParameters& parameters) const
 
 Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
                              const std::function<bool()>& continues) {
+  const std::string path = directory() + "/" + request.path.name;
+  const bool is_new = !was_accepted(request);
+  // A first open with join= may see the file arrive from the cluster.
+  const bool is_deleted = (!is_new || !request.parameters.join) && base::inode_at(path) == 0;
   const Result<HostSettings> host = open_at_host(guest_, request, create, deadline, continues);
   if (!host) return host.status();
+  if (is_deleted && !vfs::OpenMark::is_enabled(directory())) {
+    const Result<vfs::FileInfo> file = vfs::posix_files().path_info(path);
+    if (file && file->size_bytes != 0) vfs::report_warning_to_launcher(vfs::restored_warning(path));
+  }
   const vfs::OpenParameters& parameters = request.parameters;
-  const bool is_new = !was_accepted(request);
   const MutexLock lock(mutex_);
   take_settings(*host, parameters);
   if (is_new) accepted_.emplace(request.path.name, parameters);

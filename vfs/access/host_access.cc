@@ -54,8 +54,10 @@ Result<WriteGrant> HostWriter::request_lease(Deadline deadline, int timeout_ms, 
     return Status(Code::kTimeout, "");
   if (Status obstacle = lease_client_->links().dialer().obstacle(); !obstacle) return obstacle;
   // The leader would commit, but whoever replaced the file here expects the rows to go into that one.
-  if (const Status placed = database_.file_watcher().check(); placed.code() == Code::kRefused)
-    return Status(Code::kNotLeader, placed.message());
+  if (FileWatcher& watcher = database_.file_watcher(); watcher.check().code() == Code::kRefused) {
+    if (const Status placed = watcher.lasting_error(); !placed)
+      return Status(Code::kNotLeader, placed.message());
+  }
   const auto behind = [this] {
     return Status(Code::kTimeout, "cannot write yet: this node is still catching up with the leader on " +
                                       name() + "; if this persists, check the warning in dqlite_status");

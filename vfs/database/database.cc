@@ -336,6 +336,7 @@ Status Database::availability() {
   if (!is_quarantined_.load(std::memory_order_acquire)) return Status::ok();
   MutexLock lock(mutex_);
   if (!is_quarantined_) return Status::ok();
+  if (versions_.file().is_absent()) return {Code::kCorrupt, quarantine_reason_};
   return {Code::kCorrupt,
           name_ + " is unavailable on this node until it has been fetched again from another member: " +
               quarantine_reason_};
@@ -471,8 +472,8 @@ void Database::replaced_by(const CheckpointRecord& record) {
 
 Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
-  if (is_dropped_) return DatabaseCheckpoint{{}, durable_index};
-  if (Status served = availability(); !served) return Status(Code::kBusy, served.message());
+  // Nobody waits for a quarantined copy. The log keeps what it lacks: see `durable_point`.
+  if (!availability()) return DatabaseCheckpoint{{}, durable_index};
   if (Status checked = file_watcher_.check_now(); !checked) {
     return Status(checked.code() == Code::kCorrupt ? Code::kCorrupt : Code::kBusy, checked.message());
   }

@@ -1,8 +1,18 @@
 #include "vfs/database/file_watcher.h"
 
+#include <utility>
+
 #include "codec/base/log_queue.h"
+#include "vfs/os/launcher.h"
 
 namespace dqlite::vfs {
+
+std::string restored_warning(const std::string& path, const std::string& why_kept) {
+  return path + " was deleted while the node was running, and has been recreated with all its data" +
+         (why_kept.empty() ? "" : " because " + why_kept) + "; to delete a database, call dqlite_drop('" +
+         path.substr(path.rfind('/') + 1) + "')" +
+         (why_kept.empty() ? ", or start the node with on_delete=drop" : "");
+}
 
 Status FileWatcher::check(Deadline deadline) {
   constexpr std::chrono::seconds kCheckInterval{1};
@@ -14,8 +24,12 @@ Status FileWatcher::check(Deadline deadline) {
       const MutexLock work(file_mutex_, std::adopt_lock);
       const Status found = versions_.file().check_path();
       if (found || is_stopped_) return check_now();  // quick, because the file is at its path
-      MutexLock lock(mutex_);
-      set_error(found, found.code() != Code::kRefused);
+      if (is_undecided()) {
+        (void)check_now();
+      } else {
+        MutexLock lock(mutex_);
+        set_error(found, found.code() != Code::kRefused);
+      }
     } else {
       // Another thread is changing the file, and may just have restored it.
       Status found = versions_.file().check_path();
@@ -33,17 +47,74 @@ Status FileWatcher::check(Deadline deadline) {
   return error_;
 }
 
+Status FileWatcher::check_name(Deadline deadline) {
+  if (has_error_ || has_lost_name()) next_check_ = Deadline{};
+  return check(deadline);
+}
+
 Status FileWatcher::check_now() {
   if (!is_watched()) return Status::ok();
-  const Result<bool> restored = versions_.file().ensure_path();
-  if (restored && *restored) {
-    base::queue_log(versions_.file().path() +
-                    " was deleted while the node was running; it has been recreated with all its data");
-    on_restored_();
+  if (is_undecided()) {
+    MutexLock lock(mutex_);
+    set_error(
+        {Code::kRefused, versions_.file().path() +
+                             " was deleted or replaced, and is about to be dropped or restored; try again"},
+        true);
+    return error_;
   }
+  const Result<bool> restored =
+      has_directory_() || !has_lost_name()
+          ? versions_.file().ensure_path()
+          : Status(
+                Code::kRefused,
+                versions_.file().path() +
+                    " was deleted or moved with its directory while the node was running; move it back, or stop the process");
+  std::string warning;
+  if (restored && *restored) {
+    on_restored_();
+    warning = restored_warning(versions_.file().path(), why_kept_);
+    base::queue_log(warning);
+    report_warning_to_launcher(warning);
+  }
+  // Whoever has moved a foreign file away, as the error advised, expects the database to come back.
+  const bool is_expected = std::exchange(was_refused_, restored.status().code() == Code::kRefused);
+  if (restored) why_kept_.clear();
   MutexLock lock(mutex_);
+  if (!warning.empty() && !is_expected) notice_ = std::move(warning);
   set_error(restored.status(), false);
   return error_;
+}
+
+bool FileWatcher::is_undecided() {
+  const bool is_deferred =
+      defers_restore_ != nullptr && *defers_restore_ && why_kept_.empty() && !is_stopped_;
+  return is_deferred && !versions_.file().check_path();
+}
+
+// The second check excludes a file that this node is exchanging itself.
+bool FileWatcher::awaits_decision() {
+  DatabaseFile& file = versions_.file();
+  if (!file.has_file() || file.is_absent() || file.check_path()) return false;
+  MutexLock work(file_mutex_);
+  return is_undecided();
+}
+
+void FileWatcher::keep(const std::string& why) {
+  MutexLock work(file_mutex_);
+  if (!is_watched() || !is_undecided()) return;
+  why_kept_ = why;
+  (void)check_now();
+}
+
+Status FileWatcher::lasting_error() {
+  if (!has_error_) return Status::ok();
+  MutexLock lock(mutex_);
+  return is_restoring_ ? Status::ok() : error_;
+}
+
+std::string FileWatcher::notice() {
+  MutexLock lock(mutex_);
+  return notice_;
 }
 
 void FileWatcher::restore() {

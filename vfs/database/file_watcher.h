@@ -4,12 +4,16 @@
 
 #include <atomic>
 #include <functional>
+#include <string>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "vfs/file/file_versions.h"
 
 namespace dqlite::vfs {
+
+// Returns the warning that a deleted file is back. `why_kept`: why `on_delete=drop` has not dropped it, or empty.
+std::string restored_warning(const std::string& path, const std::string& why_kept = "");
 
 class FileWatcher {
  public:
@@ -25,6 +29,8 @@ class FileWatcher {
   // Returns an error if the file was deleted, replaced or overwritten; commits must then fail. Checks once a
   // second at most. Another thread restores a deleted file, which may be large; waits for that until `deadline`.
   Status check(Deadline deadline = {});
+  // Like `check`, but also notices a file that has lost its name within the last second.
+  Status check_name(Deadline deadline);
   // Checks at once, and restores a deleted file on this thread.
   Status check_now() DQLITE_REQUIRES(file_mutex_);
   void restore();
@@ -35,21 +41,44 @@ class FileWatcher {
   void stop() DQLITE_REQUIRES(file_mutex_);
   // True if the last check found that another program wrote over the file.
   [[nodiscard]] bool is_overwritten();
+  [[nodiscard]] bool has_error() const { return has_error_; }
+  // True if the file is not at its path now. Does not read it.
+  [[nodiscard]] bool has_lost_name() { return is_watched() && !versions_.file().check_path(); }
+  // Returns what the last check found, unless the file is about to be restored or dropped.
+  [[nodiscard]] Status lasting_error();
+  // Returns the warning that the file was deleted and restored, or an empty text.
+  [[nodiscard]] std::string notice();
+
+  // Sets the test that the directory is still that of this node. Called before the first connection.
+  void restore_only_if(std::function<bool()> has_directory) { has_directory_ = std::move(has_directory); }
+  // While `flag` is set, a deleted file is restored only after `keep`. Called before the first connection.
+  void defer_restore_while(const std::atomic<bool>& flag) { defers_restore_ = &flag; }
+  // True if the file was deleted or replaced, and `keep` has not been called since.
+  [[nodiscard]] bool awaits_decision();
+  // Restores a file that awaits a decision, on this thread. `why` goes into the warning.
+  void keep(const std::string& why);
 
  private:
+  bool is_undecided() DQLITE_REQUIRES(file_mutex_);
   [[nodiscard]] bool is_watched() const {
-    return !is_stopped_ && versions_.current()->record().database != 0;
+    return !versions_.file().is_absent() && !is_stopped_ && versions_.current()->record().database != 0;
   }
   void set_error(Status error, bool is_restoring) DQLITE_REQUIRES(mutex_);
 
   FileVersions& versions_;
   const std::function<void()> on_restored_;
   std::function<void()> on_missing_ = [] {};
+  std::function<bool()> has_directory_ = [] { return true; };
   std::atomic<Deadline> next_check_{};
   std::atomic<bool> is_stopped_{false};
   std::atomic<bool> has_error_{false};  // read without the mutex for speed, changed under it
-  Mutex file_mutex_;                    // guards no field; serializes all changes of the file
+  Mutex file_mutex_;                    // serializes all changes of the file
+  const std::atomic<bool>* defers_restore_ = nullptr;
+  std::string why_kept_
+      DQLITE_GUARDED_BY(file_mutex_);  // empty: `keep` was not called since the file had its name
+  bool was_refused_ DQLITE_GUARDED_BY(file_mutex_) = false;  // the last attempt to restore it
   Mutex mutex_;
+  std::string notice_ DQLITE_GUARDED_BY(mutex_);
   Status error_ DQLITE_GUARDED_BY(mutex_);
   bool is_restoring_ DQLITE_GUARDED_BY(mutex_) = false;
   Condition restore_ended_;

@@ -133,7 +133,7 @@ void DatabaseFile::forget_cached() {
     const SharedLock guard(state_->reads);
     file = state_->file;
   }
-  file->forget_cached();
+  if (file != nullptr) file->forget_cached();
 }
 
 void DatabaseFile::State::begin_copy(std::vector<uint32_t> page_numbers) {

@@ -82,6 +82,14 @@ class DatabaseFile {
   static Result<std::unique_ptr<DatabaseFile>> open_or_move_aside(Files& files, const std::string& directory,
                                                                   const std::string& node_directory,
                                                                   uint64_t database);
+  // Opens like `open`, for a node that has no other member to ask. If the file is missing, unreadable or not the
+  // record's, it is left as it is, and the object has the record alone: see `is_absent`.
+  static Result<std::unique_ptr<DatabaseFile>> open_or_leave(Files& files, const std::string& directory,
+                                                             const std::string& node_directory,
+                                                             uint64_t database);
+  // True if `open_or_leave` has left the file alone; `failure` says why. Reads return zeros, and must not be served.
+  // Any thread.
+  [[nodiscard]] bool is_absent() const;
   // The new path of the file that `open_or_move_aside` renamed; empty if it renamed none.
   [[nodiscard]] const std::string& aside_path() const;
   // True if the pages of the record are gone. The record stays, since it names the oldest state that may replace

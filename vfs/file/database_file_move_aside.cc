@@ -1,5 +1,5 @@
-// Opens a database whose file was changed, replaced or deleted while no node ran, on a node that can get it from
-// another member. The foreign file is renamed and never deleted.
+// Opens a database whose file was changed, replaced or deleted while no node ran. A node that is alone leaves the file
+// as it is. On a node that can get the database from another member, the foreign file is renamed and never deleted:
 //
 //   1. if the foreign file still has the pages of the checkpoint, they are copied (database_file_path.cc)
 //   2. its -wal, -shm and -journal are renamed, then the file, and the directory is synced
@@ -29,6 +29,32 @@ Result<std::unique_ptr<DatabaseFile>> DatabaseFile::open_or_move_aside(Files& fi
   auto state = std::make_unique<State>(files, directory, node_directory);
   if (Status status = state->open_or_move_aside(database); !status) return status;
   return std::unique_ptr<DatabaseFile>(new DatabaseFile(std::move(state)));
+}
+
+Result<std::unique_ptr<DatabaseFile>> DatabaseFile::open_or_leave(Files& files, const std::string& directory,
+                                                                  const std::string& node_directory,
+                                                                  uint64_t database) {
+  auto state = std::make_unique<State>(files, directory, node_directory);
+  const Status opened = state->open_recorded(database);
+  if (opened) return std::unique_ptr<DatabaseFile>(new DatabaseFile(std::move(state)));
+  // A lock or a lack of permission or descriptors may not hinder the next attempt, or another process.
+  if (state->path.empty() || opened.code() == Code::kBusy) return opened;
+  if (opened.code() != Code::kIo && !state->is_foreign(opened)) return opened;
+  const Result<FoundRecords> stored = state->records->load();
+  if (!stored || stored->whole.empty()) return opened;
+  state = std::make_unique<State>(files, directory, node_directory);
+  state->records.emplace(files, node_directory, database);
+  // The older of two records, so that the log keeps all entries that the file may lack.
+  state->record = stored->whole.front().record;
+  state->set_paths(state->record.name);
+  state->end_copy(state->record.page_size, 0, PageSums());
+  state->is_absent = true;
+  state->failure = opened;
+  return std::unique_ptr<DatabaseFile>(new DatabaseFile(std::move(state)));
+}
+
+bool DatabaseFile::is_absent() const {
+  return state_->is_absent;
 }
 
 const std::string& DatabaseFile::aside_path() const {

@@ -22,7 +22,7 @@ Status DatabaseFile::finish_removals(Files& files, const std::string& node_direc
 Status DatabaseFile::remove() {
   State& state = *state_;
   if (state.record.database == 0) return state.remove_unwritten();
-  const bool has_name = state.is_at_path(*state.file);
+  const bool has_name = !state.is_absent && state.is_at_path(*state.file);
   if (Status status = state.mark_dropped(has_name); !status) return status;
   // A failed checkpoint leaves its journal, which would be taken for that of the next file with this name.
   if (Status status = has_name ? state.files.remove(state.journal_path) : Status::ok(); !status)

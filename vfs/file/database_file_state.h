@@ -136,6 +136,7 @@ struct DatabaseFile::State {
   std::atomic<bool> has_file{true};
   std::atomic<bool> is_lost{false};
   bool was_lost = false;
+  bool is_absent = false;  // `file` is null
   std::string aside_path;
   std::optional<RecordStore> records;
   CheckpointRecord record;

@@ -50,6 +50,13 @@ Status read_public_addresses(const UriParameters& uri, OpenParameters& out) {
   return Status::ok();
 }
 
+Status read_on_delete(const UriParameters& uri, std::optional<std::string>& out) {
+  if (Status status = take(uri.text("on_delete"), out); !status || !out) return status;
+  out = lower_case(*out);
+  if (out == "restore" || out == "drop") return Status::ok();
+  return uri.invalid("on_delete", *out, ": expected restore or drop");
+}
+
 Status read_node(const UriParameters& uri, OpenParameters& out) {
   out.failure_domain = uri.find("failure_domain");  // an empty value removes the one that the node remembers
   Status status = take(uri.text("listen"), out.listen);
@@ -63,6 +70,7 @@ Status read_node(const UriParameters& uri, OpenParameters& out) {
   if (status) status = take(uri.number("weight", 0, 1000000), out.weight);
   if (status) status = take(uri.number("clients", 0, 10000), out.clients);
   if (status) status = take(uri.duration_ms("idle", 1, kDayMs), out.idle_ms);
+  if (status) status = read_on_delete(uri, out.on_delete);
   if (status) status = read_tls(uri, out);
   if (status) status = read_public_addresses(uri, out);
   return status;

@@ -32,7 +32,8 @@ struct OpenParameters {
   // The key file or folder, as an absolute path in which symbolic links stay; empty for `tls=off`.
   std::optional<std::string> tls;
   std::optional<bool> plaintext;
-  std::optional<bool> may_host;  // false: this process never runs the node. Not remembered
+  std::optional<bool> may_host;          // false: this process never runs the node. Not remembered
+  std::optional<std::string> on_delete;  // `restore` or `drop`
   // What looks like a mistake (UriParameters::find_mistake), or empty. The node opens with a warning, unless it is new
   // and the mistake is severe: that may change which cluster it belongs to, or who can reach it.
   std::string parameter_error;

@@ -9,7 +9,7 @@
 
 namespace dqlite::vfs {
 
-constexpr std::array<std::string_view, 21> kParameterNames = {"listen",
+constexpr std::array<std::string_view, 22> kParameterNames = {"listen",
                                                               "join",
                                                               "timeout",
                                                               "commit_timeout",
@@ -29,7 +29,8 @@ constexpr std::array<std::string_view, 21> kParameterNames = {"listen",
                                                               "url",
                                                               "http",
                                                               "log",
-                                                              "may_host"};
+                                                              "may_host",
+                                                              "on_delete"};
 
 inline std::string lower_case(std::string text) {
   std::transform(text.begin(), text.end(), text.begin(),

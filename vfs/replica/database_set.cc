@@ -38,12 +38,18 @@ Status loss_of(const DatabaseFile& file) {
               "; if no member has an unchanged file, restore a new cluster from a changed one"};
 }
 
+std::string absence_of(const DatabaseFile& file) {
+  return file.failure().message() + ". To give up this database alone, call dqlite_drop('" +
+         file.record().name + "') on a connection to another one, or run dqlite-ctl drop";
+}
+
 }  // namespace
 
 Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths paths, IfChanged if_changed,
                                                        const LockTimings& timings) {
-  const auto open_file =
-      if_changed == IfChanged::kRefuse ? DatabaseFile::open : DatabaseFile::open_or_move_aside;
+  auto open_file = DatabaseFile::open;
+  if (if_changed == IfChanged::kMoveAside) open_file = DatabaseFile::open_or_move_aside;
+  if (if_changed == IfChanged::kLeave) open_file = DatabaseFile::open_or_leave;
   std::unique_ptr<DatabaseSet> set(new DatabaseSet(files, std::move(paths), timings));
   if (Status status = SpillFile::sweep(files, set->paths_.node_directory); !status) return status;
   if (Status status = DatabaseFile::finish_removals(files, set->paths_.node_directory); !status)
@@ -62,6 +68,7 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
     }
     const DatabaseFile& opened = **file;
     auto database = std::make_shared<Database>(name, std::move(*file), set->limits_, timings, set->checks_);
+    if (opened.is_absent()) database->quarantine(absence_of(opened));
     if (opened.is_lost()) database->quarantine(loss_of(opened).message());
     if (opened.is_lost() && opened.aside_path().empty()) set->permissions_.restore(name);
     set->permissions_.remember(name);
@@ -145,6 +152,9 @@ void DatabaseSet::watch(Database& database) {
     repairer_.begin(database, page_number, fault);
   });
   database.watch_waits([this] { committer_->hurry(); });
+  database.file_watcher().defer_restore_while(defers_restores_);
+  database.file_watcher().restore_only_if(
+      [this] { return base::inode_at(paths_.node_directory) == directory_inode_; });
   database.file_watcher().on_missing([this] { checkpointer_->file_lost(); });
 }
 
@@ -168,6 +178,22 @@ Result<SharedDatabase> DatabaseSet::open_database(const std::string& name, bool 
   if (!file) return file.status();
   permissions_.follow(name, is_new);
   return add(name, std::move(*file));
+}
+
+Status DatabaseSet::reopen(Database& absent) {
+  MutexLock applying(applying_);
+  MutexLock opening(opening_);
+  if (find_name(absent.name()).get() != &absent) return Status::ok();
+  Result<std::unique_ptr<DatabaseFile>> file =
+      DatabaseFile::open(files_, paths_.directory, paths_.node_directory, absent.id());
+  if (!file) return absent.availability();
+  if (absent.skipped_entry() != 0) {
+    return {Code::kRefused,
+            (*file)->path() +
+                " is back, but lacks transactions that are in the Raft log; restart the node to apply them"};
+  }
+  add(absent.name(), std::move(*file));
+  return Status::ok();
 }
 
 void DatabaseSet::allow_without_file(const std::string& name) {
@@ -541,6 +567,7 @@ Status DatabaseSet::checkpoint_locally(Deadline deadline) {
   Status path_error;
   for (const SharedDatabase& database : databases()) {
     Status checked = database->file_watcher().restore_at_exit();
+    if (checked && database->is_quarantined()) checked = database->availability();
     if (path_error) path_error = std::move(checked);
   }
   uint64_t bound = checkpoint_bound();

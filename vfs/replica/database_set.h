@@ -16,6 +16,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
+#include "codec/base/node_files.h"
 #include "vfs/commit/committer.h"
 #include "vfs/commit/outcomes.h"
 #include "vfs/commit/replicator.h"
@@ -54,8 +55,8 @@ class DatabaseSet {
  public:
   // Opens every database that has a checkpoint record, and completes an installation that a crash
   // interrupted. With kMoveAside a database whose file was changed or deleted is quarantined until it has come
-  // from another member (DatabaseFile::open_or_move_aside).
-  enum class IfChanged : uint8_t { kRefuse, kMoveAside };
+  // from another member (DatabaseFile::open_or_move_aside). With kLeave it is quarantined until `reopen` succeeds.
+  enum class IfChanged : uint8_t { kRefuse, kMoveAside, kLeave };
   static Result<std::unique_ptr<DatabaseSet>> open(Files& files, NodePaths paths,
                                                    IfChanged if_changed = IfChanged::kRefuse,
                                                    const LockTimings& timings = kLockTimings);
@@ -97,6 +98,11 @@ class DatabaseSet {
   // file is missing and not to be created, kRefused if it is no file that a node could replicate. If it has
   // content and a cluster exists already, NodeProvider::database_opened refuses it [B8].
   Result<SharedDatabase> open_database(const std::string& name, bool create);
+  // Replaces a database without a usable file (DatabaseFile::is_absent) by a new object, if the file is back.
+  // Otherwise returns why it is unavailable.
+  Status reopen(Database& absent);
+  // See FileWatcher::defer_restore_while.
+  void defer_restores(bool defers) { defers_restores_ = defers; }
   // Lets `open_database` find an empty database of that name without creating its file, if there is none. The
   // file is created by the first write, or by an open with `create`.
   void allow_without_file(const std::string& name);
@@ -219,6 +225,7 @@ class DatabaseSet {
   Files& files_;
   const NodePaths paths_;
   const LockTimings& timings_;
+  const uint64_t directory_inode_ = base::inode_at(paths_.node_directory);
   Checks checks_;
   NodePermissions permissions_{paths_.directory, paths_.node_directory};
   CopyModes copy_modes_{paths_.directory};
@@ -227,6 +234,7 @@ class DatabaseSet {
   Catalog catalog_{files_, paths_.node_directory};
   std::atomic<uint64_t> others_transactions_{0};
   std::atomic<bool> needs_empty_stream_{false};
+  std::atomic<bool> defers_restores_{false};
   Outcomes outcomes_;
   FailoverGrace failover_grace_{timings_};
   Replicator* replicator_ = nullptr;

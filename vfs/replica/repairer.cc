@@ -60,11 +60,11 @@ void Repairer::start_thread() {
 }
 
 void Repairer::resync(Database& database, const Status& reason) {
+  if (database.versions().file().is_absent()) return;  // only the operator can help
   {
     MutexLock lock(mutex_);
     if (stopping_) return;
-    const auto [known, is_new] =
-        differences_.try_emplace(database.shared_from_this(), Difference{reason, Deadline::max()});
+    const auto [known, is_new] = differences_.try_emplace(database.shared_from_this(), Difference{reason});
     known->second.reports++;
     if (!is_new) return;
     start_thread();
@@ -80,7 +80,10 @@ void Repairer::report_corruption() {
     databases_.replicator().report_corrupt_copy(
         database->versions().file().path() +
         " is unavailable on this node while it is fetched again from another member: " +
-        difference.reason.message());
+        difference.reason.message() +
+        (difference.obstacle ? ""
+                             : "; the last attempt failed (" + difference.obstacle.message() +
+                                   "); if no member can provide it, restart the node or call dqlite_drop()"));
     return;
   }
   if (pages_.empty()) {
@@ -153,7 +156,7 @@ void Repairer::resync_all() {
     MutexLock lock(mutex_);
     Difference& known = differences_.at(database);
     if (!is_renewed) {
-      known.leads_since = difference.leads_since;
+      known.obstacle = difference.obstacle;
       known.retry_at = Clock::now() + kRetryInterval;
       continue;
     }
@@ -179,14 +182,13 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
     return true;
   }
   if (database.is_dropped()) return true;
-  base::queue_log("cannot fetch " + path + " from another member yet: " + resynced.message());
-  const auto now = Clock::now();
-  // A leader may fetch a file that was lost before its start, so it need not wait for a successor (Resync).
-  const bool needs_successor = databases_.write_term() != 0 && !database.versions().file().is_lost();
-  difference.leads_since = needs_successor ? std::min(difference.leads_since, now) : Deadline::max();
-  const bool is_hopeless = resynced.code() == Code::kRefused || !database.versions().file().failure() ||
-                           now - kHandoverTimeout >= difference.leads_since;
-  if (is_hopeless) {
+  if (resynced.message() != difference.obstacle.message())
+    base::queue_log("cannot fetch " + path + " from another member yet: " + resynced.message());
+  difference.obstacle = resynced;
+  // After a failed write or sync, nothing else on that disk can be trusted either. A node that has neither another
+  // member nor another database loses nothing by stopping, and a restart rebuilds its copy from the log.
+  const bool has_nothing_else = resynced.code() == Code::kRefused && databases_.databases().size() == 1;
+  if (has_nothing_else || !database.versions().file().failure()) {
     const Status reason(Code::kCorrupt,
                         difference.reason.message() +
                             "; the database cannot be fetched from another member: " + resynced.message());

@@ -8,7 +8,7 @@
 // it is read.
 //
 // A copy that differs, and nobody can tell where, is quarantined until another one has taken its place
-// (vfs/replica/resync.h). If there is no other member, the node stops. A file that another program wrote over
+// (vfs/replica/resync.h). The other databases are served however long that takes. A file that another program wrote over
 // is treated in the same way, once another member has answered: page by page would take long, and nobody may
 // have the old ones any more. Copies go before pages, since nothing of them is served meanwhile.
 #pragma once
@@ -34,9 +34,6 @@ class Repairer {
   // How long to wait before failed repairs are tried again, and the corruption is reported again, since the first
   // report may have been lost.
   static constexpr std::chrono::seconds kRetryInterval{1};
-  // How long a leader whose copy differs waits for another member to take over. After that the node stops.
-  // Longer than the consensus waits between two attempts to hand over, which is 30 s at most.
-  static constexpr std::chrono::seconds kHandoverTimeout{40};
 
   explicit Repairer(DatabaseSet& databases) : databases_(databases) {}
   ~Repairer() { stop(); }
@@ -60,8 +57,7 @@ class Repairer {
   // Why a database is quarantined.
   struct Difference {
     Status reason;
-    // Since when this node has led nevertheless; max: it does not lead.
-    Deadline leads_since;
+    Status obstacle{};  // of the last attempt to fetch it
     Deadline retry_at{};
     uint64_t reports = 0;
   };

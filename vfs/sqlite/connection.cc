@@ -557,6 +557,7 @@ void Connection::leak_inherited() {
 
 void Connection::reopen(DatabaseAccess access) {
   leak_inherited();
+  open_mark_.emplace(request_.path);
   access_ = std::move(access);
   lock_.reset();
   is_inherited_ = false;

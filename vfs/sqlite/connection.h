@@ -22,6 +22,7 @@
 #include "vfs/options/open_request.h"
 #include "vfs/sqlite/commit_group.h"
 #include "vfs/sqlite/joining_schema.h"
+#include "vfs/sqlite/open_mark.h"
 #include "vfs/sqlite/snapshot_upgrade.h"
 
 namespace dqlite::vfs {
@@ -170,6 +171,7 @@ class Connection {
   bool lacks_own_write_ = false;
   CheckpointState checkpoint_;
   const OpenRequest request_;  // with which a forked child opens the database again
+  std::optional<OpenMark> open_mark_{std::in_place, request_.path};
 };
 
 }  // namespace dqlite::vfs

@@ -398,7 +398,7 @@ Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool cre
   Result<SharedDatabase> database = databases.open_database(request.path.name, create);
   if (!database) return database.status();
   const Status placed =
-      (*database)->file_watcher().check(Clock::now() + std::chrono::milliseconds(timeout_ms));
+      (*database)->file_watcher().check_name(Clock::now() + std::chrono::milliseconds(timeout_ms));
   return placed ? opened(**database) : placed;
 }
 

@@ -91,6 +91,7 @@ const HealthRow kHealthRows[] = {
   {kLeader, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kAll, "expired", Fitness::kUnfit},
   {kFollower, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kReads, "expired", Fitness::kUnfit},
   {kLeader, [](HealthFacts& f) { f.storage_faults = {"", "replaced"}; }, kNothing, "replaced", Fitness::kUnfit},
+  {kFollower, [](HealthFacts& f) { f.database_faults = {"replaced"}; }, kNothing, "replaced", Fitness::kUnfit},
   {kFollower, [](HealthFacts& f) { f.storage_faults = {"replaced"}; }, kNothing, "replaced", Fitness::kUnfit},
   {kLeader, [](HealthFacts& f) { f.missing_voters = "3 must vote"; }, kNothing, "3 must vote", Fitness::kWaiting},
   {kLeader, [](HealthFacts& f) { f.problems = {"no guests"}; }, kNothing, "no guests"},

@@ -1,0 +1,122 @@
+#include "extension/node/deleted_files.h"
+
+#include <algorithm>
+#include <chrono>
+#include <new>
+#include <utility>
+
+#include "codec/base/log_queue.h"
+#include "codec/base/memory_retry.h"
+#include "codec/base/node_files.h"
+#include "codec/base/thread.h"
+#include "extension/node/directory_watch.h"
+#include "vfs/sqlite/open_mark.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr std::chrono::milliseconds kDeletionCheckInterval{500};
+// The time that `rm -rf` has to get from one database to the next, or to dqlite-node. The first applies if nobody
+// waits for the drop, and the second to an open or an exit.
+constexpr std::chrono::seconds kBackgroundPause{2};
+constexpr std::chrono::milliseconds kForegroundPause{100};
+// An open restores its file if other databases keep vanishing for this long.
+constexpr std::chrono::seconds kLongestDeletion{10};
+
+}  // namespace
+
+DeletedFiles::DeletedFiles(vfs::DatabaseSet& databases, std::function<bool()> has_directory, Drop drop)
+    : databases_(databases), has_directory_(std::move(has_directory)), drop_(std::move(drop)) {
+  thread_ = base::start_thread("dqlite-drop", [this] { run(); });
+}
+
+void DeletedFiles::stop() {
+  {
+    const MutexLock lock(mutex_);
+    is_stopping_ = true;
+    stopped_.notify_all();
+  }
+  if (thread_.joinable()) thread_.join();
+}
+
+bool DeletedFiles::sleep_for(Clock::duration time) {
+  const Deadline end = Clock::now() + time;
+  const MutexLock lock(mutex_);
+  while (!is_stopping_ && stopped_.wait_until(mutex_, end)) {
+  }
+  return !is_stopping_;
+}
+
+void DeletedFiles::run() {
+  base::wait_for_memory();
+  DirectoryWatch watch;
+  while (sleep_for(kDeletionCheckInterval)) {
+    try {
+      if (!watch.has_changed(databases_.paths().directory)) continue;
+      for (const vfs::SharedDatabase& database : await_last_deletion(kBackgroundPause, Deadline::max()))
+        decide(*database, drop_);
+    } catch (const std::bad_alloc&) {
+      watch = {};  // so that the next check looks at the files again
+    }
+  }
+}
+
+// A database that was never written has nothing to restore, and is left to its next open.
+DeletedFiles::Databases DeletedFiles::find_deleted() {
+  Databases deleted = databases_.databases();
+  std::erase_if(deleted, [this](const vfs::SharedDatabase& database) {
+    return database->id() == 0 || !database->file_watcher().awaits_decision() || keep_if_open(*database);
+  });
+  return deleted;
+}
+
+bool DeletedFiles::keep_if_open(vfs::Database& database) {
+  const vfs::Path path{databases_.paths().directory, database.name()};
+  if (!vfs::OpenMark::is_set(path)) return false;
+  database.file_watcher().keep("a connection on this machine had it open");
+  vfs::OpenMark::clear(path);
+  return true;
+}
+
+DeletedFiles::Databases DeletedFiles::await_last_deletion(Clock::duration pause, Deadline deadline) {
+  for (Databases deleted = find_deleted(); !deleted.empty();) {
+    if (Clock::now() + pause > deadline || !sleep_for(pause)) break;
+    const Databases before = std::exchange(deleted, find_deleted());
+    const auto name_of = [](const vfs::SharedDatabase& database) {
+      return std::pair(database->name(), database.get());
+    };
+    if (std::ranges::includes(before, deleted, {}, name_of, name_of)) return deleted;
+  }
+  return {};
+}
+
+void DeletedFiles::decide(vfs::Database& database, const Drop& drop) {
+  vfs::FileWatcher& watcher = database.file_watcher();
+  if (!watcher.awaits_decision() || keep_if_open(database)) return;
+  if (!has_directory_() || base::inode_at(databases_.paths().node_directory + "/identity") == 0)
+    return watcher.keep("the node's directory was deleted or moved, too");
+  const Status dropped = drop(database);
+  if (!database.is_dropped()) return watcher.keep("the drop failed (" + dropped.message() + ")");
+  if (dropped && database.id() != 0)
+    base::queue_log(database.name() + " was dropped because its file was deleted", base::Level::kInfo);
+}
+
+void DeletedFiles::before_open(const std::string& name) {
+  const vfs::SharedDatabase database = databases_.find_name(name);
+  if (database == nullptr || !database->file_watcher().awaits_decision())
+    return vfs::OpenMark::clear({databases_.paths().directory, name});
+  if (database->id() != 0) {
+    const Databases deleted = await_last_deletion(kForegroundPause, Clock::now() + kLongestDeletion);
+    if (std::ranges::count(deleted, database) == 0)
+      return database->file_watcher().keep("other databases kept being deleted");
+  }
+  decide(*database, drop_);
+}
+
+void DeletedFiles::before_exit(Deadline deadline, const Drop& drop) {
+  for (const vfs::SharedDatabase& database : await_last_deletion(kForegroundPause, deadline))
+    decide(*database, drop);
+  databases_.defer_restores(false);
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,62 @@
+// Drops the databases whose files were deleted or replaced, on a node with `on_delete=drop`. The file is restored
+// instead if a connection on this machine has the database open, or if the drop fails. Until that is decided,
+// vfs::FileWatcher leaves the name alone.
+//
+// `rm -rf` may delete the databases before `dqlite-node`, and until then looks like a deletion of single files. So
+// nothing is dropped before a pause has passed in which no further database has vanished, and only if `dqlite-node` is
+// still in its place after that pause.
+//
+// Any thread. Several threads may decide about one database at once, because a second drop of it has no effect.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "codec/base/mutex.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::extension {
+
+class DeletedFiles {
+ public:
+  using Drop = std::function<Status(vfs::Database&)>;
+
+  // Starts a thread that notices deletions. `has_directory` tells whether `dqlite-node` is still the node's own.
+  DeletedFiles(vfs::DatabaseSet& databases, std::function<bool()> has_directory, Drop drop);
+  ~DeletedFiles() { stop(); }
+  DeletedFiles(const DeletedFiles&) = delete;
+  DeletedFiles& operator=(const DeletedFiles&) = delete;
+
+  // Decides about the database that is about to be opened, if its file was deleted.
+  void before_open(const std::string& name);
+  // Decides about all deleted files, and lets later ones be restored.
+  void before_exit(Deadline deadline, const Drop& drop);
+  // Waits for the thread, and thus for a drop that is under way.
+  void stop();
+
+ private:
+  using Databases = std::vector<vfs::SharedDatabase>;
+
+  void run();
+  [[nodiscard]] Databases find_deleted();
+  // Restores the file if the database is open, and returns true then.
+  bool keep_if_open(vfs::Database& database);
+  // Returns the deleted databases once their number has not grown for `pause`, or none if it does until `deadline`.
+  Databases await_last_deletion(Clock::duration pause, Deadline deadline);
+  void decide(vfs::Database& database, const Drop& drop);
+  // Returns false if the thread is to end.
+  bool sleep_for(Clock::duration time);
+
+  vfs::DatabaseSet& databases_;
+  const std::function<bool()> has_directory_;
+  const Drop drop_;
+  Mutex mutex_;
+  Condition stopped_;
+  bool is_stopping_ DQLITE_GUARDED_BY(mutex_) = false;
+  std::thread thread_;
+};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,88 @@
+#include "vfs/sqlite/open_mark.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstdint>
+
+#include "codec/base/fork.h"
+#include "codec/base/node_files.h"
+#include "codec/checksum.h"
+#include "vfs/os/files.h"
+
+namespace dqlite::vfs {
+namespace {
+
+std::string marks_path(const std::string& directory) {
+  return directory + "/dqlite-node/open";
+}
+
+// If two names share a byte, a deleted file may be restored without need, but none is dropped by mistake.
+off_t mark_offset(const std::string& name) {
+  return static_cast<off_t>(codec::checksum({reinterpret_cast<const uint8_t*>(name.data()), name.size()}) >>
+                            2);
+}
+
+std::string note_path_of(const Path& database) {
+  return marks_path(database.directory) + "-" + std::to_string(mark_offset(database.name));
+}
+
+struct flock mark_range(int type, off_t offset, off_t length) {
+  struct flock range {};
+  range.l_type = static_cast<decltype(range.l_type)>(type);
+  range.l_whence = SEEK_SET;
+  range.l_start = offset;
+  range.l_len = length;
+  return range;
+}
+
+}  // namespace
+
+Status OpenMark::enable(const std::string& directory, bool is_enabled) {
+  const std::string path = marks_path(directory);
+  return is_enabled ? posix_files().open(path, true).status() : posix_files().remove(path);
+}
+
+bool OpenMark::is_enabled(const std::string& directory) {
+  return base::inode_at(marks_path(directory)) != 0;
+}
+
+// The lock is tested first, because a connection leaves its note before it unlocks.
+bool OpenMark::is_set(const Path& database) {
+  struct flock range = mark_range(F_WRLCK, mark_offset(database.name), 1);
+  const int marks = base::open_file(marks_path(database.directory), O_RDONLY | O_NOFOLLOW);
+  if (marks < 0) return true;
+  const bool is_locked = ::fcntl(marks, F_OFD_GETLK, &range) != 0 || range.l_type != F_UNLCK;
+  base::close_file(marks);
+  return is_locked || base::inode_at(note_path_of(database)) != 0;
+}
+
+void OpenMark::clear(const Path& database) {
+  ::unlink(note_path_of(database).c_str());
+}
+
+OpenMark::OpenMark(const Path& database) {
+  if (!is_enabled(database.directory)) return;
+  database_path_ = database.directory + "/" + database.name;
+  note_path_ = note_path_of(database);
+  const base::NoFork no_fork;  // a child with this descriptor would keep the lock alive
+  const int marks = ::open(marks_path(database.directory).c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+  if (marks < 0) return;
+  file_.emplace(marks);
+  struct flock range = mark_range(F_RDLCK, mark_offset(database.name), 1);
+  (void)::fcntl(marks, F_OFD_SETLK, &range);
+}
+
+OpenMark::~OpenMark() {
+  if (!file_ || !file_->is_ours()) return;
+  if (::access(database_path_.c_str(), F_OK) != 0) {
+    const int note = ::open(note_path_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    if (note >= 0) ::close(note);
+  }
+  // A child that was just forked may not have closed its copy of the descriptor yet.
+  struct flock all = mark_range(F_UNLCK, 0, 0);
+  (void)::fcntl(file_->number(), F_OFD_SETLK, &all);
+}
+
+}  // namespace dqlite::vfs
