@@ -243,7 +243,7 @@ install_missing "${BUILD_PACKAGES[@]}"
 for name in format scripts address thread tidy alone together fuzz; do
   ! wanted "$name" full || install_missing "${CHECK_PACKAGES[@]}"
 done
-! wanted process full || install_missing iproute2 btrfs-progs systemd libseccomp2  # the tests' own networks, file systems and filters
+! wanted process full || install_missing iproute2 btrfs-progs systemd libseccomp2 python3-django  # the tests' own networks, file systems and filters
 ! wanted mutation long || install_missing git
 
 # Rounds of the tests that kill processes; seeds of the simulation, which a sanitizer makes twenty times slower.

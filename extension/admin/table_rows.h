@@ -1,4 +1,4 @@
-// The rows of the tables dqlite_cluster, dqlite_status and dqlite_verify; docs/reference.md describes them.
+// The rows of the tables dqlite_cluster, dqlite_databases, dqlite_status and dqlite_verify; docs/reference.md describes them.
 #pragma once
 
 #include "extension/admin/admin_command.h"
@@ -7,6 +7,8 @@ namespace dqlite::extension {
 
 // Returns one row for each member, as this node knows it, and no row on a new node.
 extern const AdminCommand kClusterCommand;
+// Returns one row for each database that the cluster has created, in the order of their names.
+extern const AdminCommand kDatabasesCommand;
 // Returns names and values. Every name is always there, with NULL for an unknown value; `database` has one row for each
 // database. A value of the consensus is a field of raft::NodeStatus.
 extern const AdminCommand kStatusCommand;

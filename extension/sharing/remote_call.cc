@@ -28,7 +28,7 @@ const AdminCommand* find_command(const std::string& name) {
         &kDropCommand,    &kRecoverCommand,  &kTransferCommand, &kRemoveCommand, &kRoleCommand,
         &kClusterCommand, &kStatusCommand,   &kVerifyCommand,   &kRouteCommand,  &kFirstWriteCommand,
         &kCatchUpCommand, &kSecurityCommand, &kPositionCommand, &kWaitCommand,   &kOutcomeCommand,
-        &kHealthCommand}) {
+        &kHealthCommand,  &kDatabasesCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

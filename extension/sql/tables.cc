@@ -75,6 +75,10 @@ Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
   return node.run(kClusterCommand);
 }
 
+Result<SqlRows> rows_of_databases(sqlite3*, const ConnectionNode& node) {
+  return node.run(kDatabasesCommand);
+}
+
 // Returns the value of `name`, which is added as NULL if it is missing.
 SqlValue& status_value(SqlRows& rows, const std::string& name) {
   for (SqlRow& row : rows) {
@@ -124,6 +128,8 @@ constexpr RowTable kTables[] = {
      "match_index INTEGER, last_contact_ms INTEGER, "
      "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT, version TEXT)",
      rows_of_cluster},
+    {"dqlite_databases", "CREATE TABLE dqlite_databases(name TEXT, size INTEGER, state TEXT, problem TEXT)",
+     rows_of_databases},
     {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)", rows_of_status},
     {"dqlite_verify",
      "CREATE TABLE dqlite_verify(member INTEGER, address TEXT, database TEXT, log_index INTEGER, pages INTEGER, "

@@ -1,4 +1,4 @@
-// The tables dqlite_cluster, dqlite_status and dqlite_verify. Each gets all its rows from an admin command
+// The tables dqlite_cluster, dqlite_databases, dqlite_status and dqlite_verify. Each gets all its rows from an admin command
 // (extension/admin/table_rows.h) when a statement begins to read it. SQLite calls them on application threads.
 #pragma once
 

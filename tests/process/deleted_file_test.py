@@ -1,0 +1,168 @@
+"""A database file that is deleted is restored, or dropped with on_delete=drop, and stops no other database."""
+
+import shutil
+
+from launching import RUN, LaunchingTest
+from processes import PYTHON, wait_until
+from web import TIMEOUT_S, WebTest
+
+TABLES = "SELECT name FROM sqlite_schema"
+DATABASES = "SELECT name FROM dqlite_databases"
+# Opens a database of the node, runs a statement, and closes the database.
+ONCE = """
+def once(path, text):
+    connection = connect(f"file:{path}?vfs=dqlite&timeout=60s")
+    try: return [row[0] for row in connection.execute(text)]
+    finally: connection.close()
+"""
+
+DJANGO = """
+import django, unittest
+from django.conf import settings
+settings.configure(INSTALLED_APPS=["django.contrib.contenttypes"],
+                   DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "n2/site.db", "TEST": {"NAME": "n2/test.db"}}})
+django.setup()
+from django.contrib.contenttypes.models import ContentType
+from django.db import connection
+name = connection.creation.create_test_db(verbosity=0)
+ContentType.objects.create(app_label="unique", model="row")
+print(*connection.cursor().execute("SELECT name FROM dqlite_databases").fetchall())
+connection.creation.destroy_test_db("n2/site.db", verbosity=0)
+"""
+
+
+class DeletedFileTest(WebTest):
+    execute = LaunchingTest.execute
+
+    def enter(self, uri, **how):
+        return super().enter(uri, before=ONCE, **how)
+
+    def once(self, program, path, text):
+        return program.do(f"once({path!r}, {text!r})")
+
+    def alone(self, parameters=""):
+        """Returns the host of a node with app.db, which it keeps open, and tenant.db."""
+        host = self.open("n1", parameters)
+        host.sql("CREATE TABLE t(x)")
+        self.once(host, "n1/tenant.db", "CREATE TABLE old(x)")
+        host.sql("SELECT dqlite_checkpoint()")
+        self.file = self.directory / "n1" / "tenant.db"
+        return host
+
+    def test_a_node_alone_starts_without_a_file_and_takes_it_back(self):
+        self.alone().end()
+        self.file.rename(self.directory / "away.db")
+        host = self.open("n1")
+        host.insert(1)
+        host.sql("SELECT dqlite_checkpoint()")
+        self.wait_for("n1", "/ready", 200)
+        _, refusal = host.fails("once('n1/tenant.db', 'SELECT 1')")
+        for text in (refusal, host.status("warning"), *host.sql("SELECT problem FROM dqlite_databases WHERE state = 'unavailable'")):
+            self.assertRegex(text, r"tenant.db is missing; put it back.*dqlite_drop\('tenant.db'\)")
+        self.assertFalse(self.file.exists())
+        (self.directory / "away.db").rename(self.file)
+        self.assertEqual(["old"], self.once(host, "n1/tenant.db", TABLES))
+        self.assertIsNone(host.status("warning"))
+
+    def test_the_log_keeps_the_transactions_of_a_missing_file(self):
+        host = self.alone()
+        host.do("globals().update(kept=connect('file:n1/tenant.db?vfs=dqlite')) or kept.execute('INSERT INTO old VALUES(1)').fetchall()")
+        host.kill()
+        self.file.rename(self.directory / "away.db")
+        host = self.open("n1")
+        host.insert(1)
+        host.sql("SELECT dqlite_checkpoint()")
+        host.end()
+        (self.directory / "away.db").rename(self.file)
+        self.assertEqual([1], self.once(self.open("n1"), "n1/tenant.db", "SELECT x FROM old"))
+
+    def test_a_database_whose_file_was_replaced_can_be_dropped(self):
+        self.alone().end()
+        self.file.write_text("no database")
+        host = self.open("n1")
+        host.fails("once('n1/tenant.db', 'SELECT 1')")
+        host.sql("SELECT dqlite_drop('tenant.db')")
+        self.assertEqual(["app.db"], host.sql(DATABASES))
+        self.assertEqual("no database", self.file.read_text())
+
+    def test_by_default_the_file_is_restored_with_a_warning(self):
+        host = self.alone()
+        program = "import os, sqlite3; os.remove('n1/tenant.db'); print(sqlite3.connect('n1/tenant.db').execute('SELECT * FROM old').fetchall())"
+        done = self.execute(RUN, "--database", "n1/", "--", PYTHON, "-c", program)
+        self.assertEqual("[]\n", done.stdout, done.stderr)
+        self.assertIn("dqlite_drop('tenant.db')", host.status("warning"))
+        host.end()
+        as_host = self.execute(RUN, "--database", "n1/", "--", PYTHON, "-c", "import sqlite3; sqlite3.connect('n1/app.db'); " + program)
+        for run in (done, as_host):
+            self.assertRegex(run.stderr, r"dqlite-run: warning.*tenant.db was deleted.*dqlite_drop\('tenant.db'\)")
+
+    def test_the_next_open_finds_an_empty_database_in_every_process(self):
+        leader, follower, _ = self.form("on_delete=drop", voters=1)
+        guest = self.enter(self.uri("n2"))
+        for program, path in ((leader, "n1/a.db"), (follower, "n2/b.db"), (guest, "n2/c.db")):
+            for _ in range(2):
+                self.once(program, path, "CREATE TABLE old(x)")
+                self.assertEqual([], program.do(f"os.remove({path!r}) or once({path!r}, {TABLES!r})"))
+        self.assertEqual(["app.db"], leader.sql(DATABASES))
+
+    def test_a_template_takes_the_place_of_a_deleted_database(self):
+        host = self.alone("on_delete=drop")
+        self.stock("template.db", "CREATE TABLE new(x)")
+        self.file.unlink()
+        shutil.copyfile(self.directory / "template.db", self.file)
+        self.assertEqual(["new"], self.once(host, "n1/tenant.db", TABLES))
+
+    def test_the_drop_needs_no_further_open_and_the_parameter_is_remembered(self):
+        self.alone("on_delete=drop").end()
+        host = self.open("n1")
+        self.once(host, "n1/last.db", "CREATE TABLE old(x)")
+        self.file.unlink()
+        wait_until(lambda: self.assertFalse(self.file.exists()) or "tenant.db" not in host.sql(DATABASES), "the drop", TIMEOUT_S)
+        host.do("os.remove('n1/last.db')")
+        host.end()
+        self.assertEqual(["app.db"], self.open("n1").sql(DATABASES))
+
+    def test_a_database_that_was_open_is_restored(self):
+        host = self.alone("on_delete=drop")
+        guest = self.enter("file:n1/tenant.db?vfs=dqlite")
+        self.file.unlink()
+        self.assertEqual(["old"], self.once(host, "n1/tenant.db", TABLES))
+        self.assertIn("had it open", host.status("warning"))
+        guest.do("os.remove('n1/tenant.db') or node.close()")
+        self.assertEqual(["old"], self.once(host, "n1/tenant.db", TABLES))
+
+    def test_the_file_is_restored_if_the_drop_fails(self):
+        self.open("n1").sql("CREATE TABLE t(x)")
+        self.once(self.nodes["n1"], "n1/tenant.db", "CREATE TABLE old(x)")
+        self.open("n2", joins=True).end()
+        follower = self.enter("file:n2/app.db?vfs=dqlite&on_delete=drop&timeout=200")
+        wait_until(lambda: "tenant.db" in follower.sql(DATABASES), "the database")
+        self.nodes["n1"].kill()
+        follower.do("os.remove('n2/tenant.db') or connect('file:n2/tenant.db?vfs=dqlite&timeout=60s').close()")
+        self.assertIn("because the drop failed", follower.status("warning"))
+        self.assertTrue((self.directory / "n2" / "tenant.db").exists())
+
+    def test_a_directory_that_vanishes_drops_nothing(self):
+        leader, first, second = self.form("on_delete=drop", voters=1)
+        self.once(leader, "n1/tenant.db", "CREATE TABLE old(x)")
+        for follower, removal in ((first, "os.remove('n2/tenant.db') or os.system('rm -rf n2')"), (second, "os.rename('n3', 'moved')")):
+            wait_until(lambda: "tenant.db" in follower.sql(DATABASES), "the database")
+            follower.do(removal)
+            follower.end()
+        self.assertEqual(["app.db", "tenant.db"], leader.sql(DATABASES))
+
+    def test_a_file_that_is_deleted_while_a_single_node_is_down_is_dropped_by_its_next_open(self):
+        self.alone("on_delete=drop").end()
+        self.file.unlink()
+        host = self.open("n1")
+        self.assertEqual(["app.db", "tenant.db"], host.sql(DATABASES))
+        self.assertEqual([], self.once(host, "n1/tenant.db", TABLES))
+
+    def test_django_creates_and_deletes_its_test_database_on_a_follower(self):
+        leader = self.open("n1")
+        leader.sql("CREATE TABLE t(x)")
+        for _ in range(2):
+            done = self.execute(RUN, "--database", "n2/", "--listen", self.addresses["n2"], "--join", self.addresses["n1"],
+                                "--on-delete", "drop", "--", PYTHON, "-c", DJANGO)
+            self.assertEqual((0, "", "('app.db',) ('test.db',)\n"), (done.returncode, done.stderr, done.stdout))
+            self.assertEqual(["app.db"], leader.sql(DATABASES))
