@@ -199,10 +199,12 @@ Status IncomingStream::write(uint64_t offset, ByteView bytes) {
 // hashed with the second; any other incomplete page is read again in the end.
 void IncomingStream::hash(uint64_t offset, ByteView bytes) {
   const uint64_t end = offset + bytes.size();
-  for (Part& part : parts_) {
+  const auto end_of = [](const Part& part) { return part.begin + pages_bytes(part.record); };
+  for (auto next = std::ranges::upper_bound(parts_, offset, {}, end_of);
+       next != parts_.end() && next->begin < end; ++next) {
+    Part& part = *next;
     const uint64_t size = part.record.page_size;
-    const uint64_t part_end = part.begin + pages_bytes(part.record);
-    if (end <= part.begin || offset >= part_end) continue;
+    const uint64_t part_end = end_of(part);
     const uint64_t first = offset > part.begin ? (offset - part.begin) / size : 0;
     const uint64_t last = (std::min(end, part_end) - part.begin + size - 1) / size;
     if (part.hashes.size() < last) part.hashes.resize(last);

@@ -160,9 +160,14 @@ Result<Bytes> SnapshotReader::read(uint64_t offset, size_t size) {
     rest = rest.subspan(part);
     offset += part;
   }
-  for (const auto& part : parts_) {
-    uint64_t end = part->begin + pages_bytes(part->file->record());
-    if (rest.empty() || offset >= end) continue;
+  const auto end_of = [](const std::unique_ptr<Part>& part) {
+    return part->begin + pages_bytes(part->file->record());
+  };
+  for (auto next = std::ranges::upper_bound(parts_, offset, {}, end_of);
+       next != parts_.end() && !rest.empty(); ++next) {
+    const std::unique_ptr<Part>& part = *next;
+    const uint64_t end = end_of(part);
+    if (offset >= end) continue;  // it has no pages
     size_t here = std::min<uint64_t>(rest.size(), end - offset);
     if (Status status = read_pages(*part, offset - part->begin, rest.first(here)); !status) return status;
     rest = rest.subspan(here);
