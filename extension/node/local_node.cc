@@ -302,7 +302,7 @@ void LocalNode::check_health() {
   try {
     vfs::DescriptorCache::of_process().close_idle(Clock::now());
     monitor_.take_sample(*access_, *databases_, consensus_->is_caught_up());
-    databases_->permissions().refresh();
+    databases_->permissions().refresh(vfs::NodePermissions::kFilesPerSecond);
     monitor_.check_files(*databases_);
     const HealthFacts facts = health_facts();
     const Health health = assess_health(facts);

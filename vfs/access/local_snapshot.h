@@ -22,7 +22,7 @@ class LocalSnapshot final : public StateAccess {
   Status availability() override { return database_.availability(); }
   DatabaseView committed() override { return database_.committed(); }
   Result<SharedPage> newest_page(uint32_t page_number) override { return database_.newest_page(page_number); }
-  WritePredictor& write_predictor() override { return database_.write_predictor(); }
+  WritePredictor& write_predictor() override { return write_predictor_; }
 
   DatabaseView begin_read() override;
   bool begin_same_read(DatabaseView& shown) override;
@@ -62,6 +62,7 @@ class LocalSnapshot final : public StateAccess {
   Database& database_;
   const SharedDatabase owned_ = database_.shared_from_this();
   const std::shared_ptr<WriteAccess> writer_;
+  WritePredictor& write_predictor_ = database_.write_predictor();
   const std::chrono::milliseconds timeout_;
   const ReadState* read_state_ = nullptr;
   ReadSnapshot reader_;

@@ -54,7 +54,27 @@ DatabaseView Database::view(const CommitMark& mark) const {
   return view;
 }
 
+WritePredictor& Database::write_predictor() {
+  MutexLock lock(mutex_);
+  if (write_predictor_ == nullptr) write_predictor_ = std::make_unique<WritePredictor>();
+  return *write_predictor_;
+}
+
+void Database::report_to(std::shared_ptr<PendingDatabases> pending) {
+  MutexLock lock(mutex_);
+  if (pending == nullptr) return pending_.reset();
+  pending_.emplace(std::move(pending), weak_from_this());
+  report_pending();
+}
+
+void Database::report_pending() {
+  if (!pending_) return;
+  if (is_dropped_) return pending_.reset();
+  pending_->update(is_quarantined_ || !is_all_in_file(), wal_.frame_count(), wal_.pending_bytes());
+}
+
 void Database::changed() {
+  report_pending();
   readers_.state_changed();
   tell_observer();
   if (waiting_for_decisions_ != 0) decided_.notify_all();
@@ -255,6 +275,7 @@ bool Database::commit_if_oldest(const ProposalKey& key, uint64_t index, uint64_t
   if (is_quarantined_ || proposals_.shared_with({&key, 1}) == 0) return false;
   commit_oldest(index, term);
   readers_.prune();
+  report_pending();
   return true;
 }
 
@@ -309,6 +330,7 @@ void Database::commit(const std::vector<PageImage>& frames, CommitMark& mark) {
   }
   mark.sequence = wal_.newest().sequence;
   readers_.prune();
+  report_pending();
 }
 
 bool Database::has_proposed() {
@@ -328,6 +350,7 @@ void Database::quarantine(const std::string& reason) {
   if (is_quarantined_) return;
   quarantine_reason_ = reason;
   is_quarantined_ = true;
+  report_pending();
   tell_observer();
 }
 
@@ -350,6 +373,7 @@ uint64_t Database::skipped_entry() {
 void Database::skip_entry(uint64_t index) {
   MutexLock lock(mutex_);
   skipped_entry_ = index;
+  report_pending();
 }
 
 // --- the applier thread ---
@@ -387,6 +411,7 @@ void Database::publish(const std::vector<PageImage>& frames, const CommitMark& m
   append(frames, mark);
   changed();
   readers_.prune();
+  report_pending();
 }
 
 Status Database::drop() {
@@ -466,6 +491,7 @@ void Database::replaced_by(const CheckpointRecord& record) {
   is_quarantined_ = false;
   quarantine_reason_.clear();
   skipped_entry_ = 0;
+  report_pending();
 }
 
 // --- checkpoints ---

@@ -24,6 +24,7 @@
 #include "codec/base/mutex.h"
 #include "vfs/database/checkpoint_planner.h"
 #include "vfs/database/file_watcher.h"
+#include "vfs/database/pending_databases.h"
 #include "vfs/database/proposal_list.h"
 #include "vfs/database/reader_set.h"
 #include "vfs/database/transaction_limits.h"
@@ -69,7 +70,8 @@ class Database : public std::enable_shared_from_this<Database> {
   [[nodiscard]] const std::string& name() const { return name_; }
   [[nodiscard]] uint64_t id();
   [[nodiscard]] BlockingWriteLock& write_lock() { return write_lock_; }
-  [[nodiscard]] WritePredictor& write_predictor() { return write_predictor_; }
+  // Allocated by the first call, because it is most of the memory of an idle database.
+  [[nodiscard]] WritePredictor& write_predictor();
   [[nodiscard]] FileVersions& versions() { return versions_; }
   [[nodiscard]] FileWatcher& file_watcher() { return file_watcher_; }
 
@@ -211,6 +213,9 @@ class Database : public std::enable_shared_from_this<Database> {
   // Says what has kept a checkpoint waiting, or old pages in memory, for long; empty: nothing.
   [[nodiscard]] std::string long_wait(Deadline now);
   [[nodiscard]] WalSize wal_size();
+  // Keeps `pending` informed from now on. Called before the first entry is applied, and with null when another
+  // object replaces this one.
+  void report_to(std::shared_ptr<PendingDatabases> pending);
   // Disk space that the next checkpoint may take: for the journal, the growth of the file, and old pages that
   // somebody still reads and that do not fit in memory.
   [[nodiscard]] uint64_t checkpoint_space();
@@ -222,6 +227,7 @@ class Database : public std::enable_shared_from_this<Database> {
   void append(const std::vector<PageImage>& frames, const CommitMark& mark) DQLITE_REQUIRES(mutex_);
   // Called after whatever changes the newest committed state, or the location of its pages.
   void changed() DQLITE_REQUIRES(mutex_);
+  void report_pending() DQLITE_REQUIRES(mutex_);
   void tell_observer() DQLITE_REQUIRES(mutex_);
   void commit_oldest(uint64_t index, uint64_t term) DQLITE_REQUIRES(mutex_);
   void discard_all_but(size_t count) DQLITE_REQUIRES(mutex_);
@@ -242,7 +248,6 @@ class Database : public std::enable_shared_from_this<Database> {
   const TransactionLimits& limits_;
   FileVersions versions_;
   BlockingWriteLock write_lock_;
-  WritePredictor write_predictor_;
   FileWatcher file_watcher_;
   Mutex mutex_;
   MemoryWal wal_ DQLITE_GUARDED_BY(mutex_);
@@ -254,6 +259,8 @@ class Database : public std::enable_shared_from_this<Database> {
   std::atomic<bool> is_dropped_{false};      // likewise, and also under FileWatcher::file_mutex
   std::string quarantine_reason_ DQLITE_GUARDED_BY(mutex_);
   uint64_t skipped_entry_ DQLITE_GUARDED_BY(mutex_) = 0;
+  std::unique_ptr<WritePredictor> write_predictor_ DQLITE_GUARDED_BY(mutex_);
+  std::optional<PendingDatabases::Entry> pending_ DQLITE_GUARDED_BY(mutex_);
   std::function<void()> wait_watcher_ = [] {};
   Condition checkpoint_ended_;
   Condition decided_;  // the newest commit changed, or proposals were discarded

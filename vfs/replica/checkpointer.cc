@@ -144,7 +144,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
   report.index = durable;
   Status failure;
   const uint64_t corrupt_pages = databases_.repairer().pages_found();
-  for (const SharedDatabase& database : databases_.databases()) {
+  for (const SharedDatabase& database : databases_.active_databases()) {
     Result<DatabaseCheckpoint> done = database->checkpoint(durable, Clock::now() + kLockWait);
     if (!done) {
       if (failure.is_ok()) failure = done.status();

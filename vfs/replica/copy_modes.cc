@@ -86,6 +86,11 @@ void CopyModes::restrict_copy(const std::string& name, Replicator* replicator) {
   restrict_file(path, *mode, original.value_or((*mode & (S_IWGRP | S_IWOTH)) << 1));
 }
 
+void CopyModes::forget(const std::string& name) {
+  MutexLock lock(mutex_);
+  originals_.erase(name);
+}
+
 bool CopyModes::is_question(ByteView question) {
   return codec::Reader(question).u16() == kCopyModeTag;
 }

@@ -28,6 +28,7 @@ class CopyModes {
   // Called before a database that another node has proposed is created here. Waits for the leader.
   // `replicator` is null while the node starts.
   void restrict_copy(const std::string& name, Replicator* replicator);
+  void forget(const std::string& name);  // called when the database is dropped
 
   static bool is_question(ByteView question);
   [[nodiscard]] Result<Bytes> answer(ByteView question) const;

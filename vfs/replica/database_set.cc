@@ -151,6 +151,7 @@ void DatabaseSet::watch(Database& database) {
   database.versions().file().watch_corruption([this, &database](uint32_t page_number, const Status& fault) {
     repairer_.begin(database, page_number, fault);
   });
+  database.report_to(pending_);
   database.watch_waits([this] { committer_->hurry(); });
   database.file_watcher().defer_restore_while(defers_restores_);
   database.file_watcher().restore_only_if(
@@ -193,6 +194,7 @@ Status DatabaseSet::reopen(Database& absent) {
                 " is back, but lacks transactions that are in the Raft log; restart the node to apply them"};
   }
   add(absent.name(), std::move(*file));
+  absent.report_to(nullptr);
   return Status::ok();
 }
 
@@ -229,6 +231,8 @@ Status DatabaseSet::remove(Database& database) {
   if (Status status = database.drop(); !status)
     return status.in("cannot remove the files of " + database.name());
   catalog_.remove(database);
+  permissions_.forget(database.name());
+  copy_modes_.forget(database.name());
   return Status::ok();
 }
 
@@ -415,20 +419,15 @@ void DatabaseSet::end_sets(const codec::Transaction& command) {
   for (const codec::DatabaseChange& change : command.changes) stage_.end_sets_of(change.database);
 }
 
-PendingFrames DatabaseSet::pending_frames() {
-  PendingFrames sum;
-  for (const SharedDatabase& database : databases()) {
-    const WalSize size = database->wal_size();
-    sum.frames += size.frames;
-    sum.bytes += size.pending_bytes;
-  }
-  return sum;
+std::vector<SharedDatabase> DatabaseSet::active_databases() {
+  constexpr size_t kFewDatabases = 32;
+  return pending_->database_count() <= kFewDatabases ? databases() : pending_->list();
 }
 
 uint64_t DatabaseSet::checkpoint_space() {
   constexpr uint64_t kRecords = 1 << 20;  // records and page sums
   uint64_t bytes = kRecords + 2 * (stage_.size_bytes() + committer_->size_bytes());
-  for (const SharedDatabase& database : databases()) bytes += database->checkpoint_space();
+  for (const SharedDatabase& database : active_databases()) bytes += database->checkpoint_space();
   return bytes;
 }
 
@@ -484,7 +483,7 @@ DatabaseSet::Point DatabaseSet::settled_point() {
 DatabaseSet::Point DatabaseSet::durable_point() {
   Point applied = settled_point();
   Point point = applied;
-  for (const SharedDatabase& database : databases()) {
+  for (const SharedDatabase& database : active_databases()) {
     if (database->id() == 0) continue;
     uint64_t term = applied.term;
     uint64_t index = database->durable_point(applied.index, &term);

@@ -181,7 +181,10 @@ class DatabaseSet {
   // These two return null if there is no such database.
   [[nodiscard]] SharedDatabase find_id(uint64_t id) { return catalog_.find_id(id); }
   [[nodiscard]] SharedDatabase find_name(const std::string& name) { return catalog_.find_name(name); }
-  [[nodiscard]] PendingFrames pending_frames();
+  // The databases whose files lag behind the log. A node with few databases returns all, so that each checkpoint
+  // also checks that all files are in place.
+  [[nodiscard]] std::vector<SharedDatabase> active_databases();
+  [[nodiscard]] PendingFrames pending_frames() { return {pending_->frames(), pending_->bytes()}; }
 
   // True if the next snapshot must not begin as a copy of this node's state, because its header has another size.
   [[nodiscard]] std::atomic<bool>& needs_empty_stream() { return needs_empty_stream_; }
@@ -230,6 +233,7 @@ class DatabaseSet {
   NodePermissions permissions_{paths_.directory, paths_.node_directory};
   CopyModes copy_modes_{paths_.directory};
   TransactionLimits limits_;
+  const std::shared_ptr<PendingDatabases> pending_ = std::make_shared<PendingDatabases>();
   TransactionStage stage_;
   Catalog catalog_{files_, paths_.node_directory};
   std::atomic<uint64_t> others_transactions_{0};

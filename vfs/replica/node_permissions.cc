@@ -23,6 +23,10 @@ void give_writers(const std::string& path, const base::Writers& writers, mode_t 
   base::close_file(descriptor);
 }
 
+void narrow(std::optional<base::Writers>& common, const base::Writers& writers) {
+  common = common ? base::common_writers(*common, writers) : writers;
+}
+
 bool is_denied(const std::string& path, int wanted) {
   return ::faccessat(AT_FDCWD, path.c_str(), wanted, AT_EACCESS) != 0 && errno == EACCES;
 }
@@ -42,8 +46,14 @@ void NodePermissions::follow(const std::string& name, bool is_new) {
     give_writers(path, *of_databases_, S_IRGRP | S_IROTH);
   const std::optional<base::Writers> writers = base::writers_of(path);
   if (!writers) return;
+  if (!last_examined_.empty()) narrow(of_examined_, *writers);
   of_databases_ = of_databases_ ? base::common_writers(*of_databases_, *writers) : *writers;
   apply(*of_databases_);
+}
+
+void NodePermissions::forget(const std::string& name) {
+  MutexLock lock(mutex_);
+  names_.erase(name);
 }
 
 void NodePermissions::restore(const std::string& name) const {
@@ -51,14 +61,21 @@ void NodePermissions::restore(const std::string& name) const {
     give_writers(directory_ + "/" + name, *writers, 0);
 }
 
-void NodePermissions::refresh() {
+void NodePermissions::refresh(size_t count) {
   MutexLock lock(mutex_);
-  std::optional<base::Writers> common;
-  for (const std::string& name : names_) {
-    if (const std::optional<base::Writers> writers = base::writers_of(directory_ + "/" + name))
-      common = common ? base::common_writers(*common, *writers) : *writers;
+  auto next = names_.upper_bound(last_examined_);
+  for (; next != names_.end() && count > 0; ++next, count--) {
+    if (const std::optional<base::Writers> writers = base::writers_of(directory_ + "/" + *next))
+      narrow(of_examined_, *writers);
+    last_examined_ = *next;
   }
-  if (common) of_databases_ = common;
+  if (next == names_.end()) {
+    if (of_examined_) of_databases_ = of_examined_;
+    of_examined_.reset();
+    last_examined_.clear();
+  } else if (of_examined_) {
+    narrow(of_databases_, *of_examined_);
+  }
   if (of_databases_) return apply(*of_databases_);
   struct stat directory {};
   if (::stat(directory_.c_str(), &directory) != 0 || !base::is_group_directory(directory.st_mode)) return;

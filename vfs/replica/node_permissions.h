@@ -6,6 +6,7 @@
 // thread; calls block on the disk.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <set>
 #include <string>
@@ -28,8 +29,12 @@ class NodePermissions {
   void follow(const std::string& name, bool is_new);
   // Gives a file that replaces a deleted database to the users of the node's directory, and to nobody else.
   void restore(const std::string& name) const;
-  // Follows changes of the database files. Without any, a directory that a group shares takes their place.
-  void refresh();
+  void forget(const std::string& name);
+  // Follows changes of the database files. Without any, a directory that a group shares takes their place. Examines
+  // at most `count` files, and the next call continues after them. Access is restricted at once, but extended only
+  // when all files have been examined.
+  static constexpr size_t kFilesPerSecond = 32;
+  void refresh(size_t count = SIZE_MAX);
   [[nodiscard]] std::string warning();
 
  private:
@@ -40,6 +45,8 @@ class NodePermissions {
   Mutex mutex_;  // held over disk calls
   std::set<std::string> names_ DQLITE_GUARDED_BY(mutex_);
   std::optional<base::Writers> of_databases_ DQLITE_GUARDED_BY(mutex_);
+  std::string last_examined_ DQLITE_GUARDED_BY(mutex_);  // empty between two passes over `names_`
+  std::optional<base::Writers> of_examined_ DQLITE_GUARDED_BY(mutex_);
   std::optional<base::Writers> applied_ DQLITE_GUARDED_BY(mutex_);
   Mutex warning_mutex_;
   std::string warning_ DQLITE_GUARDED_BY(warning_mutex_);

@@ -1,5 +1,6 @@
 #include "vfs/sharing/lease_server.h"
 
+#include <algorithm>
 #include <exception>
 #include <system_error>
 
@@ -18,13 +19,17 @@ constexpr size_t kMaxLinkHandlers = 1000;
 // Short enough for a string that allocates nothing.
 constexpr const char* kGuestOutOfMemory = "out of memory";
 
-// Acquires one lock, on a follower with the leader's lease, and waits until the tip is committed.
-bool hold(LeasedLock& held, Deadline deadline) {
+// Each lease of a follower takes a link, and a thread on the leader.
+constexpr size_t kMostHeldLeases = 32;
+
+// Acquires one lock, and waits until the tip is committed. `with_grant`: a follower also acquires the leader's lease.
+bool hold(LeasedLock& held, bool with_grant, Deadline deadline) {
   BlockingWriteLock& write_lock = held.writer.write_lock();
   while (!write_lock.acquire(&held)) {
     if (!write_lock.wait(&held, deadline, BlockingWriteLock::kUnlimited) && Clock::now() >= deadline)
       return false;
   }
+  if (!with_grant) return held.writer.database().wait_drained(deadline);
   Result<WriteGrant> grant = held.writer.request_grant(deadline, 0);
   if (!grant) return false;
   held.grant = std::move(*grant);
@@ -148,12 +153,14 @@ CommitCounts LeaseServer::commit_counts() {
 }
 
 bool LeaseServer::hold_write_locks(std::list<LeasedLock>& locks, Deadline deadline) {
+  std::vector<SharedDatabase> leased = node_.databases().active_databases();
+  if (leased.size() > kMostHeldLeases) leased.resize(kMostHeldLeases);
   bool has_all = true;
   for (const SharedDatabase& database : node_.databases().databases()) {
     if (database->id() == 0 && !node_.leads_here()) continue;  // a lease would create its file on the leader
     has_all &=
         hold(locks.emplace_back(leases_, node_.writer(*database), LockOwner{"a leadership transfer", false}),
-             deadline);
+             node_.leads_here() || std::ranges::find(leased, database) != leased.end(), deadline);
   }
   return has_all;
 }

@@ -65,7 +65,8 @@ class LeaseServer {
   bool close(Deadline deadline);
 
   // Acquires the cluster's write locks of all databases, and waits until their proposals are decided. Leadership can
-  // then be transferred without failing a transaction. Returns false if somebody still writes at `deadline`.
+  // then be transferred without failing a transaction. Returns false if somebody still writes at `deadline`. A follower
+  // with many databases asks the leader only for the locks of some that were written recently.
   bool hold_write_locks(std::list<LeasedLock>& locks, Deadline deadline);
 
   // --- for the handlers of the links ---
