@@ -129,4 +129,9 @@ Result<Configuration> decode_configuration(ByteView bytes) {
   return configuration;
 }
 
+uint32_t feature_level_of(const Entry& entry) {
+  const bool has_level = entry.kind == EntryKind::kConfiguration && entry.size_bytes() > 0;
+  return has_level ? entry.payload->front() : kFirstFeatureLevel;
+}
+
 }  // namespace dqlite::raft

@@ -53,6 +53,8 @@ std::string text(const Configuration& configuration);
 //     01  01 00 00 00  01 00 00 00 00 00 00 00  0b 00 00 00 00 00 00 00  01  00  03 00 00 00  61 3a 31
 Bytes encode(const Configuration& configuration);
 Result<Configuration> decode_configuration(ByteView bytes);
+// Returns the level of a configuration entry, and the first level for any other entry.
+uint32_t feature_level_of(const Entry& entry);
 
 // The state before the first entry of a log: what a snapshot or a compaction leaves in place of older
 // entries.

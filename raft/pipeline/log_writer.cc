@@ -76,11 +76,7 @@ void LogWriter::fill_batch() {
 Status LogWriter::raise_level_for_batch() {
   uint32_t level = kFirstFeatureLevel;
   for (const Persist& persist : batch_) {
-    for (const Entry& entry : persist.entries) {
-      if (entry.kind != EntryKind::kConfiguration || !entry.payload) continue;
-      const Result<Configuration> configuration = decode_configuration(*entry.payload);
-      if (configuration) level = std::max(level, configuration->feature_level);
-    }
+    for (const Entry& entry : persist.entries) level = std::max(level, feature_level_of(entry));
   }
   return level == kFirstFeatureLevel ? Status::ok() : raise_level_(level);
 }

@@ -72,6 +72,15 @@ const char* Counters::name(Count count) {
       "discards at a grant",
       "proposals retried",
       "retried proposals found",
+      "directories raised to level 2",
+      "raises refused for an older member",
+      "directories raised by a snapshot",
+      "drops acked",
+      "writes refused after a drop",
+      "databases created again",
+      "upgrades",
+      "downgrades",
+      "older members refused",
   };
   return kNames.at(static_cast<size_t>(count));
 }

@@ -76,6 +76,15 @@ enum class Count : uint8_t {
   kDiscardsAtGrant,
   kProposalsRetried,
   kProposalsFound,
+  kLevelsRaised,
+  kRaisesRefused,
+  kLevelsBySnapshot,
+  kDropsAcked,
+  kWritesAfterDrop,
+  kRecreations,
+  kUpgrades,
+  kDowngrades,
+  kOlderRefused,
   kEnd,
 };
 

@@ -44,6 +44,8 @@ constexpr std::array<const char*, kFaults> kNames{
     "restore-many",
     "replace",
     "lease",
+    "drop",
+    "change-version",
 };
 
 // Range of the mean time between two events of a class, and how many seeds of a thousand have that class.
@@ -53,7 +55,7 @@ struct Usual {
   Micros most;
   uint64_t seeds;
 };
-constexpr std::array<Usual, 27> kUsual{{
+constexpr std::array<Usual, 29> kUsual{{
     {Fault::kKill, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kPowerLoss, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kCrashInTheMiddle, 2 * kSecond, 15 * kSecond, 500},
@@ -81,6 +83,8 @@ constexpr std::array<Usual, 27> kUsual{{
     {Fault::kRestoreMany, 200 * kMillisecond, 1 * kSecond, 100},
     {Fault::kReplace, 300 * kMillisecond, 4 * kSecond, 400},
     {Fault::kLease, 80 * kMillisecond, 1200 * kMillisecond, 600},
+    {Fault::kDrop, 200 * kMillisecond, 3 * kSecond, 500},
+    {Fault::kChangeVersion, 300 * kMillisecond, 3 * kSecond, 400},
 }};
 
 // Faults that a seed with restore-many may have besides. With hosts that are away as well, or members that

@@ -53,8 +53,10 @@ enum class Fault : uint8_t {
   kRestore,
   // Several disks, or all, go back once: more than the other hosts can make up for.
   kRestoreMany,
-  kReplace,  // the next process of the machine takes the node over
-  kLease,    // some transactions want the write lock
+  kReplace,        // the next process of the machine takes the node over
+  kLease,          // some transactions want the write lock
+  kDrop,           // a database is dropped, mostly after a request to raise the feature level
+  kChangeVersion,  // some hosts begin with an older version; a host is upgraded or downgraded
   kEnd,
 };
 

@@ -32,6 +32,7 @@ Bytes encode(const Write& write, size_t padding) {
   writer.u64(write.base.index);
   writer.u64(write.base.term);
   writer.u64(write.announces);
+  writer.u8(static_cast<uint8_t>(write.kind));
   if (write.stream == kLeasedStream) {
     writer.u64(write.update.before);
     writer.u64(write.update.after);
@@ -50,6 +51,7 @@ Write decode_write(const SharedBytes& payload) {
   write.base.index = reader.u64();
   write.base.term = reader.u64();
   write.announces = reader.u64();
+  write.kind = static_cast<Write::Kind>(reader.u8());
   if (write.stream == kLeasedStream) {
     write.update.before = reader.u64();
     write.update.after = reader.u64();
@@ -175,6 +177,17 @@ void InvariantChecker::sent(int host, const Message& message, const Log& log) {
     fail("acknowledged before durable: " + host_name(host) + " says " + std::to_string(append->match) +
          ", its disk ends at " + std::to_string(log.last_index()));
   }
+}
+
+// --- versions ---
+
+void InvariantChecker::started(uint64_t instance, uint32_t supported_level) {
+  supported_[instance] = std::max(supported_[instance], supported_level);
+}
+
+uint32_t InvariantChecker::highest_supported(uint64_t instance) const {
+  const auto found = supported_.find(instance);
+  return found == supported_.end() ? 0 : found->second;
 }
 
 // --- writes ---

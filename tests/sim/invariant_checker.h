@@ -17,6 +17,9 @@
 //                              after all that was acknowledged before it began (SimLeaseClient)
 //   readers                    they see what the log has, and no proposal (SimDatabase)
 //   a leader's tip             it has only what this leader proposed in this term (SimLeaseServer)
+//   drops                      no entry of a stream follows its end, and no end precedes level 2 (SimStateMachine)
+//   feature level              it never falls, and every member has run a version that supports it (SimStateMachine);
+//                              a directory has the level of its log and state, and no older node is accepted (SimProcess)
 #pragma once
 
 #include <algorithm>
@@ -45,6 +48,9 @@ struct Update {
 
 // Write of a client, as the payload of an entry.
 struct Write {
+  // kCreate creates the database whose name is in `stream`, if that was dropped. kDrop ends `stream`.
+  enum class Kind : uint8_t { kChange, kCreate, kDrop };
+
   uint64_t id = 0;         // 0: the command of a node itself
   uint64_t stream = 0;     // 0: depends on nothing
   EntryId base;            // the newest entry of the stream when the write was computed
@@ -52,6 +58,7 @@ struct Write {
   // These two replace `base` in kLeasedStream, where a write may depend on one that has no index yet.
   Update update{};
   uint64_t follows = 0;  // the write before it on the leader's tip
+  Kind kind = Kind::kChange;
 };
 Bytes encode(const Write& write, size_t padding);
 Write decode_write(const SharedBytes& payload);
@@ -76,6 +83,11 @@ class InvariantChecker {
 
   // --- promises; `log` is the sender's, which knows what is synced ---
   void sent(int host, const Message& message, const Log& log);
+
+  // --- versions ---
+  void started(uint64_t instance, uint32_t supported_level);
+  // Returns the highest level that any process of this node has supported.
+  [[nodiscard]] uint32_t highest_supported(uint64_t instance) const;
 
   // --- writes ---
   uint64_t new_write() { return next_write_++; }
@@ -124,7 +136,8 @@ class InvariantChecker {
   std::map<uint64_t, Index> lost_;         // acknowledged, but no longer on any disk
   std::map<uint64_t, Index> before_loss_;  // committed writes, whose answers may still be under way
   std::unordered_map<uint64_t, bool> dropped_;
-  std::map<uint64_t, uint64_t> names_;  // by attempt
+  std::map<uint64_t, uint64_t> names_;      // by attempt
+  std::map<uint64_t, uint32_t> supported_;  // by instance
   uint64_t next_write_ = 1;
   Index highest_acked_ = 0;
 };

@@ -74,6 +74,7 @@ bool SimHost::start() {
   options.salt_seed = random.next() | 1;
   if (crash_start_at_ != 0) disk.crash_at(std::exchange(crash_start_at_, 0));
   world.trace.note(number_, "start", identity.boot_counter, identity.node_id);
+  world.checker.started(identity.instance, plan.supported_level);
   const Status opened = judge_start(open_process());
   if (!opened) {
     ended_.push_back(std::move(process_));
@@ -191,6 +192,13 @@ void SimHost::replace_process(bool in_order) {
   process_->shut_down();
 }
 
+void SimHost::change_version(uint32_t supported_level) {
+  if (supported_level == plan.supported_level || supported_level < directory_level) return;
+  end(End::kKill, false);
+  world.counters[supported_level > plan.supported_level ? Count::kUpgrades : Count::kDowngrades]++;
+  plan.supported_level = supported_level;
+}
+
 void SimHost::resume() {
   if (!std::exchange(is_paused_, false)) return;
   for (auto& [generation, event] : std::exchange(deferred_, {})) schedule(0, generation, std::move(event));
@@ -257,7 +265,7 @@ bool SimHost::flip_bit() {
 }
 
 void SimHost::take_snapshot() {
-  snapshot_ = Snapshot{disk.clone(), identity, address, peer_boots, storage};
+  snapshot_ = Snapshot{disk.clone(), identity, address, peer_boots, storage, directory_level};
 }
 
 bool SimHost::may_be_restored() const {
@@ -277,6 +285,8 @@ void SimHost::restore() {
   identity = snapshot_->identity;
   peer_boots = snapshot_->peer_boots;
   storage = snapshot_->storage;
+  directory_level = snapshot_->directory_level;
+  plan.supported_level = std::max(plan.supported_level, directory_level);
   is_restored_ = true;
   is_told_ = false;
 }

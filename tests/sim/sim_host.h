@@ -43,7 +43,8 @@ struct HostPlan {
   uint64_t clock_per_thousand = 1000;  // rate of its clock; 1000: true time
   uint64_t full_installs = 0;          // share of installs that find no space, per thousand
   size_t snapshot_bytes = 100;
-  bool is_older_version = false;  // which neither sends nor takes proposals under a lease
+  bool is_older_version = false;                      // which neither sends nor takes proposals under a lease
+  uint32_t supported_level = kSupportedFeatureLevel;  // the feature level of its version
 };
 
 class SimHost {
@@ -67,6 +68,9 @@ class SimHost {
   void stop_in_order();
   // Ends the process without a hand-over, and starts the next one a moment later, as when a guest takes over.
   void replace_process(bool in_order);
+  // Kills the process, and installs a version that supports this feature level. Does nothing if that version would
+  // refuse the directory.
+  void change_version(uint32_t supported_level);
   void pause() { is_paused_ = true; }
   void resume();
   void move_to(const std::string& place) { next_address_ = place; }
@@ -122,6 +126,7 @@ class SimHost {
   std::string address;
   std::map<uint64_t, uint64_t> peer_boots;
   Storage storage;
+  uint32_t directory_level = kFirstFeatureLevel;
   std::string join_target;  // while it joins
 
  private:
@@ -132,6 +137,7 @@ class SimHost {
     std::string address;
     std::map<uint64_t, uint64_t> peer_boots;
     Storage storage;
+    uint32_t directory_level;
   };
   void run(uint64_t generation, const std::function<void()>& event);
   Status open_process();

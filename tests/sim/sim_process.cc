@@ -1,5 +1,7 @@
 #include "tests/sim/sim_process.h"
 
+#include <algorithm>
+
 #include "codec/base/clock.h"
 
 namespace dqlite::raft::sim {
@@ -48,6 +50,7 @@ SimProcess::SimProcess(SimHost& host)
            [this](uint64_t write, const Status& reason) { handle_own_outcome(write, Result<Index>(reason)); },
            [this] {
              host_.world.counters[Count::kSnapshotsInstalled]++;
+             check_directory_level(state_machine_.state().feature_level);
              database_.installed();
            },
            [this] { handle_leadership(); }}),
@@ -267,9 +270,16 @@ void SimProcess::arrive(Micros delay, std::function<void()> job) {
   }
 }
 
+net::Hello SimProcess::make_hello(NodeId peer) {
+  net::Hello hello = handshake_.make_hello(peer);
+  hello.feature_level = host_.plan.supported_level;
+  return hello;
+}
+
 // Sets the new address of a member that moved at once, as Driver::judge_hello does.
 Status SimProcess::judge_hello(const net::Hello& hello) {
-  Status judged = handshake_.judge_hello(hello);
+  Status judged = check_level(hello, handshake_.judge_hello(hello));
+  if (hello.node_id == 0) joiner_level_ = hello.feature_level;
   if (judged && hello.node_id != 0) peers_[hello.node_id] = hello.address;
   return judged;
 }
@@ -282,8 +292,9 @@ void SimProcess::handle_frame(net::ConnectionId from, NodeId sender, const net::
     return reply ? handle_join_reply(*reply) : checker.fail("a reply cannot be read");
   }
   if (frame.type == net::FrameType::kJoinRequest) {
-    const Result<net::JoinRequest> request = net::decode<net::JoinRequest>(frame.body);
+    Result<net::JoinRequest> request = net::decode<net::JoinRequest>(frame.body);
     if (!request) return checker.fail("a request to join cannot be read");
+    request->feature_level = joiner_level_;
     if (member_) return member_->handle_request(from, *request);
     net::JoinReply reply;
     reply.code = net::JoinCode::kNew;
@@ -293,11 +304,17 @@ void SimProcess::handle_frame(net::ConnectionId from, NodeId sender, const net::
   if (frame.type == net::FrameType::kRaft) {
     const Result<Message> message = net::decode_message(frame.body);
     if (!message) return checker.fail("a message cannot be read: " + message.status().message());
-    if (message->from == sender) member_->step(*message);
+    if (message->from == sender && understands(*message)) member_->step(*message);
   } else if (frame.type == net::FrameType::kBootReport) {
     const Result<net::BootReport> report = net::decode<net::BootReport>(frame.body);
     if (report) member_->handle_boot_report(sender, *report);
   } else if (Result<net::Request> request = net::decode_any<net::Request>(frame)) {
+    const auto* change = std::get_if<net::MemberRequest>(&*request);
+    if (change != nullptr && change->change.feature_level > host_.plan.supported_level &&
+        checker.highest_supported(host_.identity.instance) < change->change.feature_level)
+      return checker.fail("an older version was asked to raise the feature level");
+    // The simulated network may deliver a request to the next process of its receiver.
+    if (change != nullptr && change->change.feature_level > host_.plan.supported_level) return;
     member_->handle_request(from, std::move(*request));
   } else if (Result<net::Reply> reply = net::decode_any<net::Reply>(frame)) {
     member_->handle_reply(sender, std::move(*reply));
@@ -308,6 +325,45 @@ void SimProcess::link_lost(NodeId peer) {
   if (member_ && !poisoned_ && peer != 0) member_->link_lost(peer);
 }
 
+// --- feature levels ---
+
+// Checks the verdict on a hello, and returns it.
+Status SimProcess::check_level(const net::Hello& hello, Status judged) {
+  if (hello.node_id == 0 || hello.feature_level >= seen_level_) return judged;
+  if (judged)
+    host_.world.checker.fail("h" + std::to_string(host()) + " accepts a member of an older version");
+  host_.world.counters[Count::kOlderRefused]++;
+  return judged;
+}
+
+// False for a message that an older version cannot read, and of which it stores nothing. A member that was
+// downgraded may get one over a connection from before the level rose.
+bool SimProcess::understands(const Message& message) const {
+  const uint32_t supported = host_.plan.supported_level;
+  if (supported == kSupportedFeatureLevel) return true;
+  const auto is_known = [supported](const Entry& entry) { return feature_level_of(entry) <= supported; };
+  if (const auto* append = std::get_if<AppendRequest>(&message.body))
+    return std::ranges::all_of(append->entries, is_known);
+  if (const auto* back = std::get_if<ReturnedEntries>(&message.body))
+    return std::ranges::all_of(back->entries, is_known);
+  const auto* chunk = std::get_if<SnapshotChunk>(&message.body);
+  return chunk == nullptr || chunk->feature_level <= supported;
+}
+
+Status SimProcess::raise_directory_level(uint32_t level) {
+  if (level > host_.plan.supported_level)
+    host_.world.checker.fail("an older version stores a newer feature level");
+  if (level <= host_.directory_level) return Status::ok();
+  host_.world.counters[core().is_installing() ? Count::kLevelsBySnapshot : Count::kLevelsRaised]++;
+  host_.directory_level = level;
+  return Status::ok();
+}
+
+void SimProcess::check_directory_level(uint32_t needed) {
+  if (host_.directory_level < needed)
+    host_.world.checker.fail("h" + std::to_string(host()) + " stores what an older version would not refuse");
+}
+
 // --- becoming a member; what raft::JoinClient and Driver do ---
 
 void SimProcess::become_member(const MemberFiles& files) {
@@ -315,24 +371,25 @@ void SimProcess::become_member(const MemberFiles& files) {
   log_ = files.log;
   seen_commit_ = files.recovered.commit;
   note_logged();
-  const MemberServices services{.options = host_.options,
-                                .state_machine = state_machine_,
-                                .shared = shared_,
-                                .loop = *this,
-                                .reader = reader_,
-                                .writer = writer_,
-                                .applier = applier_,
-                                .network = *this,
-                                .disk = host_.disk,
-                                .handshake = handshake_,
-                                .poison = [this](const Status& reason) { poison(reason); },
-                                .removed = [this] { host_.identity.removed = true; },
-                                .renumber =
-                                    [this](uint64_t start) {
-                                      host_.identity.boot_counter =
-                                          std::max(host_.identity.boot_counter, start);
-                                      handshake_.set_identity(host_.identity, host_.address);
-                                    }};
+  const MemberServices services{
+      .options = host_.options,
+      .state_machine = state_machine_,
+      .shared = shared_,
+      .loop = *this,
+      .reader = reader_,
+      .writer = writer_,
+      .applier = applier_,
+      .network = *this,
+      .disk = host_.disk,
+      .handshake = handshake_,
+      .poison = [this](const Status& reason) { poison(reason); },
+      .removed = [this] { host_.identity.removed = true; },
+      .renumber =
+          [this](uint64_t start) {
+            host_.identity.boot_counter = std::max(host_.identity.boot_counter, start);
+            handshake_.set_identity(host_.identity, host_.address);
+          },
+      .raise_level = [this](uint32_t level) { return raise_directory_level(level); }};
   member_ = std::make_unique<MemberRuntime>(services, files.identity, host_.address, files);
   request_iteration();
 }

@@ -57,10 +57,10 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   [[nodiscard]] int host() const override { return host_.number(); }
   [[nodiscard]] uint64_t generation() const override { return generation_; }
   void arrive(Micros delay, std::function<void()> job) override;
-  net::Hello make_hello(NodeId peer) override { return handshake_.make_hello(peer); }
+  net::Hello make_hello(NodeId peer) override;
   Status judge_hello(const net::Hello& hello) override;
   Status judge_answer(NodeId peer, const net::Hello& answer) override {
-    return handshake_.judge_answer(peer, answer);
+    return check_level(answer, handshake_.judge_answer(peer, answer));
   }
   void handle_frame(net::ConnectionId from, NodeId sender, const net::Frame& frame) override;
   void link_lost(NodeId peer) override;
@@ -82,7 +82,10 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void starve(Micros duration) { starved_until_ = host_.world.timeline.now() + duration; }
 
   // --- requests of clients and operators; each outcome goes to the invariant checker ---
-  void write(uint64_t stream, size_t padding);
+  // Changes the database `name`, or creates it if it was dropped. Name 0: a write that depends on nothing.
+  void write(uint64_t name, size_t padding);
+  // `raises_level`: false for a caller that omits that step, which the leader must notice.
+  void drop(uint64_t name, bool raises_level, Micros timeout);
   void write_anywhere(size_t padding, Micros timeout);
   void confirm_leadership();
   void hand_over();
@@ -116,6 +119,12 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   struct Command {
     uint64_t write;
     IndexCompletion completion;
+    Count acked;
+  };
+  struct Drop {
+    uint64_t stream;
+    Micros timeout;
+    MemberCompletion raised;
   };
   struct Read {
     Index acked_before;
@@ -129,6 +138,13 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void iterate();
   void tick();
   void poison(const Status& reason);
+  Status check_level(const net::Hello& hello, Status judged);
+  [[nodiscard]] bool understands(const Message& message) const;
+  Status raise_directory_level(uint32_t level);
+  void check_directory_level(uint32_t needed);
+  void propose_anywhere(const Write& write, size_t padding, Micros timeout);
+  void end_stream(uint64_t stream, Micros timeout);
+  void settle_drops();
   void ask_to_join(const std::string& target);
   void handle_join_reply(const net::JoinReply& reply);
   void enter(const net::JoinReply& reply);
@@ -160,9 +176,11 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   bool joins_ = false;
   uint64_t join_attempt_ = 0;
   std::string asked_;
+  uint32_t joiner_level_ = kFirstFeatureLevel;  // of the hello that precedes a request to join
 
   // --- open requests ---
   std::vector<Command> commands_;
+  std::vector<Drop> drops_;
   std::vector<Read> reads_;
   std::vector<StatusCompletion> transfers_;
   std::vector<MemberCompletion> changes_;
@@ -175,6 +193,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   Term seen_term_ = 0;
   uint64_t iterations_ = 0;
   Index seen_applied_ = 0;
+  uint32_t seen_level_ = kFirstFeatureLevel;  // of the committed configuration
   Role seen_role_ = Role::kFollower;
 
   // --- the production code ---

@@ -20,13 +20,17 @@ auto answer_of(const std::shared_ptr<Completion<T>>& completion) {
 
 // --- requests ---
 
-void SimProcess::write(uint64_t stream, size_t padding) {
+void SimProcess::write(uint64_t name, size_t padding) {
   const Term term = state_machine_.leads();
   if (!member_ || poisoned_ || term == 0) return;
+  const uint64_t stream = state_machine_.stream_of(name);
   Write write{host_.world.checker.new_write(), stream, {}};
   Proposal proposal;
   proposal.id = write.id;
-  if (stream != 0) {
+  if (state_machine_.state().ended.contains(stream)) {
+    write.kind = Write::Kind::kCreate;
+    write.stream = name;
+  } else if (stream != 0) {
     write.base = state_machine_.newest(stream);
     proposal.term = term;
     proposal.bases = {{stream, write.base}};
@@ -59,14 +63,37 @@ std::string SimProcess::leader_address() const {
 
 void SimProcess::write_anywhere(size_t padding, Micros timeout) {
   if (!member_ || poisoned_) return;
-  const Write write{host_.world.checker.new_write(), 0, {}};
+  propose_anywhere({host_.world.checker.new_write(), 0, {}}, padding, timeout);
+}
+
+void SimProcess::propose_anywhere(const Write& write, size_t padding, Micros timeout) {
+  const bool is_drop = write.kind == Write::Kind::kDrop;
   auto completion = std::make_shared<Completion<Result<Index>>>();
-  commands_.push_back({write.id, completion});
+  commands_.push_back({write.id, completion, is_drop ? Count::kDropsAcked : Count::kForwardsAcked});
   auto payload = std::make_shared<const Bytes>(encode(write, padding));
-  post([this, payload, timeout, completion] {
+  post([this, payload, ended = is_drop ? write.stream : 0, timeout, completion] {
     if (!poisoned_)
-      member_->propose_anywhere(payload, 0, now() + std::chrono::microseconds(timeout), completion);
+      member_->propose_anywhere(payload, ended, now() + std::chrono::microseconds(timeout), completion);
   });
+}
+
+void SimProcess::drop(uint64_t name, bool raises_level, Micros timeout) {
+  if (!member_ || poisoned_ || host_.plan.supported_level < kFeatureLevelEndedStreams) return;
+  const uint64_t stream = state_machine_.stream_of(name);
+  if (!raises_level) return end_stream(stream, timeout);
+  auto raised = std::make_shared<MemberCompletion::element_type>();
+  drops_.push_back({stream, timeout, raised});
+  post([this, timeout, raised] {
+    if (!poisoned_)
+      member_->raise_feature_level(kFeatureLevelEndedStreams, now() + std::chrono::microseconds(timeout),
+                                   raised);
+  });
+}
+
+void SimProcess::end_stream(uint64_t stream, Micros timeout) {
+  propose_anywhere(
+      {.id = host_.world.checker.new_write(), .stream = stream, .base = {}, .kind = Write::Kind::kDrop}, 0,
+      timeout);
 }
 
 void SimProcess::confirm_leadership() {
@@ -128,6 +155,8 @@ void SimProcess::handle_own_outcome(uint64_t write, const Result<Index>& outcome
     counters[Count::kWritesUnknown]++;
   } else {
     counters[Count::kWritesDropped]++;
+    if (outcome.status().message().find("was dropped") != std::string::npos)
+      counters[Count::kWritesAfterDrop]++;
     checker.dropped(write);
   }
 }
@@ -138,6 +167,8 @@ void SimProcess::handle_applied(const Entry& entry, ProposalId own) {
                              text(entry.id()));
   host_.world.checker.committed(host(), entry.id(), core().term());
   host_.world.checker.applied(host(), entry, state_machine_.state().hash);
+  if (entry.kind == EntryKind::kCommand && decode_write(entry.payload).kind == Write::Kind::kCreate)
+    host_.world.counters[Count::kRecreations]++;
   database_.applied(entry, own);
 }
 
@@ -150,11 +181,23 @@ void SimProcess::handle_leadership() {
   lease_server_.leadership_changed();
 }
 
+void SimProcess::settle_drops() {
+  std::erase_if(drops_, [this](const Drop& drop) {
+    const auto answer = answer_of(drop.raised);
+    if (!answer) return false;
+    if (*answer) end_stream(drop.stream, drop.timeout);
+    if (answer->status().message().find("older version") != std::string::npos)
+      host_.world.counters[Count::kRaisesRefused]++;
+    return true;
+  });
+}
+
 void SimProcess::settle_questions() {
+  settle_drops();
   std::erase_if(commands_, [this](const Command& command) {
     const auto answer = answer_of(command.completion);
     if (!answer) return false;
-    if (*answer) host_.world.counters[Count::kForwardsAcked]++;
+    if (*answer) host_.world.counters[command.acked]++;
     handle_own_outcome(command.write, *answer);
     return true;
   });
@@ -200,6 +243,7 @@ void SimProcess::note_logged() {
     if (!entries) return;  // damage is reported to whoever reads the entry
     for (const Entry& entry : *entries) {
       host_.world.checker.logged(host(), entry, log_->term_at(entry.index - 1));
+      check_directory_level(feature_level_of(entry));
       logged_[entry.index] = entry.term;
       same = entry.index;
     }
@@ -220,6 +264,8 @@ void SimProcess::observe() {
   if (core.applied_index() < seen_applied_) checker.fail(who + "the applied index went back");
   if (core.leader() != 0 && !core.was_removed(core.leader()) && !known_leader(core, *this))
     checker.fail(who + "it follows a leader whose address it does not know");
+  const uint32_t level = core.committed_configuration().feature_level;
+  if (level < std::exchange(seen_level_, level)) checker.fail(who + "the feature level went back");
   const bool is_new_term = core.term() != seen_term_;
   seen_term_ = core.term();
   seen_applied_ = core.applied_index();

@@ -22,6 +22,14 @@ Bytes encode_state(const AppliedState& state, size_t least_bytes) {
     writer.u64(newest.index);
     writer.u64(newest.term);
   }
+  writer.u32(state.feature_level);
+  writer.u32(static_cast<uint32_t>(state.ended.size()));
+  for (const uint64_t stream : state.ended) writer.u64(stream);
+  writer.u32(static_cast<uint32_t>(state.recreated.size()));
+  for (const auto& [name, stream] : state.recreated) {
+    writer.u64(name);
+    writer.u64(stream);
+  }
   if (bytes.size() < least_bytes) bytes.resize(least_bytes, static_cast<uint8_t>(state.last.index));
   return bytes;
 }
@@ -38,6 +46,12 @@ AppliedState decode_state(ByteView bytes) {
     EntryId& newest = state.streams[reader.u64()];
     newest.index = reader.u64();
     newest.term = reader.u64();
+  }
+  state.feature_level = reader.u32();
+  for (uint32_t left = reader.u32(); left > 0; left--) state.ended.insert(reader.u64());
+  for (uint32_t left = reader.u32(); left > 0; left--) {
+    const uint64_t name = reader.u64();
+    state.recreated[name] = reader.u64();
   }
   return state;
 }
@@ -121,9 +135,17 @@ Status SimStateMachine::apply(const Entry& entry, std::optional<ProposalId> own)
   state_.last = entry.id();
   state_.hash = mix(mix(state_.hash, entry.term), hash_of(entry));
   const Write write = entry.kind == EntryKind::kCommand ? decode_write(entry.payload) : Write{};
-  if (write.stream == kLeasedStream) {
+  if (entry.kind == EntryKind::kConfiguration) {
+    configure(entry);
+  } else if (write.kind == Write::Kind::kCreate) {
+    create(entry.id(), write.stream);
+  } else if (write.kind == Write::Kind::kDrop) {
+    drop(entry.id(), write.stream);
+  } else if (write.stream == kLeasedStream) {
     update(entry.id(), write);
   } else if (write.stream != 0) {
+    if (state_.ended.contains(write.stream))
+      checker_.fail("entry " + text(entry.id()) + " follows the end of its stream");
     if (state_.streams[write.stream] != write.base)
       checker_.fail("compare and append [A1]: entry " + text(entry.id()) + " depends on " + text(write.base) +
                     ", the newest of its stream is " + text(state_.streams[write.stream]));
@@ -135,6 +157,37 @@ Status SimStateMachine::apply(const Entry& entry, std::optional<ProposalId> own)
     events_.own(*own, entry.index);
   }
   return Status::ok();
+}
+
+void SimStateMachine::configure(const Entry& entry) {
+  const Result<Configuration> configuration = decode_configuration(*entry.payload);
+  if (!configuration) return checker_.fail(configuration.status().message());
+  if (configuration->feature_level < state_.feature_level)
+    checker_.fail("entry " + text(entry.id()) + " lowers the feature level");
+  state_.feature_level = configuration->feature_level;
+  if (state_.feature_level == kFirstFeatureLevel) return;
+  for (const Member& member : configuration->members) {
+    if (checker_.highest_supported(member.instance) < state_.feature_level)
+      checker_.fail(text(member) + " does not support the feature level of entry " + text(entry.id()));
+  }
+}
+
+void SimStateMachine::create(EntryId entry, uint64_t name) {
+  if (!state_.ended.contains(stream_of(name))) return;  // an earlier entry has created it
+  state_.recreated[name] = entry.index;
+  state_.streams[entry.index] = entry;
+}
+
+void SimStateMachine::drop(EntryId entry, uint64_t stream) {
+  if (state_.feature_level < kFeatureLevelEndedStreams)
+    checker_.fail("entry " + text(entry) + " ends a stream below the feature level for that");
+  state_.ended.insert(stream);
+  state_.streams.erase(stream);
+}
+
+uint64_t SimStateMachine::stream_of(uint64_t name) const {
+  const auto found = state_.recreated.find(name);
+  return found == state_.recreated.end() ? name : found->second;
 }
 
 void SimStateMachine::update(EntryId entry, const Write& write) {

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 
 #include "raft/core/random.h"
 #include "raft/state_machine.h"
@@ -17,6 +18,10 @@ struct AppliedState {
   std::map<uint64_t, EntryId> streams;
   uint64_t content = 0;     // of kLeasedStream
   uint64_t updated_by = 0;  // the write that left this content
+  uint32_t feature_level = kFirstFeatureLevel;
+  std::set<uint64_t> ended;  // streams
+  // The stream of each database that was created again: the index of that entry. That of any other is its name.
+  std::map<uint64_t, uint64_t> recreated;
 };
 
 // State that outlives a process.
@@ -67,6 +72,8 @@ class SimStateMachine final : public StateMachine {
   bool checkpoint();
   [[nodiscard]] const AppliedState& state() const { return state_; }
   [[nodiscard]] EntryId newest(uint64_t stream) const;
+  // Returns the stream of the newest database of that name, which may have been dropped.
+  [[nodiscard]] uint64_t stream_of(uint64_t name) const;
   // Term in which it may write, or 0.
   [[nodiscard]] Term leads() const { return leads_; }
   // Makes that many of a thousand installs find no space.
@@ -77,6 +84,9 @@ class SimStateMachine final : public StateMachine {
   class Sink;
 
   void lead(Term term);
+  void configure(const Entry& entry);
+  void create(EntryId entry, uint64_t name);
+  void drop(EntryId entry, uint64_t stream);
   void update(EntryId entry, const Write& write);
 
   Storage& storage_;

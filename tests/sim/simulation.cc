@@ -54,7 +54,7 @@ void Simulation::begin() {
     if (plan_.drift > 0)
       cluster_.plan.clock_per_thousand = 1000 - plan_.drift / 2 + client_random_.below(plan_.drift + 1);
     cluster_.plan.is_older_version = client_random_.below(8) == 0;
-    cluster_.add_host();
+    add_host();
   }
   clients();
   take_care();
@@ -65,6 +65,13 @@ void Simulation::begin() {
     cluster_.await_voters(voters == 2 ? 1 : voters);  // the second voter comes with the third
     begin_faults();
   }
+}
+
+void Simulation::add_host() {
+  Random& random = randoms_.at(static_cast<size_t>(Fault::kChangeVersion));
+  const bool is_older = plan_.interval_of(Fault::kChangeVersion) != 0 && random.below(3) == 0;
+  cluster_.plan.supported_level = is_older ? kFirstFeatureLevel : kSupportedFeatureLevel;
+  cluster_.add_host();
 }
 
 void Simulation::begin_faults() {
@@ -95,6 +102,8 @@ void Simulation::happen(Fault fault, Random& random) {
   if (fault == Fault::kRestore) return restore(host, random);
   if (fault == Fault::kRestoreMany) return restore_many(random);
   if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
+  if (fault == Fault::kChangeVersion)
+    return host.change_version(random.below(4) == 0 ? kFirstFeatureLevel : kSupportedFeatureLevel);
   if (fault <= Fault::kPause) return harm_process(fault, host, random);
   if (fault <= Fault::kHungDisk) return harm_disk(fault, host, random);
   if (fault <= Fault::kClog) return harm_network(fault, host, random);
@@ -216,7 +225,7 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
     return;
   }
   if (fault == Fault::kAddMember) {
-    if (cluster_.hosts().size() < kMostHosts) cluster_.add_host();
+    if (cluster_.hosts().size() < kMostHosts) add_host();
     return;
   }
   if (process == nullptr) return;
@@ -238,6 +247,12 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
       const Micros timeout = random.below(3 * kSecond) + 10 * kMillisecond;
       return process->write_anywhere(random.below(200), timeout);
     }
+    case Fault::kDrop: {
+      const uint64_t database = 1 + random.below(3);
+      const bool raises_level = random.below(4) != 0;
+      maybe_downgrade(host, random);
+      return process->drop(database, raises_level, random.below(3 * kSecond) + 10 * kMillisecond);
+    }
     case Fault::kLease:
       return begin_transactions(host, random);
     case Fault::kRead:
@@ -245,6 +260,18 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
     default:
       change_members(fault, host, random);
   }
+}
+
+// Downgrades another host just before a drop that would raise the feature level. The leader does not know of that
+// yet, and has to refuse the member later.
+void Simulation::maybe_downgrade(const SimHost& dropping, Random& random) {
+  const auto is_older = [](const auto& item) {
+    return item.second->plan.supported_level < kSupportedFeatureLevel;
+  };
+  if (plan_.interval_of(Fault::kChangeVersion) == 0 || std::ranges::any_of(cluster_.hosts(), is_older))
+    return;
+  SimHost& host = any_host(random);
+  if (&host != &dropping && &host != cluster_.leader()) host.change_version(kFirstFeatureLevel);
 }
 
 // Begins some transactions at almost the same time, so that they share a round, or find each other on the tip.
@@ -385,6 +412,8 @@ void Simulation::calm() {
     // A leader that cannot read an old entry holds up the members that need it. A restart finds the damage.
     if (host->is_up() && !has_restored_many_ && (host->process()->is_poisoned() || host->is_damaged()))
       host->end(SimHost::End::kKill, false);
+    // A member that was downgraded while the level rose is refused until it is upgraded.
+    if (plan_.interval_of(Fault::kDrop) != 0) host->change_version(kSupportedFeatureLevel);
     host->crash_next_start(0);
     host->plan.disk = 500;
     host->plan.full_installs = 0;

@@ -32,6 +32,7 @@ class Simulation {
  private:
   // --- the safety phase ---
   void begin();
+  void add_host();
   void begin_faults();
   void repeat(Fault fault);
   void happen(Fault fault, Random& random);
@@ -40,6 +41,7 @@ class Simulation {
   void harm_network(Fault fault, SimHost& host, Random& random);
   void operate(Fault fault, SimHost& host, Random& random);
   void change_members(Fault fault, SimHost& asked, Random& random);
+  void maybe_downgrade(const SimHost& dropping, Random& random);
   void begin_transactions(SimHost& first, Random& random);
   bool everybody_knows_the_addresses();
   bool knows_the_cluster(SimHost& host);
