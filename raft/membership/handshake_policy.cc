@@ -280,6 +280,11 @@ Status HandshakePolicy::learn(const net::BootReport& report, bool from_leader) {
   for (const net::BootReport::Start& start : report.starts) {
     if (start.instance == identity_.instance) {
       if (!from_leader || !is_older_than({start.counter, start.nonce})) continue;
+      // A hello says the same (`ended_start`), but the leader may have connected before it knew of that start.
+      if (start.nonce != 0 && !start.is_alive) {
+        peer_records_.succeed({start.counter, start.nonce});
+        continue;
+      }
       return {Code::kPoisoned,
               "this node was started from a copied or restored directory, or a copy of its "
               "directory was started: this process has boot counter " +

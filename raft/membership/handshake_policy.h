@@ -11,7 +11,7 @@
 // directory, even if only some have met the original, and the leader finds a member that has moved. Each
 // member sends news at once; besides, it reports to the leader from time to time, and the leader to all
 // members. Of two processes with one identity the leader decides which one counts, and the other one fails
-// when it is told.
+// when it is told. If the one that counts has ended, the other one replaces it as a restored member.
 //
 // Loop thread; the writes go to the reader.
 #pragma once
@@ -40,10 +40,11 @@ Status refusal_of_removed();
 
 // Connects hellos with the member's core (raft/core/peer_record.h). `speak` makes the record for the
 // receiver. `listen` takes the hello of each member that is accepted, before any message of
-// that connection.
+// that connection. `succeed` takes a newer start of this member that the leader knows and no longer hears.
 struct PeerRecordHooks {
   std::function<PeerRecord(NodeId)> speak{};
   std::function<void(const net::Hello&)> listen{};
+  std::function<void(const net::MemberStart&)> succeed{};
 };
 
 class HandshakePolicy {

@@ -13,7 +13,8 @@ PeerRecords::PeerRecords(Services services, const ClusterId& cluster, Index comm
       noted_(services_.core.heard_commit()) {
   services_.handshake.set_peer_record_hooks(
       {[this](NodeId peer) { return services_.core.peer_record_for(peer); },
-       [this](const net::Hello& hello) { listen(hello); }});
+       [this](const net::Hello& hello) { listen(hello); },
+       [this](const net::MemberStart& ended) { succeed(ended); }});
 }
 
 void PeerRecords::listen(const net::Hello& hello) {

@@ -149,3 +149,28 @@ TEST(SimRestored, A13_a_majority_that_ends_below_a_committed_entry_waits_for_who
   CHECK(cluster.settle());
   check_acked_writes();
 }
+
+TEST(SimRestored, A13_a_leader_that_connected_before_it_knew_of_the_lost_start_tells_of_it) {
+  cluster.form(3);
+  SimHost& leader = *cluster.leader();
+  SimHost& host = cluster.follower();
+  SimHost& next = cluster.host(6 - leader.number() - host.number());
+  host.take_snapshot();
+  cluster.restart(host);
+  CHECK(cluster.write(10));
+  cluster.run_for(2 * kSecond);
+  // `next` restarts, so it knows the number of the lost start but not its nonce, and accepts the restored process.
+  cluster.world.network.cut(leader.number(), host.number());
+  cluster.world.network.clog(leader.number(), next.number(), 150 * kMillisecond);
+  host.restore();
+  next.replace_process(false);
+  host.start();
+  cluster.run_for(3 * kSecond);
+  leader.process()->hand_over();
+  CHECK(cluster.run_until([&] { return host.identity.boot_counter == 3; }));
+  LONGS_EQUAL(1, cluster.world.counters[Count::kRestoresDetected]);
+  cluster.world.network.heal();
+  CHECK(cluster.write(10));
+  CHECK(cluster.settle());
+  check_acked_writes();
+}

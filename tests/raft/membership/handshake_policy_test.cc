@@ -243,7 +243,7 @@ TEST(HandshakePolicy, M13_of_two_processes_with_one_start_the_leaders_counts_and
   WORKS(handshake->learn({{{own.instance, own.boot_counter, own.boot_nonce, false}}}, true));
   WORKS(handshake->learn({{{own.instance, own.boot_counter, own.boot_nonce + 1, false}}}, false));
   FAILS_WITH(Code::kPoisoned, "a copy of its directory was started",
-             handshake->learn({{{own.instance, own.boot_counter, own.boot_nonce + 1, false}}}, true));
+             handshake->learn({{{own.instance, own.boot_counter, own.boot_nonce + 1, true}}}, true));
   FAILS_WITH(Code::kPoisoned, "a copy of its directory was started",
              handshake->learn({{{own.instance, own.boot_counter + 1, 0, false}}}, true));
 }
