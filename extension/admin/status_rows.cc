@@ -113,6 +113,7 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   add_processes(rows, node);
   add_encryption(rows, node.security(), status);
   rows.text("advertise", status.address);
+  rows.number("feature_level", status.feature_level);
   return std::move(rows.all);
 }
 

@@ -69,7 +69,8 @@ constexpr const char* kStatusNames[] = {"directory",
                                         "encryption",
                                         "key",
                                         "tls_library",
-                                        "advertise"};
+                                        "advertise",
+                                        "feature_level"};
 
 Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
   return node.run(kClusterCommand);
