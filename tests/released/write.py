@@ -160,8 +160,20 @@ def three_in_large(cluster, addresses):
     return [40]
 
 
+def three_dropped(cluster, addresses):
+    """At feature level 2. The Raft log has the entries of a dropped database, and n3 has yet to learn of the drop."""
+    begin_three(cluster, addresses)
+    assert not cluster.run("n1", "ATTACH 'file:n1/third.db?vfs=dqlite' AS third; CREATE TABLE third.u(x); DETACH third;")
+    wait_until((cluster.root / "n3" / "third.db").exists, "n3 to create the file")
+    cluster.kill("n3")
+    assert cluster.run("n1", "SELECT dqlite_drop('third.db') > 0;") == ["1"]
+    write_rows(cluster, "n1", 21, 40)
+    kill_all(cluster)
+    return [40]
+
+
 STATES = (alone_ended, alone_killed, alone_adopted, alone_in_large, alone_in_checkpoint, three_ended, three_killed,
-          three_in_large)
+          three_in_large, three_dropped)
 
 
 def describe(archive, addresses, extension, scratch):
