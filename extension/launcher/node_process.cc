@@ -60,7 +60,7 @@ bool found_if_new(void* library, void* handle) {
   return run_sql(library, handle, "BEGIN IMMEDIATE; COMMIT", state, sizeof state) != 0;
 }
 
-// Only a node without a cluster takes an existing database over, when a program first opens it.
+// Only a node without a cluster adopts an existing database without copying it, when a program first opens it.
 bool has_plain_database(const std::filesystem::path& directory) {
   std::error_code ignored;
   return std::ranges::any_of(

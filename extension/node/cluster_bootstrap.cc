@@ -1,7 +1,5 @@
 #include "extension/node/cluster_bootstrap.h"
 
-#include <algorithm>
-
 #include "extension/node/backoff.h"
 #include "extension/node/node_condition.h"
 #include "raft/net/address_list.h"
@@ -10,12 +8,6 @@
 namespace dqlite::extension {
 
 using raft::NodeState;
-
-bool ClusterBootstrap::has_records() {
-  std::vector<vfs::SharedDatabase> all = databases_.databases();
-  return std::any_of(all.begin(), all.end(),
-                     [](const vfs::SharedDatabase& database) { return database->id() != 0; });
-}
 
 // Extends `deadline` by the time that the check takes, so that founding the cluster has all of its own.
 Status ClusterBootstrap::check_unclaimed(bool has_data, Deadline& deadline) {
@@ -27,14 +19,14 @@ Status ClusterBootstrap::check_unclaimed(bool has_data, Deadline& deadline) {
 
 Status ClusterBootstrap::found(Deadline deadline) {
   // A database with a checkpoint record was adopted, and `adopt` has made this check.
-  Status unclaimed = has_records() ? Status::ok() : check_unclaimed(false, deadline);
+  Status unclaimed = databases_.has_data() ? Status::ok() : check_unclaimed(false, deadline);
   return unclaimed ? found_by_force(deadline) : unclaimed;
 }
 
 Status ClusterBootstrap::found_by_force(Deadline deadline) {
   const MutexLock lock(mutex_);
   // A checkpoint record in a new node is left of an adoption that was cut off before the cluster was founded.
-  bool adopted = node_.node_state() == NodeState::kNew && !empty_founded_ && has_records();
+  bool adopted = node_.node_state() == NodeState::kNew && !empty_founded_ && databases_.has_data();
   if (!adopted && node_.node_state() == NodeState::kNew && joining_ == 0) {
     if (Status stored = gate_.expect_founding(); !stored) return stored.in("cannot create a cluster");
   }
@@ -46,26 +38,17 @@ Status ClusterBootstrap::found_by_force(Deadline deadline) {
   return node_.bootstrap(adopted, deadline);
 }
 
-Status ClusterBootstrap::adopt(vfs::Database& database, Deadline deadline) {
+Result<bool> ClusterBootstrap::adopt(vfs::Database& database, Deadline deadline) {
   const MutexLock lock(mutex_);
-  if (database.id() != 0) return Status::ok();  // another thread has adopted it meanwhile
+  if (node_.node_state() != NodeState::kNew || joining_ > 0 || empty_founded_ || databases_.has_data())
+    return false;
   const std::string& name = database.name();
-  NodeState node_state = node_.node_state();
-  bool joins = node_state == NodeState::kJoining || joining_ > 0;
-  if (node_state != NodeState::kNew || joins || empty_founded_ || has_records()) {
-    std::string path = databases_.paths().directory + "/" + name;
-    return {Code::kRefused,
-            "cannot adopt " + path + ": it contains data that is not in the cluster, and this node " +
-                (joins ? "is joining a cluster" : "already belongs to a cluster") +
-                "; only a new node can adopt an existing file. Move the file elsewhere, then import its "
-                "contents into a replicated database as SQL (sqlite3 " +
-                path + " .dump)"};
-  }
   if (Status unclaimed = check_unclaimed(true, deadline); !unclaimed) return unclaimed;
   if (Status stored = gate_.expect_founding(); !stored) return stored.in("cannot adopt " + name);
   if (Status status = databases_.adopt(name); !status) return status.in("cannot adopt " + name);
   databases_.applied(1, 1);
-  return node_.bootstrap(true, deadline);
+  if (Status founded = node_.bootstrap(true, deadline); !founded) return founded;
+  return true;
 }
 
 Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {

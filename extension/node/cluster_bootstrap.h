@@ -26,9 +26,9 @@ class ClusterBootstrap {
   // write. Ok if it is a member already. kNotLeader: another cluster has a member at this address
   // (raft::Node::check_unclaimed).
   Status found(Deadline deadline);
-  // Makes the file of `database`, which has content of its own, the first state of a new cluster. Ok if that
-  // is done already; kRefused if this node belongs to a cluster or is joining one.
-  Status adopt(vfs::Database& database, Deadline deadline);
+  // Makes the file of `database`, which has content of its own, the first state of a new cluster. False,
+  // and nothing is done, if this node belongs to a cluster or is joining one.
+  Result<bool> adopt(vfs::Database& database, Deadline deadline);
   // Joins the cluster of the node at the address that the user typed. If that is a list of all machines, they
   // found a cluster together (raft::Node::join). A new member that knows of no leader waits for one.
   Status join(const std::string& typed, Deadline deadline);
@@ -38,7 +38,6 @@ class ClusterBootstrap {
   [[nodiscard]] FoundingGate& gate() { return gate_; }
 
  private:
-  [[nodiscard]] bool has_records();
   Status check_unclaimed(bool has_data, Deadline& deadline);
   Status found_by_force(Deadline deadline);
   Status begin_join(size_t addresses);

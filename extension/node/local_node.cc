@@ -163,6 +163,8 @@ void LocalNode::start_lease_server() {
   access_ = std::make_unique<vfs::HostAccess>(*databases_);
   access_->lease_from(*leader_dialer_, milliseconds(client_limits_.idle_ms));
   if (inherits_guests_) access_->expect_guests();
+  adopter_ = std::make_unique<vfs::Adopter>(
+      *access_, [this](vfs::Database& database) { return cluster_bootstrap_->adopt(database, deadline()); });
   lease_server_ = std::make_unique<vfs::LeaseServer>(*access_, hooks_.lease_service);
   leader_balancer_ = std::make_unique<LeaderBalancer>(*consensus_, *lease_server_);
 }
@@ -294,6 +296,7 @@ HealthFacts LocalNode::health_facts() {
   }
   facts.warnings.push_back(vfs::plain_write_warning(*databases_));
   facts.warnings.push_back(base::event_log_trouble());
+  for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));
   monitor_.add_facts(*databases_, facts);
   return facts;
 }
@@ -303,6 +306,7 @@ void LocalNode::check_health() {
     vfs::DescriptorCache::of_process().close_idle(Clock::now());
     monitor_.take_sample(*access_, *databases_, consensus_->is_caught_up());
     databases_->permissions().refresh(vfs::NodePermissions::kFilesPerSecond);
+    databases_->strays().check();
     monitor_.check_files(*databases_);
     const HealthFacts facts = health_facts();
     const Health health = assess_health(facts);
@@ -319,6 +323,10 @@ Status LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
   if (Status settled = settle_file(request.path.name); !settled) return settled;
+  if (adopter_->is_needed(request.path.name)) {
+    if (Status found = find_cluster(request.parameters); !found) return found;
+    if (Status adopted = adopter_->adopt(request, timeout_ms); !adopted) return adopted;
+  }
   return vfs::open_on_node(*databases_, request, create, timeout_ms, prepare);
 }
 
@@ -346,14 +354,6 @@ void LocalNode::drop_deleted_at_exit(Deadline deadline) {
 }
 
 Status LocalNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
-  bool has_foreign_data = database.id() == 0 && !database.versions().file().found().empty;
-  if (has_foreign_data && parameters.join && consensus_->node_state() <= raft::NodeState::kJoining) {
-    return {Code::kRefused,
-            "join= in the URI, but " + directory() + "/" + database.name() +
-                " already contains data; move the file elsewhere and retry, or open it once without "
-                "join= to create a new cluster from it"};
-  }
-  if (has_foreign_data) return cluster_bootstrap_->adopt(database, deadline());
   Status found = find_cluster(parameters);
   if (!database.versions().file().was_lost()) return found;
   const Deadline end = deadline();  // for the copy that replaces the lost file

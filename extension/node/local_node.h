@@ -27,6 +27,7 @@
 #include "vfs/access/host_access.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/sharing/lease_server.h"
+#include "vfs/sqlite/adopter.h"
 
 namespace dqlite::extension {
 
@@ -156,6 +157,7 @@ class LocalNode {
   std::unique_ptr<ClusterBootstrap> cluster_bootstrap_;
   std::unique_ptr<LeaderDialer> leader_dialer_;
   std::unique_ptr<vfs::HostAccess> access_;
+  std::unique_ptr<vfs::Adopter> adopter_;
   std::unique_ptr<vfs::LeaseServer> lease_server_;
   std::unique_ptr<LeaderBalancer> leader_balancer_;
   std::unique_ptr<DeletedFiles> deleted_files_;  // null without on_delete=drop

@@ -17,6 +17,7 @@
 #include "raft/log/directory_lock.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/launcher.h"
+#include "vfs/sqlite/adopter.h"
 #include "vfs/sqlite/open_mark.h"
 
 namespace dqlite::extension {
@@ -97,7 +98,7 @@ Result<vfs::OpenedNode> HostWatcher::open(const vfs::OpenRequest& request, bool 
   const bool needs_host =
       vfs::OpenMark::is_enabled(directory()) || base::inode_at(directory() + "/" + request.path.name) == 0;
   Status opened;
-  if (!is_known || needs_host || !was_accepted(request)) {
+  if (!is_known || needs_host || !was_accepted(request) || needs_adoption(request.path.name)) {
     Backoff backoff;
     do {
       opened = ask_host(request, create, deadline, {});
@@ -114,13 +115,28 @@ Deadline HostWatcher::open_deadline(const vfs::OpenParameters& parameters) const
   return Clock::now() + own + join + kOpenMargin;
 }
 
+// True if a file was put in the place of a database that this process knows to be empty.
+bool HostWatcher::needs_adoption(const std::string& name) {
+  if (vfs::bytes_to_adopt(vfs::posix_files(), paths_.directory + "/" + name) == 0) return false;
+  const Result<vfs::DatabaseAccess> access = guest_.access(name, timeout_ms_);
+  return !access || access->state->committed().mark.page_count == 0;
+}
+
+// An adoption may take longer than `deadline`, by a time for each byte, as long as the host answers other requests.
 Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
                              const std::function<bool()>& continues) {
   const std::string path = directory() + "/" + request.path.name;
   const bool is_new = !was_accepted(request);
   // A first open with join= may see the file arrive from the cluster.
   const bool is_deleted = (!is_new || !request.parameters.join) && base::inode_at(path) == 0;
-  const Result<HostSettings> host = open_at_host(guest_, request, create, deadline, continues);
+  const uint64_t bytes = vfs::bytes_to_adopt(vfs::posix_files(), path);
+  const Deadline limit = deadline + static_cast<int64_t>(bytes) * guest_.timings().reply_per_byte;
+  const Result<HostSettings> host = open_at_host(guest_, request, create, limit, [&] {
+    if (continues && !continues()) return false;
+    if (Clock::now() < deadline) return true;
+    deadline = Clock::now() + kOpenMargin;
+    return guest_.wait({codec::sharing::Wait::kCaughtUp}, Clock::now()).status().code() != Code::kTimeout;
+  });
   if (!host) return host.status();
   if (is_deleted && !vfs::OpenMark::is_enabled(directory())) {
     const Result<vfs::FileInfo> file = vfs::posix_files().path_info(path);

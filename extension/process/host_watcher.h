@@ -68,6 +68,7 @@ class HostWatcher {
 
  private:
   [[nodiscard]] Deadline open_deadline(const vfs::OpenParameters& parameters) const;
+  [[nodiscard]] bool needs_adoption(const std::string& name);
   Status ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
                   const std::function<bool()>& continues);
   bool was_accepted(const vfs::OpenRequest& request);

@@ -3,7 +3,6 @@
 #include "codec/command.h"
 #include "codec/sharing.h"
 #include "extension/gateway/gateway.h"
-#include "vfs/sqlite/stock_settlement.h"
 
 namespace dqlite::extension {
 namespace {
@@ -17,23 +16,11 @@ struct OpenCall {
   std::vector<std::string> join{};
   std::vector<uint32_t> timeout_ms{};
   std::vector<std::string> tls{};
+  uint32_t is_read_only = 0;
   static void fields(auto& m, auto& each) {
-    each(m.name, m.create, m.parameter_error, m.listen, m.join, m.timeout_ms, m.tls);
+    each(m.name, m.create, m.parameter_error, m.listen, m.join, m.timeout_ms, m.tls, m.is_read_only);
   }
 };
-
-// Fails if the open would call SQLite on this thread, and must not [G37].
-Status check_settled(LocalNode& node, const std::string& name) {
-  if (Gateway::may_call_sqlite() || node.databases().knows(name) ||
-      node.consensus().node_state() != raft::NodeState::kNew)
-    return Status::ok();
-  const std::string path = node.directory() + "/" + name;
-  const Result<bool> is_needed = vfs::needs_settlement(path);
-  if (!is_needed || !*is_needed) return is_needed.status();
-  return {Code::kRefused, "cannot recover " + path +
-                              " from an interrupted write: the SQLite library in the process that runs the "
-                              "node is single-threaded; read the file once with plain SQLite, then retry"};
-}
 
 }  // namespace
 
@@ -45,6 +32,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.join) call.join.push_back(*parameters.join);
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
   if (parameters.tls) call.tls.push_back(*parameters.tls);
+  call.is_read_only = request.is_read_only ? 1 : 0;
   const Bytes bytes = codec::sharing::encode_fields(call, {kOpenCall});
   const Result<Bytes> answer = guest.call(bytes, deadline, continues);
   if (!answer) return answer.status();
@@ -63,8 +51,9 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   if (!call.join.empty()) request.parameters.join = call.join.front();
   if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());
   if (!call.tls.empty()) request.parameters.tls = call.tls.front();
+  request.is_read_only = call.is_read_only != 0;
+  request.may_call_sqlite = Gateway::may_call_sqlite();
   Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
-  if (status) status = check_settled(node, call.name);
   if (status) status = node.open_database(request, call.create != 0);
   if (!status) return status;
   return codec::sharing::encode_fields(settings_of(node));

@@ -161,6 +161,15 @@ class MixedTest(ScratchTest):
             host = guest
         self.assertEqual(["new guest", "new host", "old guest", "old host"], run(host, "SELECT x FROM t;"))
 
+    def test_an_older_leader_takes_a_file_that_a_follower_adopts(self):
+        self.open("n1", released(NEWEST))
+        self.cluster.run("n1", "CREATE TABLE t(x);")
+        self.open("n2", EXTENSION, "n1")
+        self.stock("n2/new.db", "CREATE TABLE t AS SELECT randomblob(3000) FROM generate_series(1, 1000)")
+        for name in ("n2", "n1"):
+            said = self.cluster.run(name, f".open 'file:{name}/new.db?vfs=dqlite&timeout=30s'\nSELECT count(*) FROM t;")
+            self.assertEqual(["1000"], said, name)
+
     def test_a_copy_stays_private_if_the_leader_cannot_tell_the_mode_of_the_original(self):
         self.open("n1", released(NEWEST))
         self.cluster.run("n1", "CREATE TABLE t AS SELECT 7 AS x;")

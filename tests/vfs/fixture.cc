@@ -72,6 +72,11 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   databases_->checkpointer().set_quiet(kTestTimeout);
   databases_->begin_reading();
   access_ = std::make_unique<HostAccess>(*databases_);
+  adopter_ = std::make_unique<Adopter>(*access_, [this](Database& database) -> Result<bool> {
+    Status status = databases_->adopt(database.name());
+    if (status) status = replicator_->bootstrap(true, std::chrono::steady_clock::now() + kTestTimeout);
+    return status ? Result<bool>(true) : status;
+  });
   TestProvider::instance().add(this);
 }
 
@@ -129,9 +134,12 @@ Result<OpenedNode> TestProvider::open(const OpenRequest& request, bool create) {
   if (opened.node == nullptr) return Status(Code::kNotFound, "no test node in " + request.path.directory);
   auto* own = dynamic_cast<HostAccess*>(opened.node);
   if (own == nullptr) return opened;
-  Status status = open_on_node(own->databases(), request, create, opened.timeout_ms, [&](Database& database) {
-    return database_opened(own->databases(), database);
-  });
+  Adopter& adopter = adopter_of(*own);
+  Status status =
+      adopter.is_needed(request.path.name) ? adopter.adopt(request, opened.timeout_ms) : Status::ok();
+  if (status)
+    status = open_on_node(own->databases(), request, create, opened.timeout_ms,
+                          [](Database&) { return Status::ok(); });
   if (!status) return status;
   return opened;
 }
@@ -145,13 +153,9 @@ NodeAccess* TestProvider::find(const std::string& directory) {
   return found == nodes_.end() ? nullptr : &(*found)->access();
 }
 
-Status TestProvider::database_opened(DatabaseSet& databases, Database& database) {
-  if (database.id() != 0 || database.versions().file().found().empty) return Status::ok();
-  if (databases.replicator().node_state() != NodeState::kNew) {
-    return {Code::kRefused, database.name() + " has content and the node belongs to a cluster already"};
-  }
-  if (Status status = databases.adopt(database.name()); !status) return status;
-  return databases.replicator().bootstrap(true, std::chrono::steady_clock::now() + kTestTimeout);
+Adopter& TestProvider::adopter_of(const HostAccess& access) {
+  std::lock_guard lock(mutex_);
+  return (*std::ranges::find(nodes_, &access, [](TestNode* node) { return &node->access(); }))->adopter();
 }
 
 Sql::Sql(TestNode& node, const std::string& name, const std::string& uri_parameters)

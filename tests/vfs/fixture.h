@@ -12,6 +12,7 @@
 #include "tests/lib/temporary_directory.h"
 #include "tests/vfs/fake_replicator.h"
 #include "vfs/access/host_access.h"
+#include "vfs/sqlite/adopter.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -36,6 +37,7 @@ class TestNode {
   [[nodiscard]] DatabaseSet& databases() { return *databases_; }
   [[nodiscard]] LockTimings& timings() { return *timings_; }
   [[nodiscard]] HostAccess& access() { return *access_; }
+  [[nodiscard]] Adopter& adopter() { return *adopter_; }
   [[nodiscard]] FakeReplicator& cluster() { return *replicator_; }
   [[nodiscard]] const std::string& directory() const { return directory_; }
   // Checkpoints everything that is committed; fails the test if that fails.
@@ -48,6 +50,7 @@ class TestNode {
   std::unique_ptr<DatabaseSet> databases_;
   std::unique_ptr<FakeReplicator> replicator_;
   std::unique_ptr<HostAccess> access_;
+  std::unique_ptr<Adopter> adopter_;
 };
 
 // Gives the VFS the nodes that tests have created.
@@ -68,7 +71,7 @@ class TestProvider : public NodeProvider {
   void set_renumber_after(uint64_t frames) { renumber_after_ = frames; }
 
  private:
-  static Status database_opened(DatabaseSet& databases, Database& database);
+  Adopter& adopter_of(const HostAccess& access);
 
   std::mutex mutex_;
   std::map<std::string, NodeAccess*> guests_;

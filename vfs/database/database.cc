@@ -389,6 +389,18 @@ Status Database::create(uint64_t id, uint32_t page_size, uint64_t index, uint64_
   return Status::ok();
 }
 
+void Database::close_unrecorded(const std::function<void()>& and_then) {
+  if (id() != 0) return;  // first without the mutex, which a checkpoint may hold for long
+  MutexLock work(file_watcher_.file_mutex());
+  if (id() != 0) return;
+  versions_.file().close_unrecorded();
+  {
+    MutexLock lock(mutex_);
+    readers_.retire_observer();  // guests have the file open
+  }
+  and_then();
+}
+
 Status Database::adopt(uint64_t id, uint64_t term) {
   MutexLock work(file_watcher_.file_mutex());
   const FoundFile& found = versions_.file().found();

@@ -203,6 +203,9 @@ class Database : public std::enable_shared_from_this<Database> {
   // after a failure.
   Status drop();
   [[nodiscard]] bool is_dropped() const { return is_dropped_; }  // any thread
+  // Lets go of the file, unless the database has a record: another program may have replaced or filled it. Any thread.
+  // Then calls `and_then`, during which the database gets no record.
+  void close_unrecorded(const std::function<void()>& and_then = [] {});
   // Makes the file, as it was found, the first state of a new cluster [B8].
   Status adopt(uint64_t id, uint64_t term);
 

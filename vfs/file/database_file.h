@@ -114,6 +114,16 @@ class DatabaseFile {
                                                     const std::string& name);
   Status open_late(bool create);
   [[nodiscard]] bool has_file() const;
+  // Unlocks a file without a record, and leaves the object as `without_file` returns it.
+  void close_unrecorded();
+  // Lets `establish` succeed although another file has the name and cannot be moved. The database then counts as one
+  // whose file was replaced: see `ensure_path`.
+  Status open_nameless();
+
+  // Keeps other programs from using a file without a record, until this object is destroyed. kBusy: one still does.
+  Status lock_found();
+  // Passes the pages of such a file to `add`, as a checkpoint's file would have them. Does not change the file.
+  Status read_found(const std::function<Status(uint32_t page_number, Bytes page)>& add);
 
   // Computes the rolling checksum of a file without a record, for adoption [B8]. Reads the whole file once.
   // Before that, a stale size in its header is corrected, and trailing bytes are padded to a whole page.

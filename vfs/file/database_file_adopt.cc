@@ -1,4 +1,4 @@
-// The first checkpoint record of a database file, new or adopted.
+// A database file without a checkpoint record, and its first record, whether the file is new or adopted.
 #include <array>
 
 #include "codec/base/clock.h"
@@ -8,6 +8,65 @@
 #include "vfs/file/database_file_state.h"
 
 namespace dqlite::vfs {
+
+void DatabaseFile::close_unrecorded() {
+  State& state = *state_;
+  state.has_file = state.is_nameless = false;
+  state.lock.reset();
+  state.found = {};
+  state.summed_at.reset();
+  state.failure = Status::ok();
+  const ExclusiveLock guard(state.reads);
+  state.page_size = state.page_count = 0;
+}
+
+Status DatabaseFile::open_nameless() {
+  State& state = *state_;
+  const std::string path = state.node_directory + "/nameless";
+  Result<std::shared_ptr<DataFile>> opened = state.files.open_database(path, true);
+  if (!opened) return opened.status();
+  state.lock = std::make_unique<FileLock>(*opened);
+  // A locked file keeps its descriptor, which is all that is left of it.
+  if (Status locked = state.lock->take_reserved(Clock::now()); !locked) return locked;
+  if (Status removed = state.files.remove(path); !removed) return removed;
+  const ExclusiveLock guard(state.reads);
+  state.file = std::move(*opened);
+  state.has_file = state.is_nameless = true;
+  return Status::ok();
+}
+
+// A stock connection in WAL mode holds SHARED as long as it is open, and may have written since the file was opened.
+Status DatabaseFile::lock_found() {
+  State& state = *state_;
+  const Status locked = state.lock->take_exclusive(Clock::now() + kOpenTimeout);
+  if (!locked && locked.code() != Code::kBusy) return locked;
+  const Result<bool> has_wal = state.wal_holds_something();
+  if (!has_wal) return has_wal.status();
+  if (locked && !*has_wal) return state.read_found();
+  return {Code::kBusy,
+          "another program has " + state.path + " open; close the database in that program and try again"};
+}
+
+// Makes the corrections of `normalize_size` in memory.
+Status DatabaseFile::read_found(const std::function<Status(uint32_t, Bytes)>& add) {
+  State& state = *state_;
+  const FoundFile& content = state.found;
+  const Result<FileHeader> header = read_file_header(*state.file);
+  if (!header) return header.status();
+  for (uint64_t number = 1; number <= content.page_count; number++) {
+    if (number == lock_byte_page(content.page_size)) continue;
+    Bytes page(content.page_size);
+    if (auto got = state.file->read((number - 1) * page.size(), page); !got) return got.status();
+    if (number == 1) {
+      codec::make_canonical_page1(page);
+      if (header->page_count == 0) codec::put_big_endian(&page[kPageCountOffset], content.page_count);
+    }
+    if (Status added = add(static_cast<uint32_t>(number), std::move(page)); !added) return added;
+  }
+  const Result<FileInfo> after = state.file->info();
+  if (!after || after->size_bytes == header->file_size) return after.status();
+  return {Code::kBusy, "another program is still writing " + state.path + "; try again when it has finished"};
+}
 
 // Makes the file a whole number of pages, and writes that number into a header whose own is not valid. A
 // checkpoint's stamp makes the two change counters equal, and SQLite then believes the header. SQLite reads the
@@ -39,6 +98,8 @@ Status DatabaseFile::State::normalize_size() {
 // Writes the first record. An adopted file gets the header of a checkpoint before, protected by a journal:
 // until the record is durable it is a plain file like any other, with the content that it had.
 Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
+  if (!has_file || (first.page_count == 0 && !found.empty))
+    return {Code::kBusy, "another file has just appeared at " + path};
   if (record.database != 0 || first.database == 0 || (first.index == 0 && !found.empty) ||
       !codec::is_page_size(first.page_size) || first.page_count != found.page_count ||
       (!found.empty && first.page_size != found.page_size)) {
@@ -48,6 +109,7 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
                 " pages of " + std::to_string(first.page_size) + " bytes, but the file has " +
                 std::to_string(found.page_count) + " pages of " + std::to_string(found.page_size) + " bytes"};
   }
+  if (is_nameless) return write_first(first);
   if (Status status = reopen_if_deleted(); !status) return status;
   // A stock connection in WAL mode holds SHARED as long as it is open, and never asks for RESERVED: so EXCLUSIVE.
   if (Status status = lock->take_exclusive(Clock::now() + kOpenTimeout); !status) return status;
@@ -65,6 +127,10 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
     if (Status status = file->sync(); !status) return status;
   }
   if (Status status = remove_journal(); !status) return status;
+  return write_first(first);
+}
+
+Status DatabaseFile::State::write_first(const CheckpointRecord& first) {
   records.emplace(files, node_directory, first.database);
   if (Status status = records->write(RecordSlot::kA, first); !status) return status;
   // A record in the other slot is from before plain SQLite wrote to the file. If its removal is lost, it is
@@ -81,11 +147,9 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
 // Creates the file again if it was deleted since it was found empty: nothing was lost but the name.
 Status DatabaseFile::State::reopen_if_deleted() {
   if (!found.empty || is_at_path(*file)) return Status::ok();
-  if (Status status = open_file(path.substr(directory.size() + 1), true); !status) return status;
-  if (Status status = read_found(); !status) return status;
-  if (found.empty) return Status::ok();
-  return {Code::kRefused, "cannot create the database " + path +
-                              ": another file has just appeared at that path; move that file away"};
+  if (const Result<FileInfo> there = files.path_info(path); there && there->size_bytes != 0)
+    return {Code::kBusy, "another file has just appeared at " + path};
+  return open_file(path.substr(directory.size() + 1), true);
 }
 
 // Checks, under EXCLUSIVE, that the file is still what was found and summed up.

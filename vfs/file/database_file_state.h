@@ -104,6 +104,7 @@ struct DatabaseFile::State {
 
   // The first record (database_file_adopt.cc).
   Status adopt(const CheckpointRecord& first);
+  Status write_first(const CheckpointRecord& first);
   Status normalize_size();
   Status reopen_if_deleted();
   Status check_adopted(const CheckpointRecord& first);
@@ -144,6 +145,7 @@ struct DatabaseFile::State {
   FoundFile found;
   std::optional<FileInfo> summed_at;  // of the file when compute_checksum read it
   Status failure;                     // of a checkpoint that was neither finished nor undone
+  bool is_nameless = false;           // `file` has never had the database's name
   bool has_copy = false;              // a copy as of `record` waits for the database's name
   bool is_replacing = false;          // the file is known to be overwritten, and gets new content
   // Files that lost their name. Threads may still be reading from them, and find the same pages there.

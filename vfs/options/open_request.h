@@ -56,6 +56,9 @@ struct OpenRequest {
   OpenParameters parameters;
   uint32_t page_size = 0;  // 0: any
   bool linearizable = false;
+  bool is_read_only = false;
+  bool may_call_sqlite =
+      true;  // false on a thread of the node if the process's SQLite is single-threaded [G37]
   std::optional<int> max_transaction_mb;
   std::set<std::string> variables;  // the parameters that come from the environment
 };

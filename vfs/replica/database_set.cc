@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/clock.h"
+#include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
 #include "codec/command.h"
 #include "vfs/commit/change_codec.h"
@@ -75,7 +76,9 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
     set->catalog_.add(database);
   }
   if (!ids->empty()) set->permissions_.refresh();
+  if (Status status = set->strays_.load(); !status) return status;
   if (Status status = finish_installation(*set); !status) return status;
+  set->strays_.settle();
   return set;
 }
 
@@ -198,6 +201,35 @@ Status DatabaseSet::reopen(Database& absent) {
   return Status::ok();
 }
 
+Result<SharedDatabase> DatabaseSet::claim_name(const std::string& name) {
+  if (is_occupied(files_, paths_.directory + "/" + name)) return move_file_away(name);
+  Result<SharedDatabase> database = open_database(name, true);
+  // An empty file may be locked, belong to another user, or have a -wal beside it.
+  const Code code = database.status().code();
+  return code == Code::kBusy || code == Code::kRefused ? move_file_away(name) : std::move(database);
+}
+
+// Does nothing to a database that has a record.
+Result<SharedDatabase> DatabaseSet::move_file_away(const std::string& name) {
+  const SharedDatabase database = without_foreign_file(name);
+  Status moved;
+  {
+    MutexLock opening(opening_);
+    database->close_unrecorded([&] { moved = strays_.move_away(name); });
+  }
+  if (!moved) return moved.in("cannot move " + paths_.directory + "/" + name + " out of the way");
+  return database->id() != 0 ? database : open_database(name, true);
+}
+
+SharedDatabase DatabaseSet::without_foreign_file(const std::string& name) {
+  MutexLock opening(opening_);
+  SharedDatabase known = find_name(name);
+  if (known == nullptr)
+    return add(name, DatabaseFile::without_file(files_, paths_.directory, paths_.node_directory, name));
+  known->close_unrecorded();
+  return known;
+}
+
 void DatabaseSet::allow_without_file(const std::string& name) {
   MutexLock opening(opening_);
   if (knows(name) || files_.path_info(paths_.directory + "/" + name).status().code() != Code::kNotFound)
@@ -239,7 +271,7 @@ Status DatabaseSet::remove(Database& database) {
 bool DatabaseSet::has_data() {
   if (catalog_.last_drop().index != 0) return true;
   for (const SharedDatabase& database : databases()) {
-    if (database->id() != 0 || !database->versions().file().found().empty) return true;
+    if (database->id() != 0) return true;
   }
   return false;
 }
@@ -313,22 +345,28 @@ Status DatabaseSet::apply_create(uint64_t index, uint64_t term, const codec::Cre
 }
 
 Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Point content) {
-  Result<SharedDatabase> database = open_database(command.name, true);
+  Result<SharedDatabase> database = claim_name(command.name);
+  // A file that cannot be moved keeps only this database from being written here.
+  const bool is_blocked = !database && database.status().code() != Code::kFull &&
+                          is_occupied(files_, paths_.directory + "/" + command.name);
+  if (is_blocked) {
+    base::queue_log(database.status().message());
+    database = without_foreign_file(command.name);
+    MutexLock opening(opening_);
+    if (Status opened = (*database)->versions().file().open_nameless(); !opened) return opened;
+  }
   if (!database) return database.status();
   if ((*database)->id() != 0) {
     return {Code::kCorrupt, "Raft log entry " + std::to_string(id) + " creates " + command.name +
                                 ", which entry " + std::to_string((*database)->id()) + " already created"};
   }
-  if (!(*database)->versions().file().found().empty) {
-    return {Code::kRefused, "the cluster created the database " + command.name +
-                                ", but a different file with that name already exists in " +
-                                paths_.directory + "; move that file away and restart the node"};
-  }
   const bool is_own_proposal = content.term != 0 && content.term == write_term();
-  if (!is_own_proposal) copy_modes_.restrict_copy(command.name, replicator_);
-  permissions_.follow(command.name, false);
+  if (!is_own_proposal && !is_blocked) copy_modes_.restrict_copy(command.name, replicator_);
+  if (!is_blocked) permissions_.follow(command.name, false);
   Status created = (*database)->create(id, command.page_size, content.index, content.term);
   catalog_.add(*database);
+  // Another program is using the empty file, so the next attempt gets a new one.
+  if (created.code() == Code::kBusy) (void)move_file_away(command.name);
   return created;
 }
 
@@ -434,6 +472,7 @@ uint64_t DatabaseSet::checkpoint_space() {
 void DatabaseSet::applied(uint64_t index, uint64_t term) {
   enter_term(term);
   outcomes_.applied(index);
+  strays_.settle();
   if (!stage_.empty()) committer_->retry_aborts(write_term());
   if (leaderless_.load() != Deadline::min()) leaderless_.store(Deadline::min());  // somebody leads, or did
   MutexLock lock(mutex_);

@@ -30,6 +30,7 @@
 #include "vfs/replica/copy_modes.h"
 #include "vfs/replica/node_permissions.h"
 #include "vfs/replica/repairer.h"
+#include "vfs/replica/stray_files.h"
 #include "vfs/replica/verifier.h"
 
 namespace dqlite::vfs {
@@ -87,6 +88,7 @@ class DatabaseSet {
   [[nodiscard]] Repairer& repairer() { return repairer_; }
   [[nodiscard]] NodePermissions& permissions() { return permissions_; }
   [[nodiscard]] CopyModes& copy_modes() { return copy_modes_; }
+  [[nodiscard]] StrayFiles& strays() { return strays_; }
   [[nodiscard]] const NodePaths& paths() const { return paths_; }
   [[nodiscard]] const LockTimings& timings() const { return timings_; }
   [[nodiscard]] Checks& checks() { return checks_; }
@@ -95,14 +97,18 @@ class DatabaseSet {
 
   // --- connections ---
   // Returns the database of that name. An unknown one is opened as a file without a record: kNotFound if the
-  // file is missing and not to be created, kRefused if it is no file that a node could replicate. If it has
-  // content and a cluster exists already, NodeProvider::database_opened refuses it [B8].
+  // file is missing and not to be created, kRefused if it is no file that a node could replicate. Content of
+  // that file is not shown until it is adopted (vfs/sqlite/adopter.h).
   Result<SharedDatabase> open_database(const std::string& name, bool create);
   // Replaces a database without a usable file (DatabaseFile::is_absent) by a new object, if the file is back.
   // Otherwise returns why it is unavailable.
   Status reopen(Database& absent);
   // See FileWatcher::defer_restore_while.
   void defer_restores(bool defers) { defers_restores_ = defers; }
+  // Returns the database of that name with a file of the node's own. Any other file is moved away (StrayFiles).
+  Result<SharedDatabase> claim_name(const std::string& name);
+  // Returns the database of that name. Unless it has a record, it has no file, and leaves the one at its path alone.
+  SharedDatabase without_foreign_file(const std::string& name);
   // Lets `open_database` find an empty database of that name without creating its file, if there is none. The
   // file is created by the first write, or by an open with `create`.
   void allow_without_file(const std::string& name);
@@ -113,7 +119,7 @@ class DatabaseSet {
   // entry (1, 1), which is in no log, so that every new member gets a snapshot [B8]. To be followed by
   // Replicator::bootstrap(adopted).
   Status adopt(const std::string& name);
-  // True if any file here has content or a record, or a database was dropped: such a node cannot join another cluster.
+  // True if any database here has a record, or a database was dropped: such a node cannot join another cluster.
   [[nodiscard]] bool has_data();
   // The term in which this node may write, or 0.
   [[nodiscard]] uint64_t write_term() const { return write_term_.load(std::memory_order_acquire); }
@@ -207,6 +213,7 @@ class DatabaseSet {
         stage_(files_, paths_.node_directory, limits_,
                [this] { return replicator_->node_state() != NodeState::kFailed; }) {}
 
+  Result<SharedDatabase> move_file_away(const std::string& name);
   Status apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command);
   Status create(uint64_t id, const codec::CreateDatabase& command, Point content);
   Status apply_drop(Point entry, const codec::DropDatabase& command);
@@ -236,6 +243,7 @@ class DatabaseSet {
   const std::shared_ptr<PendingDatabases> pending_ = std::make_shared<PendingDatabases>();
   TransactionStage stage_;
   Catalog catalog_{files_, paths_.node_directory};
+  StrayFiles strays_{files_, paths_.directory, paths_.node_directory, catalog_};
   std::atomic<uint64_t> others_transactions_{0};
   std::atomic<bool> needs_empty_stream_{false};
   std::atomic<bool> defers_restores_{false};

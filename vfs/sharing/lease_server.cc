@@ -112,11 +112,17 @@ Result<SharedDatabase> LeaseServer::open_database(const std::string& name, uint6
                   "cannot tell from a new one of the same name; restart this program with the newer library");
   }
   if (id != 0 && id != sharing::kAnyDatabase) return find_database(node_.databases(), name, id);
+  if (origin == Origin::kMember) {
+    // The holder of the write lock may be adopting the file.
+    SharedDatabase known = node_.databases().find_name(name);
+    if (known != nullptr && (known->id() != 0 || known->write_lock().holder().exists)) return known;
+    return node_.databases().claim_name(name);
+  }
   Result<SharedDatabase> database = node_.databases().open_database(name, true);
   if (!database || (*database)->id() != 0 || (*database)->versions().file().found().empty) return database;
-  return Status(Code::kRefused, (*database)->versions().file().path() +
-                                    (origin == Origin::kMember ? " on the leader" : "") +
-                                    " contains data that does not belong to the cluster; move the file away");
+  return Status(Code::kRefused,
+                (*database)->versions().file().path() +
+                    " contains data that the cluster does not have yet; open the database again to adopt it");
 }
 
 Result<std::shared_ptr<Publisher>> LeaseServer::add_guest(Database& database, const void* key,

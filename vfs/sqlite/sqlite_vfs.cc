@@ -20,7 +20,6 @@
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/plain_files.h"
-#include "vfs/sqlite/stock_settlement.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -258,12 +257,6 @@ bool is_passed_on(const char* name) {
   return !is_replicated_here(name) && !is_mistaken_uri(name) && ConnectionRegistry::inside_attach();
 }
 
-// Lets SQLite complete or undo what another program left unfinished in a file, before a new node adopts it.
-Status settle_found_file(DatabaseSet& databases, const std::string& name) {
-  if (databases.knows(name) || databases.replicator().node_state() != NodeState::kNew) return Status::ok();
-  return settle_with_sqlite(databases.paths().directory + "/" + name);
-}
-
 // Opens a main database: starts its node if necessary, opens the database there, and joins or adopts as the
 // URI says.
 Status open_main(const char* name, sqlite3_file* file, int flags) {
@@ -271,6 +264,7 @@ Status open_main(const char* name, sqlite3_file* file, int flags) {
   const bool node_runs = node_provider->find(split_path(name).directory) != nullptr;
   Result<OpenRequest> request = read_open_request(name, node_runs);
   if (!request) return request.status();
+  request->is_read_only = (flags & SQLITE_OPEN_READONLY) != 0;
   bool create = (flags & SQLITE_OPEN_CREATE) != 0;
   Result<OpenedNode> node = node_provider->open(*request, create);
   if (!node) return naming_variable(node.status(), *request);
@@ -392,9 +386,6 @@ sqlite3_vfs dqlite_vfs = {};
 
 Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool create, int timeout_ms,
                     const std::function<Status(Database&)>& opened) {
-  if (!request.parameters.join) {
-    if (Status settled = settle_found_file(databases, request.path.name); !settled) return settled;
-  }
   Result<SharedDatabase> database = databases.open_database(request.path.name, create);
   if (!database) return database.status();
   const Status placed =

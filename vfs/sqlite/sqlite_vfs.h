@@ -37,8 +37,8 @@ class NodeProvider {
   virtual NodeAccess* find(const std::string& directory) = 0;
 };
 
-// Opens a database in the process that runs its node. `opened` joins the cluster that the URI names, or adopts
-// what the file holds.
+// Opens a database in the process that runs its node. `opened` joins the cluster that the URI names. A file with
+// content must have been adopted before (vfs/sqlite/adopter.h).
 Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool create, int timeout_ms,
                     const std::function<Status(Database&)>& opened);
 

@@ -19,10 +19,12 @@ thread_local bool opens_stock_database = false;
 // was.
 class StockDatabase {
  public:
-  explicit StockDatabase(const std::string& path) : path_(path) {
-    constexpr int kFlags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_PRIVATECACHE;
+  // `uri`: empty, or what is opened in place of `path`.
+  explicit StockDatabase(const std::string& path, const std::string& uri = "") : path_(path) {
+    const int flags = SQLITE_OPEN_PRIVATECACHE |
+                      (uri.empty() ? SQLITE_OPEN_READWRITE : SQLITE_OPEN_READONLY | SQLITE_OPEN_URI);
     opens_stock_database = true;
-    result_ = sqlite3_open_v2(path.c_str(), &handle_, kFlags, plain_vfs_name());
+    result_ = sqlite3_open_v2((uri.empty() ? path : uri).c_str(), &handle_, flags, plain_vfs_name());
     opens_stock_database = false;
     if (result_ != SQLITE_OK) return;
     sqlite3_busy_timeout(handle_, kBusyTimeoutMs);
@@ -47,6 +49,7 @@ class StockDatabase {
 
   // True if the file needs a collation or a function that only its application has.
   [[nodiscard]] bool needs_application() const { return has_substitute_ || result_ == SQLITE_ERROR; }
+  [[nodiscard]] std::string error() const { return sqlite3_errmsg(handle_); }
   void clear_error() { result_ = SQLITE_OK; }
 
  private:
@@ -65,7 +68,6 @@ class StockDatabase {
 
   Status failure() {
     const int code = result_ & 0xff;
-    const std::string reason = handle_ == nullptr ? "out of memory" : sqlite3_errmsg(handle_);
     if (code == SQLITE_BUSY || code == SQLITE_LOCKED) {
       return {Code::kBusy,
               "another program has " + path_ +
@@ -75,7 +77,7 @@ class StockDatabase {
     return {Code::kRefused,
             "a write to " + path_ +
                 " by another program was interrupted, and SQLite cannot complete or roll back that write: " +
-                reason};
+                error()};
   }
 
   const std::string& path_;
@@ -134,6 +136,19 @@ Result<bool> needs_settlement(const std::string& path) {
 Status check_with_sqlite(const std::string& path) {
   StockDatabase database(path);
   return check(database, path + " failed the integrity check");
+}
+
+// An immutable file is read without locks, and without a -wal or -shm.
+Status check_locked_file(const std::string& path) {
+  std::string uri = "file:";
+  for (const char c : path) uri += c == '%' ? "%25" : c == '?' ? "%3F" : c == '#' ? "%23" : std::string(1, c);
+  StockDatabase database(path, uri + "?immutable=1");
+  const Result<std::string> found =
+      database.ask("PRAGMA ignore_check_constraints = 1; PRAGMA quick_check(1)");
+  // SQLite checks nothing if a generated column needs a function of the application.
+  if (found ? *found == "ok" : database.needs_application()) return Status::ok();
+  return {Code::kRefused, "the file failed the integrity check (" + (found ? *found : database.error()) +
+                              "); copy it again, or repair it with sqlite3's .recover"};
 }
 
 // Threads that open the database at the same time wait for the first one, which does the work for all.

@@ -5,7 +5,8 @@
 // journal. The whole database is read before anything is written to it: a WAL does not say which file it
 // belongs to, and one that was copied there would become a part of another database.
 //
-// Called within xOpen, or by the host for a guest's xOpen, and only while this process has no lock on the file.
+// Called within xOpen, or by the host for a guest's xOpen. Except for `check_locked_file`, this process must
+// have no lock on the file.
 #pragma once
 
 #include <string>
@@ -27,5 +28,7 @@ Status settle_with_sqlite(const std::string& path);
 
 // Returns kRefused, with what SQLite found, if the database is not whole.
 Status check_with_sqlite(const std::string& path);
+// Does the same in linear time, and creates no file, for a database that the caller has locked exclusively.
+Status check_locked_file(const std::string& path);
 
 }  // namespace dqlite::vfs

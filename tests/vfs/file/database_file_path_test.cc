@@ -144,7 +144,7 @@ TEST(DatabaseFilePath, a_file_deleted_before_anything_was_in_it_is_made_again) {
   file = DatabaseFile::open_unrecorded(files, "/n1", kNode, "other.db", true);
   disk.erase("/n1/other.db");
   disk.put("/n1/other.db", foreign);
-  CHECK_TRUE((*file)->establish(record_of(Image{}, kOldIndex)).code() == Code::kRefused);
+  CHECK_TRUE((*file)->establish(record_of(Image{}, kOldIndex)).code() == Code::kBusy);
   CHECK_TRUE(disk.content("/n1/other.db") == foreign);
 }
 

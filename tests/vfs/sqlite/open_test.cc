@@ -234,15 +234,17 @@ TEST(Open, B8_a_file_with_content_becomes_the_first_state_of_a_new_cluster) {
   STRCMP_EQUAL("ok", stock.value("PRAGMA integrity_check").c_str());
 }
 
-TEST(Open, B8_a_second_file_with_content_is_refused) {
+TEST(Open, B8_a_second_file_with_content_is_adopted_only_if_it_asks_for_the_vfs) {
   Sql sql(*node);
   sql.run("CREATE TABLE t(x)");
   make_stock(directory.path() + "/old.db", "old");
-  CHECK_FALSE(sql.attempt("ATTACH 'file:" + directory.path() + "/old.db?vfs=dqlite' AS old") == SQLITE_OK);
-  STRCMP_CONTAINS("has content", last_error(nullptr).c_str());
-  // The application's VFS can still read it as a plain file.
   sql.run("ATTACH 'file:" + directory.path() + "/old.db?vfs=unix' AS old; INSERT INTO t SELECT x FROM old.s");
   STRCMP_EQUAL("old", sql.value("SELECT x FROM t").c_str());
+  CHECK_FALSE(node->databases().knows("old.db"));
+  sql.run("DETACH old; ATTACH 'file:" + directory.path() + "/old.db?vfs=dqlite' AS old");
+  const TemporaryDirectory elsewhere;
+  TestNode other(elsewhere.path(), node->cluster().log());
+  STRCMP_EQUAL("old", Sql(other, "old.db").value("SELECT x FROM s").c_str());
 }
 
 TEST(Open, V_D10_stock_databases_with_a_super_journal_stay_atomic_beside_a_replicated_main) {

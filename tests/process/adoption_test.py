@@ -1,0 +1,220 @@
+"""An existing SQLite file becomes a replicated database when it is opened, and a file that loses is kept aside."""
+
+import json
+import os
+import shutil
+import sqlite3
+
+from processes import ScratchTest, free_port, wait_until
+
+# Runs each line as Python. `node` is a connection to app.db, and `db(name)` opens a database beside it.
+PROGRAM = """
+import json
+def db(name, more=""):
+    return connect(f"file:{sys.argv[1]}/{name}?vfs=dqlite{more}")
+def one(connection, sql):
+    return connection.execute(sql).fetchone()[0]
+for line in sys.stdin:
+    try:
+        answer = eval(line)
+    except sqlite3.Error as error:
+        answer = f"{error}: {one(sqlite3.connect(':memory:'), 'SELECT dqlite_last_error()')}"
+    print(json.dumps(answer, default=lambda _: "ok"), flush=True)
+"""
+LARGE_ROWS = 6000  # more than a transaction keeps in memory
+
+
+class Program:
+    def __init__(self, test, name):
+        self.directory = test.directory / name
+        self.directory.mkdir(exist_ok=True)
+        self.process = test.start(PROGRAM, self.directory)
+
+    def tell(self, expression):
+        self.process.stdin.write(expression + "\n")
+        self.process.stdin.flush()
+
+    def answer(self):
+        return json.loads(self.process.stdout.readline())
+
+    def ask(self, expression):
+        self.tell(expression)
+        return self.answer()
+
+    def value(self, name, sql="SELECT group_concat(DISTINCT x) FROM t", more="&read=linearizable"):
+        return self.ask(f"one(db({name!r}, {more!r}), {sql!r})")
+
+    def warning(self):
+        return self.value("app.db", "SELECT value FROM dqlite_status WHERE name = 'warning'", "") or ""
+
+    def files(self, name):
+        return sorted(path.name for path in self.directory.glob(name + "*") if path.name != name + "-journal")
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+
+def make(path, text, rows=1, before=""):
+    """Makes a plain database, and returns the connection to it."""
+    path.parent.mkdir(exist_ok=True)
+    plain = sqlite3.connect(path, isolation_level=None)
+    plain.executescript(f"""{before}; CREATE TABLE t(x, filler);
+        WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows})
+        INSERT INTO t SELECT '{text}', randomblob(3000) FROM n""")
+    return plain
+
+
+class AdoptionTest(ScratchTest):
+    def open_node(self, program):
+        address = self.addresses[int(program.directory.name[1]) - 1]
+        program.tell(f"(node := db('app.db', '&listen={address}&join={','.join(self.addresses)}&timeout=60s'))")
+
+    def cluster(self):
+        """Returns the programs of three nodes, the leader first."""
+        self.addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
+        programs = [Program(self, name) for name in ("n1", "n2", "n3")]
+        for program in programs:
+            self.open_node(program)
+        self.assertEqual(["ok"] * 3, [program.answer() for program in programs])
+        wait_until(lambda: programs[0].ask("node.execute('CREATE TABLE IF NOT EXISTS t(x)')") == "ok", "a write")
+        leader = self.addresses.index(programs[0].value("app.db", "SELECT dqlite_leader()"))
+        return programs[leader:] + programs[:leader]
+
+    def check_everywhere(self, programs, name, text):
+        self.assertEqual([text] * len(programs), [program.value(name) for program in programs])
+
+    def test_a_file_is_adopted_on_every_kind_of_node_and_keeps_its_mode(self):
+        programs = self.cluster()
+        guest = Program(self, programs[2].directory.name)
+        for number, program in enumerate([*programs[:2], guest]):
+            name = f"new{number}.db"
+            make(program.directory / name, name, 400, f"PRAGMA page_size = {1024 << number}; PRAGMA journal_mode = wal").close()
+            os.chmod(program.directory / name, 0o600)
+            self.assertEqual(400, program.value(name, "SELECT count(*) FROM t", "&mode=rw"))
+            self.check_everywhere(programs, name, name)
+            self.assertEqual("ok", programs[0].value(name, "PRAGMA integrity_check"))
+            for each in programs:
+                self.assertEqual([name], each.files(name))
+                self.assertEqual(0o600, (each.directory / name).stat().st_mode & 0o777)
+        path = programs[1].directory / "attached.db"
+        make(path, "attached").close()
+        self.assertEqual("ok", programs[1].ask(f"node.execute(\"ATTACH 'file:{path}?vfs=dqlite' AS other\")"))
+        self.check_everywhere(programs, "attached.db", "attached")
+
+    def test_a_template_is_adopted_over_an_empty_database_and_after_a_drop(self):
+        programs = self.cluster()
+        make(self.directory / "template.db", "template").close()
+        for name, program in (("host.db", programs[1]), ("guest.db", Program(self, programs[1].directory.name))):
+            self.assertEqual(0, program.value(name, "SELECT count(*) FROM sqlite_schema"))
+            for _ in range(2):
+                shutil.copyfile(self.directory / "template.db", program.directory / name)
+                self.check_everywhere([program, *programs], name, "template")
+                self.assertEqual("ok", program.ask(f"db('{name}').execute('UPDATE t SET x = 1')"))
+                self.assertIsInstance(programs[1].value("app.db", f"SELECT dqlite_drop('{name}')"), int)
+
+    def test_of_two_files_one_wins_and_an_identical_one_needs_no_warning(self):
+        programs = self.cluster()
+        make(self.directory / "template.db", "same").close()
+        for program in programs:
+            shutil.copyfile(self.directory / "template.db", program.directory / "same.db")
+            make(program.directory / "own.db", program.directory.name).close()
+        self.check_everywhere(programs, "same.db", "same")
+        for program in programs:
+            self.assertEqual(["same.db"], program.files("same.db"))
+            self.assertNotIn("same.db", program.warning())
+        for program in programs:
+            program.tell("one(db('own.db'), 'SELECT x FROM t')")
+        (winner,) = {program.answer() for program in programs}
+        for program in programs:
+            name = program.directory.name
+            self.assertEqual(["own.db"] if name == winner else ["own.db", "own.db.aside-1"], program.files("own.db"))
+            if name != winner:
+                self.assertEqual([name], self.stock(f"{name}/own.db.aside-1", "SELECT x FROM t"))
+                self.assertIn("own.db.aside-1", program.warning())
+
+    def test_a_new_cluster_begins_with_files_on_several_machines(self):
+        make(self.directory / "n1" / "app.db", "app").close()
+        make(self.directory / "n1" / "second.db", "second").close()
+        make(self.directory / "n2" / "third.db", "third").close()
+        self.addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
+        programs = [Program(self, name) for name in ("n1", "n2", "n3")]
+        for program in programs:
+            self.open_node(program)
+        self.assertEqual(["ok"] * 3, [program.answer() for program in programs])
+        self.check_everywhere(programs, "app.db", "app")
+        self.check_everywhere(programs, "second.db", "second")
+        self.check_everywhere([programs[1], programs[2]], "third.db", "third")
+
+    def test_a_file_that_cannot_be_adopted_is_left_as_it_is(self):
+        leader, follower, other = self.cluster()
+        make(self.directory / "sound.db", "sound", 50, "PRAGMA journal_mode = wal").close()
+        sound = (self.directory / "sound.db").read_bytes()
+
+        def check(name, content, more, reason):
+            (follower.directory / name).write_bytes(content)
+            self.assertIn(reason, follower.value(name, more=more))
+            self.assertEqual([name], follower.files(name))
+            self.assertEqual(content, (follower.directory / name).read_bytes())
+        check("text.db", b"x" * 5000, "", "not a database")
+        check("short.db", sound[:-4096], "", "it is truncated")
+        check("damaged.db", sound[:8192] + b"x" * 4096 + sound[12288:], "", "failed the integrity check")
+        check("read.db", sound, "&mode=ro", "this open is read-only")
+        leader.kill()
+        other.kill()
+        check("alone.db", sound, "&timeout=300", "cannot adopt")
+
+    def test_an_adoption_that_is_killed_is_completed_by_the_next_open(self):
+        leader, follower, other = self.cluster()
+        make(follower.directory / "large.db", "large", LARGE_ROWS).close()
+        follower.tell("db('large.db')")
+        wait_until(lambda: (other.directory / "large.db").exists(), "the CREATE")
+        follower.kill()
+        whole = "SELECT count(*) FROM t"
+        self.assertRegex(str(other.value("large.db", whole)), f"^{LARGE_ROWS}$|no such table")
+        follower = Program(self, follower.directory.name)
+        self.open_node(follower)
+        follower.answer()
+        for program in (follower, leader, other):
+            self.assertEqual(LARGE_ROWS, program.value("large.db", whole))
+        self.assertEqual(["large.db"], follower.files("large.db"))
+
+    def test_stray_files_are_moved_aside_and_stop_nothing(self):
+        programs = leader, writer, other = self.cluster()
+        held = []
+        for program in (leader, other):
+            directory = program.directory
+            (directory / "text.db").write_text("text")
+            (directory / "folder.db").mkdir()
+            (directory / "folder.db" / "inside").write_text("inside")
+            held.append(make(directory / "wal.db", "stray", before="PRAGMA journal_mode = wal"))
+            held.append(make(directory / "locked.db", "stray").execute("BEGIN IMMEDIATE").connection)
+            held.append(sqlite3.connect(directory / "empty.db", isolation_level=None).execute("BEGIN IMMEDIATE").connection)
+            self.assertEqual(0, program.value("late.db", "SELECT count(*) FROM sqlite_schema"))
+            (directory / "late.db").write_text("late")
+        names = ("text.db", "folder.db", "wal.db", "locked.db", "empty.db", "late.db")
+        for name in names:
+            self.assertEqual("ok", writer.ask(f"db('{name}').executescript('CREATE TABLE t(x); INSERT INTO t VALUES(1)')"))
+        for name in names:
+            self.check_everywhere(programs, name, "1")
+        for plain in held:
+            plain.close()
+        for program in (leader, other):
+            for name in names:
+                self.assertIn(f"{program.directory}/{name}.aside-1", program.warning())
+            self.assertEqual("late", (program.directory / "late.db.aside-1").read_text())
+            self.assertEqual("inside", (program.directory / "folder.db.aside-1" / "inside").read_text())
+            self.assertEqual(["stray"], self.stock(program.directory / "wal.db.aside-1", "SELECT x FROM t"))
+        (other.directory / "text.db.aside-1").unlink()
+        wait_until(lambda: "text.db" not in other.warning(), "the end of the warning")
+
+    def test_a_file_that_cannot_be_moved_affects_only_its_database(self):
+        leader, follower, _ = self.cluster()
+        name = "n" * 241 + ".db"  # no room for the longer name
+        (follower.directory / name).write_text("stray")
+        self.assertEqual("ok", leader.ask(f"db('{name}').execute('CREATE TABLE t(x)')"))
+        self.assertEqual("ok", follower.ask("node.execute('INSERT INTO t VALUES(1)')"))
+        self.check_everywhere([leader, follower], "app.db", "1")
+        wait_until(lambda: name in follower.warning(), "the warning")
+        kept = [path.read_bytes() for path in follower.directory.glob(name + "*")]
+        self.assertIn(b"stray", kept)

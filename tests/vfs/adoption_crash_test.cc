@@ -1,0 +1,139 @@
+// A member adopts a file, or moves a stray one aside, and its machine stops at any call to the disk. The file is never
+// lost, and the database is never a part of it.
+#include "tests/vfs/fault_files.h"
+#include "tests/vfs/fixture.h"
+#include "tests/vfs/locked_files.h"
+
+using namespace dqlite;
+using namespace dqlite::vfs;
+using namespace dqlite::vfs::test;
+
+namespace {
+
+// With these limits the file goes through a spill file, and is sent in fragments.
+constexpr TransactionLimits kAdoptionLimits{4 << 10, 4 << 10, 2};
+constexpr int kAdoptionTimeoutMs = 20000;
+
+struct AdoptingProcess {
+  AdoptingProcess(FaultDisk& disk, const std::string& directory, std::vector<LogEntry> log,
+                  uint64_t dropped = 0)
+      : files(disk), locked(files), node(directory, std::move(log), kAdoptionLimits, locked, dropped) {}
+
+  Status adopt() {
+    OpenRequest request;
+    request.path = {node.directory(), "new.db"};
+    request.may_call_sqlite = false;  // SQLite cannot read the simulated disk
+    return node.adopter().adopt(request, kAdoptionTimeoutMs);
+  }
+
+  FaultFiles files;
+  LockedFiles locked;
+  TestNode node;
+};
+
+}  // namespace
+
+TEST_GROUP(AdoptionCrash) {
+  TemporaryDirectory directory;
+  TemporaryDirectory elsewhere;
+  const std::string path = directory.path() + "/new.db";
+  Bytes content;
+  std::string rows;
+
+  void setup() override {
+    Sql plain(elsewhere.path() + "/plain.db");
+    plain.run("PRAGMA page_size = 1024; CREATE TABLE t(x)");
+    plain.run(
+        "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10) "
+        "INSERT INTO t SELECT hex(randomblob(450)) FROM n");
+    rows = dump(plain);
+    const std::string bytes = file_content(elsewhere.path() + "/plain.db");
+    content.assign(bytes.begin(), bytes.end());
+  }
+
+  // Returns the log of a cluster that has made these databases.
+  std::vector<LogEntry> log_with(std::initializer_list<const char*> names) {
+    const TemporaryDirectory own;
+    TestNode node(own.path());
+    for (const char* name : names) Sql(node, name).run(kSchema);
+    return node.cluster().log();
+  }
+
+  std::string files_beside(const FaultDisk& disk) const {
+    std::string suffixes;
+    for (const std::string& each : disk.paths()) {
+      if (each.starts_with(path + ".")) suffixes += each.substr(path.size()) + " ";
+    }
+    return suffixes;
+  }
+};
+
+TEST(AdoptionCrash, B8_an_adoption_stopped_at_any_call_is_completed_by_the_next_open) {
+  const std::vector<LogEntry> before = log_with({"app.db"});
+  bool in_time = true;
+  uint64_t call = 1;
+  for (; in_time; call++) {
+    for (const bool is_power : {true, false}) {
+      FaultDisk disk(call);
+      std::vector<LogEntry> log;
+      uint64_t dropped = 0;
+      {
+        AdoptingProcess process(disk, directory.path(), before);
+        {
+          const auto file = *process.locked.open(path, true);
+          CHECK_TRUE(file->write(0, content) && file->sync() &&
+                     process.locked.sync_directory(directory.path()));
+        }
+        disk.fail_call(call, Fault::kStop);
+        const Status adopted = process.adopt();
+        process.node.cluster().wait_idle();
+        in_time = disk.stopped();
+        if (!in_time && !adopted) FAIL(adopted.message().c_str());
+        log = process.node.cluster().log();
+        dropped = process.node.cluster().droppable();
+      }
+      is_power ? disk.lose_power() : disk.kill_processes();
+      {
+        AdoptingProcess process(disk, directory.path(), log, dropped);
+        if (const Status again = process.adopt(); !again) FAIL(again.message().c_str());
+        Sql sql(process.node, "new.db");
+        STRCMP_EQUAL(rows.c_str(), dump(sql).c_str());
+        STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
+      }
+      STRCMP_EQUAL("", files_beside(disk).c_str());
+    }
+  }
+  CHECK(call > 30);
+}
+
+TEST(AdoptionCrash, a_stray_file_and_its_wal_stay_together_after_a_stop_at_any_call) {
+  const std::vector<LogEntry> log = log_with({"new.db"});
+  const Bytes wal(2000, 'w');
+  bool in_time = true;
+  uint64_t call = 1;
+  for (; in_time; call++) {
+    FaultDisk disk(call);
+    disk.put(path, content);
+    disk.put(path + "-wal", wal);
+    disk.sync_all();
+    {
+      AdoptingProcess process(disk, directory.path(), {});
+      DatabaseSet& databases = process.node.databases();
+      disk.fail_call(call, Fault::kStop);
+      for (size_t i = 0; i < log.size(); i++) {
+        if (log[i].payload && !databases.apply(i + 1, log[i].term, *log[i].payload, std::nullopt)) break;
+        databases.applied(i + 1, log[i].term);
+      }
+      in_time = disk.stopped();
+    }
+    disk.lose_power();
+    {
+      AdoptingProcess process(disk, directory.path(), log);
+      STRCMP_EQUAL("0", Sql(process.node, "new.db").value("SELECT count(*) FROM t").c_str());
+    }
+    STRCMP_EQUAL(".aside-1 .aside-1-wal ", files_beside(disk).c_str());
+    CHECK_TRUE(disk.content(path + ".aside-1") == content);
+    CHECK_TRUE(disk.content(path + ".aside-1-wal") == wal);
+  }
+  CHECK(call > 20);
+}

@@ -1,0 +1,209 @@
+#include "vfs/replica/stray_files.h"
+
+#include <algorithm>
+#include <array>
+#include <mutex>
+#include <string_view>
+
+#include "codec/base/log_queue.h"
+#include "codec/checksum.h"
+#include "vfs/file/file_lock.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr std::string_view kCandidateSuffix = ".dqlite-adopting";
+constexpr std::array<const char*, 3> kSideFiles = {"-wal", "-shm", "-journal"};
+// `warning` names this many files of each kind at most. SQLite's error log names all that were moved aside.
+constexpr size_t kMostStrayWarnings = 8;
+// Most candidates wait only from a CREATE to the next entry, and need no warning.
+constexpr std::chrono::seconds kQuietCandidateTime{10};
+
+Status rename_if_there(Files& files, const std::string& from, const std::string& to) {
+  Status renamed = files.rename_new(from, to);
+  return renamed || files.path_info(from).status().code() == Code::kNotFound ? Status::ok() : renamed;
+}
+
+}  // namespace
+
+std::string candidate_path(const std::string& path) {
+  return path + std::string(kCandidateSuffix);
+}
+
+bool is_occupied(Files& files, const std::string& path) {
+  const Result<FileInfo> info = files.path_info(path);
+  return info && info->size_bytes != 0;
+}
+
+Status StrayFiles::load() {
+  const Result<std::vector<std::string>> entries = files_.list(directory_);
+  // In a directory that may not be listed, an open still finds the candidate of its database.
+  if (!entries) return entries.status().code() == Code::kRefused ? Status::ok() : entries.status();
+  for (const std::string& entry : *entries) {
+    if (!entry.ends_with(kCandidateSuffix)) continue;
+    const std::string name = entry.substr(0, entry.size() - kCandidateSuffix.size());
+    const std::string path = directory_ + "/" + name;
+    // The node's own file is created after the last side file has moved.
+    if (files_.path_info(path).status().code() == Code::kNotFound) {
+      if (Status moved = move_side_files(path, candidate_path(path)); !moved) return moved;
+    }
+    note_candidate(name);
+  }
+  return Status::ok();
+}
+
+// The file moves before its side files, because an open would adopt it without them after a crash in between.
+Status StrayFiles::move_away(const std::string& name) {
+  const std::string path = directory_ + "/" + name;
+  const std::string candidate = candidate_path(path);
+  const MutexLock moving(moving_);
+  if (auto file = files_.open_database(path, false); file && (*file)->is_open_elsewhere())
+    open_files_.push_back(std::move(*file));
+  guard_open_files();
+  if (!is_occupied(files_, path)) return move_aside(path, path);
+  if (files_.path_info(candidate)) {
+    if (Status moved = move_aside(candidate, path); !moved) return moved;
+  }
+  if (Status moved = files_.rename_new(path, candidate); !moved) return moved;
+  note_candidate(name);
+  if (Status synced = files_.sync_directory(directory_); !synced) return synced;
+  return move_side_files(path, candidate);
+}
+
+Status StrayFiles::move_side_files(const std::string& from, const std::string& to) {
+  for (const char* suffix : kSideFiles) {
+    if (Status moved = rename_if_there(files_, from + suffix, to + suffix); !moved) return moved;
+  }
+  return files_.sync_directory(directory_);
+}
+
+// The side files move first. After a crash in between, the next call chooses the same number for the rest.
+Status StrayFiles::move_aside(const std::string& from, const std::string& path) {
+  std::string aside;
+  const auto collides = [&](const char* suffix) {
+    return files_.path_info(from + suffix) && files_.path_info(aside + suffix);
+  };
+  for (int number = 1; number == 1 || files_.path_info(aside) || std::ranges::any_of(kSideFiles, collides);
+       number++)
+    aside = path + ".aside-" + std::to_string(number);
+  if (Status moved = move_side_files(from, aside); !moved) return moved;
+  if (Status moved = rename_if_there(files_, from, aside); !moved) return moved;
+  for (const char* suffix : {"", "-wal", "-journal"}) {
+    if (!files_.path_info(aside + suffix)) continue;
+    note({aside + suffix, path + suffix +
+                              " did not belong to the cluster's database of that name, and was moved to " +
+                              aside + suffix + "; delete that file when you no longer need it"});
+    break;
+  }
+  return files_.sync_directory(directory_);
+}
+
+void StrayFiles::settle() {
+  if (!has_candidates_) return;
+  const MutexLock moving(moving_);
+  MutexLock lock(mutex_);
+  for (const auto& [name, since] : std::map(candidates_)) {
+    {
+      const MutexUnlock unlock(mutex_);
+      const SharedDatabase database = catalog_.find_name(name);
+      const DatabaseView state = database != nullptr ? database->committed() : DatabaseView();
+      if (state.mark.page_count == 0) continue;
+      settle(name, state);
+    }
+    candidates_.erase(name);
+  }
+  has_candidates_ = !candidates_.empty();
+}
+
+void StrayFiles::settle(const std::string& name, const DatabaseView& state) {
+  const std::string path = directory_ + "/" + name;
+  const std::string candidate = candidate_path(path);
+  const Status settled = remove_if_same(name, state) ? Status::ok() : move_aside(candidate, path);
+  guard_open_files();  // the comparison has released its locks
+  if (settled) return;
+  note({candidate, "cannot move " + candidate + " aside: " + settled.message() +
+                       "; the node does not use that file, so move or delete it"});
+}
+
+// The removal is durable, because a candidate that came back after a drop would be adopted again.
+Status StrayFiles::remove_if_same(const std::string& name, const DatabaseView& state) {
+  const Result<std::unique_ptr<DatabaseFile>> opened =
+      DatabaseFile::open_unrecorded(files_, directory_, node_directory_, candidate_path(name), false);
+  if (!opened) return opened.status();
+  DatabaseFile& file = **opened;
+  if (Status locked = file.lock_found(); !locked) return locked;
+  if (file.found().page_count != state.mark.page_count) return {Code::kRefused, "it has another size"};
+  uint64_t checksum = 0;
+  Status read = file.read_found([&checksum](uint32_t number, const Bytes& page) {
+    checksum ^= codec::page_hash(number, page);
+    return Status::ok();
+  });
+  if (!read) return read;
+  if (checksum != state.mark.checksum) return {Code::kRefused, "it has other pages"};
+  // Best effort: the file may belong to another user.
+  (void)files_.copy_owner(file.path(), directory_ + "/" + name);
+  for (const char* suffix : kSideFiles) {
+    if (Status removed = files_.remove(file.path() + suffix); !removed) return removed;
+  }
+  if (Status removed = files_.remove(file.path()); !removed) return removed;
+  return files_.sync_directory(directory_);
+}
+
+// A connection to a moved file still looks for its journal under the old name. Unless it finds RESERVED on its file,
+// it takes the journal of a checkpoint for a hot one, writes those pages into its file, and deletes the journal.
+void StrayFiles::guard_open_files() {
+  std::erase_if(open_files_, [](const std::shared_ptr<DataFile>& file) {
+    const bool is_open = file->is_open_elsewhere();
+    // kBusy: the other program has that lock itself, and the next check tries again.
+    (void)file->lock(kReservedByte, 1, is_open ? LockKind::kWrite : LockKind::kNone);
+    return !is_open;
+  });
+}
+
+void StrayFiles::note_candidate(const std::string& name) {
+  const MutexLock lock(mutex_);
+  candidates_[name] = Clock::now();
+  has_candidates_ = true;
+}
+
+void StrayFiles::note(Notice notice) {
+  base::queue_log(notice.message);
+  const MutexLock lock(mutex_);
+  notices_.push_back(std::move(notice));
+  if (notices_.size() > kMostStrayWarnings) notices_.pop_front();
+}
+
+void StrayFiles::check() {
+  if (!moving_.try_lock()) return;
+  const MutexLock moving(moving_, std::adopt_lock);
+  guard_open_files();
+  MutexLock lock(mutex_);
+  std::deque<Notice> notices = notices_;
+  std::map<std::string, Deadline> candidates = candidates_;
+  {
+    const MutexUnlock unlock(mutex_);
+    const auto is_gone = [this](const std::string& path) {
+      return files_.path_info(path).status().code() == Code::kNotFound;
+    };
+    std::erase_if(notices, [&](const Notice& notice) { return is_gone(notice.path); });
+    std::erase_if(candidates,
+                  [&](const auto& each) { return is_gone(candidate_path(directory_ + "/" + each.first)); });
+  }
+  notices_ = std::move(notices);
+  candidates_ = std::move(candidates);
+}
+
+std::vector<std::string> StrayFiles::warnings() {
+  std::vector<std::string> messages;
+  const MutexLock lock(mutex_);
+  for (const auto& [name, since] : candidates_) {
+    if (messages.size() == kMostStrayWarnings || Clock::now() < since + kQuietCandidateTime) continue;
+    const std::string path = directory_ + "/" + name;
+    messages.push_back(path + " has not been adopted yet, and its content is in " + candidate_path(path) +
+                       "; open the database to adopt it");
+  }
+  for (const Notice& notice : notices_) messages.push_back(notice.message);
+  return messages;
+}
+
+}  // namespace dqlite::vfs

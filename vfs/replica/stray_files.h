@@ -1,0 +1,78 @@
+// Files that have the name of a database and are not the node's. The node moves them away when it needs the name.
+//
+//   app.db.dqlite-adopting    the *candidate*: it waits here as long as the database has no page, and an open adopts
+//                             it (vfs/sqlite/adopter.h)
+//   app.db.aside-<n>          a file that did not become the database; it is never deleted
+//
+// When the database gets its first pages, the candidate is compared with them. It is removed if the cluster has the
+// same pages, and moved aside otherwise. So an adoption needs no record of its own: whatever crashes, and whoever
+// wins, the Raft log decides. The -wal, -shm and -journal of a file move with it.
+//
+// Any thread; all but `warnings` may block on the disk.
+#pragma once
+
+#include <atomic>
+#include <deque>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "codec/base/mutex.h"
+#include "vfs/replica/catalog.h"
+
+namespace dqlite::vfs {
+
+// Returns the path of the candidate for the database at `path`.
+std::string candidate_path(const std::string& path);
+// True if something other than an empty file has this path.
+bool is_occupied(Files& files, const std::string& path);
+
+class StrayFiles {
+ public:
+  StrayFiles(Files& files, std::string directory, std::string node_directory, Catalog& catalog)
+      : files_(files),
+        directory_(std::move(directory)),
+        node_directory_(std::move(node_directory)),
+        catalog_(catalog) {}
+
+  // Finds the candidates, and completes moves that a crash interrupted. Called when the node starts.
+  Status load();
+  // Frees the name of a database that has no record and no open file. Durable on return.
+  Status move_away(const std::string& name);
+  // Removes or moves aside the candidates of databases that have pages. Called after each log entry and snapshot, so
+  // it finds the first state of a database. Cheap if there is no candidate.
+  void settle();
+  // Forgets the files that were deleted or closed. Called once a second.
+  void check();
+  [[nodiscard]] std::vector<std::string> warnings();
+
+ private:
+  struct Notice {
+    std::string path;  // the warning ends when this file is gone
+    std::string message;
+  };
+
+  void settle(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
+  Status remove_if_same(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
+  Status move_aside(const std::string& from, const std::string& path) DQLITE_REQUIRES(moving_);
+  Status move_side_files(const std::string& from, const std::string& to);
+  void note_candidate(const std::string& name);
+  void note(Notice notice);
+  void guard_open_files() DQLITE_REQUIRES(moving_);
+
+  Files& files_;
+  const std::string directory_;
+  const std::string node_directory_;
+  Catalog& catalog_;
+  std::atomic<bool> has_candidates_{false};
+  Mutex moving_;  // held over disk calls; taken after FileWatcher::file_mutex, and before Database::mutex
+  // Moved files that another program may have open.
+  std::vector<std::shared_ptr<DataFile>> open_files_ DQLITE_GUARDED_BY(moving_);
+  Mutex mutex_;
+  std::map<std::string, Deadline> candidates_ DQLITE_GUARDED_BY(mutex_);  // by name: since when it waits
+  std::deque<Notice> notices_ DQLITE_GUARDED_BY(mutex_);
+};
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,194 @@
+#include "vfs/sqlite/adopter.h"
+
+#include <memory>
+#include <thread>
+
+#include "vfs/sqlite/stock_settlement.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr std::chrono::milliseconds kAdoptionPause{50};  // between two attempts
+
+bool has_pages(Database& database) {
+  return database.committed().mark.page_count != 0;
+}
+
+// The write lock of an adoption.
+struct AdoptionLock : LockOwner {
+  explicit AdoptionLock(HostWriter& writer_in) : LockOwner{"an adoption", false}, writer(writer_in) {}
+  ~AdoptionLock() { writer.release(this); }
+  AdoptionLock(const AdoptionLock&) = delete;
+  AdoptionLock& operator=(const AdoptionLock&) = delete;
+
+  // Returns when the lock is held and the tip is committed.
+  Result<WriteGrant> acquire(Deadline deadline, int timeout_ms) {
+    BlockingWriteLock& lock = writer.write_lock();
+    Result<WriteGrant> grant = Status(Code::kTimeout, "");
+    if (lock.acquire(this) ||
+        (lock.wait(this, deadline, BlockingWriteLock::kUnlimited) && lock.acquire(this)))
+      grant = writer.request_grant(deadline, timeout_ms);
+    if (!grant && grant.status().message().empty())
+      return Status(Code::kTimeout, "timed out waiting for the write lock of " + writer.name());
+    if (!grant) return grant;
+    writer.claim(*grant);
+    return writer.database().wait_drained(deadline) ? std::move(grant) : awaits_majority();
+  }
+
+  HostWriter& writer;
+};
+
+// Completes or undoes a write that another program left unfinished.
+Status settle_for(const OpenRequest& request, const std::string& path) {
+  const Result<bool> is_needed = needs_settlement(path);
+  if (!is_needed || !*is_needed) return is_needed.status();
+  if (request.may_call_sqlite) return settle_with_sqlite(path);
+  return {Code::kRefused, "cannot recover " + path +
+                              " from an interrupted write: the SQLite library in the process that runs the "
+                              "node is single-threaded; read the file once with plain SQLite, then retry"};
+}
+
+// Returns the file, sound and locked against other programs.
+Result<std::unique_ptr<DatabaseFile>> open_sound_file(DatabaseSet& databases, const OpenRequest& request,
+                                                      const std::string& name) {
+  const NodePaths& paths = databases.paths();
+  const std::string path = paths.directory + "/" + name;
+  if (Status settled = settle_for(request, path); !settled) return settled;
+  Result<std::unique_ptr<DatabaseFile>> file =
+      DatabaseFile::open_unrecorded(databases.files(), paths.directory, paths.node_directory, name, false);
+  if (!file) return file;
+  if (Status locked = (*file)->lock_found(); !locked) return locked;
+  if (Status sound = request.may_call_sqlite ? check_locked_file(path) : Status::ok(); !sound) return sound;
+  return file;
+}
+
+}  // namespace
+
+// The file is looked for first, because it may be renamed to the candidate meanwhile.
+uint64_t bytes_to_adopt(Files& files, const std::string& path) {
+  for (const std::string& each : {path, candidate_path(path)}) {
+    if (const Result<FileInfo> info = files.path_info(each); info && info->size_bytes != 0)
+      return info->size_bytes;
+  }
+  return 0;
+}
+
+bool Adopter::is_needed(const std::string& name) {
+  DatabaseSet& databases = node_.databases();
+  const SharedDatabase database = databases.find_name(name);
+  if (database == nullptr || database->id() == 0)
+    return bytes_to_adopt(databases.files(), path_of(name)) != 0;
+  return !has_pages(*database) && is_occupied(databases.files(), candidate_path(path_of(name)));
+}
+
+Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
+  const std::string& name = request.path.name;
+  {
+    const MutexLock lock(mutex_);
+    while (running_.contains(name)) ended_.wait(mutex_);
+    running_.insert(name);
+  }
+  struct Running {
+    ~Running() {
+      const MutexLock lock(adopter.mutex_);
+      adopter.running_.erase(name);
+      adopter.ended_.notify_all();
+    }
+    Adopter& adopter;
+    const std::string& name;
+  } running{*this, name};
+
+  if (!is_needed(name)) return Status::ok();
+  if (const Result<bool> founded = adopt_in_place(request); !founded || *founded) return founded.status();
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
+  for (;; std::this_thread::sleep_for(kAdoptionPause)) {
+    const Status status = attempt(request, timeout_ms, deadline);
+    node_.databases().strays().settle();
+    node_.databases().strays().check();
+    if (status || !is_needed(name)) return Status::ok();
+    const bool may_pass = failure_class(status.code()) == FailureClass::kTemporary;
+    if (may_pass && Clock::now() + kAdoptionPause < deadline) continue;
+    const std::string path = path_of(name);
+    const bool has_moved = is_occupied(node_.databases().files(), candidate_path(path));
+    // A guest would take kUnknown for the end of its host.
+    return {status.code() == Code::kUnknown ? Code::kTimeout : status.code(),
+            "cannot adopt " + path + ": " + status.message() +
+                (has_moved ? "; the file is kept as " + candidate_path(path) + " for the next open" : "")};
+  }
+}
+
+Result<bool> Adopter::adopt_in_place(const OpenRequest& request) {
+  DatabaseSet& databases = node_.databases();
+  const std::string& name = request.path.name;
+  if (databases.replicator().node_state() != NodeState::kNew) return false;
+  if (request.parameters.join)
+    return Status(Code::kNoQuorum, "cannot adopt " + path_of(name) + ": the join has not begun; try again");
+  if (!is_occupied(databases.files(), path_of(name))) return false;
+  if (const SharedDatabase known = databases.find_name(name)) known->close_unrecorded();
+  if (Status settled = settle_for(request, path_of(name)); !settled) return settled;
+  const Result<SharedDatabase> database = databases.open_database(name, false);
+  if (!database) return database.status();
+  Result<bool> founded = found_(**database);
+  (*database)->close_unrecorded();
+  return founded;
+}
+
+Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline deadline) {
+  DatabaseSet& databases = node_.databases();
+  const std::string& name = request.path.name;
+  if (!request.is_read_only) {
+    if (Status writable = node_.become_writable(true, timeout_ms, {}); !writable) return writable;
+  }
+  if (Status current = node_.read_barrier(deadline); !current || !is_needed(name)) return current;
+  if (request.is_read_only) {
+    return {Code::kRefused,
+            "the cluster has no database of that name, and this open is read-only; open the file once for "
+            "writing"};
+  }
+  const SharedDatabase database = databases.without_foreign_file(name);
+  const std::shared_ptr<HostWriter> writer = node_.writer(*database);
+  AdoptionLock lock(*writer);
+  // The holder of the lock may be adopting the same file on another machine.
+  const auto bytes = static_cast<int64_t>(bytes_to_adopt(databases.files(), path_of(name)));
+  Result<WriteGrant> grant = lock.acquire(deadline + bytes * node_.timings().reply_per_byte, timeout_ms);
+  if (!grant) return grant.status();
+  CommitPart part{writer.get(), std::move(*grant), {database, &lock, database->committed(), {}}};
+  if (part.change.base.mark.page_count != 0) return Status::ok();
+  if (Status committed = commit_file(request, part, timeout_ms); !committed) return committed;
+  if (has_pages(*database)) return Status::ok();
+  return {Code::kTimeout,
+          "the cluster has committed the file, but this node has not applied it yet; try again"};
+}
+
+Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int timeout_ms) {
+  DatabaseSet& databases = node_.databases();
+  Files& files = databases.files();
+  const std::string& name = request.path.name;
+  const std::string path = path_of(name);
+  DatabaseCommit& change = part.change;
+  const bool has_name = change.base.database == 0 && is_occupied(files, path);
+  Result<std::unique_ptr<DatabaseFile>> file =
+      open_sound_file(databases, request, has_name ? name : candidate_path(name));
+  if (!file) return file.status();
+  const FoundFile found = (*file)->found();
+  if (found.empty) return {Code::kBusy, "another program is changing the file"};
+  if (change.base.page_size != 0 && change.base.page_size != found.page_size) {
+    return {Code::kRefused, "the cluster has an empty database of that name with a page size of " +
+                                std::to_string(change.base.page_size) +
+                                " bytes; remove it with dqlite_drop() and try again"};
+  }
+  FrameList frames = node_.frame_list();
+  Status read = (*file)->read_found([&](uint32_t number, Bytes page) {
+    if (part.grant.lease != nullptr) part.grant.lease->touch();
+    return frames.append(number, std::move(page));
+  });
+  if (!read) return read;
+  if (const Result<SharedDatabase> claimed = databases.claim_name(name); !claimed) return claimed.status();
+  if (Status owned = files.copy_owner(candidate_path(path), path); !owned) return owned;
+  change.frames = frames.take();
+  change.page_count = found.page_count;
+  // Another program must not write to the candidate until the outcome is known, so `file` stays open.
+  return node_.commit({&part, 1}, {.timeout_ms = timeout_ms});
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,56 @@
+// Makes an existing SQLite file a replicated database when it is opened, if the cluster has no page under its name.
+//
+// An adoption is the first transaction of the database, and has all pages of the file. So it is atomic, needs bounded
+// memory, and works on a follower and with members of older versions:
+//
+//   1. a read barrier and the write lock show that the database has no page
+//   2. SQLite completes an interrupted write; the file is locked, checked and read
+//   3. the file is renamed to the candidate (vfs/replica/stray_files.h), and an empty file gets its name and mode
+//   4. the pages are committed, and applying them removes the candidate
+//
+// A failure before step 3 leaves the file under its name. After step 3, the next open starts again with the candidate.
+// The first file of a new node is not copied: it becomes the initial state of the cluster [B8].
+//
+// Runs in the host, on the thread of the open. Other opens of the same name wait.
+#pragma once
+
+#include <functional>
+#include <set>
+#include <string>
+
+#include "codec/base/mutex.h"
+#include "vfs/access/host_access.h"
+#include "vfs/options/open_request.h"
+
+namespace dqlite::vfs {
+
+// Returns the size of the file or the candidate that an open of `path` would adopt if the database has no page; 0 if
+// there is none.
+uint64_t bytes_to_adopt(Files& files, const std::string& path);
+
+class Adopter {
+ public:
+  // Founds a cluster whose initial state is the file of the database. False: the node is not new any more.
+  using Found = std::function<Result<bool>(Database&)>;
+
+  Adopter(HostAccess& node, Found found) : node_(node), found_(std::move(found)) {}
+
+  // True if an open must call `adopt` first, because it would show an empty database in place of a file.
+  [[nodiscard]] bool is_needed(const std::string& name);
+  // Ok also if the cluster has the database already; a different file has then been moved aside.
+  Status adopt(const OpenRequest& request, int timeout_ms);
+
+ private:
+  Result<bool> adopt_in_place(const OpenRequest& request);
+  Status attempt(const OpenRequest& request, int timeout_ms, Deadline deadline);
+  Status commit_file(const OpenRequest& request, CommitPart& part, int timeout_ms);
+  [[nodiscard]] std::string path_of(const std::string& name) const { return node_.directory() + "/" + name; }
+
+  HostAccess& node_;
+  const Found found_;
+  Mutex mutex_;
+  Condition ended_;
+  std::set<std::string> running_ DQLITE_GUARDED_BY(mutex_);  // names
+};
+
+}  // namespace dqlite::vfs
