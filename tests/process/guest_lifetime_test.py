@@ -144,6 +144,7 @@ class GuestLifetime(SharingTest):
             writer = choices.choice(programs)
             commits = writer.do("commits")
             wait_until(lambda: writer.do(f"faults or commits > {commits} + 1"), "commits to the new database")
+            self.assertEqual([], writer.do("faults"))
             choices.choice(programs).sql("SELECT dqlite_drop('x.db')")
         self.assertEqual([[]] * 4, [program.do("end_work()") for program in programs])
         for program in programs:  # also removes a database that was opened there and never written

@@ -259,7 +259,7 @@ bool is_passed_on(const char* name) {
 
 // Opens a main database: starts its node if necessary, opens the database there, and joins or adopts as the
 // URI says.
-Status open_main(const char* name, sqlite3_file* file, int flags) {
+Status open_main(const char* name, sqlite3_file* file, int flags, int attempts = 3) {
   note_replicated_open(name);
   const bool node_runs = node_provider->find(split_path(name).directory) != nullptr;
   Result<OpenRequest> request = read_open_request(name, node_runs);
@@ -269,6 +269,9 @@ Status open_main(const char* name, sqlite3_file* file, int flags) {
   Result<OpenedNode> node = node_provider->open(*request, create);
   if (!node) return naming_variable(node.status(), *request);
   Result<DatabaseAccess> access = node->node->access(request->path.name, node->timeout_ms);
+  // The database may have been dropped between the two steps. An open that may create it then does so.
+  if (create && attempts > 1 && access.status().code() == Code::kNotFound)
+    return open_main(name, file, flags, attempts - 1);
   if (!access) return access.status();
   uint32_t page_size = access->state->committed().page_size;
   if (request->page_size != 0 && page_size != 0 && page_size != request->page_size) {
