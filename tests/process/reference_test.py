@@ -11,7 +11,7 @@ from interface import parameters  # noqa: E402
 
 # The page without its examples, which sql-tests/run.py tests.
 REFERENCE = re.sub(r"^```.*?^```\n", "", (REPOSITORY / "docs" / "reference.md").read_text(), flags=re.M | re.S)
-PRIMARY = {"SQLITE_READONLY": 8, "SQLITE_BUSY": 5, "SQLITE_IOERR": 10}
+PRIMARY = {"SQLITE_READONLY": 8, "SQLITE_BUSY": 5, "SQLITE_IOERR": 10, "SQLITE_CANTOPEN": 14}
 
 
 def rows(heading: str, title: str) -> list[list[str]]:
@@ -68,7 +68,8 @@ for row in node.execute({sql!r}): print(*row)
 
     def test_the_uri_parameters_are_those_the_extension_asks_for(self):
         asked = (REPOSITORY / "vfs/options/open_request.cc").read_text()
-        self.assertEqual(parameters(), set(re.findall(r'"([a-z_]+)"', asked)) - {"local", "linearizable", "immutable", "nolock", "on", "off"})
+        self.assertEqual(parameters(), set(re.findall(r'"([a-z_]+)"', asked))
+                         - {"local", "linearizable", "immutable", "nolock", "on", "off", "drop", "restore"})
         self.assertEqual(set(names("URI parameters", "parameter")), parameters())
 
     def test_the_error_codes_are_those_of_the_code(self):

@@ -88,7 +88,8 @@ Status FileWatcher::check_now() {
 bool FileWatcher::is_undecided() {
   const bool is_deferred =
       defers_restore_ != nullptr && *defers_restore_ && why_kept_.empty() && !is_stopped_;
-  return is_deferred && !versions_.file().check_path();
+  // A file that never had its name was not deleted.
+  return is_deferred && !versions_.file().is_nameless() && !versions_.file().check_path();
 }
 
 // The second check excludes a file that this node is exchanging itself.

@@ -119,6 +119,8 @@ class DatabaseFile {
   // Lets `establish` succeed although another file has the name and cannot be moved. The database then counts as one
   // whose file was replaced: see `ensure_path`.
   Status open_nameless();
+  // True until such a file has got its name. Any thread.
+  [[nodiscard]] bool is_nameless() const;
 
   // Keeps other programs from using a file without a record, until this object is destroyed. kBusy: one still does.
   Status lock_found();

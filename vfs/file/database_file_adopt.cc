@@ -20,6 +20,10 @@ void DatabaseFile::close_unrecorded() {
   state.page_size = state.page_count = 0;
 }
 
+bool DatabaseFile::is_nameless() const {
+  return state_->is_nameless;
+}
+
 Status DatabaseFile::open_nameless() {
   State& state = *state_;
   const std::string path = state.node_directory + "/nameless";

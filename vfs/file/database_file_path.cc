@@ -144,6 +144,7 @@ Status DatabaseFile::State::restore_copy() {
   if (Status status = files.rename_new(records->copy_path(), path); !status) {
     return files.path_info(path) ? taken_by_another() : status;
   }
+  is_nameless = false;
   has_copy = false;
   former_files.push_back(file);
   {

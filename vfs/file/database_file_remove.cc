@@ -42,6 +42,7 @@ Status DatabaseFile::State::mark_dropped(bool has_name) {
   // The rename fails if the node's directory is a file system of its own.
   if (!has_name || !files.rename(path, marker)) {
     if (Status status = has_name ? files.remove(path) : Status::ok(); !status) return status;
+    if (Status status = files.sync_directory(directory); !status) return status;
     const Status created = files.create_new(marker).status();
     if (!created && created.code() != Code::kRefused) return created;  // kRefused: an earlier attempt made it
   }

@@ -143,11 +143,11 @@ struct DatabaseFile::State {
   CheckpointRecord record;
   RecordSlot slot = RecordSlot::kA;
   FoundFile found;
-  std::optional<FileInfo> summed_at;  // of the file when compute_checksum read it
-  Status failure;                     // of a checkpoint that was neither finished nor undone
-  bool is_nameless = false;           // `file` has never had the database's name
-  bool has_copy = false;              // a copy as of `record` waits for the database's name
-  bool is_replacing = false;          // the file is known to be overwritten, and gets new content
+  std::optional<FileInfo> summed_at;     // of the file when compute_checksum read it
+  Status failure;                        // of a checkpoint that was neither finished nor undone
+  std::atomic<bool> is_nameless{false};  // `file` has never had the database's name
+  bool has_copy = false;                 // a copy as of `record` waits for the database's name
+  bool is_replacing = false;             // the file is known to be overwritten, and gets new content
   // Files that lost their name. Threads may still be reading from them, and find the same pages there.
   std::vector<std::shared_ptr<DataFile>> former_files;
 

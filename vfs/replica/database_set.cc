@@ -61,6 +61,9 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
   for (uint64_t id : *ids) {
     Result<std::unique_ptr<DatabaseFile>> file =
         open_file(files, set->paths_.directory, set->paths_.node_directory, id);
+    // A file that cannot be moved aside makes only its own database unavailable.
+    if (if_changed == IfChanged::kMoveAside && file.status().code() == Code::kRefused)
+      file = DatabaseFile::open_or_leave(files, set->paths_.directory, set->paths_.node_directory, id);
     if (!file) return file.status();
     std::string name = (*file)->record().name;
     if (set->knows(name)) {
@@ -157,9 +160,15 @@ void DatabaseSet::watch(Database& database) {
   database.report_to(pending_);
   database.watch_waits([this] { committer_->hurry(); });
   database.file_watcher().defer_restore_while(defers_restores_);
-  database.file_watcher().restore_only_if(
-      [this] { return base::inode_at(paths_.node_directory) == directory_inode_; });
+  database.file_watcher().restore_only_if([this] { return check_directory().is_ok(); });
   database.file_watcher().on_missing([this] { checkpointer_->file_lost(); });
+}
+
+Status DatabaseSet::check_directory() const {
+  if (base::inode_at(paths_.node_directory) == directory_inode_) return Status::ok();
+  return {Code::kRefused,
+          paths_.node_directory +
+              " was deleted or moved while the node was running; move it back, and restart the process"};
 }
 
 Result<SharedDatabase> DatabaseSet::open_database(const std::string& name, bool create) {
@@ -259,7 +268,9 @@ Status DatabaseSet::drop_unwritten(Database& database) {
 }
 
 Status DatabaseSet::remove(Database& database) {
+  if (Status status = check_directory(); !status) return status;
   MutexLock opening(opening_);
+  if (Status status = strays_.give_up(database.name()); !status) return status;
   if (Status status = database.drop(); !status)
     return status.in("cannot remove the files of " + database.name());
   catalog_.remove(database);
@@ -345,6 +356,7 @@ Status DatabaseSet::apply_create(uint64_t index, uint64_t term, const codec::Cre
 }
 
 Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Point content) {
+  if (Status status = check_directory(); !status) return status;
   Result<SharedDatabase> database = claim_name(command.name);
   // A file that cannot be moved keeps only this database from being written here.
   const bool is_blocked = !database && database.status().code() != Code::kFull &&
@@ -375,6 +387,7 @@ Status DatabaseSet::apply_drop(Point entry, const codec::DropDatabase& command) 
   stage_.end_sets_of(command.database);
   const SharedDatabase database = find_id(command.database);
   if (database == nullptr) return Status::ok();
+  if (Status status = check_directory(); !status) return status;
   return stage_.wait_for_space([&] {
     const Status stored = catalog_.store_last_drop(entry);
     return stored ? remove(*database) : stored;
@@ -559,6 +572,7 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, const Database
   // Compares with the file, and not with what is published: the log that could rebuild the rest goes with the
   // old state.
   if (record.index <= (*database)->committed().file->record().index) return false;
+  (*database)->file_watcher().keep("a snapshot arrived for it");
   const uint64_t corrupt_pages = repairer_.pages_found();
   Status replaced = (*database)->replace(record, source, Clock::now() + kInstallTimeout);
   repairer_.maybe_read_again(corrupt_pages);

@@ -229,6 +229,8 @@ class DatabaseSet {
   Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
   // True if nobody leads, or if this node does and may not write yet.
   [[nodiscard]] bool may_lead_soon();
+  // Fails if the paths do not lead to this node any more. They may lead to the files of another one.
+  [[nodiscard]] Status check_directory() const;
   void watch(Database& database);
   SharedDatabase add(const std::string& name, std::unique_ptr<DatabaseFile> file);
 

@@ -42,6 +42,8 @@ Status remove_dropped(DatabaseSet& databases, const SnapshotHeader& header, size
     const uint64_t id = database->id();
     if (id == 0 || id >= header.last_drop.index || listed.contains(id)) continue;
     moved++;
+    // A COMMIT that waits for this drop must not conclude that it is missing from the log.
+    databases.outcomes().skipped_to(std::max(header.last.index, header.last_drop.index));
     if (Status status = databases.remove(*database); !status) return status;
   }
   return Status::ok();
@@ -82,7 +84,10 @@ Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> 
     }
     if (!taken) return taken;
   }
-  if (Status status = databases.catalog().store_last_drop(header->last_drop); !status) return status;
+  if (header->last_drop.index > databases.catalog().last_drop().index) {
+    if (Status status = databases.strays().give_up_all(); !status) return status;
+    if (Status status = databases.catalog().store_last_drop(header->last_drop); !status) return status;
+  }
   databases.installed(header->last);
   return IncomingStream::remove_complete(databases.files(), directory_of(databases));
 }

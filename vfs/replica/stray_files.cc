@@ -4,6 +4,7 @@
 #include <array>
 #include <mutex>
 #include <string_view>
+#include <utility>
 
 #include "codec/base/log_queue.h"
 #include "codec/checksum.h"
@@ -123,6 +124,23 @@ void StrayFiles::settle(const std::string& name, const DatabaseView& state) {
   if (settled) return;
   note({candidate, "cannot move " + candidate + " aside: " + settled.message() +
                        "; the node does not use that file, so move or delete it"});
+}
+
+Status StrayFiles::give_up(const std::string& name) {
+  const std::string path = directory_ + "/" + name;
+  const MutexLock moving(moving_);
+  return files_.path_info(candidate_path(path)) ? move_aside(candidate_path(path), path) : Status::ok();
+}
+
+Status StrayFiles::give_up_all() {
+  settle();
+  mutex_.lock();
+  const std::map<std::string, Deadline> candidates = std::exchange(candidates_, {});
+  mutex_.unlock();
+  for (const auto& [name, since] : candidates) {
+    if (Status moved = give_up(name); !moved) return moved;
+  }
+  return Status::ok();
 }
 
 // The removal is durable, because a candidate that came back after a drop would be adopted again.

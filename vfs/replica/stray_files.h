@@ -44,6 +44,10 @@ class StrayFiles {
   // Removes or moves aside the candidates of databases that have pages. Called after each log entry and snapshot, so
   // it finds the first state of a database. Cheap if there is no candidate.
   void settle();
+  // Moves the candidate of a database aside, so that no open adopts it after a drop. Durable on return.
+  Status give_up(const std::string& name);
+  // Does so for all candidates, because a snapshot does not tell which names were dropped.
+  Status give_up_all();
   // Forgets the files that were deleted or closed. Called once a second.
   void check();
   [[nodiscard]] std::vector<std::string> warnings();

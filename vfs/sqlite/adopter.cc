@@ -173,9 +173,10 @@ Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int ti
   const FoundFile found = (*file)->found();
   if (found.empty) return {Code::kBusy, "another program is changing the file"};
   if (change.base.page_size != 0 && change.base.page_size != found.page_size) {
-    return {Code::kRefused, "the cluster has an empty database of that name with a page size of " +
-                                std::to_string(change.base.page_size) +
-                                " bytes; remove it with dqlite_drop() and try again"};
+    return {Code::kRefused,
+            "the cluster has an empty database of that name with a page size of " +
+                std::to_string(change.base.page_size) +
+                " bytes; call dqlite_drop(), which moves the file aside, then rename the file back"};
   }
   FrameList frames = node_.frame_list();
   Status read = (*file)->read_found([&](uint32_t number, Bytes page) {

@@ -170,6 +170,29 @@ TEST(Drop, another_file_that_has_the_name_is_left_alone) {
   CHECK_TRUE(other == file_content(path));
 }
 
+TEST(Drop, a_file_that_waits_for_adoption_is_moved_aside) {
+  TestNode node(directory.path());
+  create_with(node, "tenant.db", "old");
+  const std::string path = directory.path() + "/tenant.db";
+  Sql(other_directory.path() + "/other.db").run("CREATE TABLE other(x)");
+  std::filesystem::rename(other_directory.path() + "/other.db", candidate_path(path));
+  drop_and_wait(node, "tenant.db");
+  CHECK_FALSE(std::filesystem::exists(candidate_path(path)));
+  CHECK_TRUE(std::filesystem::exists(path + ".aside-1"));
+}
+
+TEST(Drop, a_node_whose_directory_was_moved_leaves_the_next_one_at_its_path_alone) {
+  const std::string path = directory.path() + "/node";
+  TestNode node(path);
+  create_with(node, "tenant.db", "old");
+  const uint64_t id = node.database("tenant.db").id();
+  std::filesystem::rename(path, path + ".moved");
+  std::filesystem::create_directories(path + "/dqlite-node");
+  node.cluster().drop(id);
+  node.cluster().wait_idle();
+  CHECK_TRUE(std::filesystem::is_empty(path + "/dqlite-node"));
+}
+
 TEST(Drop, a_node_that_is_stopped_at_any_call_ends_with_the_same_databases) {
   TestNode leader(other_directory.path(), {}, kFragmentLimits);
   const std::vector<LogEntry> log = history_with_drops(leader);
