@@ -181,9 +181,10 @@ void Publisher::remove_guest(const void* key) {
 
 void Publisher::retire_if_unused() {
   if (MutexLock lock(mutex_); !guests_.empty()) return;
+  WritePredictor& predictor = database_.write_predictor();  // acquires the mutex itself
   MutexLock lock(database_.mutex());
   if (database_.readers().observer().get() != this) return;
-  database_.write_predictor().learn_from(published_.writable.write_predictor);
+  predictor.learn_from(published_.writable.write_predictor);
   database_.readers().retire_observer();
 }
 
