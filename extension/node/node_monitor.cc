@@ -30,6 +30,15 @@ std::string without_amounts(const std::string& message) {
   return kept;
 }
 
+// Returns the databases that may have something to report, in the order of their names.
+std::vector<vfs::SharedDatabase> non_idle(vfs::DatabaseSet& databases) {
+  std::vector<vfs::SharedDatabase> found = databases.catalog().recent();
+  for (vfs::SharedDatabase& database : databases.active_databases()) found.push_back(std::move(database));
+  std::ranges::sort(found, {}, &vfs::Database::name);
+  found.erase(std::unique(found.begin(), found.end()), found.end());
+  return found;
+}
+
 }  // namespace
 
 std::vector<NodeMonitor::Sample> NodeMonitor::history() {
@@ -46,7 +55,8 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
   std::vector<std::string> faults;
   std::vector<std::string> warnings;
   const Deadline now = Clock::now();
-  for (const vfs::SharedDatabase& database : databases.databases()) {
+  const std::vector<vfs::SharedDatabase> examined = non_idle(databases);
+  for (const vfs::SharedDatabase& database : examined) {
     vfs::FileWatcher& watcher = database->file_watcher();
     const Status fault = database->is_quarantined() ? database->availability() : watcher.lasting_error();
     if (!fault) faults.push_back(fault.message());
@@ -54,6 +64,7 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
     if (std::string wait = database->long_wait(now); !wait.empty()) warnings.push_back(std::move(wait));
     if (std::string notice = watcher.notice(); !notice.empty()) warnings.push_back(std::move(notice));
   }
+  if (examined.size() < databases.catalog().size()) facts.has_sound_database = true;
   facts.database_faults = abridged(std::move(faults));
   for (std::string& warning : abridged(std::move(warnings))) facts.warnings.push_back(std::move(warning));
 }
@@ -61,18 +72,25 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
 void NodeMonitor::check_files(vfs::DatabaseSet& databases) {
   const Deadline deadline = Clock::now() + kRewriteTime;
   const bool has_changed = directory_watch_.has_changed(databases.paths().directory);
-  const std::vector<vfs::SharedDatabase> all = databases.databases();
-  if (next_file_ >= all.size()) next_file_ = 0;
-  for (size_t i = 0; i < all.size(); i++) {
-    vfs::FileWatcher& watcher = all[i]->file_watcher();
-    // The watcher keeps the result.
-    if (watcher.has_error() || (i >= next_file_ && i < next_file_ + kFilesPerCheck)) {
-      (void)watcher.check(deadline);
-    } else if (has_changed && watcher.has_lost_name()) {
-      (void)watcher.check_name(deadline);
-    }
+  vfs::Catalog& catalog = databases.catalog();
+  // The watchers keep the results.
+  for (const vfs::SharedDatabase& database : catalog.list_after(last_checked_, kFilesPerCheck)) {
+    (void)database->file_watcher().check(deadline);
+    last_checked_ = database->name();
   }
-  next_file_ += kFilesPerCheck;
+  for (const vfs::SharedDatabase& database :
+       has_changed ? databases.databases() : std::vector<vfs::SharedDatabase>()) {
+    if (database->file_watcher().has_error() || !database->file_watcher().has_lost_name()) continue;
+    (void)catalog.find_name(database->name());  // makes it recent
+    (void)database->file_watcher().check_name(deadline);
+  }
+  troubled_.clear();
+  for (const vfs::SharedDatabase& database : catalog.recent()) {
+    vfs::FileWatcher& watcher = database->file_watcher();
+    if (watcher.has_error()) (void)watcher.check(deadline);
+    if (watcher.has_error() || !watcher.notice().empty()) troubled_.push_back(database);
+  }
+  catalog.forget_unused();
   // Otherwise only the next write to the log would find that out.
   has_directory_ = base::inode_at(databases.paths().node_directory + "/identity") != 0;
 }
@@ -114,7 +132,7 @@ void NodeMonitor::log_warnings(vfs::DatabaseSet& databases, const Health& health
 
 std::string long_writers(vfs::DatabaseSet& databases) {
   std::vector<std::string> writers;
-  for (const vfs::SharedDatabase& database : databases.databases()) {
+  for (const vfs::SharedDatabase& database : non_idle(databases)) {
     const std::string holder = database->write_lock().long_holder();
     if (!holder.empty()) writers.push_back(database->name() + ": " + holder);
   }

@@ -54,7 +54,8 @@ class NodeMonitor {
   std::optional<Counters> counters_;  // at the last sample
   std::set<std::string> troubles_;    // those of the last check, without their amounts
   DirectoryWatch directory_watch_;
-  size_t next_file_ = 0;
+  std::string last_checked_;
+  std::vector<vfs::SharedDatabase> troubled_;  // owned here, so that they stay among the recent databases
   std::atomic<bool> has_directory_{true};
   Mutex mutex_;
   std::deque<Sample> history_ DQLITE_GUARDED_BY(mutex_);

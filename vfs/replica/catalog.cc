@@ -1,5 +1,7 @@
 #include "vfs/replica/catalog.h"
 
+#include <algorithm>
+#include <new>
 #include <string_view>
 
 #include "codec/checksum.h"
@@ -42,13 +44,13 @@ Status Catalog::load() {
 SharedDatabase Catalog::find_name(const std::string& name) {
   MutexLock lock(mutex_);
   const auto found = by_name_.find(name);
-  return found == by_name_.end() ? nullptr : found->second;
+  return found == by_name_.end() ? nullptr : note_recent(found->second);
 }
 
 SharedDatabase Catalog::find_id(uint64_t id) {
   MutexLock lock(mutex_);
   const auto found = by_id_.find(id);
-  return found == by_id_.end() ? nullptr : found->second;
+  return found == by_id_.end() ? nullptr : note_recent(found->second);
 }
 
 Catalog::Listing Catalog::list() {
@@ -59,16 +61,60 @@ Catalog::Listing Catalog::list() {
   return listing;
 }
 
+size_t Catalog::size() {
+  MutexLock lock(mutex_);
+  return by_name_.size();
+}
+
+std::vector<SharedDatabase> Catalog::list_after(const std::string& name, size_t count) {
+  std::vector<SharedDatabase> databases;
+  MutexLock lock(mutex_);
+  for (auto next = by_name_.upper_bound(name); databases.size() < std::min(count, by_name_.size()); ++next) {
+    if (next == by_name_.end()) next = by_name_.begin();
+    databases.push_back(note_recent(next->second));
+  }
+  return databases;
+}
+
+const SharedDatabase& Catalog::note_recent(const SharedDatabase& database) {
+  try {
+    recent_.insert(database.get());
+  } catch (const std::bad_alloc&) {
+    // A lookup must not fail. The periodic checks reach the database later, through `list_after`.
+  }
+  return database;
+}
+
+std::vector<SharedDatabase> Catalog::recent() {
+  std::vector<SharedDatabase> databases;
+  MutexLock lock(mutex_);
+  databases.reserve(recent_.size());
+  for (Database* database : recent_) databases.push_back(database->shared_from_this());
+  return databases;
+}
+
+void Catalog::forget_unused() {
+  constexpr long kOwnReferences = 2;  // by name and by ID
+  MutexLock lock(mutex_);
+  std::erase_if(recent_,
+                [](Database* database) { return database->weak_from_this().use_count() <= kOwnReferences; });
+}
+
 void Catalog::add(const SharedDatabase& database) {
   const uint64_t id = database->id();
   MutexLock lock(mutex_);
-  by_name_[database->name()] = database;
+  SharedDatabase& named = by_name_[database->name()];
+  recent_.erase(named.get());
+  named = database;
+  note_recent(database);
   if (id != 0) by_id_[id] = database;
 }
 
 void Catalog::remove(Database& database) {
   const uint64_t id = database.id();
   MutexLock lock(mutex_);
+  if (const auto named = by_name_.find(database.name()); named != by_name_.end())
+    recent_.erase(named->second.get());
   by_name_.erase(database.name());
   by_id_.erase(id);
 }

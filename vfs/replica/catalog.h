@@ -10,6 +10,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -36,6 +37,14 @@ class Catalog {
     LogPoint last_drop;
   };
   [[nodiscard]] Listing list();
+  [[nodiscard]] size_t size();
+  // Returns up to `count` databases whose names follow `name`. After the last name it continues with the first.
+  [[nodiscard]] std::vector<SharedDatabase> list_after(const std::string& name, size_t count);
+
+  // A database is recent from when it is added or returned by a call above, other than `list`, until `forget_unused`
+  // finds that it has no other owner than the catalog. The others are idle, and periodic checks can skip them.
+  [[nodiscard]] std::vector<SharedDatabase> recent();
+  void forget_unused();
 
   // Adds a database under its name, and under its ID if it has one. Called again when it has got one.
   void add(const SharedDatabase& database);
@@ -50,12 +59,14 @@ class Catalog {
 
  private:
   [[nodiscard]] std::string path() const { return node_directory_ + "/last-drop"; }
+  const SharedDatabase& note_recent(const SharedDatabase& database) DQLITE_REQUIRES(mutex_);
 
   Files& files_;
   const std::string node_directory_;
   Mutex mutex_;
   std::map<std::string, SharedDatabase> by_name_ DQLITE_GUARDED_BY(mutex_);
   std::map<uint64_t, SharedDatabase> by_id_ DQLITE_GUARDED_BY(mutex_);
+  std::set<Database*> recent_ DQLITE_GUARDED_BY(mutex_);  // all are in `by_name_`
   LogPoint last_drop_ DQLITE_GUARDED_BY(mutex_);
 };
 
