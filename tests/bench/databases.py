@@ -126,8 +126,7 @@ def measure(root: pathlib.Path, count: int, rounds: int) -> bool:
         cluster.figures["Restart: processor time, ms"] = min(cluster.restart_ms() for _ in range(3))
         cluster.figures["Restarted: private memory, MiB"] = cluster.follower.mebibytes("RssAnon")
 
-    print("| Databases | " + " | ".join(f"{size:,}" for size in sizes) + " |
-" + "|---" * 4 + "|")
+    print("| Databases | " + " | ".join(f"{size:,}" for size in sizes) + " |\n" + "|---" * 4 + "|")
     for name in few.figures:
         print(f"| {name} | " + " | ".join(f"{cluster.figures[name]:.1f}" for cluster in clusters) + " |")
 

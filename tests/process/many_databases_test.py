@@ -20,10 +20,10 @@ class ManyDatabasesTest(SharingTest):
         (self.directory / name).mkdir(exist_ok=True)
         return self.enter(f"file:{name}/app.db?vfs=dqlite&timeout=60000{parameters}", prefix=LIMITED)
 
-    def in_each(self, program, name, sql):
+    def in_each(self, program, name, sql, count=COUNT):
         """Runs `sql` in every database, and returns the distinct results."""
         return program.do(f"{{str(connect(f'file:{name}/{{i}}.db?vfs=dqlite', timeout=60).execute({sql!r}).fetchall())"
-                          f" for i in range({COUNT})}}")
+                          f" for i in range({count})}}")
 
     def test_they_are_written_copied_verified_and_reopened_and_idle_ones_have_no_descriptor(self):
         address = f"127.0.0.1:{free_port()}"
@@ -53,18 +53,14 @@ class ManyDatabasesTest(SharingTest):
         second.insert(2)
         self.assertEqual({"[(9,)]"}, self.in_each(second, "n2", "SELECT x FROM t"))
 
-    def test_commits_and_checkpoints_do_not_read_the_idle_databases(self):
-        def reads():
-            return int(pathlib.Path(f"/proc/{node.pid}/io").read_text().split("syscr:")[1].split()[0])
-
+    def test_a_checkpoint_does_not_examine_the_idle_databases(self):
         node = self.member("n1")
         node.sql("CREATE TABLE t(x)")
-        self.in_each(node, "n1", "CREATE TABLE t(x)")
+        self.in_each(node, "n1", "CREATE TABLE t(x)", count=40)
         node.sql("SELECT dqlite_checkpoint()")
-        counts = []
-        for row in range(5):
-            before = reads()
-            node.insert(row)
-            node.sql("SELECT dqlite_checkpoint()")
-            counts.append(reads() - before)
-        self.assertLess(min(counts), COUNT / 2, counts)
+        (self.directory / "foreign").write_text("a checkpoint of this file would fail")
+        (self.directory / "foreign").rename(self.directory / "n1/7.db")
+        node.insert(1)
+        node.sql("SELECT dqlite_checkpoint()")
+        self.assertEqual(["1"], self.stock("n1/app.db", "SELECT x FROM t"))
+        wait_until(lambda: "7.db" in str(node.sql("SELECT value FROM dqlite_status")), "the foreign file to be reported")
