@@ -51,6 +51,12 @@ class GatewayTest(OneNode):
         self.run_sql("INSERT INTO t(x) VALUES('from inside');")
         self.assertEqual([[1, "from outside"], [2, "from inside"]], client.query("SELECT * FROM t"))
 
+    def test_the_open_of_a_client_adopts_a_file(self):
+        self.stock("n1/plain.db", "CREATE TABLE t AS SELECT 7 AS x")
+        client = self.client("plain.db")
+        client.execute("INSERT INTO t VALUES(8)")
+        self.assertEqual([[7], [8]], client.query("SELECT x FROM t"))
+
     def test_a_database_is_created_by_its_first_write_and_by_no_read(self):
         def files():
             return [path.name for path in self.directory.glob("n1/new.db*")]

@@ -345,8 +345,8 @@ Status FaultFiles::rename(const std::string& from, const std::string& to) {
   bool dies_now = false;
   Status status = step("rename of " + from, true, dies_now);
   auto found = disk_.entries_.find(from);
-  if (status && found == disk_.entries_.end())
-    return {Code::kNotFound, "rename of " + from + ": no such file"};
+  if (!status && found == disk_.entries_.end()) return status;
+  if (found == disk_.entries_.end()) return {Code::kNotFound, "rename of " + from + ": no such file"};
   if (status || (dies_now && disk_.coin())) change_entry({directory_of(to), from, to, found->second});
   return status;
 }
