@@ -52,8 +52,7 @@ void begin_child() {
   unlock_sqlite();
   vfs::ConnectionRegistry::after_fork_in_child();
   base::end_fork_in_child();
-  for (NodeServer* server = node_registry().first(); server != nullptr; server = server->next)
-    server->close_after_fork();
+  node_registry().close_after_fork();
   vfs::HeldDescriptor::close_all_after_fork();
   vfs::posix_files().close_after_fork();
   std::construct_at(&node_registry());  // in place, since the VFS has its address

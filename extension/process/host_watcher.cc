@@ -207,7 +207,7 @@ void HostWatcher::run() {
         node == nullptr ? watch() : move_in(*node);
         continue;
       }
-      if (own_node_.load()->is_stopped() || guest_.free_old_generations()) return;
+      if (own_node_.load()->is_stopped() || guest_.free_old_generations()) break;
       std::this_thread::sleep_for(kOpenReadStep);
     } catch (const std::exception&) {
       // Memory has run out, and may be there again later.
@@ -215,6 +215,7 @@ void HostWatcher::run() {
       std::this_thread::sleep_for(kWatchStep);
     }
   }
+  has_thread_ended_ = true;
 }
 
 void HostWatcher::watch() {
@@ -340,7 +341,7 @@ ResignationBackoff HostWatcher::backoff() {
 // the list. So one of them knows that it is the last.
 bool HostWatcher::is_left_to_this_process() {
   const std::string& where = paths_.node_directory;
-  return may_host_ && !guest_.is_in_touch() && !has_guests(where, Rank::kUnable) &&
+  return may_host_ && !guest_.is_in_touch() && dialer_.check_directory() && !has_guests(where, Rank::kUnable) &&
          GuestListener::exists(where) && GuestListener::connect_to_host(where).status().code() == Code::kBusy;
 }
 

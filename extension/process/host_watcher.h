@@ -6,7 +6,7 @@
 //
 // A host that resigns gets a new HostWatcher, unless it is still a guest of its own node.
 //
-// The registry never destroys a HostWatcher once `attach` has succeeded. Any thread.
+// Once `attach` has succeeded, a HostWatcher may be destroyed only if it `has_ended`. Any thread.
 #pragma once
 
 #include <atomic>
@@ -55,6 +55,7 @@ class HostWatcher {
   [[nodiscard]] const std::string& directory() const { return paths_.directory; }
   [[nodiscard]] vfs::GuestNode& guest() { return guest_; }
   [[nodiscard]] bool is_stopped() const { return is_stopped_; }
+  [[nodiscard]] bool has_ended() const { return is_stopped_ && has_thread_ended_; }
   // Hosts that have begun since this process came in, itself included.
   [[nodiscard]] uint64_t host_changes();
   // 0: there is no host at the moment.
@@ -64,7 +65,7 @@ class HostWatcher {
   // Makes this process the first to take over. Each call with true is followed by one with false.
   void set_serving(bool is_serving);
 
-  HostWatcher* next = nullptr;  // the registry's list; set before the watcher can be found
+  HostWatcher* next = nullptr;  // the list of its NodeEntry; set before the watcher can be found
 
  private:
   [[nodiscard]] Deadline open_deadline(const vfs::OpenParameters& parameters) const;
@@ -99,6 +100,7 @@ class HostWatcher {
   std::atomic<bool> is_leaving_{false};
   std::atomic<bool> is_stopped_{false};
   std::atomic<bool> is_starting_{false};
+  std::atomic<bool> has_thread_ended_{false};
 
   // The watching thread's own.
   std::optional<Deadline> free_since_;

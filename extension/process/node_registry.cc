@@ -1,5 +1,6 @@
 #include "extension/process/node_registry.h"
 
+#include <algorithm>
 #include <climits>
 #include <cstdlib>
 #include <cstring>
@@ -67,22 +68,6 @@ Status await_permissions(const vfs::NodePaths& paths, const std::string& name) {
   }
 }
 
-template <typename Item>
-Item* push_front(std::atomic<Item*>& first, std::unique_ptr<Item> owned) {
-  Item* item = owned.release();
-  item->next = first.load();
-  while (!first.compare_exchange_weak(item->next, item)) {
-  }
-  return item;
-}
-
-template <typename Item>
-Item* find_in(const std::atomic<Item*>& first, const std::string& canonical_directory) {
-  Item* item = first.load();
-  while (item != nullptr && item->directory() != canonical_directory) item = item->next;
-  return item;
-}
-
 // The statics that this initializes have locks, which a child must not inherit.
 void prepare_process() {
   const base::NoFork no_fork;
@@ -90,21 +75,45 @@ void prepare_process() {
   if (Gateway::may_call_sqlite()) lock_sqlite_around_forks();
 }
 
+std::vector<NodeServer*> servers_in(const std::vector<std::shared_ptr<NodeEntry>>& entries) {
+  std::vector<NodeServer*> servers;
+  for (const std::shared_ptr<NodeEntry>& entry : entries) {
+    if (NodeServer* server = entry->server()) servers.push_back(server);
+  }
+  return servers;
+}
+
+void stop_each(const std::vector<std::shared_ptr<NodeEntry>>& entries, Deadline begin, Deadline deadline) {
+  for (const std::shared_ptr<NodeEntry>& entry : entries) {
+    for (HostWatcher* each = entry->watcher(); each != nullptr; each = each->next) each->leave(begin + kLastTakeOver);
+  }
+  deadline += Clock::now() - begin;
+  const std::vector<NodeServer*> servers = servers_in(entries);
+  for (NodeServer* server : servers) server->gateway().freeze();
+  int left = static_cast<int>(servers.size());
+  for (NodeServer* server : servers) server->stop(part_of_time(deadline, 1, left--));
+}
+
 }  // namespace
 
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
   Result<std::string> path = canonical(request.path.directory);
   if (!path) return path.status();
-  const Result<bool> is_first = enter_once(*path, request, create);
-  if (!is_first) return is_first.status();
-  HostWatcher* watcher = find_in(watchers_, *path);
-  const bool is_guest = watcher != nullptr && watcher->guest().successor() == nullptr;
-  NodeServer* server = find_in(first_, *path);
+  bool is_first = false;
+  const Result<std::shared_ptr<NodeEntry>> entry = enter_once(*path, request, create, is_first);
+  if (!entry) return entry.status();
+  const bool is_guest = (*entry)->is_guest();
+  HostWatcher* watcher = (*entry)->watcher();
+  NodeServer* server = (*entry)->server();
   if (is_guest ? watcher->is_stopped() : server->node().has_left()) {
     return Status(Code::kRefused, "the node of " + *path +
                                       " was shut down by dqlite_stop(); start a new process to restart it");
   }
-  if (is_guest) return watcher->open(request, create);
+  if (is_guest) {
+    Result<vfs::OpenedNode> opened = watcher->open(request, create);
+    if (opened) opened->owner = *entry;
+    return opened;
+  }
   if (request.parameters.may_host == false) {
     return Status(Code::kRefused, "cannot apply may_host=0: this process is already running the node of " +
                                       *path +
@@ -112,36 +121,63 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
   }
   LocalNode& node = server->node();
   Status status =
-      *is_first ? Status::ok() : node.check_parameters(request.parameters, vfs::Origin::kOwnProcess);
+      is_first ? Status::ok() : node.check_parameters(request.parameters, vfs::Origin::kOwnProcess);
   if (status) status = node.open_database(request, create);
   if (!status) return status;
-  return vfs::OpenedNode{&node.access(), request.parameters.timeout_ms.value_or(node.timeout_ms())};
+  return vfs::OpenedNode{.node = &node.access(), .timeout_ms = request.parameters.timeout_ms.value_or(node.timeout_ms()), .owner = *entry};
 }
 
-// False: this process has the node already.
-Result<bool> NodeRegistry::enter_once(const std::string& directory, const vfs::OpenRequest& request,
-                                      bool create) {
-  {
+std::shared_ptr<NodeEntry> NodeRegistry::current(const std::string& canonical_directory) {
+  for (const std::shared_ptr<NodeEntry>& entry : entries_) {
+    if (!entry->is_retired() && entry->directory() == canonical_directory && entry->access() != nullptr) return entry;
+  }
+  return nullptr;
+}
+
+// Sets `is_first` unless this process has the node already.
+Result<std::shared_ptr<NodeEntry>> NodeRegistry::enter_once(const std::string& directory, const vfs::OpenRequest& request,
+                                      bool create, bool& is_first) {
+  const auto find_or_claim = [&](bool claims) {
     const MutexLock lock(mutex_);
     while (opening_.contains(directory)) opened_.wait(mutex_);
-    if (find_access(directory) != nullptr) return false;
-    opening_.insert(directory);
-  }
+    std::shared_ptr<NodeEntry> known = current(directory);
+    if (known == nullptr && claims) opening_.insert(directory);
+    return known;
+  };
+  if (auto known = find_or_claim(false); known != nullptr && known->is_in_place()) return known;
+  if (Status freed = free_path(directory, request.path.name); !freed) return freed;
+  // The new node may need the port of a deleted one. A client of the gateway creates nothing, and must not destroy the
+  // node that owns its thread.
+  if (create) sweep();
+  const auto entry = std::make_shared<NodeEntry>(directory);
+  if (auto known = find_or_claim(true)) return known;
   struct Opening {
     ~Opening() {
+      const base::NoFork no_fork;
       const MutexLock lock(registry.mutex_);
-      registry.opening_.erase(directory);
+      if (entry->access() == nullptr) std::erase(registry.entries_, entry);
+      registry.opening_.erase(entry->directory());
       registry.opened_.notify_all();
     }
     NodeRegistry& registry;
-    const std::string& directory;
-  } opening{*this, directory};
+    const std::shared_ptr<NodeEntry>& entry;
+  } opening{*this, entry};
+  {
+    const base::NoFork no_fork;
+    const MutexLock lock(mutex_);
+    entries_.push_back(entry);
+  }
 
   const vfs::NodePaths paths{directory, directory + "/dqlite-node"};
   if (Status permitted = await_permissions(paths, request.path.name); !permitted) return permitted;
   const bool is_new = base::inode_at(paths.node_directory) == 0;
-  Status entered = enter(directory, request, create);
-  if (entered) return true;
+  Status entered = enter(*entry, request, create);
+  if (entered) {
+    is_first = true;
+    entry->identify_directory();
+    start_sweeper();
+    return entry;
+  }
   // A directory that a failed first start leaves behind must not lock other users out.
   if (is_new && !raft::DirectoryLock::holder(paths.node_directory)) {
     vfs::NodePermissions permissions(paths.directory, paths.node_directory);
@@ -153,7 +189,8 @@ Result<bool> NodeRegistry::enter_once(const std::string& directory, const vfs::O
 
 // Takes the lock or connects to the host, whichever is possible first [G1]. Neither is while another process
 // starts or stops the node.
-Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest& request, bool create) {
+Status NodeRegistry::enter(NodeEntry& entry, const vfs::OpenRequest& request, bool create) {
+  const std::string& directory = entry.directory();
   prepare_process();
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
   const std::string node_directory = directory + "/dqlite-node";
@@ -169,13 +206,13 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
       failure = holder_does_not_listen(node_directory, *holder);
       Result<vfs::HeldDescriptor> socket = GuestListener::connect_to_host(node_directory);
       if (!socket) continue;
-      failure = attach(directory, std::move(*socket), request, create);
+      failure = attach(entry, std::move(*socket), request, create);
       if (failure.code() != Code::kUnknown) return failure;
     } else if (request.parameters.may_host == false) {
       failure = may_not_host(directory);
     } else if (Clock::now() >= std::min(deadline, begin + kHoldBack) ||
                !has_guests(node_directory, Rank::kUnable)) {
-      const Result<NodeServer*> server = start(directory, request.parameters, how);
+      const Result<NodeServer*> server = start(entry, request.parameters, how);
       if (server && *server == nullptr) continue;
       failure = server.status();
       const bool may_pass = failure.code() == Code::kBusy && GuestListener::exists(node_directory);
@@ -186,84 +223,93 @@ Status NodeRegistry::enter(const std::string& directory, const vfs::OpenRequest&
 }
 
 // Returns null if another process has the lock.
-Result<NodeServer*> NodeRegistry::start(const std::string& directory, const vfs::OpenParameters& parameters,
+Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParameters& parameters,
                                         LocalNode::Start how) {
   const base::NoFork no_fork;  // until a child can find all descriptors to close
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
-  const auto may_resign = [this](LocalNode& node, ResignationCause cause) {
-    HostWatcher* watcher = watcher_of(node.access());
+  const auto may_resign = [&entry](LocalNode&, ResignationCause cause) {
+    HostWatcher* watcher = entry.watcher();
     return watcher == nullptr || watcher->backoff().allows(cause, Clock::now());
   };
   Result<std::unique_ptr<NodeServer>> started = NodeServer::open(
-      directory, parameters, how, {may_resign, std::bind_front(&NodeRegistry::resign, this)});
+      entry.directory(), parameters, how, {may_resign, std::bind_front(&NodeRegistry::resign, this, std::ref(entry))});
   if (!started) return started.status();
   if (*started == nullptr) return nullptr;
   base::fill_reserve();
-  return push_front(first_, std::move(*started));
+  return entry.add(std::move(*started));
 }
 
-std::unique_ptr<HostWatcher> NodeRegistry::new_watcher(const std::string& directory,
+std::unique_ptr<HostWatcher> NodeRegistry::new_watcher(NodeEntry& entry,
                                                        std::optional<vfs::HeldDescriptor> socket) {
-  const auto take_over = [this, directory](const vfs::OpenParameters& parameters) {
-    return start(directory, parameters, LocalNode::Start::kTakeOver);
+  const std::string& directory = entry.directory();
+  const auto take_over = [this, &entry](const vfs::OpenParameters& parameters) {
+    return start(entry, parameters, LocalNode::Start::kTakeOver);
   };
   const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), directory + "/dqlite-node");
   return std::make_unique<HostWatcher>(directory, std::move(socket), timeout_ms, take_over);
 }
 
-Status NodeRegistry::attach(const std::string& directory, vfs::HeldDescriptor socket,
+Status NodeRegistry::attach(NodeEntry& entry, vfs::HeldDescriptor socket,
                             const vfs::OpenRequest& request, bool create) {
-  std::unique_ptr<HostWatcher> watcher = new_watcher(directory, std::move(socket));
+  std::unique_ptr<HostWatcher> watcher = new_watcher(entry, std::move(socket));
   Status attached = watcher->attach(request, create);
-  if (attached) push_front(watchers_, std::move(watcher));
+  if (attached) entry.add(std::move(watcher));
   return attached;
-}
-
-vfs::NodeAccess* NodeRegistry::find_access(const std::string& canonical_directory) {
-  HostWatcher* watcher = find_in(watchers_, canonical_directory);
-  if (watcher != nullptr && watcher->guest().successor() == nullptr) return &watcher->guest();
-  NodeServer* server = find_in(first_, canonical_directory);
-  return server == nullptr ? nullptr : &server->node().access();
 }
 
 // Called for every file that SQLite asks about through this VFS. Most paths are canonical already, and are
 // compared first without resolving them.
-vfs::NodeAccess* NodeRegistry::find(const std::string& directory) {
-  if (first() == nullptr && watchers_ == nullptr) return nullptr;
-  if (vfs::NodeAccess* access = find_access(directory)) return access;
+std::shared_ptr<NodeEntry> NodeRegistry::find_entry(const std::string& directory) {
+  {
+    const MutexLock lock(mutex_);
+    if (std::shared_ptr<NodeEntry> entry = current(directory); entry != nullptr || entries_.empty()) return entry;
+  }
   const Result<std::string> path = canonical(directory);
-  return path ? find_access(*path) : nullptr;
+  const MutexLock lock(mutex_);
+  return path ? current(*path) : nullptr;
+}
+
+std::shared_ptr<vfs::NodeAccess> NodeRegistry::find(const std::string& directory) {
+  const std::shared_ptr<NodeEntry> entry = find_entry(directory);
+  if (entry == nullptr) return nullptr;
+  return {entry, entry->access()};
+}
+
+bool NodeRegistry::runs(const std::string& directory) {
+  const std::shared_ptr<NodeEntry> entry = find_entry(directory);
+  return entry != nullptr && entry->is_in_place();
+}
+
+NodeEntry& NodeRegistry::entry_of(const vfs::NodeAccess& access) {
+  const MutexLock lock(mutex_);
+  return **std::ranges::find_if(entries_, [&](const auto& entry) { return entry->contains(access); });
 }
 
 NodeServer* NodeRegistry::server_of(const vfs::NodeAccess& access) {
-  NodeServer* server = find_in(first_, access.directory());
+  NodeServer* server = entry_of(access).server();
   return server != nullptr && server->node().access().successor() == nullptr ? server : nullptr;
 }
 
-HostWatcher* NodeRegistry::watcher_of(const vfs::NodeAccess& access) {
-  return find_in(watchers_, access.directory());
-}
-
-void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
+void NodeRegistry::stop(NodeEntry& entry, Deadline deadline) {
   const Deadline begin = Clock::now();
   const MutexLock lock(stopping_);
-  if (HostWatcher* watcher = watcher_of(access)) watcher->leave(begin + kLastTakeOver);
+  if (HostWatcher* watcher = entry.watcher()) watcher->leave(begin + kLastTakeOver);
   deadline += Clock::now() - begin;
-  if (NodeServer* server = server_of(access)) server->stop(deadline);
+  if (NodeServer* server = entry.server()) server->stop(deadline);
 }
 
 // The connections are sent to the watcher first, so that the change of hosts finds them as guests.
-void NodeRegistry::resign(NodeServer& server, ResignationCause cause) {
+void NodeRegistry::resign(NodeEntry& entry, NodeServer& server, ResignationCause cause) {
   const MutexLock lock(stopping_);
   LocalNode& node = server.node();
   if (node.is_stopped()) return;
   base::queue_log("this process is transferring the node of " + node.directory() +
                   " to another process: " + describe(cause));
-  HostWatcher* watcher = watcher_of(node.access());
+  HostWatcher* watcher = entry.watcher();
   if (watcher == nullptr || !watcher->cancel_take_over()) {
-    std::unique_ptr<HostWatcher> fresh = new_watcher(node.directory(), std::nullopt);
+    std::unique_ptr<HostWatcher> fresh = new_watcher(entry, std::nullopt);
     fresh->attach_former_host(node, watcher);
-    watcher = push_front(watchers_, std::move(fresh));
+    watcher = entry.add(std::move(fresh));
   }
   watcher->note_resignation(cause);
   node.access().supersede(watcher->guest());
@@ -274,27 +320,30 @@ void NodeRegistry::resign(NodeServer& server, ResignationCause cause) {
   server.stop(Clock::now() + kExitTime);
 }
 
+// The waits for the mutexes are bounded, since a signal handler may call exit() while its thread holds one.
 void NodeRegistry::stop_all(Deadline deadline) {
-  for (NodeServer* server = first(); server != nullptr; server = server->next) server->gateway().freeze();
+  for (Backoff backoff; !mutex_.try_lock();) {
+    if (!backoff.pause(deadline)) return;
+  }
+  Entries entries;
+  {
+    const MutexLock lock(mutex_, std::adopt_lock);
+    entries.assign(entries_.rbegin(), entries_.rend());
+  }
+  for (NodeServer* server : servers_in(entries)) server->gateway().freeze();
   GuestSession::freeze_all();
   const Deadline begin = Clock::now();
-  // The wait is bounded, since a signal handler may call exit() within `stop`.
   for (Backoff backoff; !stopping_.try_lock();) {
-    if (!backoff.pause(deadline + kLastTakeOver)) return stop_each(begin, deadline);
+    if (!backoff.pause(deadline + kLastTakeOver)) return stop_each(entries, begin, deadline);
   }
   const MutexLock lock(stopping_, std::adopt_lock);
-  stop_each(begin, deadline);
+  stop_each(entries, begin, deadline);
 }
 
-void NodeRegistry::stop_each(Deadline begin, Deadline deadline) {
-  for (HostWatcher* each = watchers_; each != nullptr; each = each->next) each->leave(begin + kLastTakeOver);
-  deadline += Clock::now() - begin;
-  NodeServer* const newest = first();
-  int left = 0;
-  for (NodeServer* server = newest; server != nullptr; server = server->next, left++)
-    server->gateway().freeze();
-  for (NodeServer* server = newest; server != nullptr; server = server->next, left--)
-    server->stop(part_of_time(deadline, 1, left));
+void NodeRegistry::close_after_fork() DQLITE_THREAD_ATTRIBUTE(no_thread_safety_analysis) {
+  for (const std::shared_ptr<NodeEntry>& entry : entries_) {
+    for (NodeServer* server = entry->server(); server != nullptr; server = server->next) server->close_after_fork();
+  }
 }
 
 NodeRegistry& node_registry() {

@@ -1,21 +1,20 @@
 // All nodes of this process, one for each directory. The first open of a database starts the node of its
-// directory, or attaches to the process that runs it. Either lasts until the process exits. A process
-// that has changed between host and guest has several of them, and the newest ones count.
+// directory, or attaches to the process that runs it. Either lasts until the process exits, or until the directory is
+// deleted and nobody uses the node; the thread `dqlite-sweep` checks that (node_registry_sweep.cc).
 //
 // The VFS asks for the node of a database (vfs::NodeProvider), SQL functions for that of a connection, and
-// the handlers of exit() and fork() for all of them. Any thread. Nodes and registry are
+// the handlers of exit() and fork() for all of them. Any thread. The registry and the nodes that are in use are
 // leaked on purpose: threads of the application may still use them while static objects are destroyed [B6].
 #pragma once
 
-#include <atomic>
 #include <memory>
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "codec/base/mutex.h"
-#include "extension/process/host_watcher.h"
-#include "extension/process/node_server.h"
+#include "extension/process/node_entry.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -26,42 +25,53 @@ class NodeRegistry : public vfs::NodeProvider {
   // Two threads that open the same directory at the same time start one node. Opens of different directories
   // do not wait for each other.
   Result<vfs::OpenedNode> open(const vfs::OpenRequest& request, bool create) override;
-  vfs::NodeAccess* find(const std::string& directory) override;
+  std::shared_ptr<vfs::NodeAccess> find(const std::string& directory) override;
+  bool runs(const std::string& directory) override;
 
+  // --- for a caller that keeps `access` alive, as a connection does ---
+  NodeEntry& entry_of(const vfs::NodeAccess& access);
   // Returns null if the node does not run in this process.
   NodeServer* server_of(const vfs::NodeAccess& access);
   // Returns null if this process has never been a guest of the node.
-  HostWatcher* watcher_of(const vfs::NodeAccess& access);
+  HostWatcher* watcher_of(const vfs::NodeAccess& access) { return entry_of(access).watcher(); }
   // Takes this process out of the node, which stops with its last process.
-  void stop(const vfs::NodeAccess& access, Deadline deadline);
-  // Stops `server` for a guest that takes over, and makes this process a guest. Throws, with nothing changed, if
-  // the system refuses a thread.
-  void resign(NodeServer& server, ResignationCause cause);
+  void stop(const vfs::NodeAccess& access, Deadline deadline) { stop(entry_of(access), deadline); }
+
   // Does what `stop` does for all nodes, when the process exits. Each gets an equal share of the time that is left.
   void stop_all(Deadline deadline);
-  // The newest node, from which `next` leads to all others. Takes no lock.
-  [[nodiscard]] NodeServer* first() const { return first_.load(std::memory_order_acquire); }
+  // Closes the descriptors of all nodes in a forked child. Takes no lock.
+  void close_after_fork();
 
  private:
-  Result<bool> enter_once(const std::string& directory, const vfs::OpenRequest& request, bool create);
-  Status enter(const std::string& directory, const vfs::OpenRequest& request, bool create);
-  Result<NodeServer*> start(const std::string& directory, const vfs::OpenParameters& parameters,
-                            LocalNode::Start how);
-  Status attach(const std::string& directory, vfs::HeldDescriptor socket, const vfs::OpenRequest& request,
-                bool create);
-  std::unique_ptr<HostWatcher> new_watcher(const std::string& directory,
-                                           std::optional<vfs::HeldDescriptor> socket);
-  void stop_each(Deadline begin, Deadline deadline);
-  vfs::NodeAccess* find_access(const std::string& canonical_directory);
+  using Entries = std::vector<std::shared_ptr<NodeEntry>>;
 
-  std::atomic<NodeServer*> first_{nullptr};
-  std::atomic<HostWatcher*> watchers_{nullptr};
-  Mutex
-      stopping_;  // serializes `stop`, `resign` and `stop_all`, so that the process does not exit within one
-  Mutex mutex_;
-  std::set<std::string> opening_
-      DQLITE_GUARDED_BY(mutex_);  // directories whose node is being started or attached to
+  std::shared_ptr<NodeEntry> current(const std::string& canonical_directory) DQLITE_REQUIRES(mutex_);
+  std::shared_ptr<NodeEntry> find_entry(const std::string& directory);
+  Result<std::shared_ptr<NodeEntry>> enter_once(const std::string& directory, const vfs::OpenRequest& request,
+                                                bool create, bool& is_first);
+  Status enter(NodeEntry& entry, const vfs::OpenRequest& request, bool create);
+  Result<NodeServer*> start(NodeEntry& entry, const vfs::OpenParameters& parameters, LocalNode::Start how);
+  Status attach(NodeEntry& entry, vfs::HeldDescriptor socket, const vfs::OpenRequest& request, bool create);
+  std::unique_ptr<HostWatcher> new_watcher(NodeEntry& entry, std::optional<vfs::HeldDescriptor> socket);
+  // Stops `server` for a guest that takes over, and makes this process a guest. Throws, with nothing changed, if
+  // the system refuses a thread.
+  void resign(NodeEntry& entry, NodeServer& server, ResignationCause cause);
+  void stop(NodeEntry& entry, Deadline deadline);
+
+  // --- node_registry_sweep.cc ---
+  Status free_path(const std::string& directory, const std::string& name);
+  void start_sweeper();
+  void sweep();
+
+  // Serializes `stop`, `resign` and `stop_all`, so that the process does not exit within one.
+  Mutex stopping_;
+  Mutex mutex_;  // never held while a NoFork is created
+  // Changed only under a NoFork. An entry that is here alone has no user, and gets one only under the mutex.
+  Entries entries_ DQLITE_GUARDED_BY(mutex_);
+  // Directories whose node is being started or attached to.
+  std::set<std::string> opening_ DQLITE_GUARDED_BY(mutex_);
   Condition opened_;
+  bool has_sweeper_ DQLITE_GUARDED_BY(mutex_) = false;
 };
 
 // The registry of this process.

@@ -120,8 +120,9 @@ void NodeServer::consider_resigning() noexcept {
       try {
         resigner_.resign(*this, cause);
       } catch (const std::exception&) {
-        is_resigning_ = false;
+        // The next check retries.
       }
+      is_resigning_ = false;
     }).detach();
   } catch (const std::exception&) {
     is_resigning_ = false;  // there was no memory or no thread; the next call retries
@@ -132,10 +133,11 @@ void NodeServer::stop(Deadline deadline) {
   if (!node_.begin_stop()) return;
   stop_sharing(deadline);
   // The list of guests is read after the listener is closed: see HostWatcher::is_left_to_this_process.
-  if (node_.has_original_directory() && has_guests(node_.node_directory(), Rank::kUnable)) {
+  // Without its directory the node makes no checkpoint, because the paths of its files may be another node's.
+  if (!node_.has_original_directory() || has_guests(node_.node_directory(), Rank::kUnable)) {
     node_.stop_for_successor(deadline);
   } else {
-    if (node_.has_original_directory()) GuestListener::remove(node_.node_directory());
+    GuestListener::remove(node_.node_directory());
     node_.stop_as_last(deadline);
   }
   http_.stop();  // its port is free before the directory is
@@ -147,7 +149,7 @@ void NodeServer::stop(Deadline deadline) {
 // The links are closed before the consensus stops, so that no guest mistakes that for the answer to its request.
 void NodeServer::stop_sharing(Deadline deadline) {
   const Deadline linger = std::min(Clock::now() + kLinger, part_of_time(deadline, 1, 4));
-  for (Backoff backoff; has_guests(node_.node_directory()) && backoff.pause(linger);) {
+  for (Backoff backoff; node_.has_original_directory() && has_guests(node_.node_directory()) && backoff.pause(linger);) {
   }
   gateway_.end_service(part_of_time(deadline, 1, 8));
   node_.lease_server().leave(part_of_time(deadline, 1, 2));
@@ -158,7 +160,9 @@ void NodeServer::stop_sharing(Deadline deadline) {
 // A disk call may hang beyond `deadline`, so another thread waits for the node's threads.
 void NodeServer::release_locks(Deadline deadline) {
   const auto release = [this](Deadline end) {
-    if (node_.release_locks(end)) resignation_.reset();
+    if (!node_.release_locks(end)) return;
+    resignation_.reset();
+    is_released_ = true;
   };
   try {
     std::packaged_task<void()> task([release] { release(Deadline::max()); });

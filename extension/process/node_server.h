@@ -2,8 +2,8 @@
 // Starts and stops them in the right order, and gives the node to a guest that can run it better
 // (extension/sharing/resignation.h).
 //
-// The registry creates it at the first open of a database of the directory, and never destroys it, because threads of
-// the application may use it until the process exits. Any thread.
+// The registry creates it at the first open of a database of the directory, and destroys it only if the directory is
+// gone and it `has_ended`. Any thread.
 #pragma once
 
 #include <atomic>
@@ -44,10 +44,12 @@ class NodeServer {
   // Stops the node in this process by `deadline`: lets transactions of other processes finish, stops the
   // consensus, unlocks the directory, and sends clients to other members. Does nothing when called again.
   void stop(Deadline deadline);
+  // True if `stop` has succeeded, and no thread that it or a resignation has started uses this object any more.
+  [[nodiscard]] bool has_ended() const { return is_released_ && !is_resigning_; }
   // Closes the node's descriptors in a forked child. Takes no lock.
   void close_after_fork();
 
-  NodeServer* next = nullptr;  // the registry's list; set before the server can be found
+  NodeServer* next = nullptr;  // the list of its NodeEntry; set before the server can be found
 
  private:
   NodeServer(const std::string& directory, Resigner resigner);
@@ -69,6 +71,7 @@ class NodeServer {
   std::atomic<bool> has_started_{false};           // the node's threads call the hooks before that, too
   std::optional<Presence> resignation_;            // the announcement; belongs to the thread of `each_second`
   std::atomic<bool> is_resigning_{false};
+  std::atomic<bool> is_released_{false};
   LocalNode node_;  // is destroyed first, because its threads use the members above
 };
 

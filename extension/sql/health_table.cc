@@ -39,7 +39,7 @@ Result<SqlRows> health_at_address(sqlite3* handle, std::string address, const Pa
 }
 
 Result<SqlRows> health_in_directory(const std::string& directory, const CommandCall& call) {
-  vfs::NodeAccess* node = node_registry().find(directory);
+  const std::shared_ptr<vfs::NodeAccess> node = node_registry().find(directory);
   if (node != nullptr) return run_command_on(*node, kHealthCommand, call);
   return Status(Code::kRefused, "this process has not opened the node in " + directory +
                                     "; open one of its databases, or call dqlite_start() first");

@@ -173,6 +173,7 @@ Status start(sqlite3_context*, Arguments arguments) {
   }
   const Result<vfs::OpenedNode> opened = vfs::open_node(text_at(row, 0));
   if (!opened) return opened.status();
+  node_registry().entry_of(*opened->node).set_serving(true);
   if (HostWatcher* watcher = node_registry().watcher_of(*opened->node)) watcher->set_serving(true);
   NodeServer* server = node_registry().server_of(*opened->node);
   if (!founds || server == nullptr) return Status::ok();
@@ -213,19 +214,22 @@ Status stop(sqlite3_context*, ConnectionNode& node, Arguments) {
   return Status::ok();
 }
 
-// Makes a guest the first to take over, as long as the object lives.
+// Keeps the node running, and makes a guest the first to take over, as long as the object lives.
 class Serving {
  public:
-  explicit Serving(HostWatcher* watcher) : watcher_(watcher) {
+  explicit Serving(NodeEntry& entry) : entry_(entry), watcher_(entry.watcher()) {
+    entry_.set_serving(true);
     if (watcher_ != nullptr) watcher_->set_serving(true);
   }
   ~Serving() {
+    entry_.set_serving(false);
     if (watcher_ != nullptr) watcher_->set_serving(false);
   }
   Serving(const Serving&) = delete;
   Serving& operator=(const Serving&) = delete;
 
  private:
+  NodeEntry& entry_;
   HostWatcher* watcher_;
 };
 
@@ -238,7 +242,7 @@ Status serve_node(sqlite3_context* context, ConnectionNode& node, Arguments) {
         "connections; commit or roll back, then run SELECT dqlite_serve() by itself"};
   }
   InterruptProbe probe(handle);
-  const Serving serving(node.watcher());
+  const Serving serving(node_registry().entry_of(node.connection->node()));
   const EndingSignals signals;
   while (!signals.has_arrived() && !node.is_stopped() && !probe.is_interrupted()) {
     ::poll(nullptr, 0, kServeStepMs);  // a signal to this thread ends the wait

@@ -129,7 +129,7 @@ Result<OpenedNode> TestProvider::open(const OpenRequest& request, bool create) {
   if (refuses_thread_.exchange(false)) {
     throw std::system_error(std::make_error_code(std::errc::resource_unavailable_try_again));
   }
-  const OpenedNode opened{find(request.path.directory),
+  const OpenedNode opened{node_of(request.path.directory),
                           request.parameters.timeout_ms.value_or(kTestTimeoutMs), renumber_after_};
   if (opened.node == nullptr) return Status(Code::kNotFound, "no test node in " + request.path.directory);
   auto* own = dynamic_cast<HostAccess*>(opened.node);
@@ -144,7 +144,12 @@ Result<OpenedNode> TestProvider::open(const OpenRequest& request, bool create) {
   return opened;
 }
 
-NodeAccess* TestProvider::find(const std::string& directory) {
+// The tests own their nodes.
+std::shared_ptr<NodeAccess> TestProvider::find(const std::string& directory) {
+  return {std::shared_ptr<void>(), node_of(directory)};
+}
+
+NodeAccess* TestProvider::node_of(const std::string& directory) {
   std::lock_guard lock(mutex_);
   if (const auto guest = guests_.find(directory); guest != guests_.end() && guest->second != nullptr)
     return guest->second;

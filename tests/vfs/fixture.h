@@ -59,7 +59,7 @@ class TestProvider : public NodeProvider {
   static TestProvider& instance();  // the first call registers the VFS
 
   Result<OpenedNode> open(const OpenRequest& request, bool create) override;
-  NodeAccess* find(const std::string& directory) override;
+  std::shared_ptr<NodeAccess> find(const std::string& directory) override;
 
   void add(TestNode* node);
   void remove(TestNode* node);
@@ -72,6 +72,7 @@ class TestProvider : public NodeProvider {
 
  private:
   Adopter& adopter_of(const HostAccess& access);
+  NodeAccess* node_of(const std::string& directory);
 
   std::mutex mutex_;
   std::map<std::string, NodeAccess*> guests_;

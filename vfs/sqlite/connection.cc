@@ -37,9 +37,10 @@ std::vector<Part*> Connection::parts_of(sqlite3* handle) {
   return parts;
 }
 
-Connection::Connection(const sqlite3_file* file, DatabaseAccess access, const ConnectionOptions& options,
+Connection::Connection(const sqlite3_file* file, std::shared_ptr<void> node_owner, DatabaseAccess access, const ConnectionOptions& options,
                        OpenRequest request)
-    : access_(std::move(access)),
+    : node_owner_(std::move(node_owner)),
+      access_(std::move(access)),
       options_(options),
       handle_(file),
       last_thread_(std::this_thread::get_id()),
@@ -550,14 +551,16 @@ Status Connection::check_reopen() const {
 
 // Empties the pointers to the parent's objects without running a destructor.
 void Connection::leak_inherited() {
+  std::construct_at(&node_owner_);
   std::construct_at(&access_.state);
   view_.leak_inherited();
   write_.leak_inherited();
 }
 
-void Connection::reopen(DatabaseAccess access) {
+void Connection::reopen(std::shared_ptr<void> node_owner, DatabaseAccess access) {
   leak_inherited();
   open_mark_.emplace(request_.path);
+  node_owner_ = std::move(node_owner);
   access_ = std::move(access);
   lock_.reset();
   is_inherited_ = false;

@@ -17,6 +17,7 @@
 #pragma once
 
 #include <atomic>
+#include <memory>
 #include <thread>
 
 #include "vfs/options/open_request.h"
@@ -42,7 +43,8 @@ struct ConnectionOptions {
 
 class Connection {
  public:
-  Connection(const sqlite3_file* file, DatabaseAccess access, const ConnectionOptions& options,
+  // `node_owner` keeps the node of `access`, and its successors, from being destroyed.
+  Connection(const sqlite3_file* file, std::shared_ptr<void> node_owner, DatabaseAccess access, const ConnectionOptions& options,
              OpenRequest request);
   ~Connection();
   Connection(const Connection&) = delete;
@@ -118,7 +120,7 @@ class Connection {
   [[nodiscard]] const OpenRequest& request() const { return request_; }
   // kRefused, with what to do, while a transaction of the parent is open.
   [[nodiscard]] Status check_reopen() const;
-  void reopen(DatabaseAccess access);
+  void reopen(std::shared_ptr<void> node_owner, DatabaseAccess access);
   // Answers xShmLock if that needs no node; false otherwise.
   bool shm_lock_inherited(int offset, int flags);
 
@@ -155,6 +157,7 @@ class Connection {
   int checkpoint_now();
   void leak_inherited();
 
+  std::shared_ptr<void> node_owner_;  // first, because the other members use the node when they are destroyed
   DatabaseAccess access_;
   std::atomic<bool> is_inherited_{false};
   std::atomic<uint64_t> database_id_{access_.write->id()};  // a forked child cannot ask `access_`

@@ -243,7 +243,7 @@ bool belongs_to_database(const char* path, std::string_view suffix) {
   std::string_view text = path;
   if (!text.ends_with(suffix)) return false;
   const Path database = split_path(std::string(text.substr(0, text.size() - suffix.size())));
-  NodeAccess* node = node_provider->find(database.directory);
+  const std::shared_ptr<NodeAccess> node = node_provider->find(database.directory);
   return node != nullptr && node->knows(database.name);
 }
 
@@ -261,7 +261,7 @@ bool is_passed_on(const char* name) {
 // URI says.
 Status open_main(const char* name, sqlite3_file* file, int flags, int attempts = 3) {
   note_replicated_open(name);
-  const bool node_runs = node_provider->find(split_path(name).directory) != nullptr;
+  const bool node_runs = node_provider->runs(split_path(name).directory);
   Result<OpenRequest> request = read_open_request(name, node_runs);
   if (!request) return request.status();
   request->is_read_only = (flags & SQLITE_OPEN_READONLY) != 0;
@@ -288,7 +288,7 @@ Status open_main(const char* name, sqlite3_file* file, int flags, int attempts =
   }
   request->parameters.parameter_error.clear();  // was logged
   request->parameters.is_parameter_error_severe = false;
-  auto* opened = new Connection(file, std::move(*access), options, std::move(*request));
+  auto* opened = new Connection(file, node->owner, std::move(*access), options, std::move(*request));
   *reinterpret_cast<ConnectionFile*>(file) = {{&kMainMethods}, opened, sqlite3_filename_wal(name)};
   return Status::ok();
 }
@@ -403,7 +403,7 @@ Result<OpenedNode> open_node(const std::string& directory) {
       sqlite3_create_filename(path.c_str(), "", "", 0, nullptr));
   if (name == nullptr) throw std::bad_alloc();
   const Result<OpenRequest> request =
-      read_open_request(name.get(), node_provider->find(directory) != nullptr);
+      read_open_request(name.get(), node_provider->runs(directory));
   if (!request) return request.status();
   Result<OpenedNode> node = node_provider->open(*request, true);
   return node ? node : naming_variable(node.status(), *request);
@@ -432,7 +432,7 @@ Status reopen_inherited(sqlite3* handle) {
     Result<DatabaseAccess> access =
         node ? node->node->access_id(name, each->database_id(), node->timeout_ms) : node.status();
     if (!access) return access.status().in("cannot reopen " + name + " after fork()");
-    each->reopen(std::move(*access));
+    each->reopen(node->owner, std::move(*access));
   }
   return Status::ok();
 }

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "codec/base/status.h"
@@ -24,6 +25,7 @@ struct OpenedNode {
   NodeAccess* node = nullptr;
   int timeout_ms = 5000;
   uint64_t renumber_after = kRenumberAfter;  // only tests change it
+  std::shared_ptr<void> owner{};  // keeps the node from being destroyed
 };
 
 // Finds and starts nodes. The extension implements this (extension/process/node_registry.h). Any thread.
@@ -34,7 +36,9 @@ class NodeProvider {
   // if no process runs it. `create`: a directory that is not a node yet becomes one.
   virtual Result<OpenedNode> open(const OpenRequest& request, bool create) = 0;
   // Returns the node of `directory`; null if this process has not opened it.
-  virtual NodeAccess* find(const std::string& directory) = 0;
+  virtual std::shared_ptr<NodeAccess> find(const std::string& directory) = 0;
+  // True if this process has opened the node that is in `directory` now, and not only an earlier one.
+  virtual bool runs(const std::string& directory) { return find(directory) != nullptr; }
 };
 
 // Opens a database in the process that runs its node. `opened` joins the cluster that the URI names. A file with
