@@ -257,7 +257,16 @@ struct Read {
 // Answer: Done, when it is so.
 struct Wait {
   static constexpr Kind kKind = Kind::kWait;
-  enum What : uint32_t { kCaughtUp, kHasState, kAvailable, kReadBarrier, kCheckpoint };
+  // Hosts before 0.6.0 take the last two for kAvailable.
+  enum What : uint32_t {
+    kCaughtUp,
+    kHasState,
+    kAvailable,
+    kReadBarrier,
+    kCheckpoint,
+    kFirstContent,
+    kLastClose
+  };
   uint32_t what = 0;
   uint32_t timeout_ms = 0;
   std::string database{};

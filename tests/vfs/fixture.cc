@@ -54,6 +54,7 @@ void raise_descriptor_limit() {
 std::shared_ptr<LockTimings> test_timings() {
   auto timings = std::make_shared<LockTimings>();
   timings->min_overdue = kTestTimeout;
+  timings->updates_files = false;
   return timings;
 }
 

@@ -22,6 +22,7 @@ namespace dqlite::vfs::test {
 inline constexpr const char* kSchema = "CREATE TABLE t(id INTEGER PRIMARY KEY, x)";
 
 // Returns timings with which no proposal is overdue, because tests pause the cluster for any time and write on.
+// A file changes only when a test asks for a checkpoint.
 std::shared_ptr<LockTimings> test_timings();
 
 // One node: a directory, its databases, and a fake cluster.

@@ -350,4 +350,8 @@ Status HostAccess::checkpoint(Deadline deadline, const BusyHandler& busy_handler
   return databases_.checkpoint_cluster(deadline, busy_handler).status();
 }
 
+void HostAccess::update_file(const std::string& name, FileUpdate cause, int timeout_ms) {
+  databases_.checkpointer().update_file(name, cause, std::chrono::milliseconds(timeout_ms));
+}
+
 }  // namespace dqlite::vfs

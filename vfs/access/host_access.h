@@ -99,6 +99,7 @@ class HostAccess final : public NodeAccess {
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
   Status read_barrier(Deadline deadline) override;
   Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;
+  void update_file(const std::string& name, FileUpdate cause, int timeout_ms) override;
 
  private:
   Status refuse_write();

@@ -13,6 +13,7 @@
 #include "vfs/lock/app_threads.h"
 #include "vfs/lock/lock_timings.h"
 #include "vfs/pages/frame_list.h"
+#include "vfs/replica/file_updates.h"
 
 namespace dqlite::vfs {
 
@@ -70,6 +71,8 @@ class NodeAccess {
   virtual Status read_barrier(Deadline deadline) = 0;
   // Returns when this node has carried out a checkpoint of the whole cluster.
   virtual Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) = 0;
+  // See Checkpointer::update_file.
+  virtual void update_file(const std::string& name, FileUpdate cause, int timeout_ms) = 0;
 };
 
 }  // namespace dqlite::vfs

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <new>
+#include <utility>
 
 #include "codec/checksum.h"
 #include "vfs/database/dropped_error.h"
@@ -77,6 +78,7 @@ void Database::changed() {
   report_pending();
   readers_.state_changed();
   tell_observer();
+  if (first_page_watcher_ && wal_.newest().page_count != 0) std::exchange(first_page_watcher_, nullptr)();
   if (waiting_for_decisions_ != 0) decided_.notify_all();
 }
 

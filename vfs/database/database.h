@@ -173,6 +173,10 @@ class Database : public std::enable_shared_from_this<Database> {
   // first connection.
   void watch_waits(std::function<void()> watcher) { wait_watcher_ = std::move(watcher); }
 
+  // Sets who is told once, with the mutex held, that the first page is committed. It must not throw. Called before
+  // the first entry is applied.
+  void watch_first_page(std::function<void()> watcher) { first_page_watcher_ = std::move(watcher); }
+
   // --- quarantine: a copy that differs from the cluster's (vfs/replica/resync.h); any thread ---
   // Stops reads, writes and checkpoints until another copy has taken the place of this one. Keeps the first
   // reason only.
@@ -265,6 +269,7 @@ class Database : public std::enable_shared_from_this<Database> {
   std::unique_ptr<WritePredictor> write_predictor_ DQLITE_GUARDED_BY(mutex_);
   std::optional<PendingDatabases::Entry> pending_ DQLITE_GUARDED_BY(mutex_);
   std::function<void()> wait_watcher_ = [] {};
+  std::function<void()> first_page_watcher_;
   Condition checkpoint_ended_;
   Condition decided_;  // the newest commit changed, or proposals were discarded
   uint32_t waiting_for_decisions_ DQLITE_GUARDED_BY(mutex_) = 0;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <new>
+#include <optional>
 #include <utility>
 
 #include "codec/base/clock.h"
@@ -20,8 +21,11 @@ namespace {
 
 // How long one attempt waits until stock SQLite does not read the file any more.
 constexpr milliseconds kLockWait{500};
+// The same for the update of one file, which a COMMIT or a close waits for.
+constexpr milliseconds kUpdateLockWait{50};
 // Pause before the next attempt. A request may be applied before `Replicator::durable_index` shows its entry.
 constexpr milliseconds kDurableWait{2};
+constexpr milliseconds kLongestDurableWait{100};
 constexpr milliseconds kGuestWait{1000};
 constexpr milliseconds kShortGuestWait{150};
 // A proposal that got lost is made again after this time.
@@ -29,6 +33,12 @@ constexpr std::chrono::seconds kProposalTimeout{5};
 // Under load a checkpoint is due every second. Memory that is kept for the next one is freed when there was
 // none for this time.
 constexpr std::chrono::seconds kMemoryIsKept{3};
+
+bool needs_update(Database& database, FileUpdate cause) {
+  const DatabaseView view = database.committed();
+  if (cause == FileUpdate::kFirstContent) return view.file_page_count == 0 && view.mark.page_count != 0;
+  return view.mark.index != view.file->record().index;
+}
 
 }  // namespace
 
@@ -75,6 +85,17 @@ void Checkpointer::arm(Time now) {
   schedule_.frames_wait_since(now);
 }
 
+void Checkpointer::first_page_committed(const std::string& name) noexcept {
+  if (!databases_.timings().updates_files) return;
+  MutexLock lock(mutex_);
+  try {
+    updates_.request(name, FileUpdate::kFirstContent, Clock::now(), {});
+  } catch (const std::bad_alloc&) {
+    // The first connection that sees the page asks again.
+  }
+  wake_.notify_all();
+}
+
 void Checkpointer::file_lost() {
   MutexLock lock(mutex_);
   is_file_lost_ = true;
@@ -93,8 +114,12 @@ void Checkpointer::wait_for_guests(Time listening_at) {
   wake_.notify_all();
 }
 
+Checkpointer::Time Checkpointer::guests_ready() const {
+  return listening_at_ + (due_known_ ? kShortGuestWait : kGuestWait);
+}
+
 Checkpointer::Time Checkpointer::next_attempt() const {
-  return std::max(retry_at_, listening_at_ + (due_known_ ? kShortGuestWait : kGuestWait));
+  return std::max(retry_at_, guests_ready());
 }
 
 Checkpointer::Time Checkpointer::next_wake(Time now) const {
@@ -115,6 +140,8 @@ void Checkpointer::propose_if_due(Time now) {
   const Result<uint64_t> free = databases_.files().free_bytes(databases_.paths().directory);
   {
     MutexLock lock(mutex_);
+    pending.frames += updated_.frames;
+    pending.bytes += updated_.bytes;
     if (free) schedule_.set_free_bytes(*free);
     schedule_.note_applied(newest, now);
     if (!schedule_.is_due(pending, now)) {
@@ -133,7 +160,7 @@ void Checkpointer::propose_if_due(Time now) {
   replicator_.propose(std::move(proposal));
 }
 
-Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
+Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_updates) {
   Time begin = Clock::now();
   CheckpointReport report;
   // Entries that are durable but not applied yet are in no frame, so a later request for them must not count
@@ -145,6 +172,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
   Status failure;
   const uint64_t corrupt_pages = databases_.repairer().pages_found();
   for (const SharedDatabase& database : databases_.active_databases()) {
+    if (MutexLock lock(mutex_); !stopping_) serve_update();  // its caller need not wait for all databases
     Result<DatabaseCheckpoint> done = database->checkpoint(durable, Clock::now() + kLockWait);
     if (!done) {
       if (failure.is_ok()) failure = done.status();
@@ -156,7 +184,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested) {
   }
   databases_.repairer().maybe_read_again(corrupt_pages);
   report.duration_us = std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - begin).count();
-  if (report.pages > 0) replicator_.checkpoint_done();
+  if (report.pages > 0 || follows_updates) replicator_.checkpoint_done();
   if (!failure) return failure;
   return report;
 }
@@ -191,13 +219,14 @@ void Checkpointer::work() {
       last_attempt = Clock::now();
       continue;
     }
+    if (serve_update()) last_attempt = Clock::now();
     {
       const MutexUnlock unlock(mutex_);
       propose_if_due(now);
       if (now >= last_attempt + kMemoryIsKept) base::give_back_kept_blocks();
     }
     if (stopping_ || is_file_lost_) continue;
-    Time wake = next_wake(now);
+    Time wake = std::min(next_wake(now), std::max(updates_.next_due(), guests_ready()));
     if (base::kept_block_bytes() > 0) wake = std::min(wake, now + kMemoryIsKept);
     if (wake == Time::max()) {
       wake_.wait(mutex_);
@@ -213,11 +242,12 @@ void Checkpointer::serve_request() {
   armed_ = false;
   due_known_ = false;
   begun_++;
+  const bool follows_updates = std::exchange(updated_, {}).frames > 0;
   Result<CheckpointReport> result = CheckpointReport{};
   PendingFrames left;
   {
     const MutexUnlock unlock(mutex_);
-    result = attempt(requested);
+    result = attempt(requested, follows_updates);
     left = databases_.pending_frames();
   }
   ended_ = begun_;
@@ -247,6 +277,57 @@ void Checkpointer::serve_request() {
     retry_at_ = now + kRetryInterval;
   }
   done_.notify_all();
+}
+
+// Nobody waits while a new host waits for its guests, because that would prolong a failover.
+void Checkpointer::update_file(const std::string& name, FileUpdate cause, Clock::duration timeout) {
+  if (!databases_.timings().updates_files) return;
+  if (const auto database = databases_.find_name(name);
+      database == nullptr || !needs_update(*database, cause))
+    return;
+  MutexLock lock(mutex_);
+  const Time now = Clock::now();
+  const Time due = updates_.request(name, cause, now, databases_.timings().close_interval);
+  wake_.notify_all();
+  if (std::max(due, guests_ready()) > now) return;
+  while (updates_.is_pending(name, due) && !stopping_ && done_.wait_until(mutex_, due + timeout)) {
+  }
+}
+
+bool Checkpointer::serve_update() {
+  const Time now = Clock::now();
+  const std::optional<std::string> name = now < guests_ready() ? std::nullopt : updates_.begin(now);
+  if (!name) return false;
+  PendingFrames written;
+  try {
+    const MutexUnlock unlock(mutex_);
+    written = checkpoint_one(*name);
+  } catch (const std::bad_alloc&) {
+    // The update has failed.
+  }
+  updates_.end();
+  done_.notify_all();
+  updated_.frames += written.frames;
+  updated_.bytes += written.bytes;
+  if (written.frames > 0) arm(now);
+  if (CheckpointSchedule::are_many(updated_)) due_known_ = true;
+  return true;
+}
+
+// Returns the frames that it has written. The next checkpoint of the cluster meets a failure again, and reports it.
+PendingFrames Checkpointer::checkpoint_one(const std::string& name) {
+  const auto database = databases_.find_name(name);
+  if (database == nullptr) return {};
+  const uint64_t newest = database->committed().mark.index;
+  const WalSize size = database->wal_size();
+  const Time end = Clock::now() + kLongestDurableWait;
+  while (replicator_.durable_index() < newest && Clock::now() < end)
+    std::this_thread::sleep_for(kDurableWait);
+  const uint64_t corrupt_pages = databases_.repairer().pages_found();
+  const bool is_done =
+      database->checkpoint(replicator_.durable_index(), Clock::now() + kUpdateLockWait).status().is_ok();
+  databases_.repairer().maybe_read_again(corrupt_pages);
+  return is_done ? PendingFrames{size.frames, size.pending_bytes} : PendingFrames{};
 }
 
 Result<CheckpointReport> Checkpointer::wait(uint64_t index, Deadline deadline) {

@@ -3,10 +3,14 @@
 // On the leader it proposes a checkpoint when one is due (checkpoint_schedule.h). On every node it carries
 // out those that committed entries ask for, while commits, reads and the applier continue. A checkpoint that has
 // to wait for a reader or for stock SQLite is tried again every second, and `last_failure` says why.
+//
+// It also updates single files, of this node alone (file_updates.h). Such an update is tried once; if it fails, the
+// frames wait for the next checkpoint of the cluster.
 #pragma once
 
 #include <atomic>
 #include <chrono>
+#include <string>
 #include <thread>
 #include <vector>
 
@@ -15,6 +19,7 @@
 #include "codec/base/status.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/replica/checkpoint_schedule.h"
+#include "vfs/replica/file_updates.h"
 
 namespace dqlite::vfs {
 
@@ -45,11 +50,15 @@ class Checkpointer {
   // --- the applier thread ---
   void request(uint64_t index);
   void frames_published(const PendingFrames& pending);
-  void leadership_gained();  // this node proposes checkpoints from then on
+  void first_page_committed(const std::string& name) noexcept;  // never waits
+  void leadership_gained();                                     // this node proposes checkpoints from then on
 
   // --- any thread ---
   // Called when a database file was deleted: this thread writes it anew.
   void file_lost();
+  // Checkpoints one database on this node. If that is due at once, waits until it has succeeded or failed, or until it
+  // has been due for `timeout`. So a disk that hangs delays only the first callers.
+  void update_file(const std::string& name, FileUpdate cause, Clock::duration timeout);
   // Waits until every database file holds its entries up to `index`. kTimeout: the message says what is in
   // the way. kBusy: the node is ending, and another wait cannot succeed.
   Result<CheckpointReport> wait(uint64_t index, Deadline deadline);
@@ -70,9 +79,13 @@ class Checkpointer {
   // Makes one attempt at the requested checkpoint, and records its outcome. Releases the mutex meanwhile.
   void serve_request() DQLITE_REQUIRES(mutex_);
   // Tries a checkpoint of every database once. Returns the index that all have reached.
-  Result<CheckpointReport> attempt(uint64_t requested);
+  Result<CheckpointReport> attempt(uint64_t requested, bool follows_updates);
+  // Makes one update, if one is due, and returns whether it did. Releases the mutex meanwhile.
+  bool serve_update() DQLITE_REQUIRES(mutex_);
+  PendingFrames checkpoint_one(const std::string& name);
   void arm(Time now) DQLITE_REQUIRES(mutex_);
   void propose_if_due(Time now);
+  [[nodiscard]] Time guests_ready() const DQLITE_REQUIRES(mutex_);
   [[nodiscard]] Time next_attempt() const DQLITE_REQUIRES(mutex_);
   [[nodiscard]] Time next_wake(Time now) const DQLITE_REQUIRES(mutex_);
 
@@ -95,6 +108,9 @@ class Checkpointer {
   Time retry_at_ DQLITE_GUARDED_BY(mutex_){};
   Time listening_at_ DQLITE_GUARDED_BY(mutex_){};
   CheckpointSchedule schedule_ DQLITE_GUARDED_BY(mutex_);
+  FileUpdates updates_ DQLITE_GUARDED_BY(mutex_);
+  // What updates have written since the last checkpoint of the cluster. Other members still have these frames in memory.
+  PendingFrames updated_ DQLITE_GUARDED_BY(mutex_);
   Time proposed_at_ DQLITE_GUARDED_BY(mutex_){};
   bool proposed_ DQLITE_GUARDED_BY(mutex_) = false;  // a checkpoint was proposed, and is not carried out yet
   bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;

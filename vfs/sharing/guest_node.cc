@@ -265,4 +265,13 @@ Status GuestNode::checkpoint(Deadline deadline, const BusyHandler& busy_handler)
   return wait({sharing::Wait::kCheckpoint}, deadline, keeps_waiting).status();
 }
 
+// Does not wait for the next host, which makes no checkpoint in its first second [G8].
+void GuestNode::update_file(const std::string& name, FileUpdate cause, int timeout_ms) {
+  if (!timings_.updates_files) return;
+  const auto what =
+      cause == FileUpdate::kFirstContent ? sharing::Wait::kFirstContent : sharing::Wait::kLastClose;
+  (void)ask(sharing::Wait{what, static_cast<uint32_t>(timeout_ms), name},
+            Clock::now() + std::chrono::milliseconds(timeout_ms), [this] { return is_in_touch(); });
+}
+
 }  // namespace dqlite::vfs

@@ -76,6 +76,7 @@ class GuestNode final : public NodeAccess {
     return wait({sharing::Wait::kReadBarrier}, deadline).status();
   }
   Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;
+  void update_file(const std::string& name, FileUpdate cause, int timeout_ms) override;
 
   // --- for its databases ---
   [[nodiscard]] LeaseClient& lease_client() { return lease_client_; }

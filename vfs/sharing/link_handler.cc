@@ -166,6 +166,10 @@ bool LinkHandler::serve(const sharing::Wait& request) {
     status = server_.node().read_barrier(Clock::now() + timeout);
   } else if (request.what == sharing::Wait::kCheckpoint) {
     status = server_.node().checkpoint(Clock::now() + timeout, {});
+  } else if (request.what == sharing::Wait::kFirstContent) {
+    databases_.checkpointer().update_file(request.database, FileUpdate::kFirstContent, timeout);
+  } else if (request.what == sharing::Wait::kLastClose) {
+    databases_.checkpointer().update_file(request.database, FileUpdate::kLastClose, timeout);
   } else if (const Result<SharedDatabase> database =
                  server_.open_database(request.database, request.database_id, peer_.origin);
              !database) {

@@ -37,8 +37,8 @@ std::vector<Part*> Connection::parts_of(sqlite3* handle) {
   return parts;
 }
 
-Connection::Connection(const sqlite3_file* file, std::shared_ptr<void> node_owner, DatabaseAccess access, const ConnectionOptions& options,
-                       OpenRequest request)
+Connection::Connection(const sqlite3_file* file, std::shared_ptr<void> node_owner, DatabaseAccess access,
+                       const ConnectionOptions& options, OpenRequest request)
     : node_owner_(std::move(node_owner)),
       access_(std::move(access)),
       options_(options),
@@ -59,6 +59,23 @@ Connection::~Connection() {
     leak_inherited();
   } else {
     lock_.release();
+    if (has_written_ && !ConnectionRegistry::has_writer(request_.path)) update_file(FileUpdate::kLastClose);
+  }
+}
+
+// Called when the connection has read or committed a page. Programs test the size of the file to decide whether to
+// create their tables, so it must not be empty then.
+void Connection::await_first_content(bool is_in_file) {
+  if (!std::exchange(has_seen_content_, true) && !is_in_file) update_file(FileUpdate::kFirstContent);
+}
+
+void Connection::update_file(FileUpdate cause) noexcept {
+  NodeAccess* node = access_.node;
+  while (node->successor() != nullptr) node = node->successor();
+  try {
+    node->update_file(name(), cause, options_.timeout_ms);
+  } catch (const std::exception&) {
+    // A committed transaction must not become an error [G47]. The next checkpoint updates the file.
   }
 }
 
@@ -247,6 +264,9 @@ int Connection::lock_read() {
   } catch (const std::bad_alloc&) {
   }
   if (rc != SQLITE_OK) view_.cancel();  // SQLite does not release a lock that was refused
+  const DatabaseView& shown = view_.snapshot();
+  if (rc == SQLITE_OK && shown.mark.page_count != 0 && shown.mark.sequence <= shown.committed)
+    await_first_content(shown.file_page_count != 0);
   return rc;
 }
 
@@ -481,6 +501,10 @@ int Connection::commit_phase_two() {
   checkpoint_.follows_commit = true;
   if (!write_.outcome()) commit_transaction(handle());
   if (database_id_ == 0) database_id_ = access_.write->id();
+  if (write_.committed_index() != 0 && !has_written_) {
+    has_written_ = true;
+    await_first_content(view_.snapshot().file_page_count != 0);
+  }
   return write_.end_phase_two();
 }
 

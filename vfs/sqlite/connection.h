@@ -44,8 +44,8 @@ struct ConnectionOptions {
 class Connection {
  public:
   // `node_owner` keeps the node of `access`, and its successors, from being destroyed.
-  Connection(const sqlite3_file* file, std::shared_ptr<void> node_owner, DatabaseAccess access, const ConnectionOptions& options,
-             OpenRequest request);
+  Connection(const sqlite3_file* file, std::shared_ptr<void> node_owner, DatabaseAccess access,
+             const ConnectionOptions& options, OpenRequest request);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -92,6 +92,9 @@ class Connection {
   void write_on_leader_only() { lock_.forbid_leases(); }
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
   [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
+
+  // True if this connection has committed a change. Any thread may call this.
+  [[nodiscard]] bool has_written() const { return has_written_; }
 
   // --- for positions and outcomes ---
   [[nodiscard]] bool has_snapshot() const { return view_.has_read_lock(); }
@@ -155,6 +158,8 @@ class Connection {
   void commit_transaction(sqlite3* writer);
   int lock_checkpoint();
   int checkpoint_now();
+  void await_first_content(bool is_in_file);
+  void update_file(FileUpdate cause) noexcept;
   void leak_inherited();
 
   std::shared_ptr<void> node_owner_;  // first, because the other members use the node when they are destroyed
@@ -172,6 +177,8 @@ class Connection {
   SnapshotUpgrade upgrade_;
   uint32_t first_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
   bool lacks_own_write_ = false;
+  bool has_seen_content_ = false;
+  std::atomic<bool> has_written_{false};
   CheckpointState checkpoint_;
   const OpenRequest request_;  // with which a forked child opens the database again
   std::optional<OpenMark> open_mark_{std::in_place, request_.path};

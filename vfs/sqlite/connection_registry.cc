@@ -48,6 +48,15 @@ bool ConnectionRegistry::has_inherited(const Path& path) {
       });
 }
 
+bool ConnectionRegistry::has_writer(const Path& path) {
+  const MutexLock lock(all_connections.mutex);
+  return std::ranges::any_of(all_connections.list, [&](const Connection* connection) {
+    const Path& own = connection->request().path;
+    return connection->has_written() && !connection->is_inherited() && own.name == path.name &&
+           own.directory == path.directory;
+  });
+}
+
 bool ConnectionRegistry::inside_attach() {
   const MutexLock lock(all_connections.mutex);
   for (Connection* connection : all_connections.list) {

@@ -23,6 +23,8 @@ class ConnectionRegistry {
   static std::vector<Connection*> of(sqlite3* handle, bool inherited = false);
   // True if a connection to that file is inherited.
   static bool has_inherited(const Path& path);
+  // True if an open connection of this process has written to that file.
+  static bool has_writer(const Path& path);
   // True if the calling thread is inside an ATTACH or VACUUM of a handle that has a replicated database.
   // SQLite opens the new file with the main database's VFS (attach.c), although nobody asked for that [V-C1].
   static bool inside_attach();
