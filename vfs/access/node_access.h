@@ -2,6 +2,7 @@
 // machine (GuestNode). Any thread; an object outlives its connections.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <span>
@@ -30,7 +31,9 @@ class NodeAccess {
   // Lets the application's busy handler wait for a moment. Returns false if there is none, or if it gives up.
   using BusyHandler = std::function<bool()>;
 
-  virtual ~NodeAccess() = default;
+  virtual ~NodeAccess() { destroyed_count_++; }
+  // The number of nodes that this process has destroyed. Whoever remembers a node without a connection compares it.
+  static uint64_t destroyed_count() { return destroyed_count_; }
 
   // Returns what one connection needs of a database that the node has opened.
   Result<DatabaseAccess> access(const std::string& name, int timeout_ms) {
@@ -73,6 +76,9 @@ class NodeAccess {
   virtual Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) = 0;
   // See Checkpointer::update_file.
   virtual void update_file(const std::string& name, FileUpdate cause, int timeout_ms) = 0;
+
+ private:
+  static inline std::atomic<uint64_t> destroyed_count_{0};
 };
 
 }  // namespace dqlite::vfs

@@ -25,6 +25,8 @@ struct Awaited {
   bool is_futile = false;  // true if the last wait should not be repeated
   bool has_slept = false;
   Clock::duration credit{};  // see `await_lease`
+  // Another thread may close the connection, and `node` may then end with its directory.
+  uint64_t destroyed_nodes = NodeAccess::destroyed_count();
 };
 thread_local Awaited awaited;
 
@@ -251,7 +253,7 @@ void LockClient::expect_nothing() {
 
 bool LockClient::sleep(int microseconds) {
   Deadline end = Clock::now() + std::chrono::microseconds(microseconds);
-  if (awaited.node == nullptr) return false;
+  if (awaited.node == nullptr || awaited.destroyed_nodes != NodeAccess::destroyed_count()) return false;
   if (awaited.writer == nullptr) {
     awaited.node->await_leader(end);
     return true;
