@@ -15,6 +15,8 @@ namespace {
 constexpr std::chrono::milliseconds kRewriteTime{200};
 // Idle files whose header one check reads. Opens, commits and checkpoints check their own file.
 constexpr size_t kFilesPerCheck = 32;
+// The journal of every checkpoint changes the directory. This pause keeps the resulting scans below 1 % of the time.
+constexpr std::chrono::milliseconds kScanPausePerFile{1};
 
 // Returns the message without its seconds and megabytes, so that a lasting warning is logged only once.
 std::string without_amounts(const std::string& message) {
@@ -69,21 +71,26 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
   for (std::string& warning : abridged(std::move(warnings))) facts.warnings.push_back(std::move(warning));
 }
 
+void NodeMonitor::scan_names(vfs::Catalog& catalog, Deadline deadline) {
+  const std::vector<vfs::SharedDatabase> all = catalog.list().databases;
+  next_scan_ = Clock::now() + kScanPausePerFile * static_cast<int64_t>(all.size());
+  for (const vfs::SharedDatabase& database : all) {
+    if (database->file_watcher().has_error() || !database->file_watcher().has_lost_name()) continue;
+    (void)catalog.find_name(database->name());  // makes it recent
+    (void)database->file_watcher().check_name(deadline);
+  }
+}
+
 void NodeMonitor::check_files(vfs::DatabaseSet& databases) {
   const Deadline deadline = Clock::now() + kRewriteTime;
-  const bool has_changed = directory_watch_.has_changed(databases.paths().directory);
   vfs::Catalog& catalog = databases.catalog();
   // The watchers keep the results.
   for (const vfs::SharedDatabase& database : catalog.list_after(last_checked_, kFilesPerCheck)) {
     (void)database->file_watcher().check(deadline);
     last_checked_ = database->name();
   }
-  for (const vfs::SharedDatabase& database :
-       has_changed ? databases.databases() : std::vector<vfs::SharedDatabase>()) {
-    if (database->file_watcher().has_error() || !database->file_watcher().has_lost_name()) continue;
-    (void)catalog.find_name(database->name());  // makes it recent
-    (void)database->file_watcher().check_name(deadline);
-  }
+  if (Clock::now() >= next_scan_ && directory_watch_.has_changed(databases.paths().directory))
+    scan_names(catalog, deadline);
   troubled_.clear();
   for (const vfs::SharedDatabase& database : catalog.recent()) {
     vfs::FileWatcher& watcher = database->file_watcher();

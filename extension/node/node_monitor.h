@@ -51,9 +51,12 @@ class NodeMonitor {
     uint64_t commit_us = 0;
   };
 
+  void scan_names(vfs::Catalog& catalog, Deadline deadline);
+
   std::optional<Counters> counters_;  // at the last sample
   std::set<std::string> troubles_;    // those of the last check, without their amounts
   DirectoryWatch directory_watch_;
+  Deadline next_scan_{};
   std::string last_checked_;
   std::vector<vfs::SharedDatabase> troubled_;  // owned here, so that they stay among the recent databases
   std::atomic<bool> has_directory_{true};
