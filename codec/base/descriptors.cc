@@ -16,7 +16,8 @@ Descriptors::~Descriptors() {
 Descriptors::Slot& Descriptors::add(int descriptor, uint64_t inode) {
   for (Slot* slot = slots_.load(); slot != nullptr; slot = slot->next_) {
     int empty = kEmpty;
-    if (slot->descriptor() != kEmpty || !slot->descriptor_.compare_exchange_strong(empty, descriptor)) continue;
+    if (slot->descriptor() != kEmpty || !slot->descriptor_.compare_exchange_strong(empty, descriptor))
+      continue;
     slot->inode_ = inode;
     return *slot;
   }

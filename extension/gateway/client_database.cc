@@ -63,7 +63,8 @@ Failure ClientDatabase::open(const ClientRequest& request) {
   if (Failure failure = check_leader()) return failure;
   // The path may lead to another node by now.
   if (node_ != nullptr && !node_->has_original_directory())
-    return ClientFailure{SQLITE_CANTOPEN, "cannot open the database: the node's directory was deleted or moved"};
+    return ClientFailure{SQLITE_CANTOPEN,
+                         "cannot open the database: the node's directory was deleted or moved"};
   const bool only_reads = socket_.rights() == raft::tls::Rights::kReader;
   // A client creates a database by writing to it. Its open and its reads leave no file.
   if (node_ != nullptr && !only_reads) node_->databases().allow_without_file(std::string(request.text));

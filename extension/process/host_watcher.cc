@@ -341,8 +341,9 @@ ResignationBackoff HostWatcher::backoff() {
 // the list. So one of them knows that it is the last.
 bool HostWatcher::is_left_to_this_process() {
   const std::string& where = paths_.node_directory;
-  return may_host_ && !guest_.is_in_touch() && dialer_.check_directory() && !has_guests(where, Rank::kUnable) &&
-         GuestListener::exists(where) && GuestListener::connect_to_host(where).status().code() == Code::kBusy;
+  return may_host_ && !guest_.is_in_touch() && dialer_.check_directory() &&
+         !has_guests(where, Rank::kUnable) && GuestListener::exists(where) &&
+         GuestListener::connect_to_host(where).status().code() == Code::kBusy;
 }
 
 void HostWatcher::leave(Deadline deadline) {

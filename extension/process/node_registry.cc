@@ -85,7 +85,8 @@ std::vector<NodeServer*> servers_in(const std::vector<std::shared_ptr<NodeEntry>
 
 void stop_each(const std::vector<std::shared_ptr<NodeEntry>>& entries, Deadline begin, Deadline deadline) {
   for (const std::shared_ptr<NodeEntry>& entry : entries) {
-    for (HostWatcher* each = entry->watcher(); each != nullptr; each = each->next) each->leave(begin + kLastTakeOver);
+    for (HostWatcher* each = entry->watcher(); each != nullptr; each = each->next)
+      each->leave(begin + kLastTakeOver);
   }
   deadline += Clock::now() - begin;
   const std::vector<NodeServer*> servers = servers_in(entries);
@@ -124,19 +125,23 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
       is_first ? Status::ok() : node.check_parameters(request.parameters, vfs::Origin::kOwnProcess);
   if (status) status = node.open_database(request, create);
   if (!status) return status;
-  return vfs::OpenedNode{.node = &node.access(), .timeout_ms = request.parameters.timeout_ms.value_or(node.timeout_ms()), .owner = *entry};
+  return vfs::OpenedNode{.node = &node.access(),
+                         .timeout_ms = request.parameters.timeout_ms.value_or(node.timeout_ms()),
+                         .owner = *entry};
 }
 
 std::shared_ptr<NodeEntry> NodeRegistry::current(const std::string& canonical_directory) {
   for (const std::shared_ptr<NodeEntry>& entry : entries_) {
-    if (!entry->is_retired() && entry->directory() == canonical_directory && entry->access() != nullptr) return entry;
+    if (!entry->is_retired() && entry->directory() == canonical_directory && entry->access() != nullptr)
+      return entry;
   }
   return nullptr;
 }
 
 // Sets `is_first` unless this process has the node already.
-Result<std::shared_ptr<NodeEntry>> NodeRegistry::enter_once(const std::string& directory, const vfs::OpenRequest& request,
-                                      bool create, bool& is_first) {
+Result<std::shared_ptr<NodeEntry>> NodeRegistry::enter_once(const std::string& directory,
+                                                            const vfs::OpenRequest& request, bool create,
+                                                            bool& is_first) {
   const auto find_or_claim = [&](bool claims) {
     const MutexLock lock(mutex_);
     while (opening_.contains(directory)) opened_.wait(mutex_);
@@ -231,8 +236,9 @@ Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParamet
     HostWatcher* watcher = entry.watcher();
     return watcher == nullptr || watcher->backoff().allows(cause, Clock::now());
   };
-  Result<std::unique_ptr<NodeServer>> started = NodeServer::open(
-      entry.directory(), parameters, how, {may_resign, std::bind_front(&NodeRegistry::resign, this, std::ref(entry))});
+  Result<std::unique_ptr<NodeServer>> started =
+      NodeServer::open(entry.directory(), parameters, how,
+                       {may_resign, std::bind_front(&NodeRegistry::resign, this, std::ref(entry))});
   if (!started) return started.status();
   if (*started == nullptr) return nullptr;
   base::fill_reserve();
@@ -249,8 +255,8 @@ std::unique_ptr<HostWatcher> NodeRegistry::new_watcher(NodeEntry& entry,
   return std::make_unique<HostWatcher>(directory, std::move(socket), timeout_ms, take_over);
 }
 
-Status NodeRegistry::attach(NodeEntry& entry, vfs::HeldDescriptor socket,
-                            const vfs::OpenRequest& request, bool create) {
+Status NodeRegistry::attach(NodeEntry& entry, vfs::HeldDescriptor socket, const vfs::OpenRequest& request,
+                            bool create) {
   std::unique_ptr<HostWatcher> watcher = new_watcher(entry, std::move(socket));
   Status attached = watcher->attach(request, create);
   if (attached) entry.add(std::move(watcher));
@@ -262,7 +268,8 @@ Status NodeRegistry::attach(NodeEntry& entry, vfs::HeldDescriptor socket,
 std::shared_ptr<NodeEntry> NodeRegistry::find_entry(const std::string& directory) {
   {
     const MutexLock lock(mutex_);
-    if (std::shared_ptr<NodeEntry> entry = current(directory); entry != nullptr || entries_.empty()) return entry;
+    if (std::shared_ptr<NodeEntry> entry = current(directory); entry != nullptr || entries_.empty())
+      return entry;
   }
   const Result<std::string> path = canonical(directory);
   const MutexLock lock(mutex_);
@@ -342,7 +349,8 @@ void NodeRegistry::stop_all(Deadline deadline) {
 
 void NodeRegistry::close_after_fork() DQLITE_THREAD_ATTRIBUTE(no_thread_safety_analysis) {
   for (const std::shared_ptr<NodeEntry>& entry : entries_) {
-    for (NodeServer* server = entry->server(); server != nullptr; server = server->next) server->close_after_fork();
+    for (NodeServer* server = entry->server(); server != nullptr; server = server->next)
+      server->close_after_fork();
   }
 }
 

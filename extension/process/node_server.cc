@@ -149,7 +149,8 @@ void NodeServer::stop(Deadline deadline) {
 // The links are closed before the consensus stops, so that no guest mistakes that for the answer to its request.
 void NodeServer::stop_sharing(Deadline deadline) {
   const Deadline linger = std::min(Clock::now() + kLinger, part_of_time(deadline, 1, 4));
-  for (Backoff backoff; node_.has_original_directory() && has_guests(node_.node_directory()) && backoff.pause(linger);) {
+  for (Backoff backoff;
+       node_.has_original_directory() && has_guests(node_.node_directory()) && backoff.pause(linger);) {
   }
   gateway_.end_service(part_of_time(deadline, 1, 8));
   node_.lease_server().leave(part_of_time(deadline, 1, 2));

@@ -52,7 +52,8 @@ def work(node, seed):
                 if len(tags) != 1 or is_dropped: faults.append((tags, is_dropped))
             except sqlite3.Error as error:
                 is_dropped |= error.sqlite_errorcode == 14 | 40 << 8
-                if error.sqlite_errorcode not in (14 | 40 << 8, 10 | 42 << 8): faults.append((error.sqlite_errorcode, error_of(own, "SELECT dqlite_last_error()")))
+                if error.sqlite_errorcode not in (14 | 40 << 8, 10 | 42 << 8):
+                    faults.append((error.sqlite_errorcode, error_of(own, "SELECT dqlite_last_error()")))
                 if own.in_transaction: own.execute("ROLLBACK")
         own.close()
 def guarded_work(*arguments):

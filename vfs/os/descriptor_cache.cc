@@ -46,7 +46,8 @@ bool DescriptorCache::is_the_parents() const {
 Result<std::shared_ptr<DataFile>> DescriptorCache::open(const std::string& path,
                                                         const std::function<int()>& open_path) {
   struct stat info {};
-  std::shared_ptr<VirtualFile> known = ::stat(path.c_str(), &info) == 0 ? find(key_of(info_from(info))) : nullptr;
+  std::shared_ptr<VirtualFile> known =
+      ::stat(path.c_str(), &info) == 0 ? find(key_of(info_from(info))) : nullptr;
   if (known == nullptr) {
     make_room();
     InodeKey key;
@@ -105,8 +106,8 @@ Result<std::unique_ptr<PosixFile>> DescriptorCache::reopen(const std::string& pa
   struct stat info {};
   if (::stat(path.c_str(), &info) == 0 && key_of(info_from(info)) == key) {
     InodeKey found;
-    Result<std::unique_ptr<PosixFile>> file =
-        open_descriptor(path, [&] { return base::open_file(path, O_RDWR); }, found);
+    Result<std::unique_ptr<PosixFile>> file = open_descriptor(
+        path, [&] { return base::open_file(path, O_RDWR); }, found);
     if (!file || found == key) return file;
     discard(found, std::move(*file));
   }
@@ -178,7 +179,8 @@ void DescriptorCache::make_room() {
 void DescriptorCache::close_idle(Deadline now) {
   for (size_t left = closable_count(); left > 0; left--) {
     const std::shared_ptr<VirtualFile> file = next_open();
-    if (file != nullptr && !file->was_used(now) && now >= file->idle_since() + kIdleTime) (void)file->try_close();
+    if (file != nullptr && !file->was_used(now) && now >= file->idle_since() + kIdleTime)
+      (void)file->try_close();
   }
   retry_closes();
 }

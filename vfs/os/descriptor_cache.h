@@ -57,8 +57,8 @@ class DescriptorCache {
   std::shared_ptr<VirtualFile> find(const InodeKey& key);
   // Returns kNotFound if `path` does not lead to that inode any more.
   Result<std::unique_ptr<PosixFile>> reopen(const std::string& path, const InodeKey& key);
-  Result<std::unique_ptr<PosixFile>> open_descriptor(const std::string& path, const std::function<int()>& open_path,
-                                                     InodeKey& key);
+  Result<std::unique_ptr<PosixFile>> open_descriptor(const std::string& path,
+                                                     const std::function<int()>& open_path, InodeKey& key);
   // Closes a descriptor as soon as that is safe.
   void discard(const InodeKey& key, std::unique_ptr<PosixFile> file) noexcept;
   void retry_closes();

@@ -171,7 +171,9 @@ void PosixFile::begin_write_back() {
   if (errno != EINVAL && errno != ENOSYS && errno != EPERM && errno != EBADF) sync_error_ = errno;
 }
 
-void PosixFile::forget_cached() { (void)::posix_fadvise(descriptor(), 0, 0, POSIX_FADV_DONTNEED); }
+void PosixFile::forget_cached() {
+  (void)::posix_fadvise(descriptor(), 0, 0, POSIX_FADV_DONTNEED);
+}
 
 Status PosixFile::lock(uint64_t offset, uint64_t length, LockKind kind) {
   struct flock range = range_of(offset, length, kind);

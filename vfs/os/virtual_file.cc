@@ -136,7 +136,8 @@ bool VirtualFile::close_descriptor() {
   pins_.reserve(pins_.size() + 1);
   std::unique_ptr<FilePin> pin = needs_pin ? FilePin::of(file_->descriptor()) : nullptr;
   if (needs_pin && pin == nullptr) return false;
-  Result<std::unique_ptr<PosixFile>> second = needs_pin ? cache_.reopen(path_, key_) : std::unique_ptr<PosixFile>();
+  Result<std::unique_ptr<PosixFile>> second =
+      needs_pin ? cache_.reopen(path_, key_) : std::unique_ptr<PosixFile>();
   if (!second) return false;
   PosixFile& guard = needs_pin ? **second : *file_;
   const base::NoFork no_fork;  // a child with the guard's descriptor would keep all readers out

@@ -402,8 +402,7 @@ Result<OpenedNode> open_node(const std::string& directory) {
   const std::unique_ptr<const char, decltype(free_name)> name(
       sqlite3_create_filename(path.c_str(), "", "", 0, nullptr));
   if (name == nullptr) throw std::bad_alloc();
-  const Result<OpenRequest> request =
-      read_open_request(name.get(), node_provider->runs(directory));
+  const Result<OpenRequest> request = read_open_request(name.get(), node_provider->runs(directory));
   if (!request) return request.status();
   Result<OpenedNode> node = node_provider->open(*request, true);
   return node ? node : naming_variable(node.status(), *request);

@@ -25,7 +25,7 @@ struct OpenedNode {
   NodeAccess* node = nullptr;
   int timeout_ms = 5000;
   uint64_t renumber_after = kRenumberAfter;  // only tests change it
-  std::shared_ptr<void> owner{};  // keeps the node from being destroyed
+  std::shared_ptr<void> owner{};             // keeps the node from being destroyed
 };
 
 // Finds and starts nodes. The extension implements this (extension/process/node_registry.h). Any thread.
