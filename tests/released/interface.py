@@ -36,7 +36,7 @@ NUMBERS = {
     "ClientRole": "role for clients",
     "ValueType": "value for clients",
 }
-PRIMARY = {"SQLITE_READONLY": 8, "SQLITE_BUSY": 5, "SQLITE_IOERR": 10}
+PRIMARY = {"SQLITE_READONLY": 8, "SQLITE_BUSY": 5, "SQLITE_IOERR": 10, "SQLITE_CANTOPEN": 14}
 
 
 def from_the_library():

@@ -158,12 +158,15 @@ void DatabaseSet::watch(Database& database) {
     repairer_.begin(database, page_number, fault);
   });
   database.report_to(pending_);
-  if (database.committed().mark.page_count == 0)
-    database.watch_first_page([this, &database] { checkpointer_->first_page_committed(database.name()); });
   database.watch_waits([this] { committer_->hurry(); });
   database.file_watcher().defer_restore_while(defers_restores_);
   database.file_watcher().restore_only_if([this] { return check_directory().is_ok(); });
   database.file_watcher().on_missing([this] { checkpointer_->file_lost(); });
+  if (database.committed().mark.page_count != 0) return;
+  database.watch_first_page([this, &database] {
+    // There is none yet while a start completes the installation of a snapshot, whose pages go to the file anyway.
+    if (checkpointer_ != nullptr) checkpointer_->first_page_committed(database.name());
+  });
 }
 
 Status DatabaseSet::check_directory() const {

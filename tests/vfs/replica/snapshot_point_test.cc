@@ -63,7 +63,7 @@ TEST(SnapshotPoint, V_B5_the_header_moves_at_most_once_for_each_attempt_of_a_rea
   Sql writer(*node);
   fill(writer, 5);
   // The test does what SQLite does: it takes a read lock, finds another header, and takes the lock again.
-  Connection reader(nullptr, std::move(*node->access().access("app.db", 5000)), {}, {});
+  Connection reader(nullptr, nullptr, std::move(*node->access().access("app.db", 5000)), {}, {});
   header_of(reader);
   for (int attempt = 0; attempt < 10; attempt++) {
     Header before = header_of(reader);
@@ -82,7 +82,7 @@ TEST(SnapshotPoint, V_B5_the_header_moves_at_most_once_for_each_attempt_of_a_rea
 TEST(SnapshotPoint, V_B5_a_reader_that_was_passed_by_a_checkpoint_is_moved_all_the_same) {
   Sql writer(*node);
   fill(writer, 5);
-  Connection reader(nullptr, std::move(*node->access().access("app.db", 5000)), {}, {});
+  Connection reader(nullptr, nullptr, std::move(*node->access().access("app.db", 5000)), {}, {});
   header_of(reader);
   writer.run("UPDATE t SET x = x + 1");
   CHECK_EQUAL(SQLITE_OK, reader.shm_lock(kReadLock0, 1, kShared));
@@ -236,7 +236,7 @@ TEST(SnapshotPoint, V_D8_a_write_after_a_checkpoint_keeps_its_snapshot_and_its_p
 TEST(SnapshotPoint, V_D11_the_checkpoint_lock_is_never_shared) {
   Sql sql(*node);
   fill(sql, 1);
-  Connection connection(nullptr, std::move(*node->access().access("app.db", 5000)), {}, {});
+  Connection connection(nullptr, nullptr, std::move(*node->access().access("app.db", 5000)), {}, {});
   header_of(connection);
   CHECK_EQUAL(SQLITE_BUSY, connection.shm_lock(kCheckpointLock, 1, kShared));
   CHECK_EQUAL(SQLITE_BUSY, connection.shm_lock(2, 1, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE));
