@@ -138,7 +138,10 @@ Status drop_database(const Invocation& invocation) {
   Target& target = invocation.target;
   const std::string& name = invocation.arguments[0];
   Status ready = target.open_database(Target::Database::kAny);
-  if (ready) ready = invocation.confirm("Delete " + name + " with all its data, on every member?");
+  if (ready)
+    ready = invocation.confirm(
+        "Delete " + name +
+        " with all its data, on every member? After the first drop, the cluster cannot be downgraded below version 0.6.0.");
   if (!ready) return ready;
   const Result<Table> result = with_progress("dropping " + one_line(name), {}, [&] {
     return target.query("SELECT dqlite_drop(?) AS \"index\"", {name});

@@ -117,9 +117,7 @@ Status DatabaseFile::State::open_recorded(uint64_t database) {
     opened = open_file(name, false);
   }
   if (opened.code() == Code::kNotFound) {
-    return {Code::kRefused, "the database file " + path +
-                                " is missing; put it back, or, to start over with all databases, delete " +
-                                node_directory + " as well"};
+    return {Code::kRefused, "the database file " + path + " is missing; put it back"};
   }
   if (!opened) return opened;
   Status recovered = recover(*records_found);
