@@ -46,13 +46,17 @@ void add_problem(SqlRow& row, const std::string& message) {
     row[kProblem] = known.empty() ? message : known + "; " + message;
 }
 
-// Returns the names of the databases that were ever written, as a JSON array.
+// Returns the names of the databases that were ever written, as a JSON array. Unavailable ones come last, because
+// dqlite-ctl connects to the first.
 std::string written_databases(LocalNode& node) {
+  std::vector<vfs::SharedDatabase> databases = node.databases().databases();
+  std::ranges::stable_partition(databases,
+                                [](const vfs::SharedDatabase& each) { return !each->is_quarantined(); });
   std::string json = "[";
-  for (const vfs::DatabaseStatus& database : node.databases().status()) {
-    if (database.page_count == 0) continue;
+  for (const vfs::SharedDatabase& database : databases) {
+    if (database->committed().mark.page_count == 0) continue;
     if (json.size() > 1) json += ',';
-    append_json_text(json, database.name);
+    append_json_text(json, database->name());
   }
   return json + "]";
 }

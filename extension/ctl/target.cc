@@ -146,7 +146,7 @@ Result<std::string> Target::why_not_ready() {
 
 Status Target::choose_database(Database which) {
   const Result<Table> names =
-      query_health("SELECT value FROM dqlite_health(?), json_each(databases) WHERE is_self ORDER BY value");
+      query_health("SELECT value FROM dqlite_health(?), json_each(databases) WHERE is_self");
   if (!names) return names.status().in("no database was named, and the node could not list its databases");
   const size_t count = names->rows.size();
   if (count == 1 || (count > 1 && which == Database::kAny)) {

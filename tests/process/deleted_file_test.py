@@ -1,7 +1,9 @@
 """A database file that is deleted is restored, or dropped with on_delete=drop, and stops no other database."""
 
 import shutil
+import subprocess
 
+from controlling import CTL
 from launching import RUN, LaunchingTest
 from processes import PYTHON, wait_until
 from web import TIMEOUT_S, WebTest
@@ -63,6 +65,15 @@ class DeletedFileTest(WebTest):
         (self.directory / "away.db").rename(self.file)
         self.assertEqual(["old"], self.once(host, "n1/tenant.db", TABLES))
         self.assertIsNone(host.status("warning"))
+
+    def test_dqlite_ctl_drops_a_missing_database_although_its_name_is_the_first(self):
+        host = self.alone()
+        self.once(host, "n1/a.db", "CREATE TABLE old(x)")
+        host.end()
+        (self.directory / "n1" / "a.db").unlink()
+        host = self.open("n1")
+        subprocess.run([CTL, "drop", "a.db", "--yes", "--database", self.directory / "n1"], check=True, timeout=TIMEOUT_S, capture_output=True)
+        self.assertEqual(["app.db", "tenant.db"], host.sql(DATABASES))
 
     def test_the_log_keeps_the_transactions_of_a_missing_file(self):
         host = self.alone()
