@@ -50,8 +50,8 @@ void add_problem(SqlRow& row, const std::string& message) {
 // dqlite-ctl connects to the first.
 std::string written_databases(LocalNode& node) {
   std::vector<vfs::SharedDatabase> databases = node.databases().databases();
-  std::ranges::stable_partition(databases,
-                                [](const vfs::SharedDatabase& each) { return !each->is_quarantined(); });
+  std::stable_partition(databases.begin(), databases.end(),
+                        [](const vfs::SharedDatabase& each) { return !each->is_quarantined(); });
   std::string json = "[";
   for (const vfs::SharedDatabase& database : databases) {
     if (database->committed().mark.page_count == 0) continue;
