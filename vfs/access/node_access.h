@@ -31,9 +31,9 @@ class NodeAccess {
   // Lets the application's busy handler wait for a moment. Returns false if there is none, or if it gives up.
   using BusyHandler = std::function<bool()>;
 
-  virtual ~NodeAccess() { destroyed_count_++; }
+  virtual ~NodeAccess() { destroyed++; }
   // The number of nodes that this process has destroyed. Whoever remembers a node without a connection compares it.
-  static uint64_t destroyed_count() { return destroyed_count_; }
+  static uint64_t destroyed_count() { return destroyed; }
 
   // Returns what one connection needs of a database that the node has opened.
   Result<DatabaseAccess> access(const std::string& name, int timeout_ms) {
@@ -78,7 +78,7 @@ class NodeAccess {
   virtual void update_file(const std::string& name, FileUpdate cause, int timeout_ms) = 0;
 
  private:
-  static inline std::atomic<uint64_t> destroyed_count_{0};
+  static inline std::atomic<uint64_t> destroyed{0};
 };
 
 }  // namespace dqlite::vfs

@@ -42,7 +42,7 @@ Status DatabaseFile::open_nameless() {
 // A stock connection in WAL mode holds SHARED as long as it is open, and may have written since the file was opened.
 Status DatabaseFile::lock_found() {
   State& state = *state_;
-  const Status locked = state.lock->take_exclusive(Clock::now() + kOpenTimeout);
+  Status locked = state.lock->take_exclusive(Clock::now() + kOpenTimeout);
   if (!locked && locked.code() != Code::kBusy) return locked;
   const Result<bool> has_wal = state.wal_holds_something();
   if (!has_wal) return has_wal.status();

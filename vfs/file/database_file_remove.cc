@@ -43,7 +43,7 @@ Status DatabaseFile::State::mark_dropped(bool has_name) {
   if (!has_name || !files.rename(path, marker)) {
     if (Status status = has_name ? files.remove(path) : Status::ok(); !status) return status;
     if (Status status = files.sync_directory(directory); !status) return status;
-    const Status created = files.create_new(marker).status();
+    Status created = files.create_new(marker).status();
     if (!created && created.code() != Code::kRefused) return created;  // kRefused: an earlier attempt made it
   }
   return files.sync_directory(node_directory);

@@ -25,6 +25,11 @@ Status rename_if_there(Files& files, const std::string& from, const std::string&
   return renamed || files.path_info(from).status().code() == Code::kNotFound ? Status::ok() : renamed;
 }
 
+std::string moved_aside_warning(const std::string& path, const std::string& aside) {
+  return path + " did not belong to the cluster's database of that name, and was moved to " + aside +
+         "; delete that file when you no longer need it";
+}
+
 }  // namespace
 
 std::string candidate_path(const std::string& path) {
@@ -91,9 +96,7 @@ Status StrayFiles::move_aside(const std::string& from, const std::string& path) 
   if (Status moved = rename_if_there(files_, from, aside); !moved) return moved;
   for (const char* suffix : {"", "-wal", "-journal"}) {
     if (!files_.path_info(aside + suffix)) continue;
-    note({aside + suffix, path + suffix +
-                              " did not belong to the cluster's database of that name, and was moved to " +
-                              aside + suffix + "; delete that file when you no longer need it"});
+    note({aside + suffix, moved_aside_warning(path + suffix, aside + suffix)});
     break;
   }
   return files_.sync_directory(directory_);
