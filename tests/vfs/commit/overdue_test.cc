@@ -42,11 +42,12 @@ TEST_GROUP(Overdue) {
     Session(*host).run(kSchema);
   }
 
-  // Returns when the proposal of the INSERT is overdue.
+  // Returns when the proposal of the INSERT is overdue, and its thread has released the write lock.
   std::future<int> propose(Session & sql) {
     host->replicator().pause();
     std::future<int> code = sql.propose(*host, insert);
     eventually([&] { return host->node().databases().committer().has_overdue(host->node().database()); });
+    eventually([&] { return !host->write_lock().holder().exists; });
     return code;
   }
   // Begins a new term without the waiting entries.
