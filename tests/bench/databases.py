@@ -112,7 +112,8 @@ class Cluster:
 def measure(root: pathlib.Path, count: int, rounds: int) -> bool:
     sizes = (FEW, count // 10, count)
     few, _, many = clusters = [Cluster(root, size) for size in sizes]
-    time.sleep(SETTLE_S)
+    # The last two scans of the file names are a millisecond per file apart.
+    time.sleep(SETTLE_S + 2 * count / 1000)
     before = [cluster.leader.seconds() for cluster in clusters]
     time.sleep(IDLE_S)
     for cluster, seconds in zip(clusters, before):
