@@ -1,8 +1,10 @@
 #include "tests/vfs/sharing/relay.h"
 
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <cstring>
 #include <utility>
@@ -70,6 +72,11 @@ Relay::Ends socket_pair() {
   return {sockets[0], sockets[1]};
 }
 
+bool is_readable(int socket, int timeout_ms) {
+  pollfd watched{socket, POLLIN, 0};
+  return ::poll(&watched, 1, timeout_ms) > 0;
+}
+
 }  // namespace
 
 Relay::Line::~Line() {
@@ -101,9 +108,12 @@ void Relay::carry(Line& line, int from, int to) {
       from == line.sockets.callee || (preamble.fill(from, sharing::kPreamble.size()) && preamble.send(to));
   while (is_open) {
     Parcel frame;
+    is_readable(from, -1);
+    line.arriving++;
     if (!frame.fill(from, sharing::kFrameHeadBytes) || !frame.fill(from, *sharing::frame_size(frame.bytes())))
       break;
     const bool continues = pass(frame.bytes());
+    line.arriving--;
     is_open = frame.send(to) && continues;
   }
   ::shutdown(to, SHUT_RDWR);
@@ -136,7 +146,17 @@ void Relay::hold_next(Kind kind) {
   hold([kind, is_due = true](Kind next) mutable { return next == kind && std::exchange(is_due, false); });
 }
 
+// A message is either still in its socket or counted in `arriving`, so the sockets are checked first.
+bool Relay::has_unseen_message() {
+  std::lock_guard lock(mutex_);
+  return !is_holding_ && std::ranges::any_of(lines_, [](const Line& line) {
+    return line.running == 2 &&
+           (is_readable(line.sockets.caller, 0) || is_readable(line.sockets.callee, 0) || line.arriving != 0);
+  });
+}
+
 void Relay::freeze() {
+  while (has_unseen_message()) std::this_thread::yield();
   hold([](Kind) { return true; });
 }
 

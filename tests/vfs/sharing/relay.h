@@ -33,7 +33,7 @@ class Relay {
   // Holds back each message for which `is_held` is true, and those behind it, until `release`.
   void hold(std::function<bool(Kind)> is_held);
   void hold_next(Kind kind);
-  // Holds back everything, as if one of the processes were stopped.
+  // Holds back everything, as if one of the processes were stopped. What was sent before still arrives.
   void freeze();
   [[nodiscard]] bool is_holding();
   void release();
@@ -67,11 +67,13 @@ class Relay {
     std::thread requests;
     std::thread answers;
     std::atomic<int> running{2};
+    std::atomic<int> arriving{0};  // messages that are being read, or are held back
     ~Line();
   };
 
   void carry(Line& line, int from, int to);
   bool pass(Bytes& frame);
+  bool has_unseen_message();
 
   std::mutex mutex_;  // guards what follows
   std::condition_variable released_;
