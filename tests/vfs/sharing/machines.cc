@@ -129,7 +129,11 @@ void Machine::open_guest_listener() {
 void Machine::start(uint64_t dropped) {
   if (cluster_.leader_ == this) {
     make_node(cluster_.log(), dropped);
+    // The checkpoint thread may propose already, and the cluster takes entries only in their order.
+    replicator().pause();
+    replicator().wait_idle();
     cluster_.commit(replicator().log());
+    replicator().resume();
     cluster_.term_ = replicator().term();
   } else {
     make_node({}, 0);
