@@ -83,6 +83,10 @@ size_t encoded_size(const Transaction& transaction) {
   return size;
 }
 
+bool has_kind(ByteView payload, Kind kind) {
+  return payload.size() >= kHeadSize && payload[0] == kVersion && payload[1] == static_cast<uint8_t>(kind);
+}
+
 void put_head(Writer& writer, Kind kind) {
   writer.u8(kVersion);
   writer.u8(static_cast<uint8_t>(kind));
@@ -359,6 +363,21 @@ class Decoder {
 };
 
 }  // namespace
+
+bool changes_databases(ByteView payload) {
+  return has_kind(payload, Kind::kTransaction) || has_kind(payload, Kind::kClose) ||
+         has_kind(payload, Kind::kCreateDatabase) || has_kind(payload, Kind::kDropDatabase);
+}
+
+Bytes encode_time_mark(uint64_t time_ms) {
+  return encode(TransactionAbort{kTimeMarkBit | (time_ms - time_ms % kTimeMarkMs) % kTimeMarkBit});
+}
+
+std::optional<uint64_t> decode_time_mark(ByteView payload) {
+  if (!has_kind(payload, Kind::kAbort)) return std::nullopt;
+  const uint64_t set = Reader(payload.subspan(kHeadSize)).u64();
+  return set / kTimeMarkBit == 1 ? std::optional(set - kTimeMarkBit) : std::nullopt;
+}
 
 bool is_database_name(std::string_view name) {
   return !name.empty() && name.size() <= kMaxNameSize && name != "." && name != ".." &&

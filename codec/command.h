@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -82,6 +83,17 @@ struct DropDatabase {
 
 using Command = std::variant<CreateDatabase, Transaction, Checkpoint, TransactionFragment, TransactionAbort,
                              DropDatabase>;
+
+// True for a CREATE, a DROP, and an entry with which a transaction takes effect. Reads only the first bytes.
+bool changes_databases(ByteView payload);
+
+// A time mark says that the transactions after it, up to the next mark or the end of the term, were proposed in the
+// hundredth of a second that begins at `time_ms` since 1970. It is an abort whose set has this bit and the time. No real
+// set has the bit, so older versions pass over the entry, and marks need no feature level.
+constexpr uint64_t kTimeMarkBit = uint64_t{1} << 60;
+constexpr uint64_t kTimeMarkMs = 10;
+Bytes encode_time_mark(uint64_t time_ms);
+std::optional<uint64_t> decode_time_mark(ByteView payload);
 
 // True for a name that `decode` accepts: 1 to 255 bytes, no slash, no NUL, neither "." nor "..". A name must
 // be checked before it is proposed.

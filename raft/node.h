@@ -27,6 +27,14 @@
 
 namespace dqlite::raft {
 
+// Entries that are kept for a reader of the log although the state machine does not need them.
+struct LogHold {
+  Index after = 0;
+  // The hold has no effect while the entries take more than this, or than half of the free disk, or while the log is
+  // short of space.
+  uint64_t limit_bytes = 0;
+};
+
 struct NodeOptions {
   std::string directory;  // the node's own: identity, lock, state and log
   std::string listen;     // host:port; empty: a cluster of one without network
@@ -54,6 +62,8 @@ struct NodeOptions {
   // Bytes that the state machine may need on the disk to move its durable point, so that the log's prefix can
   // go. The log leaves them free. Called from any thread.
   std::function<uint64_t()> log_leaves_free{};
+  // Asked before the log's prefix is dropped, on the reader thread. Whoever moves the hold calls `durable_point_moved`.
+  std::function<LogHold()> log_hold{};
   // Takes a connection to `listen` that does not begin as a node's. Called on the loop thread: must not wait.
   // Unset: such connections are closed.
   std::function<void(net::ClientArrival)> client_arrived{};
@@ -130,6 +140,7 @@ struct NodeStatus {
   Index durable_index = 0;
   Index last_index = 0;
   Index log_start = 0;
+  Term log_start_term = 0;
   uint64_t log_bytes = 0;
   uint64_t log_bytes_dropped = 0;  // since the start of the node, with the log's prefix
   uint64_t sync_count = 0;

@@ -62,7 +62,7 @@ struct CoreOptions {
   // While a follower has several entries to acknowledge, new ones wait for that, and then share one message
   // and one sync there; but not if they have `gathered_bytes` or more. While it has only one to acknowledge,
   // new ones are sent at once: where a single writer commits again and again, each entry then goes to every
-  // follower immediately, and the fastest ones decide. An entry and its preface count as one.
+  // follower immediately, and the fastest ones decide. An entry, its preface and its mark count as one.
   bool gathers_entries = false;
   size_t gathered_bytes = 64 << 10;
   // The number of this process's first ReadRequest. It must not lie in a range that an earlier process of
@@ -133,9 +133,12 @@ struct Proposal {
   // 0, or a stream that this entry ends: later proposals of the term that name the stream are refused. Those of later
   // terms are computed on a state that has this entry. Needs kFeatureLevelEndedStreams.
   uint64_t ended_stream = 0;
+  // Null, or a small command that is appended before `preface` in the same way, unless the previous mark of this term
+  // is equal to it.
+  SharedBytes mark{};
 
   [[nodiscard]] size_t size_bytes() const {
-    return (payload ? payload->size() : 0) + (preface ? preface->size() : 0);
+    return (payload ? payload->size() : 0) + (preface ? preface->size() : 0) + (mark ? mark->size() : 0);
   }
 };
 

@@ -248,7 +248,8 @@ struct Core::State {
   bool is_elected_by_consent = false;
   uint64_t progress_at = 0;  // the last tick with progress towards a commit, or with nothing to commit
   size_t uncommitted_bytes = 0;
-  std::deque<Index> prefaces;              // the newest of this term, ascending
+  std::deque<Index> prefaces;              // the newest of this term, with its marks; ascending
+  SharedBytes last_mark;                   // of this term; see Proposal::mark
   std::set<Index> held;                    // not applied yet; see Proposal::is_held
   AppendPrecondition append_precondition;  // refuses proposals that do not depend on the newest entries [A1]
   ReadRounds reads;

@@ -122,6 +122,7 @@ void Core::State::step_down(Term led) {
   peers.clear();
   vote_checks.clear();
   prefaces.clear();
+  last_mark.reset();
   held.clear();
   noop = 0;
   uncommitted_bytes = 0;

@@ -11,10 +11,15 @@ void Core::State::propose(Proposal proposal) {
     out.proposals.push_back({proposal.id, std::move(status), {}});
     return;
   }
-  if (proposal.preface) {
-    prefaces.push_back(append_as_leader(EntryKind::kCommand, std::move(proposal.preface)).index);
+  const auto append_preface = [this](SharedBytes payload) {
+    prefaces.push_back(append_as_leader(EntryKind::kCommand, std::move(payload)).index);
     if (prefaces.size() > options.max_inflight_messages) prefaces.pop_front();
+  };
+  if (proposal.mark && (!last_mark || *last_mark != *proposal.mark)) {
+    append_preface(proposal.mark);
+    last_mark = std::move(proposal.mark);
   }
+  if (proposal.preface) append_preface(std::move(proposal.preface));
   const EntryId entry = append_as_leader(EntryKind::kCommand, std::move(proposal.payload));
   if (proposal.is_held) held.insert(entry.index);
   append_precondition.appended(proposal.bases, entry, proposal.id);

@@ -58,7 +58,10 @@ Index Core::State::commit_for(const Progress& peer) const {
 bool Core::State::gathers_for(const Progress& peer) const {
   const Index unacknowledged = peer.next - 1 - peer.match;
   if (!options.gathers_entries || unacknowledged <= 1 || peer.inflights.empty()) return false;
-  return unacknowledged > 2 || !std::binary_search(prefaces.begin(), prefaces.end(), peer.match + 1);
+  const auto is_preface = [this](Index index) {
+    return std::binary_search(prefaces.begin(), prefaces.end(), index);
+  };
+  return unacknowledged > 3 || !is_preface(peer.match + 1) || !is_preface(peer.next - 2);
 }
 
 void Core::State::replicate_to(NodeId id, Progress& peer) {

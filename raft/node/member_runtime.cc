@@ -84,7 +84,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       compactor_(
           core_, services.loop, services.reader, services.state_machine, files.log,
           services.options.log_tail_bytes, [this] { return sender_.pinned(); },
-          [this] { return has_followers(); }),
+          [this] { return has_followers(); }, services.options.log_hold),
       replacement_(core_, services.handshake,
                    {services.identify, [this](NodeId id) { return role_manager_.silent_ms(id); },
                     [this](NodeId id) { return membership_handler_.check_majority_without(id); },

@@ -172,7 +172,9 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.leader = leader ? leader->id : 0;
   status.leader_address = leader ? leader->address : "";
   status.last_index = core_.last().index;
-  status.log_start = log_->start().last.index;
+  const EntryId log_start = log_->start().last;
+  status.log_start = log_start.index;
+  status.log_start_term = log_start.term;
   status.log_bytes = log_->size_bytes();
   status.log_bytes_dropped = log_->dropped_bytes();
   status.sync_count = log_->sync_count();

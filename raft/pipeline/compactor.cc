@@ -7,7 +7,8 @@ namespace dqlite::raft {
 
 Compactor::Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& state_machine,
                      std::shared_ptr<Log> log, uint64_t tail_bytes,
-                     std::function<std::optional<Index>()> pinned, std::function<bool()> has_followers)
+                     std::function<std::optional<Index>()> pinned, std::function<bool()> has_followers,
+                     std::function<LogHold()> hold)
     : core_(core),
       loop_(loop),
       reader_(reader),
@@ -15,7 +16,8 @@ Compactor::Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& 
       log_(std::move(log)),
       tail_bytes_(tail_bytes),
       pinned_(std::move(pinned)),
-      has_followers_(std::move(has_followers)) {}
+      has_followers_(std::move(has_followers)),
+      hold_(std::move(hold)) {}
 
 void Compactor::ask(BytesCompletion completion) {
   waiting_.push_back(std::move(completion));
@@ -37,6 +39,15 @@ Index Compactor::held_by_all() const {
   return held;
 }
 
+// Returns the last entry that the hold allows to be dropped. Reader thread.
+Index Compactor::hold_point(uint64_t disk_share_bytes) const {
+  const Index last = log_->last_index();
+  if (!hold_ || log_->is_short_of_space()) return last;
+  const LogHold hold = hold_();
+  const uint64_t bytes = log_->bytes_between(hold.after, last);
+  return bytes <= std::min(hold.limit_bytes, disk_share_bytes) ? hold.after : last;
+}
+
 void Compactor::maybe_begin() {
   if (!asked_ || busy_) return;
   asked_ = false;
@@ -47,11 +58,13 @@ void Compactor::maybe_begin() {
     constexpr uint64_t kShortTailShare = 16;
     const Index durable = state_machine_.durable_point().index;
     const Result<uint64_t> free = log_->free_bytes();
+    const uint64_t disk_share_bytes = free ? *free / 2 : UINT64_MAX;
     const bool has_room = is_wanted && !log_->is_short_of_space();
-    const uint64_t tail_bytes = !has_room ? 0 : free ? std::min(tail_bytes_, *free / 2) : tail_bytes_;
+    const uint64_t tail_bytes = has_room ? std::min(tail_bytes_, disk_share_bytes) : 0;
     const Index short_tail = std::min(held, log_->tail_begin(tail_bytes_ / kShortTailShare));
     const Index tail = std::max(log_->tail_begin(tail_bytes), short_tail);
-    loop_.post([this, target = std::min(durable, tail)] { found_target(target); });
+    const Index target = std::min({durable, tail, hold_point(disk_share_bytes)});
+    loop_.post([this, target] { found_target(target); });
   });
 }
 

@@ -2,7 +2,7 @@
 // were away for a while, and so does what a snapshot under way will need. The tail takes at most half as much
 // as is free on the disk. There is no tail while the disk has no space for the log's next segment, or while
 // no other member gets the log. Of entries that all members have, only a sixteenth of the tail stays: the
-// node's next process reads the whole log before it serves.
+// node's next process reads the whole log before it serves. A hold (raft/node.h) keeps more, also on a node that is alone.
 //
 // The reader asks for the durable point and removes the files, as both may block [C7]; the core is told when
 // that is done. Loop thread.
@@ -17,6 +17,7 @@
 #include "raft/loop/completion.h"
 #include "raft/loop/event_loop.h"
 #include "raft/loop/worker.h"
+#include "raft/node.h"
 #include "raft/state_machine.h"
 
 namespace dqlite::raft {
@@ -27,7 +28,7 @@ class Compactor {
  public:
   Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& state_machine,
             std::shared_ptr<Log> log, uint64_t tail_bytes, std::function<std::optional<Index>()> pinned,
-            std::function<bool()> has_followers);
+            std::function<bool()> has_followers, std::function<LogHold()> hold);
 
   // Called when the durable point has risen.
   void ask() { asked_ = true; }
@@ -43,6 +44,7 @@ class Compactor {
 
  private:
   [[nodiscard]] Index held_by_all() const;
+  [[nodiscard]] Index hold_point(uint64_t disk_share_bytes) const;
   void found_target(Index target);
   void compacted(const LogStart& start);
   void finish();
@@ -55,6 +57,7 @@ class Compactor {
   const uint64_t tail_bytes_;
   const std::function<std::optional<Index>()> pinned_;
   const std::function<bool()> has_followers_;
+  const std::function<LogHold()> hold_;  // may be unset
   bool asked_ = false;
   bool busy_ = false;
   std::vector<BytesCompletion> waiting_;  // answered by the next pass
