@@ -1,4 +1,4 @@
-// The value of `tls=`, as the extension and dqlite-run read it. Any thread.
+// The values of `tls=` and `archive=`, as the extension and dqlite-run read them. Any thread.
 #pragma once
 
 #include <filesystem>
@@ -25,6 +25,17 @@ inline Result<std::string> key_path_of(const std::string& typed) {
   }
   if (failure) return Status(Code::kIo, "cannot determine the working directory: " + failure.message());
   return path.string();
+}
+
+// Returns the absolute path or the s3:// URL, or an empty text for `off`.
+inline Result<std::string> archive_location_of(const std::string& typed) {
+  const bool is_url = typed.find("://") != std::string::npos;
+  Result<std::string> location = is_url ? typed : key_path_of(typed);
+  // A URL may contain a secret, so the message does not repeat it.
+  if (is_url ? typed.starts_with("s3://") && typed.find_first_of("@\n") == std::string::npos
+             : location.status().code() != Code::kInvalid)
+    return location;
+  return Status(Code::kInvalid, "expected a directory, a file of settings, s3://bucket/prefix, or off");
 }
 
 }  // namespace dqlite::vfs

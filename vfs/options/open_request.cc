@@ -57,6 +57,16 @@ Status read_on_delete(const UriParameters& uri, std::optional<std::string>& out)
   return uri.invalid("on_delete", *out, ": expected restore or drop");
 }
 
+Status read_archive(const UriParameters& uri, OpenParameters& out) {
+  if (Status status = take(uri.text("restore"), out.restore); !status) return status;
+  if (Status status = take(uri.text("archive"), out.archive); !status || !out.archive) return status;
+  Result<std::string> location = archive_location_of(*out.archive);
+  if (!location)
+    return location.status().in("archive=" + source_of("archive", uri.variables().contains("archive")));
+  out.archive = std::move(*location);
+  return Status::ok();
+}
+
 Status read_node(const UriParameters& uri, OpenParameters& out) {
   out.failure_domain = uri.find("failure_domain");  // an empty value removes the one that the node remembers
   Status status = take(uri.text("listen"), out.listen);
@@ -71,6 +81,7 @@ Status read_node(const UriParameters& uri, OpenParameters& out) {
   if (status) status = take(uri.number("clients", 0, 10000), out.clients);
   if (status) status = take(uri.duration_ms("idle", 1, kDayMs), out.idle_ms);
   if (status) status = read_on_delete(uri, out.on_delete);
+  if (status) status = read_archive(uri, out);
   if (status) status = read_tls(uri, out);
   if (status) status = read_public_addresses(uri, out);
   return status;

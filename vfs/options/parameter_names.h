@@ -9,7 +9,7 @@
 
 namespace dqlite::vfs {
 
-constexpr std::array<std::string_view, 22> kParameterNames = {"listen",
+constexpr std::array<std::string_view, 24> kParameterNames = {"listen",
                                                               "join",
                                                               "timeout",
                                                               "commit_timeout",
@@ -30,7 +30,9 @@ constexpr std::array<std::string_view, 22> kParameterNames = {"listen",
                                                               "http",
                                                               "log",
                                                               "may_host",
-                                                              "on_delete"};
+                                                              "on_delete",
+                                                              "archive",
+                                                              "restore"};
 
 inline std::string lower_case(std::string text) {
   std::transform(text.begin(), text.end(), text.begin(),

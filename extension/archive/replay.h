@@ -1,0 +1,71 @@
+// Builds databases from a base and the entries after it. The result is right or refused: the base must add up to its
+// checksums, each transaction must match those before and after it, and the finished files are added up again.
+//
+// It runs on the calling thread, in bounded memory, and needs no node. After an error only the destructor may be called.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "extension/archive/database_image.h"
+#include "extension/archive/restore_plan.h"
+
+namespace dqlite::extension::archive {
+
+// Told about the changes of the wanted databases, from the call of `Replay::observe` on.
+class ReplayObserver {
+ public:
+  virtual ~ReplayObserver() = default;
+  // Called once for each page that a transaction replaces, adds or cuts off, before it does.
+  virtual Status page_changing(uint32_t number, ByteView previous) = 0;
+  // Called after the transaction of entry `index`, and before the database is dropped by that entry.
+  virtual Status committed(DatabaseImage& image, raft::Index index, UtcTime time) = 0;
+  virtual Status dropping(DatabaseImage& image, raft::Index index, UtcTime time) = 0;
+};
+
+struct ReplayOptions {
+  std::optional<std::string> database{};  // the name of the only one that is wanted; unset: all
+  OpenImage open_image{};
+  std::string
+      scratch_directory{};  // for a file without a name, which holds the fragments of large transactions
+  bool may_use_older_base = true;  // if the newest one is damaged
+  IsCancelled is_cancelled = [] { return false; };
+  // Called now and then with the bytes that were fetched so far, and those that are needed in all.
+  std::function<void(uint64_t done, uint64_t total)> progress{};
+};
+
+// Creates a file without a name in `directory`.
+Result<std::shared_ptr<vfs::DataFile>> create_scratch_file(const std::string& directory);
+
+class Replay {
+ public:
+  // Loads the newest base that `plan` allows. `objects` must outlive the replay.
+  static Result<std::unique_ptr<Replay>> begin(ObjectStore& objects, RestorePlan plan, ReplayOptions options);
+  ~Replay();
+
+  // The last entry that was replayed.
+  [[nodiscard]] raft::Index index() const;
+  [[nodiscard]] bool is_at_end() const;
+  // Replays the entries up to `index`, which must not be beyond the end of the plan.
+  Status advance_to(raft::Index index);
+  void observe(ReplayObserver& observer);
+  // Replays the rest of the plan, and completes the files of `images()`. Files of other names are left empty.
+  Status finish();
+
+  // The wanted databases that exist now. An empty one has no pages.
+  [[nodiscard]] std::vector<DatabaseImage*> images() const;
+  // The names of all databases that exist now, sorted.
+  [[nodiscard]] std::vector<std::string> names() const;
+  // The time of the last transaction that was replayed, in any database.
+  [[nodiscard]] std::optional<UtcTime> time() const;
+
+ private:
+  struct State;
+  explicit Replay(std::unique_ptr<State> state);
+  const std::unique_ptr<State> state_;
+};
+
+}  // namespace dqlite::extension::archive

@@ -1,0 +1,37 @@
+// The store of an archive, with its settings. It compresses, checks and encrypts each object (codec/archive_object.h).
+//
+// Any thread. All calls block.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "extension/archive/store/settings.h"
+#include "extension/archive/store/store.h"
+
+namespace dqlite::extension::archive {
+
+class ObjectStore {
+ public:
+  // `location` is a value of `archive=`: a directory, a file of settings, or s3://bucket/prefix. Sends no request.
+  static Result<std::unique_ptr<ObjectStore>> open(const std::string& location);
+  ObjectStore(Settings settings, std::unique_ptr<Store> store);
+
+  [[nodiscard]] const Settings& settings() const { return settings_; }
+  // True if the file of settings has changed since `open`.
+  [[nodiscard]] bool is_outdated() const;
+  [[nodiscard]] Store& store() { return *store_; }
+
+  // Returns the size of the object in the store.
+  Result<uint64_t> write(const std::string& name, ByteView content, const IsCancelled& is_cancelled);
+  // Returns the content of what `Store::get` has returned. kCorrupt: the object is damaged, or has another name than it
+  // was written with. kRefused: the settings lack its key. kUnsupported: a later version has written it.
+  [[nodiscard]] Result<Bytes> unpack(const std::string& name, ByteView stored) const;
+  Result<Bytes> read(const std::string& name, const IsCancelled& is_cancelled);
+
+ private:
+  const Settings settings_;
+  const std::unique_ptr<Store> store_;
+};
+
+}  // namespace dqlite::extension::archive
