@@ -32,6 +32,8 @@ class ObjectStore {
  private:
   const Settings settings_;
   const std::unique_ptr<Store> store_;
+  std::string file_;  // of settings; empty if there is none
+  Bytes file_text_;
 };
 
 }  // namespace dqlite::extension::archive

@@ -1,0 +1,148 @@
+#include "extension/archive/store/directory_store.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <optional>
+
+#include "codec/base/file_access.h"
+#include "codec/base/posix_io.h"
+#include "codec/base/random.h"
+#include "codec/base/reserved_descriptors.h"
+#include "extension/archive/store/whole_file.h"
+#include "vfs/link/held_descriptor.h"
+
+namespace dqlite::extension::archive {
+namespace {
+
+constexpr const char* kTemporaryPrefix = ".dqlite-tmp-";
+constexpr time_t kAbandonedAfterSeconds = 86400;
+constexpr int kMostFolderLevels = 2;
+
+int open_below(int folder, const std::string& name, int flags) {
+  return base::above_standard_streams(::openat(folder, name.c_str(), flags | O_CLOEXEC, S_IRUSR | S_IWUSR));
+}
+
+// The functions below return 0 or an errno. Some network file systems cannot sync a folder, and need not.
+int sync_folder(int folder) {
+  return ::fsync(folder) == 0 || errno == EINVAL ? 0 : errno;
+}
+
+int write_file_in(int folder, const std::string& name, const std::string& temporary, ByteView bytes,
+                  const base::Writers& writers) {
+  const int descriptor = open_below(folder, temporary, O_WRONLY | O_CREAT | O_EXCL);
+  if (descriptor < 0) return errno;
+  int error = 0;
+  {
+    const vfs::HeldDescriptor file(descriptor);
+    base::grant(descriptor, writers);
+    error = base::write_at(descriptor, 0, bytes).error;
+    if (error == 0 && ::fsync(descriptor) != 0) error = errno;
+  }
+  if (error == 0 && ::renameat(folder, temporary.c_str(), folder, name.c_str()) != 0) error = errno;
+  if (error != 0) ::unlinkat(folder, temporary.c_str(), 0);
+  return error;
+}
+
+// Takes over the descriptor `folder`, or the errno of its failed open. Follows no link, so that root cannot be led to
+// give away a file elsewhere. Every level is synced, because the creator of a folder may have died before its sync.
+int write_below(int folder, const std::string& name, const std::string& temporary, ByteView bytes,
+                const base::Writers& writers, bool is_new_folder) {
+  if (folder < 0) return errno;
+  const vfs::HeldDescriptor held(folder);
+  if (is_new_folder) base::grant(folder, writers);
+  int error = 0;
+  if (const size_t slash = name.find('/'); slash == std::string::npos) {
+    error = write_file_in(folder, name, temporary, bytes, writers);
+  } else {
+    const std::string child = name.substr(0, slash);
+    const std::string rest = name.substr(slash + 1);
+    const bool is_new = ::mkdirat(folder, child.c_str(), S_IRWXU) == 0;
+    if (!is_new && errno != EEXIST) return errno;
+    error = write_below(open_below(folder, child, O_RDONLY | O_DIRECTORY | O_NOFOLLOW), rest, temporary,
+                        bytes, writers, is_new);
+  }
+  return error != 0 ? error : sync_folder(folder);
+}
+
+// Both times are the file system's, so the clock of this machine does not matter.
+void remove_if_abandoned(const std::string& folder_path, const std::string& name) {
+  const std::string path = folder_path + name;
+  struct stat folder {};
+  struct stat file {};
+  if (::stat(folder_path.c_str(), &folder) == 0 && ::lstat(path.c_str(), &file) == 0 &&
+      file.st_mtime < folder.st_mtime - kAbandonedAfterSeconds)
+    ::unlink(path.c_str());
+}
+
+}  // namespace
+
+// Never kNotFound, which would mean that an object is missing.
+Status DirectoryStore::check_root() const {
+  struct stat found {};
+  if (::stat(path_of(".").c_str(), &found) == 0) return Status::ok();
+  return {Code::kIo, file_failure("use the directory", root_, errno).message() + "; create or mount it"};
+}
+
+Status DirectoryStore::put(const std::string& name, ByteView bytes, const IsCancelled&) {
+  const Result<uint64_t> random = base::random_number();
+  if (!random) return random.status();
+  const std::string temporary = kTemporaryPrefix + std::to_string(*random);
+  const std::optional<base::Writers> writers = base::writers_of(root_);
+  const int error = !writers ? ENOENT
+                             : write_below(open_below(AT_FDCWD, root_, O_RDONLY | O_DIRECTORY), name,
+                                           temporary, bytes, *writers, false);
+  if (error == 0) return Status::ok();
+  const Status root = check_root();
+  return root ? file_failure("write", path_of(name), error) : root;
+}
+
+Result<Bytes> DirectoryStore::get(const std::string& name, const IsCancelled&) {
+  Result<Bytes> bytes = read_whole_file(path_of(name), kMostObjectBytes);
+  if (bytes) return bytes;
+  const Status root = check_root();
+  return root ? bytes.status() : root;
+}
+
+// The folder is synced so that deletions survive a crash in their order: a head must not outlive its parts.
+Status DirectoryStore::remove(const std::string& name, const IsCancelled&) {
+  const std::string path = path_of(name);
+  if (::unlink(path.c_str()) != 0)
+    return errno == ENOENT ? check_root() : file_failure("delete", path, errno);
+  const int folder = open_below(AT_FDCWD, path.substr(0, path.rfind('/') + 1), O_RDONLY | O_DIRECTORY);
+  const int error = folder < 0 ? errno : sync_folder(vfs::HeldDescriptor(folder).number());
+  return error == 0 ? Status::ok() : file_failure("delete", path, error);
+}
+
+Status DirectoryStore::list(const std::string& prefix, const std::string& after, const Visit& visit,
+                            const IsCancelled& is_cancelled) {
+  const std::string folder = path_of(prefix);
+  int error = 0;
+  const std::vector<std::string> entries = base::names_in(folder, error);
+  if (error != 0) return error == ENOENT ? check_root() : file_failure("list", folder, error);
+  const bool may_descend = std::count(prefix.begin(), prefix.end(), '/') < kMostFolderLevels;
+  for (const std::string& entry : entries) {
+    if (is_cancelled && is_cancelled()) return cancelled();
+    if (entry.starts_with(kTemporaryPrefix)) remove_if_abandoned(folder, entry);
+    if (entry.find_first_not_of("0123456789abcdefghijklmnopqrstuvwxyz-") != std::string::npos) continue;
+    const std::string name = prefix + entry;
+    if (!may_descend && name <= after) continue;
+    struct stat found {};
+    Status status;
+    if (::stat(path_of(name).c_str(), &found) != 0) {
+      if (errno != ENOENT) status = file_failure("list", path_of(name), errno);
+    } else if (may_descend && S_ISDIR(found.st_mode)) {
+      status = list(name + "/", after, visit, is_cancelled);
+    } else if (name > after) {
+      status = visit(name, static_cast<uint64_t>(found.st_size));
+    }
+    if (!status) return status;
+  }
+  return Status::ok();
+}
+
+}  // namespace dqlite::extension::archive

@@ -1,0 +1,135 @@
+#include "extension/archive/store/object_store.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <utility>
+
+#include "codec/archive_object.h"
+#include "codec/base/random.h"
+#include "extension/archive/store/directory_store.h"
+#include "extension/archive/store/whole_file.h"
+#include "raft/tls/symmetric.h"
+
+namespace dqlite::extension::archive {
+namespace {
+
+constexpr size_t kMostSettingsBytes = 64 << 10;
+
+uint64_t archive_key_fingerprint(const Bytes& key) {
+  if (key.empty()) return 0;
+  return codec::Reader(raft::tls::hkdf_sha256(key, {}, "dqlite archive key", sizeof(uint64_t))).u64() | 1;
+}
+
+Bytes object_secret(const Bytes& key, ByteView salt) {
+  return raft::tls::hkdf_sha256(key, salt, "dqlite archive object", raft::tls::kGcmSecretBytes);
+}
+
+Bytes header_and_name(ByteView object, const std::string& name) {
+  Bytes both;
+  codec::Writer out(both);
+  out.raw(object.first(codec::kArchiveHeaderBytes));
+  out.raw(as_bytes(name));
+  return both;
+}
+
+Result<Bytes> unpack_object(const std::vector<Bytes>& keys, const std::string& name, ByteView stored) {
+  Result<codec::ArchiveObject> object = codec::decode_archive_object(name, stored, kMostObjectBytes);
+  if (!object) return object.status();
+  const uint64_t fingerprint = object->header.fingerprint;
+  const auto key = std::find_if(keys.begin(), keys.end(), [&](const Bytes& each) {
+    return archive_key_fingerprint(each) == fingerprint;
+  });
+  if (key == keys.end() && fingerprint == 0) {
+    return Status(Code::kRefused,
+                  "the object is not encrypted, although the settings have a key; if the archive was begun "
+                  "without a key, add the line key=none after the other keys");
+  }
+  if (key == keys.end()) {
+    return Status(Code::kRefused,
+                  "the object is encrypted with a key that the settings lack; add that key as a key= line");
+  }
+  if (key->empty()) return codec::archive_object_content(*object);
+  Bytes block(object->block.begin(), object->block.end());
+  if (!raft::tls::gcm_decrypt(object_secret(*key, object->header.salt), header_and_name(stored, name), block))
+    return Status(Code::kCorrupt, "damaged object: authentication failed; it was changed or renamed");
+  return codec::archive_object_content({object->header, block});
+}
+
+}  // namespace
+
+Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& location) {
+  struct stat found {};
+  if (!is_url(location) && ::stat(location.c_str(), &found) != 0) {
+    const Status failure = file_failure("open the archive", location, errno);
+    return Status(Code::kIo, failure.message() + "; it must be an existing directory, or a file of settings");
+  }
+  const bool is_file = !is_url(location) && !S_ISDIR(found.st_mode);
+  Result<Bytes> text = is_file ? read_whole_file(location, kMostSettingsBytes) : Bytes();
+  if (!text) return Status(Code::kInvalid, "invalid archive settings: " + text.status().message());
+  Result<Settings> settings = Settings{.store = location};
+  if (is_file) settings = parse_settings(as_text(*text), std::filesystem::path(location).parent_path());
+  const std::string context =
+      is_file ? "invalid archive settings in " + location : "invalid archive settings";
+  if (!settings) return settings.status().in(context);
+  Result<std::unique_ptr<Store>> store =
+      std::unique_ptr<Store>(std::make_unique<DirectoryStore>(settings->store));
+  if (is_url(settings->store)) {
+    complete_settings(*settings, ::secure_getenv);
+    store = Status(Code::kUnsupported, "this build has no S3 client");
+  }
+  if (!store) return store.status().in(context);
+  auto opened = std::make_unique<ObjectStore>(std::move(*settings), std::move(*store));
+  if (is_file) opened->file_ = location;
+  opened->file_text_ = std::move(*text);
+  return opened;
+}
+
+ObjectStore::ObjectStore(Settings settings, std::unique_ptr<Store> store)
+    : settings_(std::move(settings)), store_(std::move(store)) {}
+
+// The text is compared, because a file may change twice within the resolution of its time.
+bool ObjectStore::is_outdated() const {
+  if (file_.empty()) return false;
+  const Result<Bytes> text = read_whole_file(file_, kMostSettingsBytes);
+  return !text || *text != file_text_;
+}
+
+Result<uint64_t> ObjectStore::write(const std::string& name, ByteView content,
+                                    const IsCancelled& is_cancelled) {
+  const Status too_large(Code::kInvalid, "cannot write " + name + ": the object is too large");
+  if (content.size() > kMostObjectBytes) return too_large;
+  std::array<uint8_t, 32> salt{};
+  for (size_t i = 0; i < salt.size(); i += sizeof(uint64_t)) {
+    const Result<uint64_t> random = base::random_number();
+    if (!random) return random.status();
+    std::memcpy(&salt[i], &*random, sizeof(uint64_t));
+  }
+  const Bytes& key = settings_.keys.front();
+  Bytes object = codec::begin_archive_object(archive_key_fingerprint(key), salt, content);
+  if (!key.empty())
+    raft::tls::gcm_encrypt(object_secret(key, salt), header_and_name(object, name), object,
+                           codec::kArchiveHeaderBytes);
+  codec::finish_archive_object(name, object);
+  if (object.size() > kMostObjectBytes) return too_large;
+  if (Status put = store_->put(name, object, is_cancelled); !put) return put;
+  return object.size();
+}
+
+Result<Bytes> ObjectStore::unpack(const std::string& name, ByteView stored) const {
+  Result<Bytes> content = unpack_object(settings_.keys, name, stored);
+  if (!content) return content.status().in("cannot read " + store_->description() + "/" + name);
+  return content;
+}
+
+Result<Bytes> ObjectStore::read(const std::string& name, const IsCancelled& is_cancelled) {
+  const Result<Bytes> stored = store_->get(name, is_cancelled);
+  if (!stored) return stored.status();
+  return unpack(name, *stored);
+}
+
+}  // namespace dqlite::extension::archive

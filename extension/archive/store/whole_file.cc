@@ -1,0 +1,36 @@
+#include "extension/archive/store/whole_file.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <cstring>
+
+#include "codec/base/posix_io.h"
+#include "codec/base/reserved_descriptors.h"
+#include "vfs/link/held_descriptor.h"
+
+namespace dqlite::extension::archive {
+
+Status file_failure(const char* action, const std::string& path, int error) {
+  return {base::code_of(error), std::string("cannot ") + action + " " + path + ": " + std::strerror(error)};
+}
+
+// O_NONBLOCK: the open of a named pipe would wait for a writer.
+Result<Bytes> read_whole_file(const std::string& path, size_t most_bytes) {
+  const int descriptor =
+      base::above_standard_streams(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
+  if (descriptor < 0) return file_failure("read", path, errno);
+  const vfs::HeldDescriptor file(descriptor);
+  struct stat found {};
+  if (::fstat(descriptor, &found) != 0) return file_failure("read", path, errno);
+  if (!S_ISREG(found.st_mode) || static_cast<uint64_t>(found.st_size) > most_bytes)
+    return Status(Code::kCorrupt, "cannot read " + path + ": it is too large, or not a regular file");
+  Bytes bytes(static_cast<size_t>(found.st_size));
+  const base::Transferred read = base::read_at(descriptor, 0, bytes);
+  if (read.error != 0) return file_failure("read", path, read.error);
+  bytes.resize(read.bytes);
+  return bytes;
+}
+
+}  // namespace dqlite::extension::archive
