@@ -63,7 +63,7 @@ def add_test(commit, name, expected):
     setattr(ReleasedTest, f"test_{commit}_{name}", test)
 
 
-for states in sorted(HERE.glob("*/states.json")):
+for states in sorted(HERE.glob("*/*states.json")):
     for state, described in json.loads(states.read_text()).items():
         add_test(states.parent.name, state, described)
 

@@ -1,10 +1,11 @@
 #!/usr/bin/python3
 """Keeps what a release stores: writes directories of its nodes, in every state that a user may leave one in.
 
-    write.py COMMIT [EXTENSION]
+    write.py COMMIT [EXTENSION [STATE...]]
 
 COMMIT: the released commit, whose name the folder gets; EXTENSION: its dqlite.so, else built from the repository's
-history. released_test.py opens them with every later build.
+history. released_test.py opens them with every later build. With STATE only those states are written, the folder may
+have any name, and no test builds that version.
 """
 
 import json
@@ -202,10 +203,12 @@ def main():
         extension = subprocess.run([HERE / "build", commit], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
     folder = HERE / commit
     folder.mkdir(exist_ok=True)
-    described = {}
+    described, selected = {}, sys.argv[3:]
     with tempfile.TemporaryDirectory() as scratch:
         for number, state in enumerate(STATES, 1):
             name = state.__name__
+            if selected and name not in selected:
+                continue
             # Addresses of their own, since members find each other at those that they had.
             addresses = {node: f"127.19.{number}.{node[1]}:9001" if name.startswith("three") else None
                          for node in (NAMES if name.startswith("three") else NAMES[:1])}
@@ -221,7 +224,7 @@ def main():
             if len(rows) > 1:
                 del described[name]["checksums"]  # they depend on the row whose outcome is unknown
             print(f"{name}: {archive.stat().st_size} bytes", flush=True)
-    (folder / "states.json").write_text(json.dumps(described, indent=1) + "\n")
+    (folder / ("selected_states.json" if selected else "states.json")).write_text(json.dumps(described, indent=1) + "\n")
 
 
 if __name__ == "__main__":
