@@ -27,6 +27,8 @@
 
 namespace dqlite::raft {
 
+class FirstState;
+
 // Entries that are kept for a reader of the log although the state machine does not need them.
 struct LogHold {
   Index after = 0;
@@ -64,6 +66,8 @@ struct NodeOptions {
   std::function<uint64_t()> log_leaves_free{};
   // Asked before the log's prefix is dropped, on the reader thread. Whoever moves the hold calls `durable_point_moved`.
   std::function<LogHold()> log_hold{};
+  // Asked before this node founds a cluster (raft/bootstrap/first_state.h). Null: the cluster begins empty.
+  FirstState* first_state = nullptr;
   // Takes a connection to `listen` that does not begin as a node's. Called on the loop thread: must not wait.
   // Unset: such connections are closed.
   std::function<void(net::ClientArrival)> client_arrived{};

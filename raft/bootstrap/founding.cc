@@ -73,8 +73,11 @@ Founding::Step Founding::next() {
   maybe_release();
   if (std::optional<Step> found = join_if_found()) return *found;
   if (std::string in_the_way = obstacle(); !in_the_way.empty()) return wait(std::move(in_the_way));
-  if (!comes_first())
-    return wait("all nodes in join= are reachable; waiting for one of them to create the cluster");
+  if (!comes_first()) {
+    return wait(
+        "all nodes in join= are reachable; waiting for one of them to create the cluster; if this "
+        "persists, see the warnings of the other nodes");
+  }
   // The promise that this node gave is void here, see (F3). By force it is void, too, if nothing is heard of
   // the node that has it.
   promise_ = {};
@@ -167,7 +170,8 @@ std::string Founding::obstacle() const {
   // Such a machine may be founding a cluster without a list, and is not asked for a promise.
   for (size_t position = 0; position < addresses_.size(); position++) {
     if (sightings_[position].reply.code != FoundingCode::kFounding) continue;
-    return "the node at " + addresses_[position] + " is currently creating or joining a cluster";
+    return "the node at " + addresses_[position] +
+           " is currently creating or joining a cluster; if this persists, see its warning";
   }
   const bool is_bound = promise_.instance != 0 && promise_.instance != instance_;
   if (is_forced_) {

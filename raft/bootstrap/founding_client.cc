@@ -69,6 +69,11 @@ void FoundingClient::resume() {
   next_at_ms_ = uv_now(context_.loop) + kSoonestMs;
 }
 
+void FoundingClient::resume_later() {
+  resume();
+  next_at_ms_ = uv_now(context_.loop) + kLatestMs;
+}
+
 void FoundingClient::force() {
   founding_.force();
   next_at_ms_ = 0;

@@ -32,6 +32,8 @@ class FoundingClient {
 
   void tick();
   void resume();
+  // Resumes after the longest pause, because each round in which this node is to found writes to all machines' disks.
+  void resume_later();
   Founding::Answer answer(const net::FoundingRequest& request) { return founding_.answer(request); }
   // See Founding::force.
   void force();

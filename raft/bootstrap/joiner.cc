@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "raft/bootstrap/first_state.h"
 #include "raft/bootstrap/promise_marker.h"
 
 namespace dqlite::raft {
@@ -21,6 +22,7 @@ void Joiner::tick() {
   finished_join_client_.reset();
   if (join_client_) join_client_->tick();
   if (founding_client_) founding_client_->tick();
+  if (phase_ == Phase::kFounding && awaits_first_state_) found(false);
 }
 
 void Joiner::stop(const Status& reason) {
@@ -83,33 +85,45 @@ void Joiner::found_without_missing(StatusCompletion completion) {
 
 void Joiner::found(bool adopted) {
   phase_ = Phase::kFounding;
-  parts_.reader.post([this, adopted, address = parts_.handshake.address()] {
-    Result<MemberFiles> files =
-        found_cluster(parts_.disk, parts_.options, parts_.file, address, adopted, parts_.state_machine);
+  FirstState* first_state = parts_.options.first_state;
+  const Result<Index> supplied = adopted || first_state == nullptr ? Index{0} : first_state->poll();
+  awaits_first_state_ = supplied.status().code() == Code::kBusy;
+  if (awaits_first_state_ && founding_client_) parts_.shared.set_warning(supplied.status().message());
+  if (awaits_first_state_) return;
+  if (!supplied) return not_founded(supplied.status());
+  parts_.reader.post([this, adopted, supplied = *supplied, address = parts_.handshake.address()] {
+    Result<MemberFiles> files = found_cluster(parts_.disk, parts_.options, parts_.file, address, adopted,
+                                              parts_.state_machine, supplied);
     parts_.loop.post([this, files = std::move(files)] { founded(files); });
   });
 }
 
+// The founder of a list releases the other machines from their promises, and tries again.
+void Joiner::not_founded(const Status& reason) {
+  phase_ = founding_client_ ? Phase::kJoining : Phase::kNew;
+  if (founding_client_) {
+    parts_.shared.set_warning(reason.message());
+    founding_client_->resume_later();
+  }
+  for (const StatusCompletion& waiter : std::exchange(founding_waiters_, {})) waiter->complete(reason);
+}
+
 void Joiner::founded(const Result<MemberFiles>& files) {
   if (phase_ != Phase::kFounding) return;
-  const std::vector<StatusCompletion> waiters = std::exchange(founding_waiters_, {});
   if (!files) {
     const Status reason = files.status().in("creating a cluster");
     // The node is still new, unless the last step may have been taken. In that case the node fails, and the
     // other machines stay bound by their promises to follow it.
-    if (reason.code() == Code::kPoisoned || parts_.file.identity().node_id != 0) {
-      events_.poison(reason);
-    } else {
-      phase_ = founding_client_ ? Phase::kJoining : Phase::kNew;
-      if (founding_client_) founding_client_->resume();
-    }
+    if (reason.code() != Code::kPoisoned && parts_.file.identity().node_id == 0) return not_founded(reason);
+    const std::vector<StatusCompletion> waiters = std::exchange(founding_waiters_, {});
+    events_.poison(reason);
     for (const StatusCompletion& waiter : waiters) waiter->complete(reason);
     return;
   }
+  const std::vector<StatusCompletion> waiters = std::exchange(founding_waiters_, {});
   become_member(*files);
   for (const StatusCompletion& waiter : waiters) events_.wait_for_leadership(waiter);
-  constexpr Index kFirstNoop = 2;  // follows the first configuration
-  answer_join_waiters(kFirstNoop);
+  answer_join_waiters(files->recovered.last_index + 1);  // the no-op after the first configuration
 }
 
 void Joiner::answer_founding(const net::FoundingRequest& request,

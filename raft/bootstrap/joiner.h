@@ -83,6 +83,7 @@ class Joiner {
   enum class Phase : uint8_t { kNew, kFounding, kJoining, kEntering, kDone };
 
   void found(bool adopted);
+  void not_founded(const Status& reason);
   void founded(const Result<MemberFiles>& files);
   void save_target(const std::string& target, Phase phase, std::function<void(const Status&)> done);
   void target_not_saved(const Status& reason);
@@ -102,6 +103,7 @@ class Joiner {
   const Parts parts_;
   const Events events_;
   Phase phase_ = Phase::kNew;
+  bool awaits_first_state_ = false;  // true in kFounding until FirstState::poll has decided
   // True if some cluster may count this node as a member because of an earlier request.
   bool join_may_have_effect_ = false;
   std::unique_ptr<JoinClient> join_client_;

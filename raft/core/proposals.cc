@@ -68,7 +68,7 @@ Status Core::State::bootstrap(uint64_t instance, const std::string& address) {
                                 " of a cluster, but the first member must have id 1"};
   }
   const bool is_empty = log.last_index() == log.start().index && configuration().members.empty();
-  const bool is_new_or_adopted = log.start().index <= 1;
+  const bool is_new_or_adopted = log.start().term <= 1;
   if (!is_empty || !is_new_or_adopted) {
     return {Code::kRefused, "bootstrap: the Raft log is not empty: it begins after " + text(log.start()) +
                                 " and ends at " + text(log.last())};

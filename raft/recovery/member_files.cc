@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "raft/bootstrap/first_state.h"
 #include "raft/recovery/damaged_log.h"
 #include "raft/recovery/force_new_cluster.h"
 #include "raft/recovery/install_marker.h"
@@ -109,11 +110,11 @@ Result<std::unique_ptr<Log>> begin_log(Disk& disk, const NodeOptions& options, I
   return Log::open(disk, options.directory, for_a_moment);
 }
 
-Status make_first_entry(Log& log, const std::string& address, uint64_t instance, bool adopted) {
+Status make_first_entry(Log& log, const std::string& address, uint64_t instance, Index start) {
   Recovered recovered = log.recovered();
-  if (adopted) {
-    recovered.start = LogStart{{1, 1}, {}, 0};
-    recovered.last_index = recovered.commit = 1;
+  if (start != 0) {
+    recovered.start = LogStart{{start, 1}, {}, 0};
+    recovered.last_index = recovered.commit = start;
     Status reset = log.reset(recovered.start);
     if (!reset) return reset;
   }
@@ -128,12 +129,13 @@ Status make_first_entry(Log& log, const std::string& address, uint64_t instance,
 
 // Does step 3, and then opens the files as every other start does.
 Result<MemberFiles> become_member(Disk& disk, const NodeOptions& options, IdentityFile& file, NodeId node_id,
-                                  StateMachine& state_machine) {
+                                  StateMachine& state_machine, FirstState* to_install = nullptr) {
   Identity identity = file.identity();
   identity.node_id = node_id;
   identity.join_target.clear();
   // The disk may have either identity after a failure, so this process must act as neither.
   Status saved = file.save(identity);
+  if (saved && to_install != nullptr) saved = to_install->install();
   if (!saved) return Status(Code::kPoisoned, saved.message());
   return open_member_files(disk, options, file, state_machine);
 }
@@ -238,16 +240,19 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
 }
 
 Result<MemberFiles> found_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
-                                  const std::string& address, bool adopted, StateMachine& state_machine) {
+                                  const std::string& address, bool adopted, StateMachine& state_machine,
+                                  Index supplied) {
   Result<ClusterId> cluster = random_cluster_id();
   if (!cluster) return cluster.status();
   {
     Result<std::unique_ptr<Log>> log = begin_log(disk, options, file, *cluster);
     if (!log) return log.status();
-    Status made = make_first_entry(**log, address, file.identity().instance, adopted);
+    Status made = make_first_entry(**log, address, file.identity().instance, adopted ? 1 : supplied);
     if (!made) return made;
   }
-  return become_member(disk, options, file, 1, state_machine);
+  if (supplied == 0) return become_member(disk, options, file, 1, state_machine);
+  if (Status prepared = options.first_state->prepare(*cluster); !prepared) return prepared;
+  return become_member(disk, options, file, 1, state_machine, options.first_state);
 }
 
 Result<MemberFiles> enter_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,

@@ -5,7 +5,8 @@
 //   1. The identity gets the cluster's id, still with node id 0. That means: "a log of this cluster may lie
 //      here".
 //   2. The log is created. That of a founder gets its first entry, the configuration.
-//   3. The identity gets the node id: from here on this node is a member.
+//   3. The identity gets the node id: from here on this node is a member. A founder then installs the state that
+//      raft/bootstrap/first_state.h has supplied, if any.
 // A crash before step 3 leaves a new (or joining) node, which begins again: a log that bears the id of step 1
 // was never used and is removed, and any other log is never touched. After step 3 the log must be there: a
 // member without one has forgotten its votes.
@@ -51,9 +52,10 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
 
 // Steps 1 to 3, for a founder and for a node that joins. kPoisoned: step 3 failed, and the next start may
 // find a member. `address`: as other members will reach this node; may be empty. `adopted`: see
-// Node::bootstrap.
+// Node::bootstrap. `supplied`: the answer of FirstState::poll, if the node has not adopted a state.
 Result<MemberFiles> found_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
-                                  const std::string& address, bool adopted, StateMachine& state_machine);
+                                  const std::string& address, bool adopted, StateMachine& state_machine,
+                                  Index supplied = 0);
 Result<MemberFiles> enter_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
                                   const ClusterId& cluster, NodeId node_id, StateMachine& state_machine);
 

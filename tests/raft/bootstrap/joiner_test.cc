@@ -1,6 +1,7 @@
 // A new node founds or joins a cluster. Its reader runs only when the test says so.
 #include "raft/bootstrap/joiner.h"
 
+#include "raft/bootstrap/first_state.h"
 #include "tests/raft/net/transport_fixture.h"
 #include "tests/raft/node/member_fixture.h"
 #include "tests/raft/node/null_delegate.h"
@@ -22,6 +23,20 @@ class JoinTarget final : public NullDelegate {
   net::Transport transport;
   net::Address address;
   net::JoinReply answer;
+};
+
+struct GivenFirstState : FirstState {
+  Result<Index> poll() override { return answer; }
+  Status prepare(const ClusterId&) override { return note("prepare"); }
+  Status install() override { return note("install"); }
+  Status note(const std::string& step) {
+    steps += step + (file->identity().node_id == 0 ? " as a new node; " : " as a member; ");
+    return Status::ok();
+  }
+
+  IdentityFile* file = nullptr;
+  Result<Index> answer = Status(Code::kBusy, "not yet");
+  std::string steps;
 };
 
 }  // namespace
@@ -146,6 +161,29 @@ TEST(Joiner, B7_a_refused_node_keeps_joining_if_an_earlier_process_may_have_been
   joiner->resume_join({target->address}, {});
   FAILS_WITH(Code::kRefused, "no room", run_until_answered(join({target->address})).status());
   CHECK(joiner->is_joining());
+}
+
+TEST(Joiner, a_founder_waits_for_its_first_state_and_installs_it_as_a_member) {
+  GivenFirstState first_state;
+  first_state.file = file.get();
+  options.first_state = &first_state;
+  const StatusCompletion refused = bootstrap();
+  first_state.answer = Status(Code::kRefused, "not this one");
+  joiner->tick();
+  FAILS_WITH(Code::kRefused, "not this one", answer_of(refused));
+  CHECK(joiner->is_new());
+
+  first_state.answer = Status(Code::kBusy, "not yet");
+  const StatusCompletion completion = bootstrap();
+  joiner->tick();
+  run_reader();
+  CHECK(!member);
+  first_state.answer = Index{4};
+  joiner->tick();
+  joiner->tick();
+  run_reader();
+  WORKS(answer_of(completion));
+  STRCMP_EQUAL("prepare as a new node; install as a member; ", first_state.steps.c_str());
 }
 
 TEST(Joiner, a_node_without_a_list_promises_nothing) {
