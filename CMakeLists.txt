@@ -34,7 +34,7 @@ endif()
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
-include(packaging/static/libraries.cmake)  # the targets uv, lz4 and openssl
+include(packaging/static/libraries.cmake)  # the targets uv, lz4, expat and openssl
 # xxHash is used as a header only (codec/checksum.cc). Before 0.8 its function returned other values.
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
 pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.35)  # only tests link it
@@ -68,7 +68,7 @@ file(GLOB_RECURSE extension_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extens
 list(FILTER extension_sources EXCLUDE REGEX "/extension/((launcher|ctl)/[^/]*|operator_new\\.cc|small_footprint\\.cc)$")
 add_library(extension OBJECT ${extension_sources})
 target_compile_definitions(extension PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
-target_link_libraries(extension PUBLIC vfs raft)
+target_link_libraries(extension PUBLIC vfs raft expat)
 add_library(dqlite MODULE)
 target_link_libraries(dqlite PRIVATE extension)
 dqlite_runs_on_old_glibc(dqlite)

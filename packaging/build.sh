@@ -64,7 +64,7 @@ configure_cross() {
   fi
   install_missing "$compiler"
   [ ! -f "$ROOT/$directory/build.ninja" ] || return 0
-  unpack_packages "$sysroot" bookworm "${DEBIAN_NAME[$processor]}" libuv1-dev liblz4-dev libssl-dev libxxhash-dev libsqlite3-dev ||
+  unpack_packages "$sysroot" bookworm "${DEBIAN_NAME[$processor]}" libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev ||
     fail "apt reaches no archive of Debian 12 for $processor here: use --native"
   configure "$directory" --toolchain "$ROOT/packaging/cross.cmake" -DCMAKE_SYSTEM_PROCESSOR="$processor" -DCMAKE_SYSROOT="$sysroot" \
     -DCPACK_DEBIAN_PACKAGE_ARCHITECTURE="${DEBIAN_NAME[$processor]}" -DBUILD_TESTING=OFF

@@ -26,9 +26,9 @@ echo "sqlite-quorum: $notice"
 tell_terminal "$notice"
 if ! cmake -S "$(dirname "$0")/.." -B "$1" -DBUILD_TESTING=OFF -DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=24; then
   echo "sqlite-quorum: cannot configure the build: a tool or library is missing. On Debian and Ubuntu, run:"
-  echo "  apt-get install g++ make cmake pkg-config libuv1-dev liblz4-dev libssl-dev libxxhash-dev libsqlite3-dev"
+  echo "  apt-get install g++ make cmake pkg-config libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev"
   echo "On Alpine, run:"
-  echo "  apk add g++ make cmake pkgconf linux-headers libuv-dev libuv-static lz4-dev lz4-static openssl-dev openssl-libs-static xxhash-dev sqlite-dev"
+  echo "  apk add g++ make cmake pkgconf linux-headers libuv-dev libuv-static lz4-dev lz4-static expat-dev expat-static openssl-dev openssl-libs-static xxhash-dev sqlite-dev"
   exit 1
 fi
 rm -f "$1/succeeded"  # sh has no pipefail

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Sourced after tests/lib/setup.sh and packaging/debian/archive.sh: cross-compiles for musl on Debian 12, with conda-forge's zig as
-# the compiler, and with libuv, lz4 and OpenSSL from Debian's source packages. All of it is kept in build/musl:
+# the compiler, and with libuv, lz4, expat and OpenSSL from Debian's source packages. All of it is kept in build/musl:
 #
 #   zig/         the compiler, which brings the headers of musl and Linux, and libc++
 #   sources/     Debian's source packages; delete build/musl to get newer ones
@@ -8,6 +8,7 @@
 
 MUSL=$ROOT/build/musl
 ZIG_VERSION=0.15.2
+MUSL_SOURCES=(libuv1 lz4 expat openssl)
 
 # TLS 1.3 with AES-GCM and ChaCha20, and certificates with RSA, ECDSA and EdDSA keys. The security level is Debian's.
 OPENSSL_OPTIONS=(no-{shared,module,dso,engine,legacy,deprecated,tests,makedepend,async,autoload-config,ui-console,sock}
@@ -26,10 +27,10 @@ get_musl_toolchain() {
       { echo "micromamba cannot install zig $ZIG_VERSION: $output" && return 1; }
     touch "$MUSL/zig/complete-$ZIG_VERSION"
   fi
-  if [ ! -e "$MUSL/sources/complete" ]; then
+  if [ "$(cat "$MUSL/sources/complete" 2>/dev/null)" != "${MUSL_SOURCES[*]}" ]; then
     rm -rf "$MUSL/sources"
-    unpack_sources "$MUSL/sources" libuv1 lz4 openssl || { echo "apt reaches no source packages of Debian 12" && return 1; }
-    touch "$MUSL/sources/complete"
+    unpack_sources "$MUSL/sources" "${MUSL_SOURCES[@]}" || { echo "apt reaches no source packages of Debian 12" && return 1; }
+    echo "${MUSL_SOURCES[*]}" >"$MUSL/sources/complete"
   fi
 }
 
@@ -53,6 +54,16 @@ source_version() {
   dpkg-parsechangelog --file "$MUSL/sources/$1/debian/changelog" --show-field Version
 }
 
+# compile_expat PROCESSOR: installs the library and its headers. Its support for DTDs is not needed.
+compile_expat() {
+  local source=$MUSL/sources/expat/expat
+  CFLAGS="${LIBRARY_FLAGS[*]} -ffile-prefix-map=$MUSL/sources=." cmake -S "$source" -B expat -G Ninja -DEXPAT_{SHARED_LIBS,DTD}=OFF \
+    -DEXPAT_BUILD_{DOCS,EXAMPLES,TESTS,TOOLS}=OFF --toolchain "$ROOT/packaging/musl/toolchain.cmake" -DCMAKE_SYSTEM_PROCESSOR="$1" &&
+    cmake --build expat --target expat &&
+    cp expat/libexpat.a "$MUSL/$1/lib" &&
+    cp "$source"/lib/expat{,_external}.h "$MUSL/$1/include"
+}
+
 # compile_libraries PROCESSOR: is run in an empty folder. OpenSSL stores the compiler's command, so that must name no path.
 compile_libraries() {
   local processor=$1 prefix=$MUSL/$1 sources=$MUSL/sources name
@@ -62,6 +73,7 @@ compile_libraries() {
     cmake --build uv --target uv_a &&
     musl-cc "${LIBRARY_FLAGS[@]}" -O3 -c "$sources/lz4/lib/lz4.c" -o lz4.o &&
     "$AR" rcs liblz4.a lz4.o &&
+    compile_expat "$processor" &&
     cp -a "$sources/openssl" . &&
     (cd openssl && ./Configure "linux-$processor" --prefix=/usr --openssldir=/etc/ssl "${OPENSSL_OPTIONS[@]}" "${LIBRARY_FLAGS[@]}") &&
     make -C openssl -j "$(nproc)" build_libs &&
@@ -70,6 +82,7 @@ compile_libraries() {
       "$prefix/include" || return 1
   describe_library "$processor" libuv "$(source_version libuv1)"
   describe_library "$processor" liblz4 "$(source_version lz4)"
+  describe_library "$processor" expat "$(source_version expat)"
   describe_library "$processor" openssl "$(source_version openssl)"
   for name in libxxhash sqlite3; do  # only their headers are used
     describe_library "$processor" "$name" "$(pkg-config --modversion "$name")"

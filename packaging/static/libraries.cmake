@@ -1,15 +1,17 @@
-# The libraries that are linked into the extension: targets `uv`, `lz4` and `openssl`.
+# The libraries that are linked into the extension: targets `uv`, `lz4`, `expat` and `openssl`.
 #
 # They are inside, with hidden symbols, so that the extension needs the C library alone and uses nothing that the application exports: a
 # program may have a libuv and an OpenSSL of its own, and Node.js has.
-option(DQLITE_SHARED_LIBS "Link the system's shared libuv, lz4 and OpenSSL, for distributions" OFF)
+option(DQLITE_SHARED_LIBS "Link the system's shared libuv, lz4, expat and OpenSSL, for distributions" OFF)
 
 pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(LZ4 REQUIRED IMPORTED_TARGET liblz4)
+pkg_check_modules(EXPAT REQUIRED IMPORTED_TARGET expat)
 pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl>=3.0)
 add_library(openssl INTERFACE)
 add_library(uv INTERFACE)
 add_library(lz4 INTERFACE)
+add_library(expat INTERFACE)
 
 # dqlite_find_archive(VARIABLE LIBRARY NAME...): a static library beside the shared one.
 function(dqlite_find_archive variable library)
@@ -24,6 +26,7 @@ endfunction()
 if(DQLITE_SHARED_LIBS OR DQLITE_SANITIZE)
   target_link_libraries(uv INTERFACE PkgConfig::LIBUV)
   target_link_libraries(lz4 INTERFACE PkgConfig::LZ4)
+  target_link_libraries(expat INTERFACE PkgConfig::EXPAT)
   target_link_libraries(openssl INTERFACE PkgConfig::OPENSSL)
   set_source_files_properties(${CMAKE_SOURCE_DIR}/raft/tls/openssl.cc PROPERTIES COMPILE_DEFINITIONS DQLITE_SHARED_LIBS)
 else()
@@ -35,6 +38,10 @@ else()
   dqlite_find_archive(LZ4_ARCHIVE LZ4 liblz4.a)
   target_include_directories(lz4 INTERFACE ${LZ4_INCLUDE_DIRS})
   target_link_libraries(lz4 INTERFACE ${LZ4_ARCHIVE})
+
+  dqlite_find_archive(EXPAT_ARCHIVE EXPAT libexpat.a)
+  target_include_directories(expat INTERFACE ${EXPAT_INCLUDE_DIRS})
+  target_link_libraries(expat INTERFACE ${EXPAT_ARCHIVE})
 
   dqlite_find_archive(UV_ARCHIVE LIBUV libuv_a.a libuv.a)
   set(UV_HIDDEN ${CMAKE_BINARY_DIR}/libuv_hidden.a)

@@ -84,6 +84,12 @@ HIDDEN uint32_t arc4random(void) {
   }
   return number;
 }
+HIDDEN void arc4random_buf(void* out, size_t size) {
+  for (size_t done = 0; done < size; done += sizeof(uint32_t)) {
+    const uint32_t number = arc4random();
+    memcpy((char*)out + done, &number, size - done < sizeof number ? size - done : sizeof number);
+  }
+}
 
 /* 2.35: where an exception finds the tables of the code that it passes */
 struct search {

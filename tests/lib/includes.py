@@ -42,7 +42,7 @@ def units():
 
 def main():
     os.chdir(pathlib.Path(__file__).resolve().parents[2])
-    libraries = subprocess.run(["pkg-config", "--cflags", "libuv", "liblz4", "openssl", "libxxhash", "sqlite3"], check=True,
+    libraries = subprocess.run(["pkg-config", "--cflags", "libuv", "liblz4", "expat", "openssl", "libxxhash", "sqlite3"], check=True,
                                capture_output=True, text=True).stdout.split()
     compiler = ["clang++", "-std=c++20", "-I.", *libraries, '-DDQLITE_VERSION=""', '-DDQLITE_LIBRARY_FOLDER=""', "-Wno-pragma-once-outside-header"]
 

@@ -10,7 +10,7 @@ ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 PYTHON=/usr/bin/python3  # of Debian: its sqlite3 module can load extensions
 
 # Packages that build the extension and its unit tests, and run the example.
-BUILD_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libssl-dev libxxhash-dev libsqlite3-dev
+BUILD_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev
   libcpputest-dev sqlite3 python3 unicode-data openssl)
 # Packages for the other checks of tests/run.sh. Without the symbolizer of llvm no suppression by name matches.
 CHECK_PACKAGES=(clang clang-format clang-tidy libclang-rt-dev llvm flake8 mypy shellcheck)
