@@ -100,17 +100,6 @@ Status add_block(const std::string& path, const PemBlock& block, PemFile& file) 
   return is_read ? Status::ok() : damaged_pem(path);
 }
 
-Result<PemFile> parse_pem(const std::string& path, Bytes& text) {
-  const Result<std::vector<PemBlock>> blocks = split_pem(path, text);
-  if (!blocks) return blocks.status();
-  PemFile file;
-  const OpenSslScope scope;
-  for (const PemBlock& block : *blocks) {
-    if (Status added = add_block(path, block, file); !added) return added;
-  }
-  return file;
-}
-
 Status encode_pem(const PemFile& content, FileText& text) {
   const OpenSslScope scope;
   const Owned<BIO> sink(BIO_new(BIO_s_secmem()));
@@ -144,6 +133,17 @@ Status cannot_write(const std::string& path, int error) {
 }
 
 }  // namespace
+
+Result<PemFile> parse_pem(const std::string& path, Bytes& text) {
+  const Result<std::vector<PemBlock>> blocks = split_pem(path, text);
+  if (!blocks) return blocks.status();
+  PemFile file;
+  const OpenSslScope scope;
+  for (const PemBlock& block : *blocks) {
+    if (Status added = add_block(path, block, file); !added) return added;
+  }
+  return file;
+}
 
 Result<PemFile> read_pem_file(const std::string& path, const std::string& advice) {
   FileText text;

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
+#include "codec/bytes.h"
 #include "raft/tls/openssl.h"
 
 namespace dqlite::raft::tls {
@@ -18,6 +19,8 @@ struct PemFile {
   std::vector<Certificate> certificates;
 };
 
+// Overwrites `text`. `path` is for errors.
+Result<PemFile> parse_pem(const std::string& path, Bytes& text);
 // kNotFound: there is no such file. `advice` ends that message.
 Result<PemFile> read_pem_file(const std::string& path, const std::string& advice);
 // Writes a new file that only its owner may read, durably. Returns kBusy if the name is taken.

@@ -13,6 +13,7 @@
 #include "codec/base/posix_io.h"
 #include "codec/base/random.h"
 #include "codec/base/reserved_descriptors.h"
+#include "extension/archive/store/texts.h"
 #include "extension/archive/store/whole_file.h"
 #include "vfs/link/held_descriptor.h"
 
@@ -128,7 +129,7 @@ Status DirectoryStore::list(const std::string& prefix, const std::string& after,
   for (const std::string& entry : entries) {
     if (is_cancelled && is_cancelled()) return cancelled();
     if (entry.starts_with(kTemporaryPrefix)) remove_if_abandoned(folder, entry);
-    if (entry.find_first_not_of("0123456789abcdefghijklmnopqrstuvwxyz-") != std::string::npos) continue;
+    if (!is_object_name(entry)) continue;
     const std::string name = prefix + entry;
     if (!may_descend && name <= after) continue;
     struct stat found {};

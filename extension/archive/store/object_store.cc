@@ -12,6 +12,8 @@
 #include "codec/archive_object.h"
 #include "codec/base/random.h"
 #include "extension/archive/store/directory_store.h"
+#include "extension/archive/store/s3_store.h"
+#include "extension/archive/store/texts.h"
 #include "extension/archive/store/whole_file.h"
 #include "raft/tls/symmetric.h"
 
@@ -80,7 +82,7 @@ Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& locati
       std::unique_ptr<Store>(std::make_unique<DirectoryStore>(settings->store));
   if (is_url(settings->store)) {
     complete_settings(*settings, ::secure_getenv);
-    store = Status(Code::kUnsupported, "this build has no S3 client");
+    store = S3Store::open(*settings);
   }
   if (!store) return store.status().in(context);
   auto opened = std::make_unique<ObjectStore>(std::move(*settings), std::move(*store));

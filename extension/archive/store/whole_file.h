@@ -2,7 +2,6 @@
 #pragma once
 
 #include <string>
-#include <string_view>
 
 #include "codec/base/status.h"
 #include "codec/bytes.h"
@@ -14,13 +13,5 @@ Result<Bytes> read_whole_file(const std::string& path, size_t most_bytes);
 
 // Returns the failure "cannot <action> <path>: <errno's text>".
 Status file_failure(const char* action, const std::string& path, int error);
-
-inline std::string_view as_text(ByteView bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
-inline ByteView as_bytes(std::string_view text) {
-  return {reinterpret_cast<const uint8_t*>(text.data()), text.size()};
-}
 
 }  // namespace dqlite::extension::archive
