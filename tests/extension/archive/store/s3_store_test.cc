@@ -1,0 +1,173 @@
+// The S3 client with a scripted server. tests/process/s3_test.py has real servers, and TLS.
+#include "extension/archive/store/s3_store.h"
+
+#include <CppUTest/TestHarness.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <thread>
+
+#include "extension/archive/store/texts.h"
+
+using namespace dqlite;
+using namespace dqlite::extension;
+
+namespace {
+
+// Serves one connection at a time on loopback. It reads no request's body.
+class ScriptedS3 {
+ public:
+  // Answers the request with this number, counted from 0. Returns false to close the connection.
+  using Script = std::function<bool(int socket, int number)>;
+
+  explicit ScriptedS3(Script script, std::chrono::milliseconds timeout = std::chrono::seconds(100))
+      : script_(std::move(script)) {
+    sockaddr_in address{AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {}};
+    socklen_t size = sizeof(address);
+    auto* generic = reinterpret_cast<sockaddr*>(&address);
+    CHECK(::bind(listener_, generic, size) == 0 && ::listen(listener_, 8) == 0 &&
+          ::getsockname(listener_, generic, &size) == 0);
+    const std::string url = "http://127.0.0.1:" + std::to_string(ntohs(address.sin_port)) + "/b/app";
+    store = std::move(*archive::S3Store::open({.store = url, .id = "ID7", .secret = "hush"}, timeout));
+    thread_ = std::thread([this] { serve(); });
+  }
+  ~ScriptedS3() {
+    store.reset();
+    ::shutdown(listener_, SHUT_RDWR);
+    thread_.join();
+    ::close(listener_);
+  }
+
+  static bool send(int socket, const std::string& text) {
+    return ::send(socket, text.data(), text.size(), MSG_NOSIGNAL) > 0;
+  }
+  static bool answer(int socket, int status, const std::string& body = "") {
+    return send(socket, "HTTP/1.1 " + std::to_string(status) +
+                            " X\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" + body);
+  }
+  static bool refuse(int socket, int status, const std::string& code) {
+    return answer(socket, status, "<Error><Code>" + code + "</Code><Message>not ID7</Message></Error>");
+  }
+  static bool page(int socket, const std::string& key, const std::string& token) {
+    return answer(socket, 200,
+                  "<ListBucketResult><Contents><Key>" + key + "</Key><Size>1</Size></Contents><IsTruncated>" +
+                      (token.empty() ? "false" : "true") + "</IsTruncated><NextContinuationToken>" + token +
+                      "</NextContinuationToken></ListBucketResult>");
+  }
+
+  // Returns the names, and then the error.
+  std::string listed(const std::string& after = "") const {
+    std::string names;
+    const Status status = store->list("", after,
+                                      [&](const std::string& name, uint64_t) {
+                                        names += name + " ";
+                                        return Status::ok();
+                                      },
+                                      {});
+    return names + status.message();
+  }
+
+  std::unique_ptr<archive::Store> store;
+  std::atomic<int> connections = 0;
+  std::atomic<int> requests = 0;
+
+ private:
+  void serve() {
+    for (int socket = -1; (socket = ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC)) >= 0;
+         ::close(socket)) {
+      connections++;
+      std::string head;
+      for (char c = 0; ::recv(socket, &c, 1, 0) == 1;) {
+        if (!(head += c).ends_with("\r\n\r\n")) continue;
+        if (!script_(socket, requests++)) break;
+        head.clear();
+      }
+    }
+  }
+
+  const Script script_;
+  const int listener_ = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  std::thread thread_;
+};
+
+}  // namespace
+
+TEST_GROUP(S3Store){};
+
+TEST(S3Store, a_connection_is_kept_and_is_replaced_if_the_server_has_closed_it) {
+  ScriptedS3 server(
+      [](int socket, int number) { return ScriptedS3::answer(socket, 200, "x") && number != 1; });
+  for (int i = 0; i < 4; i++) CHECK(*server.store->get("a", {}) == Bytes{'x'});
+  LONGS_EQUAL(2, server.connections);
+}
+
+TEST(S3Store, overload_and_lost_answers_are_retried_three_times) {
+  ScriptedS3 server([](int socket, int number) {
+    return number == 2 ? ScriptedS3::answer(socket, 200)
+                       : number != 1 && ScriptedS3::refuse(socket, 503, "SlowDown");
+  });
+  CHECK(server.store->put("a", {}, {}).is_ok());
+  STRCMP_CONTAINS("/b/app/a: HTTP 503 SlowDown (not [hidden])",
+                  server.store->put("a", {}, {}).message().c_str());
+  LONGS_EQUAL(7, server.requests);
+}
+
+TEST(S3Store, only_a_missing_key_is_not_found) {
+  ScriptedS3 server([](int socket, int number) {
+    return ScriptedS3::refuse(socket, 404, number < 3 ? "NoSuchKey" : "NoSuchBucket");
+  });
+  CHECK(server.store->get("a", {}).status().code() == Code::kNotFound && server.store->remove("a", {}));
+  CHECK(server.store->list("", "", {}, {}).code() == Code::kIo);
+  CHECK(server.store->get("a", {}).status().code() == Code::kIo && !server.store->remove("a", {}));
+}
+
+TEST(S3Store, an_answer_before_the_whole_body_can_only_be_a_refusal) {
+  ScriptedS3 server([](int socket, int number) {
+    (void)(number == 0 ? ScriptedS3::refuse(socket, 403, "AccessDenied") : ScriptedS3::answer(socket, 200));
+    return false;
+  });
+  const Bytes large(8 << 20);
+  STRCMP_CONTAINS("HTTP 403 AccessDenied", server.store->put("a", large, {}).message().c_str());
+  CHECK(!server.store->put("a", large, {}));
+}
+
+TEST(S3Store, a_silent_or_trickling_server_times_out) {
+  for (const bool trickles : {false, true}) {
+    ScriptedS3 server(
+        [&](int socket, int) {
+          ScriptedS3::send(socket, "HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n");
+          while (trickles && ScriptedS3::send(socket, "x"))
+            std::this_thread::sleep_for(std::chrono::milliseconds(5));
+          return true;
+        },
+        std::chrono::milliseconds(100));
+    CHECK(server.store->get("a", {}).status().code() == Code::kTimeout);
+  }
+}
+
+TEST(S3Store, a_wait_can_be_cancelled) {
+  ScriptedS3 server([](int, int) { return true; });
+  STRCMP_EQUAL("interrupted",
+               server.store->get("a", [&] { return server.requests > 0; }).status().message().c_str());
+}
+
+TEST(S3Store, a_listing_follows_its_tokens_and_skips_what_was_not_asked_for) {
+  ScriptedS3 server([](int socket, int number) {
+    const char* keys[] = {"app/a", "app/b/", "app/b/1", "app/c.txt", "other/d", "app/e"};
+    return ScriptedS3::page(socket, keys[number], number < 5 ? "t" : "");
+  });
+  STRCMP_EQUAL("b/1 e ", server.listed("a").c_str());
+}
+
+TEST(S3Store, a_looping_or_endless_listing_is_an_error) {
+  ScriptedS3 looping([](int socket, int number) {
+    return ScriptedS3::page(socket, "app/" + std::to_string(number % 3), std::to_string(number));
+  });
+  STRCMP_CONTAINS("repeats a page", looping.listed().c_str());
+  if (std::getenv("DQLITE_LONG") == nullptr) return;
+  ScriptedS3 endless(
+      [](int socket, int number) { return ScriptedS3::page(socket, std::to_string(number), "t"); });
+  STRCMP_CONTAINS("the listing is too long", endless.listed().c_str());
+}

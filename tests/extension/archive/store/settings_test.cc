@@ -1,0 +1,97 @@
+#include "extension/archive/store/settings.h"
+
+#include <CppUTest/TestHarness.h>
+
+#include <map>
+
+using namespace dqlite;
+using namespace dqlite::extension;
+using namespace std::chrono_literals;
+
+TEST_GROUP(ArchiveSettings){static archive::Settings parsed(const std::string& text){
+    const Result<archive::Settings> settings = archive::parse_settings(text, "/etc/app");
+STRCMP_EQUAL("", settings.status().message().c_str());
+return *settings;
+}
+static archive::Settings completed(const std::string& text) {
+  const std::map<std::string, const char*> variables{{"AWS_ACCESS_KEY_ID", "env-id"},
+                                                     {"AWS_SECRET_ACCESS_KEY", "env-secret\r"},
+                                                     {"AWS_SESSION_TOKEN", "env-token"},
+                                                     {"AWS_DEFAULT_REGION", "env-region"},
+                                                     {"AWS_ENDPOINT_URL", "http://127.0.0.1:1"}};
+  archive::Settings settings = parsed(text);
+  archive::complete_settings(
+      settings, [&](const char* name) { return variables.contains(name) ? variables.at(name) : nullptr; });
+  return settings;
+}
+}
+;
+
+TEST(ArchiveSettings, only_the_store_is_needed_and_paths_begin_at_the_file) {
+  const archive::Settings settings = parsed("store=objects\nca=ca.pem");
+  STRCMP_EQUAL("/etc/app/objects", settings.store.c_str());
+  STRCMP_EQUAL("/etc/app/ca.pem", settings.ca.c_str());
+  CHECK(settings.every == 10s && settings.keep == 168h && settings.keys == std::vector<Bytes>{{}});
+  STRCMP_EQUAL("/mnt/a b", parsed("store=/mnt/a b").store.c_str());
+}
+
+TEST(ArchiveSettings, a_file_means_the_same_however_it_was_saved) {
+  for (const char* text :
+       {"store=s3://b\nsecret=a+b/c#=\n", "\xEF\xBB\xBFstore=s3://b\r\nsecret=a+b/c#=\r\n",
+        "store=s3://b\rsecret=a+b/c#=",
+        "# comment\n\n; another\n  Store = s3://b \n\tSECRET\t=\ta+b/c#=\xC2\xA0\n",
+        "export store=\"s3://b\" # here\nexport secret='a+b/c#='\t# it's new\ntoken= # none\n",
+        "store=\xE2\x80\x9Cs3://b\xE2\x80\x9D\nAWS_SECRET_ACCESS_KEY=a+b/c#= # old\n"}) {
+    const archive::Settings settings = parsed(text);
+    STRCMP_EQUAL("s3://b a+b/c#= ", (settings.store + " " + settings.secret + " " + settings.token).c_str());
+  }
+  STRCMP_EQUAL("a #b", parsed("store=x\nsecret=\"a #b\" # c").secret.c_str());
+}
+
+TEST(ArchiveSettings, times_and_keys_are_read) {
+  archive::Settings settings =
+      parsed("store=x\nevery=10ms\nkeep=1s\nkey=" + std::string(62, '0') + "aF\nkey=None");
+  CHECK(settings.every == 10ms && settings.keep == 1s);
+  CHECK(settings.keys.size() == 2 && settings.keys[0].size() == 32 && settings.keys[0][31] == 0xaf &&
+        settings.keys[1].empty());
+  settings = parsed("store=x\nevery=1 min\nkeep=3650 days");
+  CHECK(settings.every == 1min && settings.keep == 3650 * 24h);
+  CHECK(!parsed("store=x\nkeep=forever").keep);
+}
+
+TEST(ArchiveSettings, a_mistake_is_named_by_its_line_and_is_never_repeated) {
+  const std::pair<std::string, const char*> mistakes[] = {
+      {"hush", "line 2: expected name=value"},
+      {"secret: hush", "line 2: expected name=value"},
+      {"=hush", "line 2: expected name=value"},
+      {"hush==", "line 2: unknown name"},
+      {"secret='hush", "line 2: a quote is not closed"},
+      {"secret=hush\r\naws_secret_access_key=hush", "line 3: secret= is given twice"},
+      {"key=hush", "64 hexadecimal digits"},
+      {"key=", "64 hexadecimal digits"},
+      {"key=hush" + std::string(60, '0'), "64 hexadecimal digits"},
+      {"every=hush", "every= must be"},
+      {"every=9ms", "every= must be"},
+      {"every=60", "every= must be"},
+      {"keep=3600", "keep= must be"},
+      {"keep=6M", "keep= must be"},
+      {"keep=0d", "keep= must be"},
+      {"keep=1.5d", "keep= must be"},
+      {"keep=99999999999d", "keep= must be"},
+      {"keep=", "keep= must be"},
+      {std::string("i\0d\0=\0", 6), "UTF-16"}};
+  for (const auto& [line, words] : mistakes) {
+    const Status status = archive::parse_settings("store=x\n" + line, "/").status();
+    STRCMP_CONTAINS(words, status.message().c_str());
+    CHECK(status.code() == Code::kInvalid && status.message().find("hush") == std::string::npos);
+  }
+  STRCMP_CONTAINS("store= is missing", archive::parse_settings("", "/").status().message().c_str());
+}
+
+TEST(ArchiveSettings, variables_fill_in_but_their_token_goes_only_with_their_id) {
+  archive::Settings all = completed("store=s3://b");
+  STRCMP_EQUAL("env-id env-secret env-token env-region http://127.0.0.1:1",
+               (all.id + " " + all.secret + " " + all.token + " " + all.region + " " + all.endpoint).c_str());
+  all = completed("store=s3://b\nid=i\nsecret=s\nregion=r");
+  STRCMP_EQUAL("i s  r", (all.id + " " + all.secret + " " + all.token + " " + all.region).c_str());
+}
