@@ -1,4 +1,4 @@
-// The S3 client with a scripted server. tests/process/s3_test.py has real servers, and TLS.
+// The S3 client with a scripted server. The tests of real processes have real servers, and TLS.
 #include "extension/archive/store/s3_store.h"
 
 #include <CppUTest/TestHarness.h>
