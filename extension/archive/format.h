@@ -40,6 +40,7 @@
 namespace dqlite::extension::archive {
 
 constexpr size_t kPartBytes = 8 << 20;
+constexpr size_t kMostPieceEntries = 1 << 18;
 
 enum class ObjectKind : uint8_t { kPiece, kHead, kPart, kDrill };
 
@@ -78,5 +79,7 @@ struct PieceEntry {
 Bytes encode_piece(std::span<const raft::Entry> entries);
 // kCorrupt: the content is malformed, or has not as many entries as `piece` says.
 Result<std::vector<PieceEntry>> decode_piece(const Object& piece, ByteView content);
+// Returns the text of a drill's report, cut short and safe to display.
+std::string drill_problem_in(ByteView content);
 
 }  // namespace dqlite::extension::archive

@@ -56,6 +56,7 @@ class Branch {
   [[nodiscard]] const std::vector<Object>& heads() const { return heads_; }
   // The time of the oldest base; without one, that of the oldest piece.
   [[nodiscard]] UtcTime first_time() const { return first_time_; }
+  // The time up to which it has all transactions. A later base does not count, because it holds an earlier checkpoint.
   [[nodiscard]] UtcTime last_time() const { return last_time_; }
 
  private:
@@ -66,7 +67,7 @@ class Branch {
   std::vector<Object> pieces_;
   std::vector<Object> heads_;
   UtcTime first_time_ = UtcTime::max();
-  UtcTime last_time_ = UtcTime::min();
+  UtcTime last_time_;
 };
 
 // Returns the branches that no other one continues, with the highest tip first. kCorrupt: there are more than any

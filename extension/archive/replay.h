@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "extension/archive/database_image.h"
+#include "extension/archive/fragment_spool.h"
 #include "extension/archive/restore_plan.h"
 
 namespace dqlite::extension::archive {
@@ -36,9 +37,6 @@ struct ReplayOptions {
   // Called now and then with the bytes that were fetched so far, and those that are needed in all.
   std::function<void(uint64_t done, uint64_t total)> progress{};
 };
-
-// Creates a file without a name in `directory`.
-Result<std::shared_ptr<vfs::DataFile>> create_scratch_file(const std::string& directory);
 
 class Replay {
  public:

@@ -1,0 +1,76 @@
+// What the writer of an archive shares with other threads: its progress, its problems, and requests to hurry.
+//
+// The lag and the warnings are computed by whoever asks, so they are right while the writer waits for its store. Any
+// thread; no call blocks, except `await`.
+#pragma once
+
+#include <deque>
+#include <optional>
+#include <string>
+
+#include "codec/base/clock.h"
+#include "codec/base/mutex.h"
+#include "codec/base/status.h"
+#include "extension/archive/archive_state.h"
+
+namespace dqlite::extension::archive {
+
+// The wall clock may be set back, and no timer must stand still then.
+inline std::chrono::milliseconds time_between(UtcTime a, UtcTime b) {
+  return std::chrono::abs(a - b);
+}
+
+struct WriterStatus {
+  bool has_data = true;
+  std::chrono::milliseconds every{0};
+  raft::Index hold_after = 0;  // the entries after it may still be needed
+  raft::Index restorable = 0;  // the last entry that is known to be in the store, after a base
+  std::optional<UtcTime> base_time{};
+  std::optional<UtcTime> base_due_since{};
+  std::string failure{};        // of the last attempt to use the store
+  std::string drill_problem{};  // of the last drill, or of the deletion after it
+  std::string incident{};       // such as a gap; it is a warning for a day
+  UtcTime incident_time{};
+};
+
+class ArchiveMonitor {
+ public:
+  void publish(const WriterStatus& status);
+  // An empty text ends the problem.
+  void set_settings_problem(const std::string& problem);
+  [[nodiscard]] raft::Index hold_after() const;
+  // Notes that the node has applied the change `newest_change` by `now`, and returns the state then.
+  ArchiveState sample(raft::Index newest_change, UtcTime now);
+
+  // Requests are numbered from 1, and an answer is also one to all earlier requests.
+  struct Request {
+    uint64_t number = 0;
+    bool checks_store = false;
+  };
+  uint64_t request(bool checks_store);
+  [[nodiscard]] std::optional<Request> open_request() const;
+  void answer(uint64_t number, const Status& status);
+  // Returns the answer to a request, or nothing if there is none by `deadline`.
+  std::optional<Status> await(uint64_t number, Deadline deadline);
+
+ private:
+  struct Sample {
+    raft::Index newest_change = 0;
+    UtcTime time;
+  };
+
+  [[nodiscard]] std::vector<std::string> warnings(const ArchiveState& state, UtcTime now) const
+      DQLITE_REQUIRES(mutex_);
+
+  mutable Mutex mutex_;
+  Condition answered_;
+  WriterStatus status_ DQLITE_GUARDED_BY(mutex_);
+  std::string settings_problem_ DQLITE_GUARDED_BY(mutex_);
+  std::deque<Sample> unarchived_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t requested_ DQLITE_GUARDED_BY(mutex_) = 0;
+  uint64_t check_requested_ DQLITE_GUARDED_BY(mutex_) = 0;
+  uint64_t answered_number_ DQLITE_GUARDED_BY(mutex_) = 0;
+  Status answer_ DQLITE_GUARDED_BY(mutex_);
+};
+
+}  // namespace dqlite::extension::archive

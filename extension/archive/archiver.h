@@ -1,0 +1,52 @@
+// The thread `dqlite-archive` of a node with archive=. It runs the writer, and reads the settings again when they change.
+//
+// Nothing that a COMMIT needs ever waits for this thread. Any thread may call it.
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <string>
+#include <thread>
+
+#include "codec/base/wakeup.h"
+#include "extension/archive/archive_monitor.h"
+#include "extension/archive/log_source.h"
+#include "extension/archive/store/store.h"
+
+namespace dqlite::extension::archive {
+
+class Archiver {
+ public:
+  // `source` must outlive it.
+  Archiver(std::string location, LogSource& source) : location_(std::move(location)), source_(source) {}
+  ~Archiver() { join(); }
+
+  // Starts the thread. The whole Raft log is held until that has inspected the store.
+  void begin();
+  // The value of archive=.
+  [[nodiscard]] const std::string& location() const { return location_; }
+  // These two never block.
+  ArchiveState state() { return monitor_.sample(source_.newest_change(), source_.now()); }
+  [[nodiscard]] raft::Index hold_after() const { return monitor_.hold_after(); }
+  // Checks the store, and writes all that this node has applied and the store lacks. Returns the last archived entry.
+  Result<raft::Index> archive_now(const IsCancelled& is_cancelled);
+  // Writes the transactions that are not archived yet, as far as `deadline` allows.
+  void flush(Deadline deadline);
+  // Cancels what is under way. `join` waits until the thread has ended, which a hung disk may delay.
+  void stop();
+  void join();
+
+ private:
+  void run();
+  void write_until_outdated();
+  void wait(std::chrono::milliseconds longest);
+
+  const std::string location_;
+  LogSource& source_;
+  ArchiveMonitor monitor_;
+  std::atomic<bool> is_stopping_{false};
+  base::Wakeup wakeup_;
+  std::thread thread_;
+};
+
+}  // namespace dqlite::extension::archive

@@ -1,0 +1,82 @@
+#include "extension/archive/drill.h"
+
+#include <map>
+
+#include "extension/archive/replay.h"
+#include "extension/archive/retention.h"
+
+namespace dqlite::extension::archive {
+namespace {
+
+// The files of the restored databases. They have names, because there may be more of them than descriptors. A node
+// removes files with their prefix when it starts (vfs/pages/spill_file.h).
+class DrillFiles {
+ public:
+  explicit DrillFiles(const std::string& directory) : prefix_(directory + "/spill-drill-") {}
+  ~DrillFiles() {
+    for (const auto& [name, path] : paths_) (void)vfs::posix_files().remove(path);
+  }
+  DrillFiles(const DrillFiles&) = delete;
+  DrillFiles& operator=(const DrillFiles&) = delete;
+
+  Result<std::shared_ptr<vfs::DataFile>> open(const std::string& name) {
+    const auto [path, is_new] = paths_.try_emplace(name, prefix_ + std::to_string(paths_.size()));
+    return is_new ? vfs::posix_files().create_copy(path->second, "")
+                  : vfs::posix_files().open(path->second, false);
+  }
+
+ private:
+  const std::string prefix_;
+  std::map<std::string, std::string> paths_;
+};
+
+}  // namespace
+
+Result<Drill::Outcome> Drill::run() const {
+  const Result<Listing> listing = list_cluster(objects.store(), cluster, is_cancelled);
+  if (!listing) return listing.status();
+  Outcome outcome = restore_and_delete(*listing);
+  if (is_cancelled()) return cancelled();
+  // If the store does not take the report, it does not take the next piece either, which is reported.
+  (void)objects.write(name_of(cluster, {.kind = ObjectKind::kDrill, .last = tip, .time = now}),
+                      Bytes(outcome.problem.begin(), outcome.problem.end()), is_cancelled);
+  return outcome;
+}
+
+Drill::Outcome Drill::restore_and_delete(const Listing& listing) const {
+  const Result<uint64_t> free = vfs::posix_files().free_bytes(scratch_directory);
+  if (free && *free / 2 < database_bytes) {
+    return {false, "the archive's drill was left out, and nothing was deleted from it: " + scratch_directory +
+                       " needs twice the size of the databases in free space"};
+  }
+  if (const Status restored = restore(listing); !restored)
+    return {true, "the archive's drill has failed, so states before the next base may be lost: " +
+                      restored.message()};
+  return {false, delete_expired(listing).in("cannot delete expired objects from the archive").message()};
+}
+
+Status Drill::restore(const Listing& listing) const {
+  DrillFiles files(scratch_directory);
+  const Result<std::unique_ptr<Replay>> replay =
+      Replay::begin(objects, {Branch(listing, tip), tip.index, tip.index},
+                    {.open_image = std::bind_front(&DrillFiles::open, &files),
+                     .scratch_directory = scratch_directory,
+                     .may_use_older_base = false,
+                     .is_cancelled = is_cancelled});
+  return replay ? (*replay)->finish() : replay.status();
+}
+
+Status Drill::delete_expired(const Listing& listing) const {
+  const std::optional<std::chrono::milliseconds> keep = objects.settings().keep;
+  if (!keep) return Status::ok();
+  const Result<std::vector<Object>> expired = expired_objects(listing, tip, now - *keep);
+  if (!expired) return expired.status();
+  for (const Object& object : *expired) {
+    const Status removed =
+        is_cancelled() ? cancelled() : objects.store().remove(name_of(cluster, object), is_cancelled);
+    if (!removed) return removed;
+  }
+  return Status::ok();
+}
+
+}  // namespace dqlite::extension::archive

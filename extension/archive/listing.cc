@@ -1,0 +1,137 @@
+#include "extension/archive/listing.h"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <tuple>
+
+namespace dqlite::extension::archive {
+namespace {
+
+// A piece every ten seconds gives three million objects a year.
+constexpr size_t kMostObjects = 32'000'000;
+constexpr size_t kMostBranches = 1000;
+constexpr size_t kMostClusters = 10'000;
+
+Result<std::vector<Listing>> list_objects(Store& store, const std::string& prefix, const std::string& after,
+                                          const IsCancelled& is_cancelled) {
+  std::map<std::pair<uint64_t, uint64_t>, Listing> clusters;
+  size_t count = 0;
+  const auto visit = [&](const std::string& name, uint64_t size_bytes) -> Status {
+    if (++count > kMostObjects || clusters.size() > kMostClusters)
+      return {Code::kRefused,
+              "cannot list " + store.description() + ": it has too many objects; delete old ones"};
+    if (std::optional<ParsedName> parsed = parse_name(name)) {
+      const raft::ClusterId id = parsed->cluster;
+      parsed->object.size_bytes = std::min<uint64_t>(size_bytes, kMostObjectBytes);
+      clusters.try_emplace({id.high, id.low}, Listing{id}).first->second.add(parsed->object);
+    }
+    return Status::ok();
+  };
+  if (Status listed = store.list(prefix, after, visit, is_cancelled); !listed) return listed;
+  std::vector<Listing> listings;
+  listings.reserve(clusters.size());
+  for (auto& [id, listing] : clusters) listings.push_back(std::move(listing));
+  return listings;
+}
+
+}  // namespace
+
+void Listing::add(const Object& object) {
+  const std::array lists = {&pieces, &heads, &parts, &drills};  // by ObjectKind
+  lists[static_cast<size_t>(object.kind)]->push_back(object);
+}
+
+uint64_t Listing::base_bytes(const Object& head) const {
+  uint64_t bytes = head.size_bytes;
+  for (const Object& part : parts) bytes += is_same_base(part, head) ? part.size_bytes : 0;
+  return bytes;
+}
+
+const Object* Listing::newest_drill() const {
+  const auto order = [](const Object& drill) { return std::pair(drill.time, drill.last); };
+  return drills.empty() ? nullptr : &*std::ranges::max_element(drills, {}, order);
+}
+
+Result<std::vector<Listing>> list_clusters(Store& store, const IsCancelled& is_cancelled) {
+  return list_objects(store, "", "", is_cancelled);
+}
+
+Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const IsCancelled& is_cancelled,
+                             const std::string& prefix, const std::string& after) {
+  Result<std::vector<Listing>> listings =
+      list_objects(store, prefix.empty() ? cluster.text() + "/" : prefix, after, is_cancelled);
+  if (!listings) return listings.status();
+  const auto own = std::ranges::find(*listings, cluster, &Listing::cluster);
+  return own != listings->end() ? std::move(*own) : Listing{cluster};
+}
+
+Branch::Branch(const Listing& listing, raft::EntryId tip) : cluster_(listing.cluster) {
+  walk_back(listing, tip);
+  for (const Object& piece : listing.pieces) {
+    if (contains({piece.previous.index + 1, piece.last.term}) && piece.previous.index >= origin().index)
+      pieces_.push_back(piece);
+  }
+  for (const Object& head : listing.heads) {
+    if (contains(head.previous) && contains(head.last)) heads_.push_back(head);
+  }
+  std::ranges::sort(pieces_, {},
+                    [](const Object& piece) { return std::tuple(piece.previous, piece.last, piece.time); });
+  std::ranges::sort(heads_, {}, [](const Object& head) { return std::pair(head.last, head.time); });
+  for (const Object& object : heads_.empty() ? pieces_ : heads_)
+    first_time_ = std::min(first_time_, object.time);
+  // A user who passes its text on, which has hundredths of a second, must get a time that can be restored.
+  if (!heads_.empty())
+    first_time_ = std::chrono::ceil<std::chrono::duration<int64_t, std::centi>>(first_time_);
+  last_time_ = first_time_;
+  for (const Object& piece : pieces_) last_time_ = std::max(last_time_, piece.time);
+}
+
+// In descending order of their first entries, each piece that holds the oldest entry so far extends the branch.
+void Branch::walk_back(const Listing& listing, raft::EntryId tip) {
+  std::vector<const Object*> pieces;
+  pieces.reserve(listing.pieces.size());
+  for (const Object& piece : listing.pieces) pieces.push_back(&piece);
+  std::ranges::sort(pieces, std::greater(), [](const Object* piece) { return piece->previous; });
+  raft::EntryId oldest = tip;
+  for (const Object* piece : pieces) {
+    if (piece->last.term != oldest.term || piece->previous.index >= oldest.index ||
+        piece->last.index < oldest.index)
+      continue;
+    if (steps_.empty() || steps_.back().term != oldest.term) steps_.push_back(oldest);
+    oldest = piece->previous;
+  }
+  steps_.push_back(oldest);
+  std::ranges::reverse(steps_);
+}
+
+std::optional<raft::EntryId> Branch::entry_at(raft::Index index) const {
+  if (index < origin().index || index > tip().index) return std::nullopt;
+  return raft::EntryId{index, std::ranges::lower_bound(steps_, index, {}, &raft::EntryId::index)->term};
+}
+
+raft::Index Branch::last_in(const Object& piece) const {
+  const auto step = std::ranges::upper_bound(steps_, piece.previous.index, {}, &raft::EntryId::index);
+  return std::min(piece.last.index, step->index);
+}
+
+Result<std::vector<Branch>> find_branches(const Listing& listing) {
+  std::vector<raft::EntryId> ends;
+  for (const std::vector<Object>* objects : {&listing.pieces, &listing.heads}) {
+    for (const Object& object : *objects) ends.push_back(object.last);
+  }
+  std::ranges::sort(ends, std::greater());
+  std::vector<Branch> branches;
+  for (const raft::EntryId end : ends) {
+    if (std::ranges::any_of(branches, [end](const Branch& branch) { return branch.contains(end); })) continue;
+    if (branches.size() == kMostBranches) {
+      return Status(Code::kCorrupt, "the archive of cluster " + listing.cluster.text() + " has more than " +
+                                        std::to_string(kMostBranches) +
+                                        " unconnected parts; check the store");
+    }
+    branches.emplace_back(listing, end);
+  }
+  return branches;
+}
+
+}  // namespace dqlite::extension::archive

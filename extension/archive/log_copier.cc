@@ -1,0 +1,93 @@
+#include "extension/archive/log_copier.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "extension/archive/entry_reader.h"
+
+namespace dqlite::extension::archive {
+namespace {
+
+constexpr int kMostComparisons = 4;  // a replaced key makes every piece unreadable
+
+}  // namespace
+
+Result<std::optional<raft::EntryId>> LogCopier::find_own_end(const Listing& listing,
+                                                             std::string* objection) const {
+  std::vector<const Object*> ends;
+  for (const std::vector<Object>* list : {&listing.pieces, &listing.heads}) {
+    for (const Object& object : *list) {
+      if (object.last.index >= facts.start.index && object.last.index <= facts.applied)
+        ends.push_back(&object);
+    }
+  }
+  std::ranges::sort(ends, std::greater(), [](const Object* end) {
+    return std::tuple(end->last, end->kind == ObjectKind::kPiece, end->time);
+  });
+  int comparisons = 0;
+  for (const Object* end : ends) {
+    const Result<bool> is_own = is_in_log(end->last);
+    if (!is_own) return is_own.status();
+    if (!*is_own) continue;
+    const Status same =
+        objection != nullptr && end->kind == ObjectKind::kPiece ? compare(*end) : Status::ok();
+    if (same) return std::optional(end->last);
+    if (!is_damage(same)) return same;
+    if (comparisons++ == 0) *objection = same.message();
+    if (comparisons == kMostComparisons) break;
+  }
+  return std::optional<raft::EntryId>();
+}
+
+Result<bool> LogCopier::is_in_log(raft::EntryId entry) const {
+  if (entry.index == facts.start.index) return entry == facts.start;
+  const Result<std::vector<raft::Entry>> entries = source.read(entry.index, 1);
+  if (!entries) return entries.status();
+  return !entries->empty() && entries->front().id() == entry;
+}
+
+// Compares as many of its entries as the log has.
+Status LogCopier::compare(const Object& piece) const {
+  const std::string name = name_of(facts.cluster, piece);
+  const Result<Bytes> content = objects.read(name, is_cancelled);
+  if (!content) return content.status();
+  const Result<std::vector<PieceEntry>> stored = decode_piece(piece, *content);
+  if (!stored) return stored.status().in(name + " is corrupt");
+  const raft::Index first = std::max(piece.previous.index, facts.start.index) + 1;
+  const Result<std::vector<raft::Entry>> entries = source.read(first, content->size());
+  if (!entries) return {Code::kBusy, entries.status().message()};
+  for (const raft::Entry& entry : *entries) {
+    if (entry.index > piece.last.index) break;
+    const ByteView payload = entry.payload ? ByteView(*entry.payload) : ByteView();
+    if (!std::ranges::equal(payload, (*stored)[entry.index - piece.previous.index - 1].payload)) {
+      return {Code::kRefused,
+              name +
+                  " differs from this node's Raft log, so a copy of this cluster writes to the "
+                  "same store; stop that copy, or give it another store"};
+    }
+  }
+  return Status::ok();
+}
+
+Result<Object> LogCopier::write_piece(raft::EntryId previous) const {
+  const Result<std::vector<raft::Entry>> read = source.read(previous.index + 1, kPieceBytes);
+  if (!read) return read.status();
+  if (read->empty()) return Status(Code::kBusy, "the Raft log is still being written");
+  const auto is_beyond = [&](const raft::Entry& entry) {
+    return entry.term != read->front().term || entry.index > facts.applied ||
+           entry.index - previous.index > kMostPieceEntries;
+  };
+  const std::span<const raft::Entry> entries(read->begin(), std::ranges::find_if(*read, is_beyond));
+  // A piece has every transaction up to its time. So one that leaves later entries to the next piece is dated back.
+  const UtcTime now = source.now();
+  const UtcTime marked = latest_time_of(entries).value_or(now);
+  Object piece{ObjectKind::kPiece, entries.back().id(), previous,
+               entries.back().index < facts.applied ? marked : std::max(now, marked)};
+  const Result<uint64_t> size =
+      objects.write(name_of(facts.cluster, piece), encode_piece(entries), is_cancelled);
+  if (!size) return Status(Code::kIo, size.status().message());
+  piece.size_bytes = *size;
+  return piece;
+}
+
+}  // namespace dqlite::extension::archive

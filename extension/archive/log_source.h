@@ -1,0 +1,50 @@
+// What the writer of an archive requires from its node. The tests implement it, too.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "extension/archive/utc_time.h"
+#include "raft/state_machine.h"
+
+namespace dqlite::extension::archive {
+
+struct LogFacts {
+  enum class Role : uint8_t {
+    kNone,  // it has no data: it is new, a spare, or removed
+    kStarting,
+    kFollower,
+    kLeader,
+  };
+
+  Role role = Role::kNone;
+  raft::ClusterId cluster{};
+  raft::Term term = 0;
+  size_t rank = 0;        // its place among the members, from 0
+  raft::EntryId start{};  // the log begins after this entry
+  raft::Index applied = 0;
+  uint64_t appended_bytes = 0;  // only grows
+};
+
+class LogSource {
+ public:
+  virtual ~LogSource() = default;
+  // These two never block. Any thread.
+  [[nodiscard]] virtual UtcTime now() const { return utc_now(); }
+  // Returns the newest applied entry that has changed a database.
+  virtual raft::Index newest_change() = 0;
+
+  virtual LogFacts facts() = 0;
+  // As raft::Node::read_committed.
+  virtual Result<std::vector<raft::Entry>> read(raft::Index from, size_t max_bytes) = 0;
+  // Says that more of the log may be dropped.
+  virtual void hold_moved() = 0;
+  // Opens the stream of vfs/replica/snapshot.h.
+  virtual Result<std::unique_ptr<raft::SnapshotSource>> open_base() = 0;
+  virtual uint64_t database_bytes() = 0;
+  // Where a drill keeps its files.
+  [[nodiscard]] virtual std::string scratch_directory() const = 0;
+};
+
+}  // namespace dqlite::extension::archive

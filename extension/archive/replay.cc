@@ -1,0 +1,237 @@
+#include "extension/archive/replay.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "extension/archive/base_reader.h"
+#include "extension/archive/entry_reader.h"
+
+namespace dqlite::extension::archive {
+namespace {
+
+constexpr size_t kImageCacheBytes = 32 << 20;
+constexpr raft::Index kEntriesBetweenChecks = 256;
+
+}  // namespace
+
+// Applies commands by the rules of vfs::DatabaseSet::apply.
+struct Replay::State {
+  struct Database {
+    std::string name;
+    std::unique_ptr<DatabaseImage> image;  // null if it is not wanted
+  };
+
+  State(ObjectStore& objects_in, RestorePlan plan_in, ReplayOptions options_in)
+      : objects(objects_in), plan(std::move(plan_in)), options(std::move(options_in)) {}
+
+  Status load_base(const Object& head);
+  Result<DatabaseImage*> create(codec::DatabaseId id, const std::string& name, uint32_t page_size,
+                                raft::Index index);
+  Status remove(codec::DatabaseId id);
+  [[nodiscard]] DatabaseImage* image_of(codec::DatabaseId id) const;
+  [[nodiscard]] bool report_and_check(const Fetcher* parts = nullptr) const;
+
+  Status apply(const TimedEntry& entry);
+  Status apply(const TimedEntry& entry, const codec::CreateDatabase& command);
+  Status apply(const TimedEntry& entry, const codec::DropDatabase& command);
+  Status apply(const TimedEntry& entry, const codec::Transaction& command);
+  Status apply(const TimedEntry& entry, const codec::TransactionFragment& command) {
+    return spool.add(command, image_of(command.change.database) != nullptr ? entry.command : ByteView());
+  }
+  Status apply(const TimedEntry&, const codec::TransactionAbort& command) {
+    spool.end(command.set);
+    return Status::ok();
+  }
+  static Status apply(const TimedEntry&, const codec::Checkpoint&) { return Status::ok(); }
+
+  ObjectStore& objects;
+  const RestorePlan plan;
+  const ReplayOptions options;
+  const IsCancelled is_cancelled = [this] { return report_and_check(); };
+  ImageCache cache{options.open_image, kImageCacheBytes};
+  FragmentSpool spool{options.scratch_directory};
+  std::map<codec::DatabaseId, Database> databases;
+  std::map<std::string, codec::DatabaseId> ids;
+  raft::Index last_drop = 0;  // in the base, which lacks the databases that were dropped up to there
+  std::unique_ptr<EntryReader> reader;
+  raft::Term term = 0;
+  std::optional<UtcTime> time;
+  uint64_t base_bytes = 0;
+  uint64_t total_bytes = 0;
+  ReplayObserver* observer = nullptr;
+  PageObserver page_observer;
+};
+
+// Returns true if the replay is cancelled.
+bool Replay::State::report_and_check(const Fetcher* parts) const {
+  if (options.progress)
+    options.progress(parts != nullptr ? parts->done_bytes() : base_bytes + reader->fetcher().done_bytes(),
+                     total_bytes);
+  return options.is_cancelled();
+}
+
+Status Replay::State::load_base(const Object& head) {
+  while (!databases.empty()) {
+    if (Status removed = remove(databases.begin()->first); !removed) return removed;
+  }
+  const Result<vfs::SnapshotHeader> header =
+      read_head(objects, plan.branch.cluster(), head, options.is_cancelled);
+  if (!header) return header.status();
+  std::vector<DatabaseImage*> images;
+  for (const vfs::CheckpointRecord& record : header->databases) {
+    const Result<DatabaseImage*> image = create(record.database, record.name, record.page_size, record.index);
+    if (!image) return image.status();
+    images.push_back(*image);
+  }
+  last_drop = header->last_drop.index;
+  reader = std::make_unique<EntryReader>(objects, plan.branch, head.previous.index, plan.end);
+  BaseReader base(objects, plan.branch.cluster(), head, *header, images);
+  base_bytes = base.fetcher().total_bytes();
+  total_bytes = base_bytes + reader->fetcher().total_bytes();
+  return base.read([&] { return report_and_check(&base.fetcher()); });
+}
+
+Result<DatabaseImage*> Replay::State::create(codec::DatabaseId id, const std::string& name,
+                                             uint32_t page_size, raft::Index index) {
+  if (!codec::is_database_name(name) || databases.contains(id) || !ids.emplace(name, id).second)
+    return Status(Code::kCorrupt, "database " + std::to_string(id) + " has an invalid name, or occurs twice");
+  Database& database = databases[id] = {name, nullptr};
+  if (options.database && options.database != name) return nullptr;
+  database.image = std::make_unique<DatabaseImage>(cache, name, page_size, index);
+  const Status cleared = database.image->clear();
+  return cleared ? Result<DatabaseImage*>(database.image.get()) : cleared;
+}
+
+Status Replay::State::remove(codec::DatabaseId id) {
+  const auto removed = databases.extract(id);
+  if (!removed) return Status::ok();
+  ids.erase(removed.mapped().name);
+  return removed.mapped().image ? removed.mapped().image->clear() : Status::ok();
+}
+
+DatabaseImage* Replay::State::image_of(codec::DatabaseId id) const {
+  const auto found = databases.find(id);
+  return found == databases.end() ? nullptr : found->second.image.get();
+}
+
+Status Replay::State::apply(const TimedEntry& entry) {
+  if (std::exchange(term, entry.id.term) != entry.id.term) spool.end_all();
+  if (entry.command.empty()) return Status::ok();
+  const Result<codec::Command> command = codec::decode(entry.command);
+  if (!command) return command.status();
+  if (codec::changes_databases(entry.command)) time = entry.time;
+  return std::visit([&](const auto& each) { return this->apply(entry, each); }, *command);
+}
+
+// A name that is taken was created twice, or the base has this database or a later one already.
+Status Replay::State::apply(const TimedEntry& entry, const codec::CreateDatabase& command) {
+  if (entry.id.index < last_drop || ids.contains(command.name)) return Status::ok();
+  return create(entry.id.index, command.name, command.page_size, entry.id.index).status();
+}
+
+Status Replay::State::apply(const TimedEntry& entry, const codec::DropDatabase& command) {
+  DatabaseImage* image = image_of(command.database);
+  const Status told = image != nullptr && observer != nullptr
+                          ? observer->dropping(*image, entry.id.index, entry.time)
+                          : Status::ok();
+  return told ? remove(command.database) : told;
+}
+
+Status Replay::State::apply(const TimedEntry& entry, const codec::Transaction& command) {
+  const raft::Index index = entry.id.index;
+  for (const codec::DatabaseChange& change : command.changes) {
+    if (!databases.contains(change.database) && index > last_drop)
+      return {Code::kCorrupt,
+              "it changes database " + std::to_string(change.database) + ", which does not exist"};
+    DatabaseImage* image = image_of(change.database);
+    if (image == nullptr || index <= image->index()) continue;
+    const auto apply_pages = [&](const codec::DatabaseChange& pages) {
+      return options.is_cancelled() ? cancelled() : image->apply_pages(pages, page_observer);
+    };
+    Status status = command.set == 0 ? image->apply_pages(change, page_observer)
+                                     : spool.replay(command, change.database, apply_pages);
+    if (status) status = image->commit(change, index, page_observer);
+    if (status && observer != nullptr) status = observer->committed(*image, index, entry.time);
+    if (!status) return status;
+  }
+  spool.end(command.set);
+  return Status::ok();
+}
+
+Replay::Replay(std::unique_ptr<State> state) : state_(std::move(state)) {}
+Replay::~Replay() = default;
+
+Result<std::unique_ptr<Replay>> Replay::begin(ObjectStore& objects, RestorePlan plan, ReplayOptions options) {
+  auto state = std::make_unique<State>(objects, std::move(plan), std::move(options));
+  const std::vector<Object>& heads = state->plan.branch.heads();
+  Status first_failure;
+  for (auto head = heads.rbegin(); head != heads.rend(); ++head) {
+    if (head->last.index > state->plan.from) continue;
+    const Status loaded = state->load_base(*head);
+    if (loaded) return std::unique_ptr<Replay>(new Replay(std::move(state)));
+    if (!is_damage(loaded) || !state->options.may_use_older_base) return loaded;
+    if (first_failure) first_failure = loaded;
+  }
+  return first_failure ? Status(Code::kNotFound, "the archive has no base that leads to this state")
+                       : first_failure;
+}
+
+raft::Index Replay::index() const {
+  return state_->reader->index();
+}
+
+bool Replay::is_at_end() const {
+  return state_->reader->is_at_end();
+}
+
+Status Replay::advance_to(raft::Index index) {
+  EntryReader& reader = *state_->reader;
+  while (reader.index() < index && !reader.is_at_end()) {
+    if (reader.index() % kEntriesBetweenChecks == 0 && state_->is_cancelled()) return cancelled();
+    const Result<TimedEntry> entry = reader.next(state_->is_cancelled);
+    if (!entry) return entry.status();
+    Status applied = state_->apply(*entry);
+    if (applied) continue;
+    if (applied.code() != Code::kCorrupt) return applied;
+    return {Code::kCorrupt, "cannot replay entry " + raft::text(entry->id) + " of the archive: " +
+                                applied.message() + "; the last position that can be restored is " +
+                                position_text(state_->plan.branch.cluster(), entry->id.index - 1)};
+  }
+  return reader.is_at_end() ? reader.check_rest(state_->is_cancelled) : Status::ok();
+}
+
+void Replay::observe(ReplayObserver& observer) {
+  state_->observer = &observer;
+  state_->page_observer = std::bind_front(&ReplayObserver::page_changing, &observer);
+}
+
+Status Replay::finish() {
+  Status status = advance_to(state_->plan.end);
+  for (DatabaseImage* image : images()) {
+    if (status)
+      status = image->finish([this] { return state_->is_cancelled() ? cancelled() : Status::ok(); });
+  }
+  return status;
+}
+
+std::vector<DatabaseImage*> Replay::images() const {
+  std::vector<DatabaseImage*> images;
+  for (const auto& [id, database] : state_->databases) {
+    if (database.image) images.push_back(database.image.get());
+  }
+  return images;
+}
+
+std::vector<std::string> Replay::names() const {
+  std::vector<std::string> names;
+  names.reserve(state_->ids.size());
+  for (const auto& [name, id] : state_->ids) names.push_back(name);
+  return names;
+}
+
+std::optional<UtcTime> Replay::time() const {
+  return state_->time;
+}
+
+}  // namespace dqlite::extension::archive
