@@ -3,6 +3,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <iterator>
 #include <tuple>
 
 #include "codec/base/event_log.h"
@@ -10,6 +12,7 @@
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
 #include "codec/base/random.h"
+#include "extension/archive/store/object_store.h"
 #include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
 #include "extension/node/database_drop.h"
@@ -92,7 +95,9 @@ Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, Start how) 
 }
 
 LocalNode::~LocalNode() {
+  if (archive_) archiver()->stop();
   if (consensus_) consensus_->stop(Clock::now() + kUndoTime);
+  if (archive_) archiver()->join();
   if (deleted_files_) deleted_files_->stop();
   if (databases_) databases_->stop_reading();  // their threads use the node, to ask and answer members
   if (databases_) databases_->checkpointer().stop();
@@ -106,7 +111,7 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
                                const vfs::OpenParameters& parameters, Start how) {
   if (parameters.is_parameter_error_severe && file->identity().belongs_to_nothing())
     return refuse_parameter_error(parameters);
-  note_parameter_error(parameters);
+  note_parameter_error(parameters.parameter_error);
   inode_ = file->at_current_location().inode;
   bool is_copy = file->was_copied();
   if (is_copy && file->identity().belongs_to_nothing()) {
@@ -145,16 +150,32 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   founding_gate_ =
       std::make_unique<FoundingGate>(*databases_, *remembered, file->identity().voters, parameters.join);
   state_machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
+  if (Status status = settle_archive(parameters, *remembered, file->identity().belongs_to_nothing()); !status)
+    return status;
 
   if (Status status = start_consensus(std::move(file)); !status) return status;
   if (Status status = remembered->save(); !status) return status;
   founding_gate_->begin(*consensus_);
   log_start();
   start_lease_server();
+  if (archive_) archive_->begin(*consensus_);
   if (!drops_deleted) return Status::ok();
   deleted_files_ = std::make_unique<DeletedFiles>(
       *databases_, [this] { return has_original_directory(); },
       [this](vfs::Database& database) { return drop_database(*this, database, deadline()).status(); });
+  return Status::ok();
+}
+
+// A mistake in the settings is refused on a new node. A member starts whatever has become of them, and warns.
+Status LocalNode::settle_archive(const vfs::OpenParameters& parameters, RememberedParameters& remembered,
+                                 bool is_new) {
+  if (parameters.archive) remembered.set(kArchiveParameter, *parameters.archive);
+  const std::string location = remembered.value(kArchiveParameter);
+  if (location.empty()) return Status::ok();
+  if (const Status usable = is_new ? archive::ObjectStore::open(location).status() : Status::ok(); !usable)
+    return {Code::kInvalid, "cannot create a node with this archive=: " + usable.message()};
+  archive_ = std::make_unique<NodeArchive>(location, *databases_, *state_machine_);
+  replicator_.mark_time();
   return Status::ok();
 }
 
@@ -219,6 +240,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   options.serves_http =
       addresses_.http_at_listen && (!options.security.keyring || options.security.allows_plaintext);
   options.log_leaves_free = [databases = databases_.get()] { return databases->checkpoint_space(); };
+  if (archive_) options.log_hold = [archive = archive_.get()] { return archive->hold(); };
   const bool is_new = file->identity().node_id == 0 && file->identity().join_target.empty();
   const raft::ClusterId cluster = file->identity().cluster_id;
   Result<std::unique_ptr<raft::Node>> node = raft::Node::open(options, std::move(file), *state_machine_);
@@ -241,7 +263,8 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
 
 Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
   if (Status status = check_addresses(parameters); !status) return status;
-  note_parameter_error(parameters);
+  note_parameter_error(archive_mismatch(parameters.archive, archive_ ? archiver()->location() : ""));
+  note_parameter_error(parameters.parameter_error);
   const std::string listen = listen_address(parameters, listen_);
   if (listen == listen_ && security_.fits(parameters)) return Status::ok();
   const bool is_guest = origin == vfs::Origin::kGuest;
@@ -266,9 +289,9 @@ void LocalNode::add_notice(const std::string& notice) {
   if (notice_.empty()) notice_ = notice;
 }
 
-void LocalNode::note_parameter_error(const vfs::OpenParameters& parameters) {
-  if (parameters.parameter_error.empty()) return;
-  std::string message = "configuration error: " + parameters.parameter_error;
+void LocalNode::note_parameter_error(const std::string& error) {
+  if (error.empty()) return;
+  std::string message = "configuration error: " + error;
   base::queue_log(message);
   const MutexLock lock(mutex_);
   parameter_error_ = std::move(message);
@@ -297,6 +320,7 @@ HealthFacts LocalNode::health_facts() {
   facts.warnings.push_back(vfs::plain_write_warning(*databases_));
   facts.warnings.push_back(base::event_log_trouble());
   for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));
+  if (archive_) std::ranges::move(archiver()->state().warnings, std::back_inserter(facts.warnings));
   monitor_.add_facts(*databases_, facts);
   return facts;
 }
@@ -387,8 +411,13 @@ Result<std::string> LocalNode::recover(bool force, Deadline deadline) {
   return opened ? text : opened;
 }
 
+void LocalNode::flush_archive(Deadline deadline) {
+  if (archive_ && consensus_->node_state() != raft::NodeState::kFollower) archiver()->flush(deadline);
+}
+
 bool LocalNode::begin_stop() {
   if (stopped_.exchange(true)) return false;
+  if (archive_) archiver()->stop();
   state_machine_->expect_stop();
   return true;
 }
@@ -417,6 +446,7 @@ void LocalNode::stop_as_last(Deadline deadline) {
 bool LocalNode::release_locks(Deadline deadline) {
   if (!lease_server_->close(deadline) || !consensus_->leave(deadline)) return false;
   leader_balancer_->join();
+  if (archive_) archiver()->join();
   if (deleted_files_) deleted_files_->stop();
   access_->note_release();
   databases_->release_files();

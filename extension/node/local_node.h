@@ -19,6 +19,7 @@
 #include "extension/node/leader_balancer.h"
 #include "extension/node/leader_dialer.h"
 #include "extension/node/node_addresses.h"
+#include "extension/node/node_archive.h"
 #include "extension/node/node_monitor.h"
 #include "extension/node/node_replicator.h"
 #include "extension/node/node_security.h"
@@ -66,6 +67,8 @@ class LocalNode {
   [[nodiscard]] vfs::LeaseServer& lease_server() { return *lease_server_; }
   [[nodiscard]] raft::Node& consensus() { return *consensus_; }
   [[nodiscard]] ClusterBootstrap& cluster_bootstrap() { return *cluster_bootstrap_; }
+  // Null without archive=.
+  [[nodiscard]] archive::Archiver* archiver() { return archive_ ? &archive_->archiver() : nullptr; }
   [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
   [[nodiscard]] ClientCounts& clients() { return clients_; }
   [[nodiscard]] const ClientLimits& client_limits() const { return client_limits_; }
@@ -98,6 +101,8 @@ class LocalNode {
   // leadership transfer if another member should lead.
   void check_health();
 
+  // Archives what no other member will. Called before a stop, while the node still serves.
+  void flush_archive(Deadline deadline);
   // A node stops in three steps. First `begin_stop`, which returns false if it was called before.
   bool begin_stop();
   // Then one of these two stops the consensus, and fails all waiting calls. The last process also hands leadership
@@ -115,6 +120,7 @@ class LocalNode {
   Status start_locked(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters,
                       Start how);
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
+  Status settle_archive(const vfs::OpenParameters& parameters, RememberedParameters& remembered, bool is_new);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
   void start_lease_server();
   void log_start();
@@ -124,7 +130,7 @@ class LocalNode {
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
   // Joins the cluster of `join`, or tells a member where to find the others.
   Status find_cluster(const vfs::OpenParameters& parameters);
-  void note_parameter_error(const vfs::OpenParameters& parameters);
+  void note_parameter_error(const std::string& error);
 
   const vfs::NodePaths paths_;
   const Hooks hooks_;
@@ -153,6 +159,7 @@ class LocalNode {
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingGate> founding_gate_;
   std::unique_ptr<ReplicatedDatabases> state_machine_;
+  std::unique_ptr<NodeArchive> archive_;  // null without archive=; its thread uses the consensus, too
   std::unique_ptr<raft::Node> consensus_;
   std::unique_ptr<ClusterBootstrap> cluster_bootstrap_;
   std::unique_ptr<LeaderDialer> leader_dialer_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/command.h"
+#include "extension/archive/utc_time.h"
 #include "extension/node/node_condition.h"
 
 namespace dqlite::extension {
@@ -66,6 +67,10 @@ void NodeReplicator::propose(vfs::ReplicatedProposal proposal) {
   translated.term = proposal.term;
   for (const vfs::ProposalBase& base : proposal.bases) {
     translated.bases.push_back({base.database, {base.index, base.term}, base.proposal});
+  }
+  if (marks_time_ && codec::changes_databases(*proposal.payload)) {
+    const auto now = static_cast<uint64_t>(archive::utc_now().time_since_epoch().count());
+    translated.mark = std::make_shared<const Bytes>(codec::encode_time_mark(now));
   }
   translated.payload = std::move(proposal.payload);
   translated.preface = std::move(proposal.preface);

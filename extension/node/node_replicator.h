@@ -45,12 +45,16 @@ class NodeReplicator : public vfs::Replicator {
   std::string leader_address() override;
   std::string why_no_leader() override;
 
+  // Puts a time mark (codec/command.h) before each transaction that this node proposes. Called before `connect`.
+  void mark_time() { marks_time_ = true; }
+
  private:
   [[nodiscard]] raft::Node* node() const { return node_.load(std::memory_order_acquire); }
 
   bool was_silent(raft::NodeId id);
   void note_silence(raft::NodeId id);
 
+  bool marks_time_ = false;                        // written before node_
   ClusterBootstrap* cluster_bootstrap_ = nullptr;  // written before node_
   std::atomic<raft::Node*> node_{nullptr};
   std::atomic<bool> has_state_{false};

@@ -1,6 +1,7 @@
 #include "extension/node/replicated_databases.h"
 
 #include "codec/base/log_queue.h"
+#include "codec/command.h"
 #include "vfs/replica/snapshot.h"
 
 namespace dqlite::extension {
@@ -36,6 +37,7 @@ class DatabasesSink : public raft::SnapshotSink {
 Status ReplicatedDatabases::apply(const raft::Entry& entry, std::optional<raft::ProposalId> own) {
   if (entry.kind == raft::EntryKind::kCommand) {
     ByteView payload = entry.payload ? ByteView(*entry.payload) : ByteView();
+    if (codec::changes_databases(payload)) newest_change_.store(entry.index, std::memory_order_relaxed);
     Status status = databases_.apply(entry.index, entry.term, payload, own);
     if (!status) return status;
   }

@@ -22,6 +22,9 @@ class ReplicatedDatabases : public raft::StateMachine {
   // Says that the node is being stopped on purpose, so that the event log does not call that an error.
   void expect_stop() { expects_stop_ = true; }
 
+  // The newest entry that has changed a database since the node started. Any thread.
+  [[nodiscard]] raft::Index newest_change() const { return newest_change_.load(std::memory_order_relaxed); }
+
   Status apply(const raft::Entry& entry, std::optional<raft::ProposalId> own) override;
   void leadership_gained(raft::Term term) override { gate_.leadership_gained(term); }
   void leadership_lost() override { gate_.leadership_lost(); }
@@ -38,6 +41,7 @@ class ReplicatedDatabases : public raft::StateMachine {
   vfs::DatabaseSet& databases_;
   FoundingGate& gate_;
   std::atomic<bool> expects_stop_{false};
+  std::atomic<raft::Index> newest_change_{0};
 };
 
 }  // namespace dqlite::extension

@@ -130,6 +130,7 @@ void NodeServer::consider_resigning() noexcept {
 }
 
 void NodeServer::stop(Deadline deadline) {
+  node_.flush_archive(part_of_time(deadline, 1, 4));
   if (!node_.begin_stop()) return;
   stop_sharing(deadline);
   // The list of guests is read after the listener is closed: see HostWatcher::is_left_to_this_process.

@@ -28,6 +28,11 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
                                   Deadline deadline, const std::function<bool()>& continues) {
   const vfs::OpenParameters& parameters = request.parameters;
   OpenCall call{request.path.name, create ? 1U : 0U, parameters.parameter_error};
+  // The call has no field for archive=, and the host remembers its value.
+  if (parameters.archive && call.parameter_error.empty()) {
+    if (const auto remembered = RememberedParameters::read(guest.directory() + "/dqlite-node"))
+      call.parameter_error = archive_mismatch(parameters.archive, remembered->value(kArchiveParameter));
+  }
   if (parameters.listen) call.listen.push_back(*parameters.listen);
   if (parameters.join) call.join.push_back(*parameters.join);
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));

@@ -1,0 +1,81 @@
+#include "extension/node/node_archive.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "extension/node/backoff.h"
+#include "extension/node/node_condition.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr uint64_t kLeastHoldBytes = 1 << 30;
+constexpr std::chrono::seconds kLogReadTime{10};
+
+}  // namespace
+
+std::string archive_mismatch(const std::optional<std::string>& given, const std::string& running) {
+  if (!given || given == running) return "";
+  return "archive=" + (given->empty() ? "off" : *given) +
+         " has no effect, because the node is already running " +
+         (running.empty() ? "without an archive" : "with archive=" + running) +
+         "; restart the process that runs the node with the new value";
+}
+
+void NodeArchive::begin(raft::Node& node) {
+  node_ = &node;
+  archiver_.begin();
+}
+
+// Beyond the size of the databases a new base is cheaper than the log.
+raft::LogHold NodeArchive::hold() {
+  return {archiver_.hold_after(), std::max(kLeastHoldBytes, database_bytes())};
+}
+
+archive::LogFacts NodeArchive::facts() {
+  using Role = archive::LogFacts::Role;
+  const bool is_caught_up = node_->is_caught_up();
+  const bool leads = databases_.write_term() != 0;
+  const raft::NodeStatus status = node_->status();
+  if (std::exchange(log_start_, status.log_start) != status.log_start)
+    stored_change_ = databases_.newest_checkpoint().index;
+  const bool is_member =
+      status.node_state >= raft::NodeState::kLeader && status.node_state <= raft::NodeState::kLeaderless;
+  const auto self = std::ranges::find(status.members, true, &raft::MemberStatus::is_self);
+  archive::LogFacts facts{.role = leads ? Role::kLeader : Role::kFollower,
+                          .cluster = status.identity.cluster_id,
+                          .term = status.term,
+                          .rank = static_cast<size_t>(self - status.members.begin()),
+                          .start = {status.log_start, status.log_start_term},
+                          .applied = databases_.applied_point().index,
+                          .appended_bytes = status.log_bytes + status.log_bytes_dropped};
+  if (!is_caught_up || facts.applied == 0) facts.role = Role::kStarting;
+  if (!is_member || is_spare(status)) facts.role = Role::kNone;
+  return facts;
+}
+
+// An entry may be applied before this node's own disk has it.
+Result<std::vector<raft::Entry>> NodeArchive::read(raft::Index from, size_t max_bytes) {
+  const Deadline deadline = Clock::now() + kLogReadTime;
+  for (Backoff backoff;;) {
+    Result<std::vector<raft::Entry>> entries = node_->read_committed(from, max_bytes, deadline);
+    if (!entries || !entries->empty() || from > databases_.applied_point().index || !backoff.pause(deadline))
+      return entries;
+  }
+}
+
+Result<std::unique_ptr<raft::SnapshotSource>> NodeArchive::open_base() {
+  const raft::NodeStatus status = node_->status();
+  return state_machine_.open_snapshot({status.log_start, status.log_start_term});
+}
+
+uint64_t NodeArchive::database_bytes() {
+  uint64_t bytes = 0;
+  for (const vfs::SharedDatabase& database : databases_.databases()) {
+    const vfs::DatabaseView view = database->committed();
+    bytes += uint64_t{view.mark.page_count} * view.page_size;
+  }
+  return bytes;
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,51 @@
+// The archive of a node: its archiver, and the node as that sees it.
+#pragma once
+
+#include <atomic>
+#include <optional>
+#include <string>
+
+#include "extension/archive/archiver.h"
+#include "extension/node/replicated_databases.h"
+#include "raft/node.h"
+
+namespace dqlite::extension {
+
+// The name of `archive=` in extension/node/remembered_parameters.h.
+constexpr const char* kArchiveParameter = "archive";
+
+// Returns the warning for an open whose `archive=` is not that of the running node; empty if it is.
+std::string archive_mismatch(const std::optional<std::string>& given, const std::string& running);
+
+class NodeArchive final : private archive::LogSource {
+ public:
+  // `databases`, `state_machine` and the node of `begin` must outlive this object.
+  NodeArchive(std::string location, vfs::DatabaseSet& databases, ReplicatedDatabases& state_machine)
+      : databases_(databases), state_machine_(state_machine), archiver_(std::move(location), *this) {}
+
+  void begin(raft::Node& node);
+  [[nodiscard]] archive::Archiver& archiver() { return archiver_; }
+  // For raft::NodeOptions. It may be called before `begin`.
+  raft::LogHold hold();
+
+ private:
+  raft::Index newest_change() override {
+    return std::max(state_machine_.newest_change(), stored_change_.load());
+  }
+  archive::LogFacts facts() override;
+  Result<std::vector<raft::Entry>> read(raft::Index from, size_t max_bytes) override;
+  void hold_moved() override { node_->durable_point_moved(); }
+  Result<std::unique_ptr<raft::SnapshotSource>> open_base() override;
+  uint64_t database_bytes() override;
+  [[nodiscard]] std::string scratch_directory() const override { return databases_.paths().node_directory; }
+
+  vfs::DatabaseSet& databases_;
+  ReplicatedDatabases& state_machine_;
+  raft::Node* node_ = nullptr;
+  // The newest change in the files, which the node may not have applied: it was there at the start, or in a snapshot.
+  std::atomic<raft::Index> stored_change_{0};
+  std::optional<raft::Index> log_start_;  // when that was read; the archiver's thread
+  archive::Archiver archiver_;            // last: its thread uses the rest
+};
+
+}  // namespace dqlite::extension
