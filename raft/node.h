@@ -66,7 +66,7 @@ struct NodeOptions {
   std::function<uint64_t()> log_leaves_free{};
   // Asked before the log's prefix is dropped, on the reader thread. Whoever moves the hold calls `durable_point_moved`.
   std::function<LogHold()> log_hold{};
-  // Asked before this node founds a cluster (raft/bootstrap/first_state.h). Null: the cluster begins empty.
+  // Asked before this node founds a cluster (raft/recovery/first_state.h). Null: the cluster begins empty.
   FirstState* first_state = nullptr;
   // Takes a connection to `listen` that does not begin as a node's. Called on the loop thread: must not wait.
   // Unset: such connections are closed.

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "raft/bootstrap/first_state.h"
 #include "raft/bootstrap/promise_marker.h"
+#include "raft/recovery/first_state.h"
 
 namespace dqlite::raft {
 

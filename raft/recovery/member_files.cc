@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "raft/bootstrap/first_state.h"
 #include "raft/recovery/damaged_log.h"
+#include "raft/recovery/first_state.h"
 #include "raft/recovery/force_new_cluster.h"
 #include "raft/recovery/install_marker.h"
 #include "raft/recovery/peer_records_file.h"

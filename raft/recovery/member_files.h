@@ -6,7 +6,7 @@
 //      here".
 //   2. The log is created. That of a founder gets its first entry, the configuration.
 //   3. The identity gets the node id: from here on this node is a member. A founder then installs the state that
-//      raft/bootstrap/first_state.h has supplied, if any.
+//      raft/recovery/first_state.h has supplied, if any.
 // A crash before step 3 leaves a new (or joining) node, which begins again: a log that bears the id of step 1
 // was never used and is removed, and any other log is never touched. After step 3 the log must be there: a
 // member without one has forgotten its votes.

@@ -1,7 +1,7 @@
 // A new node founds or joins a cluster. Its reader runs only when the test says so.
 #include "raft/bootstrap/joiner.h"
 
-#include "raft/bootstrap/first_state.h"
+#include "raft/recovery/first_state.h"
 #include "tests/raft/net/transport_fixture.h"
 #include "tests/raft/node/member_fixture.h"
 #include "tests/raft/node/null_delegate.h"
