@@ -12,6 +12,8 @@ namespace {
 
 // Too many words of SQLite and of drivers are two letters away from these names, such as `vfs` and `uri`.
 constexpr std::string_view kShortNames[] = {"tls", "url", "http", "log"};
+// Ordinary words are two letters away from these names, such as `active`, `keystore` and `restart`.
+constexpr std::string_view kCommonNames[] = {"archive", "restore"};
 constexpr std::string_view kMistakenForTls[] = {"tsl", "lts", "ssl", "tlss", "ttls", "mtls"};
 
 }  // namespace
@@ -40,8 +42,10 @@ std::string_view nearest_parameter(std::string_view name) {
   if (name.starts_with('_') || name.size() < 3) return {};
   if (std::ranges::count(kMistakenForTls, name) != 0) return "tls";
   const auto remoteness = [name](std::string_view known) {
-    const bool is_other_word = name != known && std::ranges::count(kShortNames, known) != 0;
-    return is_other_word ? SIZE_MAX : edit_distance(name, known);
+    const size_t distance = edit_distance(name, known);
+    const bool is_other_word = (distance > 0 && std::ranges::count(kShortNames, known) != 0) ||
+                               (distance > 1 && std::ranges::count(kCommonNames, known) != 0);
+    return is_other_word ? SIZE_MAX : distance;
   };
   const std::string_view found = std::ranges::min(kParameterNames, {}, remoteness);
   return remoteness(found) <= 2 ? found : std::string_view();
