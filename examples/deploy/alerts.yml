@@ -40,3 +40,7 @@ groups:
         expr: dqlite_checkpoint_waiting == 1
         for: 10m
         annotations: {summary: "Checkpoints on {{ $labels.instance }} are blocked, for example by a reader or a full disk; see checkpoint_waits_for in /status"}
+      - alert: DqliteArchiveBehind
+        expr: dqlite_archive_lag_seconds > 300 or dqlite_archive_problem == 1
+        for: 5m
+        annotations: {summary: "The archive of {{ $labels.instance }} is behind or has a problem; see archive_problem in /status"}

@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "extension/admin/table_rows.h"
+#include "extension/archive/archiver.h"
 #include "extension/node/node_condition.h"
 
 namespace dqlite::extension {
@@ -95,6 +96,15 @@ void add_encryption(Rows& rows, const NodeSecurity& security, const raft::NodeSt
   rows.text("tls_library", raft::tls::library_version());
 }
 
+void add_archive(Rows& rows, LocalNode& node) {
+  const bool has_archive = node.archiver() != nullptr;
+  const archive::ArchiveState state = has_archive ? node.archiver()->state() : archive::ArchiveState{};
+  rows.add("archive_index", number_if(has_archive, state.index));
+  rows.add("archive_lag_ms", number_if(has_archive, static_cast<uint64_t>(state.lag.count())));
+  rows.text("archive_base_time", state.base_time ? archive::time_text(*state.base_time) : "");
+  rows.text("archive_problem", state.problem);
+}
+
 Result<SqlRows> describe_node(LocalNode& node, const CommandCall&) {
   const HealthFacts facts = node.health_facts();
   return status_rows(node, facts.status, assess_health(facts));
@@ -114,6 +124,7 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   add_encryption(rows, node.security(), status);
   rows.text("advertise", status.address);
   rows.number("feature_level", status.feature_level);
+  add_archive(rows, node);
   return std::move(rows.all);
 }
 

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <iterator>
+#include <span>
 
 namespace dqlite::extension {
 namespace {
@@ -30,8 +30,10 @@ constexpr LimitedFunction kLimitedFunctions[] = {
     {"dqlite_recover", Caller::kNobody},    {"dqlite_stop", Caller::kNobody},
     {"dqlite_serve", Caller::kNobody},      {"dqlite_exec", Caller::kNobody},
     {"dqlite_key", Caller::kNobody},        {"dqlite_client_key", Caller::kNobody},
-    {"load_extension", Caller::kNobody},    {"dqlite_start", Caller::kNobody}};
-constexpr int kMostLimitedArguments = 3;
+    {"load_extension", Caller::kNobody},    {"dqlite_start", Caller::kNobody},
+{"dqlite_restore", Caller::kNobody}, {"dqlite_archive_now", Caller::kNobody}};
+constexpr int kMostLimitedArguments = 4;
+constexpr const char* kDeniedTables[] = {"dqlite_query", "dqlite_archive", "dqlite_history"};
 
 // Pragmas that change settings of the whole process.
 constexpr const char* kDeniedPragmas[] = {"temp_store_directory", "data_store_directory", "soft_heap_limit",
@@ -39,6 +41,10 @@ constexpr const char* kDeniedPragmas[] = {"temp_store_directory", "data_store_di
 
 bool is_named(const char* given, const char* name) {
   return given != nullptr && ::strcasecmp(given, name) == 0;
+}
+
+bool is_among(const char* given, std::span<const char* const> names) {
+  return std::ranges::any_of(names, [given](const char* each) { return is_named(given, each); });
 }
 
 bool may_call(const LimitedFunction& function, Rights rights) {
@@ -60,8 +66,7 @@ int judge_pragma(ClientRights& client, const char* name, const char* value) {
   }
   // SQLite allows this one on a read-only connection.
   if (client.rights == Rights::kReader && is_named(name, "wal_checkpoint")) return SQLITE_DENY;
-  const auto is_it = [name](const char* each) { return is_named(name, each); };
-  return std::any_of(std::begin(kDeniedPragmas), std::end(kDeniedPragmas), is_it) ? SQLITE_DENY : SQLITE_OK;
+  return is_among(name, kDeniedPragmas) ? SQLITE_DENY : SQLITE_OK;
 }
 
 int judge_action(void* rights, int action, const char* first, const char* second, const char*, const char*) {
@@ -75,7 +80,7 @@ int judge_action(void* rights, int action, const char* first, const char* second
     case SQLITE_FUNCTION:
       return judge_function(second, client.rights);
     case SQLITE_READ:
-      return is_named(first, "dqlite_query") ? SQLITE_DENY : SQLITE_OK;
+      return is_among(first, kDeniedTables) ? SQLITE_DENY : SQLITE_OK;
     default:
       return SQLITE_OK;
   }

@@ -1,4 +1,5 @@
 #include "extension/admin/table_rows.h"
+#include "extension/archive/archiver.h"
 #include "extension/http/exposition.h"
 #include "extension/http/number_text.h"
 #include "extension/http/reports.h"
@@ -117,6 +118,19 @@ void write_storage(Exposition& out, LocalNode& node, const raft::NodeStatus& sta
         [](const auto& each) { return each.writers_waiting; });
 }
 
+void write_archive(Exposition& out, const archive::ArchiveState& state) {
+  const auto write_seconds = [&out](const char* name, const char* help, std::chrono::milliseconds time) {
+    out.family(name, Type::kGauge, help);
+    out.sample(exact_text(std::chrono::duration<double>(time).count()));
+  };
+  out.gauge("archive_index", "Index of the latest Raft log entry that this node knows to be archived.", state.index);
+  write_seconds("archive_lag_seconds", "Age of the oldest transaction that this node does not know to be archived.", state.lag);
+  write_seconds("archive_base_time_seconds", "Unix time of the newest base in the archive; 0 if none is known.",
+                state.base_time.value_or(archive::UtcTime()).time_since_epoch());
+  out.gauge("archive_problem", "1 while the archive has a problem. Its text is in the archive_problem field of /status.",
+            state.problem.empty() ? 0 : 1);
+}
+
 }  // namespace
 
 Response metrics(LocalNode& node, const raft::NodeStatus& status, const Health& health,
@@ -126,6 +140,7 @@ Response metrics(LocalNode& node, const raft::NodeStatus& status, const Health& 
   write_members(out, status);
   write_commits(out, node);
   write_storage(out, node, status);
+  if (node.archiver() != nullptr) write_archive(out, node.archiver()->state());
   return out.finish();
 }
 

@@ -3,6 +3,7 @@
 
 #include "codec/base/utf8.h"
 #include "extension/admin/table_rows.h"
+#include "extension/archive/archiver.h"
 #include "extension/http/number_text.h"
 #include "extension/http/reports.h"
 #include "extension/node/node_condition.h"
@@ -173,6 +174,16 @@ std::string databases_html(LocalNode& node) {
   return html + "</table>\n";
 }
 
+std::string archive_html(LocalNode& node) {
+  if (node.archiver() == nullptr) return "";
+  const archive::ArchiveState state = node.archiver()->state();
+  return "<h2>Archive</h2><table><tr><th>Location<th>Archived index<th>Lag<th>Newest base\n<tr><td>" +
+         escaped(node.archiver()->location()) + "<td>" + std::to_string(state.index) + "<td>" +
+         short_text(std::chrono::duration<double>(state.lag).count()) + "&nbsp;s<td>" +
+         (state.base_time ? archive::time_text(*state.base_time) + "&nbsp;UTC" : "none") + "\n</table>\n" +
+         (state.problem.empty() ? "" : "<p class=\"bad\">" + escaped(state.problem) + "</p>\n");
+}
+
 }  // namespace
 
 Response page(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
@@ -185,7 +196,7 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
                                    : "") +
       "</small>\n";
   html +=
-      summary_html(node, status, health) + members_html(status) + commits_html(node) + databases_html(node);
+      summary_html(node, status, health) + members_html(status) + commits_html(node) + databases_html(node) + archive_html(node);
   html +=
       "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
       " &middot; commit index " + std::to_string(status.commit_index) + " &middot; Raft log " +

@@ -5,6 +5,7 @@
 #include <bit>
 
 #include "codec/sharing.h"
+#include "extension/admin/archive_commands.h"
 #include "extension/admin/health_rows.h"
 #include "extension/admin/leader_commands.h"
 #include "extension/admin/node_commands.h"
@@ -28,7 +29,7 @@ const AdminCommand* find_command(const std::string& name) {
         &kDropCommand,    &kRecoverCommand,  &kTransferCommand, &kRemoveCommand, &kRoleCommand,
         &kClusterCommand, &kStatusCommand,   &kVerifyCommand,   &kRouteCommand,  &kFirstWriteCommand,
         &kCatchUpCommand, &kSecurityCommand, &kPositionCommand, &kWaitCommand,   &kOutcomeCommand,
-        &kHealthCommand,  &kDatabasesCommand}) {
+        &kHealthCommand,  &kDatabasesCommand, &kArchiveLocationCommand, &kArchiveNowCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

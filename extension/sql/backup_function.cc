@@ -17,12 +17,22 @@ namespace {
 
 const char kNodeDirectory[] = "dqlite-node";
 
-// Returns the absolute path of the file that is to be written. Its directory must exist, and
-// belong to no node.
-Result<std::string> check_target(const std::string& path) {
+// Waits as a read on this connection would: after a start until the node shows what it had acknowledged
+// before, and with read=linearizable until it has applied all that is committed.
+Status wait_to_read(const ConnectionNode& node, const vfs::DatabaseAccess& database) {
+  (void)database.state->wait_timed_out();
+  if (Status there = database.state->has_state(); !there) return there;
+  if (!node.connection->options().linearizable) return Status::ok();
+  const std::chrono::milliseconds timeout(node.connection->options().timeout_ms);
+  return database.node->read_barrier(Clock::now() + timeout).in("read=linearizable");
+}
+
+}  // namespace
+
+Result<std::string> check_backup_target(const std::string& path) {
   const size_t slash = path.rfind('/');
   const std::string name = slash == std::string::npos ? path : path.substr(slash + 1);
-  if (name.empty() || path.starts_with("file:")) {
+  if (!is_file_path(path)) {
     return Status(Code::kInvalid,
                   "invalid argument to dqlite_backup(): expected the path of a new file, as in "
                   "dqlite_backup('/backup/app.db')");
@@ -44,21 +54,9 @@ Result<std::string> check_target(const std::string& path) {
   return (parent == "/" ? "" : parent) + "/" + name;
 }
 
-// Waits as a read on this connection would: after a start until the node shows what it had acknowledged
-// before, and with read=linearizable until it has applied all that is committed.
-Status wait_to_read(const ConnectionNode& node, const vfs::DatabaseAccess& database) {
-  (void)database.state->wait_timed_out();
-  if (Status there = database.state->has_state(); !there) return there;
-  if (!node.connection->options().linearizable) return Status::ok();
-  const std::chrono::milliseconds timeout(node.connection->options().timeout_ms);
-  return database.node->read_barrier(Clock::now() + timeout).in("read=linearizable");
-}
-
-}  // namespace
-
 Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
                                 const Pause& pause) {
-  const Result<std::string> target = check_target(path);
+  const Result<std::string> target = check_backup_target(path);
   if (!target) return target.status();
   std::string database = location;
   const Result<raft::tls::Security> security = take_security(handle, database);
@@ -77,7 +75,7 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
                                       "': it is not a replicated database on this connection; "
                                       "pass 'main' or the schema name given in ATTACH");
   }
-  Result<std::string> target = check_target(path);
+  Result<std::string> target = check_backup_target(path);
   if (!target) return target.status();
   const ConnectionNode node{connection};  // an attached database may belong to another node than the main one
   const Result<vfs::DatabaseAccess> access = connection->node().access_id(

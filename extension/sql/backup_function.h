@@ -10,6 +10,12 @@
 
 namespace dqlite::extension {
 
+inline bool is_file_path(const std::string& path) {
+  return !path.empty() && !path.ends_with('/') && !path.starts_with("file:");
+}
+// Returns the absolute path of the file that is to be written. Its directory must exist, and belong to no node.
+Result<std::string> check_backup_target(const std::string& path);
+
 // Returns the log index of the state that was written. `pause` is called regularly; its failure cancels the backup, and no
 // file is left.
 Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::string& schema,

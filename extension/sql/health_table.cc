@@ -67,18 +67,7 @@ struct HealthTable : ReadOnlyTable {
     return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
   }
 
-  // The argument arrives as a condition on the hidden column.
-  static int best_index(sqlite3_index_info* info) {
-    info->estimatedCost = 1e12;  // high, so that SQLite reads this table only once in a join
-    for (int i = 0; i < info->nConstraint; i++) {
-      const auto& constraint = info->aConstraint[i];
-      if (constraint.iColumn != kNodeColumn || constraint.op != SQLITE_INDEX_CONSTRAINT_EQ) continue;
-      if (constraint.usable == 0) return SQLITE_CONSTRAINT;
-      info->aConstraintUsage[i] = {.argvIndex = 1, .omit = 1};
-      break;
-    }
-    return SQLITE_OK;
-  }
+  static int best_index(sqlite3_index_info* info) { return plan_with_argument(info, kNodeColumn); }
 };
 
 struct HealthCursor : RowCursor {

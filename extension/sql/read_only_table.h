@@ -34,6 +34,19 @@ struct ReadOnlyTable : sqlite3_vtab {
     return code;
   }
 
+  // A `best_index` for a table with one optional argument, which arrives as a condition on the hidden `column`.
+  static int plan_with_argument(sqlite3_index_info* info, int column) {
+    info->estimatedCost = 1e12;  // high, so that SQLite reads this table only once in a join
+    for (int i = 0; i < info->nConstraint; i++) {
+      const auto& constraint = info->aConstraint[i];
+      if (constraint.iColumn != column || constraint.op != SQLITE_INDEX_CONSTRAINT_EQ) continue;
+      if (constraint.usable == 0) return SQLITE_CONSTRAINT;
+      info->aConstraintUsage[i] = {.argvIndex = 1, .omit = 1};
+      break;
+    }
+    return SQLITE_OK;
+  }
+
   sqlite3* handle;
 };
 

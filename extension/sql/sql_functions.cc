@@ -12,6 +12,7 @@
 #include "extension/process/exit_handler.h"
 #include "extension/process/host_watcher.h"
 #include "extension/process/node_registry.h"
+#include "extension/sql/archive_functions.h"
 #include "extension/sql/backup_function.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/ending_signals.h"
@@ -146,6 +147,19 @@ Status backup(sqlite3_context* context, Arguments arguments) {
   return {Code::kInvalid,
           "invalid arguments to dqlite_backup(): expected the path of a new file and an optional "
           "database name, as in dqlite_backup('/backup/app.db', 'main')"};
+}
+
+// Runs a function of archive_functions.h.
+template <decltype(restore_from_archive)* function>
+Status on_archive(sqlite3_context* context, Arguments arguments) {
+  vfs::pass_on_log_lines();
+  sqlite3* handle = sqlite3_context_db_handle(context);
+  InterruptProbe probe(handle);
+  const Result<std::string> text = function(handle, arguments, [&probe] { return probe.is_interrupted(); });
+  if (!text && probe.is_interrupted()) return return_interrupt(context);
+  if (text) return_text(context, *text);
+  if (!text) fail(context, archive_error_code(text.status()), text.status().message());
+  return Status::ok();
 }
 
 // Needs no node, because the key is made before the first node.
@@ -283,6 +297,11 @@ constexpr Function kFunctions[] = {
     {"dqlite_drop", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kDropCommand>>},
     {"dqlite_backup", 1, SQLITE_DIRECTONLY, guarded<backup>},
     {"dqlite_backup", 2, SQLITE_DIRECTONLY, guarded<backup>},
+    {"dqlite_restore", 2, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
+    {"dqlite_restore", 3, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
+    {"dqlite_restore", 4, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
+    {"dqlite_archive_now", 0, SQLITE_DIRECTONLY, guarded<on_archive<archive_on_node>>},
+    {"dqlite_progress", 2, SQLITE_DIRECTONLY, [](sqlite3_context*, int, sqlite3_value**) {}},
     {"dqlite_transfer", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},
     {"dqlite_transfer", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},
     {"dqlite_remove", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kRemoveCommand>>},

@@ -29,7 +29,8 @@ class PromtoolTest(HostileTest):
             self.check("metrics", text=self.wait_for(name, "/metrics", 200, 'failure_domain="<script>'))
 
     def test_every_metric_and_state_in_the_rules_exists(self):
-        leader = self.form_around_one_voter()[0]
+        (self.directory / "archive").mkdir()
+        leader = self.form_around_one_voter("archive=archive")[0]
         groups = yaml.safe_load((EXAMPLES / "alerts.yml").read_text())["groups"]
         expressions = " ".join(rule["expr"] for group in groups for rule in group["rules"])
         wanted = set(re.findall(r"dqlite_\w+", expressions))

@@ -60,7 +60,7 @@ for row in node.execute({sql!r}): print(*row)
                          set(self.lines("SELECT name FROM pragma_module_list WHERE name LIKE 'dqlite%'")))
 
     def test_the_columns_of_tables_are_those_of_the_extension(self):
-        for table in ("dqlite_cluster", "dqlite_health", "dqlite_verify"):
+        for table in ("dqlite_cluster", "dqlite_health", "dqlite_verify", "dqlite_archive"):
             self.assertEqual(names(table, "column"), self.lines(f"SELECT name FROM pragma_table_info('{table}')"))
 
     def test_the_names_in_dqlite_status_are_those_of_the_extension(self):
@@ -69,7 +69,7 @@ for row in node.execute({sql!r}): print(*row)
     def test_the_uri_parameters_are_those_the_extension_asks_for(self):
         asked = (REPOSITORY / "vfs/options/open_request.cc").read_text()
         self.assertEqual(parameters(), set(re.findall(r'"([a-z_]+)"', asked))
-                         - {"local", "linearizable", "immutable", "nolock", "on", "off", "drop", "restore"})
+                         - {"local", "linearizable", "immutable", "nolock", "on", "off", "drop"})
         self.assertEqual(set(names("URI parameters", "parameter")), parameters())
 
     def test_the_error_codes_are_those_of_the_code(self):

@@ -27,6 +27,8 @@ class BackupFile {
   Status write(uint64_t offset, ByteView bytes);
   // Syncs now and then, so that a Raft log on the same disk never waits behind a lot of data.
   Status maybe_sync();
+  // The .part, for a caller that also reads it. The caller must release it before `finish`.
+  [[nodiscard]] std::shared_ptr<DataFile> data() const { return file_; }
   Status finish(uint64_t size);
 
  private:
