@@ -57,6 +57,11 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
     if (!path) return path.status().in("--tls");
     if (!path->empty()) tls->second = *path;
   }
+  if (const auto archive = options.variables.find("DQLITE_ARCHIVE"); archive != options.variables.end()) {
+    const Result<std::string> location = vfs::archive_location_of(archive->second);
+    if (!location) return location.status().in("--archive");
+    if (!location->empty()) archive->second = *location;
+  }
   if (const auto log = options.variables.find("DQLITE_LOG"); log != options.variables.end())
     log->second = vfs::log_destination_of(log->second);
   const auto given = options.variables.extract("DQLITE_DATABASE");

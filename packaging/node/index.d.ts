@@ -4,6 +4,10 @@ export interface Parameters {
   join?: string | readonly string[];
   /** The path of the cluster key, or of a directory of certificates. */
   tls?: string;
+  /** A directory, a file of settings or s3://bucket/prefix, from which any moment can be restored. */
+  archive?: string;
+  /** The state of the archive from which a new cluster starts: 'latest', 'none', a position or a time. */
+  restore?: string;
   read?: 'local' | 'linearizable';
   timeout?: string | number;
   [name: string]: string | number | readonly string[] | undefined;
