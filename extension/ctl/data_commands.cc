@@ -17,10 +17,6 @@ uint64_t size_of_file(const std::string& path) {
   return failure ? 0 : size;
 }
 
-std::string size_text(uint64_t bytes) {
-  return bytes < (10 << 20) ? std::to_string(bytes >> 10) + " KB" : std::to_string(bytes >> 20) + " MB";
-}
-
 Table file_result(const std::string& path) {
   return {{"file", "bytes"},
           {{{Cell::Type::kText, path}, {Cell::Type::kNumber, std::to_string(size_of_file(path))}}}};
@@ -117,6 +113,9 @@ Status back_up(const Invocation& invocation) {
 }
 
 Status restore(const Invocation& invocation) {
+  if (invocation.line.values.contains("at")) return restore_moment(invocation);
+  if (invocation.arguments.empty() || invocation.line.values.contains("to") || invocation.line.values.contains("archive"))
+    return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
   Target& target = invocation.target;
   const std::string path = vfs::with_home(invocation.arguments[0]);
   if (Status opened = target.open_database(Target::Database::kOnly); !opened) return opened;

@@ -26,10 +26,16 @@ constexpr const char* kDatabaseHelp =
 constexpr const char* kNodeHelp =
     "  --node HOST:PORT[/NAME]   any member, from any machine (DQLITE_NODE)\n"
     "  --tls KEY                 the cluster key or a client key, for --node (DQLITE_TLS)\n";
+constexpr const char* kArchiveHelp =
+    "  --archive LOCATION        read this archive without a node; --database is then a name (DQLITE_ARCHIVE)\n";
 constexpr const char* kCommonHelp =
     "  --timeout TIME            how long to wait for the cluster, such as 30s or 2min\n"
     "  --json                    print the result as JSON\n"
     "  --yes                     do not ask for confirmation\n";
+
+bool has_option(const Subcommand& subcommand, std::string_view name) {
+  return std::ranges::count(subcommand.options, name) != 0;
+}
 
 std::string general_help() {
   constexpr size_t kNameWidth = 12;
@@ -38,7 +44,7 @@ std::string general_help() {
     text += "  " + std::string(each.name) + std::string(kNameWidth - each.name.size(), ' ') +
             std::string(each.summary) + "\n";
   }
-  return text + "\nOptions:\n" + kDatabaseHelp + kNodeHelp + kCommonHelp +
+  return text + "\nOptions:\n" + kDatabaseHelp + kNodeHelp + kArchiveHelp + kCommonHelp +
          "  --help, --version\n\n"
          "Exit status: 0 if healthy or done, 1 if not, 2 for wrong usage.\n"
          "Run 'dqlite-ctl SUBCOMMAND --help' for details and an example.\n";
@@ -54,7 +60,7 @@ std::string help_of(const Subcommand& subcommand) {
   const std::string name(subcommand.name);
   return "dqlite-ctl " + name + ": " + std::string(subcommand.summary) + "\n\n" + usage_of(subcommand) +
          "\n\n" + std::string(subcommand.details) + "\n\nOptions:\n" + kDatabaseHelp +
-         (subcommand.node == Subcommand::Node::kAny ? kNodeHelp : "") + kCommonHelp +
+         (subcommand.node == Subcommand::Node::kAny ? kNodeHelp : "") + (has_option(subcommand, "archive") ? kArchiveHelp : "") + kCommonHelp +
          "\nExample:\n  dqlite-ctl " + name + " " + std::string(subcommand.example) + "\n";
 }
 
@@ -85,6 +91,14 @@ Result<Location> location_for(const Subcommand& subcommand, const launcher::Comm
   if (!takes_client && (has_client || line.flags.contains("read_only")))
     return Status(Code::kInvalid, "--client and --read-only are options of 'dqlite-ctl key' only");
   if (takes_client && !has_client) return Location{};
+  for (const Subcommand& other : subcommands()) {
+    for (const std::string_view name : other.options) {
+      if (line.values.contains(std::string(name)) && !has_option(subcommand, name))
+        return Status(Code::kInvalid, launcher::option_text(name) + " is not an option of '" + std::string(subcommand.name) + "'");
+    }
+  }
+  if (subcommand.node == Subcommand::Node::kArchive || line.values.contains("at") || line.values.contains("archive"))
+    return read_archive_location(line, vfs::settings_in(environ));
   Result<Location> location = read_location(line, vfs::settings_in(environ));
   if (!location || location->is_local() || subcommand.node == Subcommand::Node::kAny) return location;
   return Status(Code::kInvalid,
@@ -116,7 +130,7 @@ Status run_subcommand(const Subcommand& subcommand, const launcher::CommandLine&
 Status run(const std::vector<std::string>& arguments) {
   Result<launcher::CommandLine> line = launcher::read_command_line(
       arguments,
-      {.flags = {"json", "yes", "read_only"}, .options = {"database", "node", "tls", "timeout", "client"}});
+      {.flags = {"json", "yes", "read_only"}, .options = {"database", "node", "tls", "timeout", "client", "archive", "at", "to", "since", "until", "most", "limit", "table"}});
   if (!line) return line.status();
   if (line->wants_version) return std::cout << "dqlite-ctl " DQLITE_VERSION "\n", Status::ok();
   std::vector<std::string> words = line->words;

@@ -3,6 +3,7 @@
 #include <dlfcn.h>
 #include <sqlite3.h>
 
+#include <algorithm>
 #include <cctype>
 
 #include "extension/ctl/terminal.h"
@@ -121,6 +122,20 @@ Result<Table> SqlConnection::run_first(const char*& sql, const Parameters& param
 Result<Table> SqlConnection::query(const std::string& sql, const Parameters& parameters) {
   const char* text = sql.c_str();
   return run_first(text, parameters);
+}
+
+Result<Table> SqlConnection::query_with_progress(const std::string& sql, const Parameters& parameters,
+                                                 std::atomic<int>& percent) {
+  const auto note = [](sqlite3_context* context, int, sqlite3_value** values) {
+    const int64_t total = std::max<int64_t>(DQLITE_SQLITE(value_int64)(values[1]), 1);
+    *static_cast<std::atomic<int>*>(DQLITE_SQLITE(user_data)(context)) =
+        static_cast<int>(100 * DQLITE_SQLITE(value_int64)(values[0]) / total);
+  };
+  const auto define = DQLITE_SQLITE(create_function);
+  define(handle_.get(), "dqlite_progress", 2, SQLITE_UTF8, &percent, note, nullptr, nullptr);
+  Result<Table> result = query(sql, parameters);
+  define(handle_.get(), "dqlite_progress", 2, SQLITE_UTF8, nullptr, nullptr, nullptr, nullptr);
+  return result;
 }
 
 Status SqlConnection::run_script(const std::string& sql, const std::function<void(const Table&)>& take) {

@@ -86,16 +86,41 @@ constexpr Subcommand kSubcommands[] = {
      .example = "/backup/app.db --database /var/lib/app/app.db",
      .run = back_up},
     {.name = "restore",
-     .arguments = "FILE",
-     .least_arguments = 1,
+     .arguments = "FILE | --at MOMENT --to FILE",
      .most_arguments = 1,
      .node = Node::kLocal,
-     .summary = "replace a database with a plain SQLite file, on all members",
+     .options = {"archive", "at", "to"},
+     .summary = "replace a database with a file, or write a past state from the archive to a file",
      .details =
          "Checks FILE, asks for confirmation, and copies it in one transaction while the cluster runs.\n"
-         "After Ctrl-C the database is unchanged, unless the commit had begun.",
+         "After Ctrl-C the database is unchanged, unless the commit had begun.\n\n"
+         "With --at it changes no database, but writes the state at MOMENT to the new file of --to. MOMENT is latest,\n"
+         "a position, or a time such as '2026-12-26 14:02', which is UTC unless it has an offset.",
      .example = "/backup/app.db --database /var/lib/app/app.db",
      .run = restore},
+    {.name = "history",
+     .arguments = "",
+     .node = Node::kArchive,
+     .options = {"archive", "since", "until", "most", "limit", "table"},
+     .summary = "show how many rows each archived transaction changed",
+     .details =
+         "BEFORE is the position that 'restore --at' takes for the state before a transaction. Times are UTC.\n\n"
+         "  --since MOMENT            an age such as 30min, 2h or 7d, a time, or a position; 1h by default\n"
+         "  --until MOMENT            the same; the end of the archive by default\n"
+         "  --most deleted|updated|inserted\n"
+         "                            show the ten largest changes of this kind, largest first\n"
+         "  --limit NUMBER            show only the first rows\n"
+         "  --table NAME              show only this table",
+     .example = "--since 1h --most deleted --database /var/lib/app/app.db",
+     .run = show_history},
+    {.name = "archive",
+     .arguments = "",
+     .node = Node::kArchive,
+     .options = {"archive"},
+     .summary = "show what can be restored from the archive, and the last drill",
+     .details = "Times are UTC. The exit status is 1 if nothing can be restored or the last drill has failed.",
+     .example = "--archive /etc/app/archive.conf",
+     .run = show_archive},
     {.name = "drop",
      .arguments = "NAME",
      .least_arguments = 1,

@@ -2,6 +2,7 @@
 // docs/dqlite-ctl.md names.
 #pragma once
 
+#include <array>
 #include <span>
 #include <string>
 #include <string_view>
@@ -17,6 +18,10 @@ struct Invocation {
   std::vector<std::string> arguments;  // the words after the subcommand's name
 
   [[nodiscard]] bool wants_json() const { return line.flags.contains("json"); }
+  // Returns `otherwise` if the option was not given.
+  [[nodiscard]] std::string option(const std::string& name, const std::string& otherwise = "") const {
+    return line.values.contains(name) ? line.values.at(name) : otherwise;
+  }
   // Prints the only row of `result` with `--json`, and otherwise `sentence`.
   void report(const Table& result, const std::string& sentence) const;
   // Succeeds if `--yes` was given or the operator agrees. kInvalid: there is no terminal on which to ask.
@@ -29,6 +34,7 @@ struct Subcommand {
     kLocal,       // `--database` only
     kLocalOrOwn,  // `--database` only; dqlite-ctl runs the node itself if no other process does
     kOptional,    // `--database` is needed only with some options
+    kArchive,     // `--database` or `--archive`
   };
 
   std::string_view name;
@@ -36,6 +42,7 @@ struct Subcommand {
   size_t least_arguments = 0;
   size_t most_arguments = 0;
   Node node = Node::kAny;
+  std::array<std::string_view, 6> options{};  // those with a value that not all subcommands have
   std::string_view summary;
   std::string_view details;
   std::string_view example;
@@ -54,6 +61,11 @@ Status remove_member(const Invocation& invocation);
 Status set_role(const Invocation& invocation);
 Status found_cluster(const Invocation& invocation);
 Status recover_cluster(const Invocation& invocation);
+
+// archive_commands.cc
+Status show_archive(const Invocation& invocation);
+Status show_history(const Invocation& invocation);
+Status restore_moment(const Invocation& invocation);
 
 // data_commands.cc
 Status checkpoint(const Invocation& invocation);

@@ -35,6 +35,10 @@ Cell Table::at(size_t row, const std::string& column) const {
   return rows[row][static_cast<size_t>(found - columns.begin())];
 }
 
+std::string size_text(uint64_t bytes) {
+  return bytes < (10 << 20) ? std::to_string(bytes >> 10) + " KB" : std::to_string(bytes >> 20) + " MB";
+}
+
 std::string one_line(const std::string& text) {
   std::string line;
   for (const char c : text) {

@@ -19,12 +19,15 @@ struct Location {
   std::string address{};              // of a remote node
   std::string key{};                  // path of the key for a remote node; empty for plain text
   std::string database{};             // the file name; empty if none was given
+  std::string archive{};  // to be read if there is no `directory`, or if its node does not run
 
   [[nodiscard]] bool is_local() const { return !directory.empty(); }
 };
 
 // Reads `--database`, `--node` and `--tls`, or else their variables. Returns kInvalid if they name no node.
 Result<Location> read_location(const launcher::CommandLine& line, const vfs::Settings& variables);
+// As `read_location`, for a subcommand that takes `--archive` and not `--node`.
+Result<Location> read_archive_location(const launcher::CommandLine& line, const vfs::Settings& variables);
 
 class Target {
  public:
@@ -44,6 +47,8 @@ class Target {
 
   // Must succeed before the functions below are called.
   Status open_database(Database which);
+  // As `open_database`, but ignores the database that the location names.
+  Status open_any_database();
   // As `open_database`, but this process runs a local node that no other process runs.
   Status open_database_as_host();
 

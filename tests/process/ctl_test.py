@@ -11,7 +11,8 @@ import subprocess
 from controlling import CTL, ControllingTest, Terminal
 from processes import free_port, wait_until
 
-SUBCOMMANDS = ("status", "wait", "transfer", "remove", "role", "found", "recover", "checkpoint", "backup", "restore", "drop", "verify", "key", "sql")
+SUBCOMMANDS = ("status", "wait", "transfer", "remove", "role", "found", "recover", "checkpoint", "backup", "restore", "history", "archive",
+               "drop", "verify", "key", "sql")
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 
 
@@ -58,6 +59,16 @@ class UsageTest(ControllingTest):
                 (("checkpoint", "now", *here), "wrong number of arguments"),
                 (("backup", *here), "usage: dqlite-ctl backup FILE"),
                 (("restore", "b.db", *there), "does not work with --node"),
+                (("restore", *here), "wrong number of arguments"),
+                (("restore", "b.db", "--to", "c.db", *here), "give either FILE, or --at MOMENT and --to FILE"),
+                (("restore", "b.db", "--archive", "n2"), "give either FILE"),
+                (("restore", "b.db", "--at", "latest", *here), "give --at MOMENT and --to FILE"),
+                (("restore", "--at", "latest", "--to", "c.db"), "no archive was specified"),
+                (("history", *there), "does not work with --node"),
+                (("history", "--most", "rows", *here), "invalid --most"),
+                (("history", "--limit", "0", *here), "invalid --limit"),
+                (("archive", "--since", "1h", *here), "--since is not an option of 'archive'"),
+                (("status", "--archive", "n2", *here), "--archive is not an option of 'status'"),
                 (("verify", "app.db", *here), "wrong number of arguments"),
                 (("key",), "usage: dqlite-ctl key FILE"),
                 (("key", "k.pem", "--read-only"), "requires --client"),
