@@ -360,6 +360,16 @@ TEST(Command, a_command_with_any_byte_replaced_by_any_other_is_refused_or_anothe
   }
 }
 
+TEST(Command, a_time_mark_is_an_abort_for_older_versions) {
+  const Bytes mark = encode_time_mark(0x1a2b2a8b82a + 9);
+  CHECK((mark == Bytes{1, 6, 0x2a, 0xb8, 0xa8, 0xb2, 0xa2, 0x01, 0x00, 0x10}));
+  CHECK(decode_time_mark(mark) == 0x1a2b2a8b82aU);
+  CHECK(std::holds_alternative<TransactionAbort>(*decode(mark)));
+  CHECK(!changes_databases(mark) && changes_databases(encode(DropDatabase{1})));
+  for (const uint64_t set : {uint64_t{7}, kTimeMarkBit | kTimeMarkBit << 1, kTimeMarkBit | kTimeMarkBit << 3})
+    CHECK(!decode_time_mark(encode(TransactionAbort{set})));
+}
+
 TEST(Command, twenty_thousand_mutations_are_refused_or_another_command) {
   test::Random random(2);
   const std::vector<Bytes> originals = samples();

@@ -269,6 +269,43 @@ TEST(Proposals, a_refused_proposal_leaves_no_preface) {
   CHECK(p.cluster.core(1).last() == last);
 }
 
+TEST(Proposals, a_mark_comes_before_the_preface_and_is_not_repeated_within_a_term) {
+  Cluster cluster(3);
+  const auto entries_for = [&](NodeId leader, const std::string& mark, Term term = 0) {
+    const Index before = cluster.core(leader).last().index;
+    (void)cluster.try_propose(leader, {.id = before,
+                                       .term = term,
+                                       .payload = command("entry"),
+                                       .preface = command("name"),
+                                       .mark = command(mark)});
+    return cluster.core(leader).last().index - before;
+  };
+  cluster.elect(1);
+  cluster.core(1).propose(
+      {.id = 99, .payload = command("entry"), .preface = command("name"), .mark = command("a")});
+  const Output out = cluster.core(1).take();
+  CHECK_EQUAL(1, out.persist.size());
+  CHECK(*out.persist[0].entries.at(0).payload == *command("a"));
+  CHECK(*out.persist[0].entries.at(1).payload == *command("name"));
+  CHECK_EQUAL(2, entries_for(1, "a"));
+  CHECK_EQUAL(0, entries_for(1, "b", 77));
+  CHECK_EQUAL(3, entries_for(1, "b"));
+}
+
+TEST(Proposals, one_entry_with_its_mark_and_preface_on_the_way_does_not_hold_the_next_back) {
+  Cluster cluster(3);
+  cluster.set_options([](CoreOptions& options) { options.gathers_entries = true; });
+  cluster.elect(1);
+  for (ProposalId id = 1; id <= 3; id++) {
+    CHECK_EQUAL(id == 3, cluster.core(1).is_gathering());
+    const Proposal marked{.id = id,
+                          .payload = command("entry"),
+                          .preface = command("name"),
+                          .mark = command(std::to_string(id))};
+    CHECK(cluster.try_propose(1, marked).is_ok());
+  }
+}
+
 TEST(Proposals, one_entry_with_its_preface_on_the_way_does_not_hold_the_next_back) {
   Cluster cluster(3);
   cluster.set_options([](CoreOptions& options) { options.gathers_entries = true; });

@@ -248,6 +248,25 @@ TEST(NodeRestart, D20_a_state_ahead_of_its_log_is_refused) {
   FAILS_WITH(Code::kCorrupt, "the databases are at entry 1000", a.try_start());
 }
 
+TEST(NodeRestart, a_hold_keeps_the_log_of_a_node_that_is_alone_up_to_its_limit) {
+  const auto after = std::make_shared<std::atomic<Index>>(0);
+  const auto limit_bytes = std::make_shared<std::atomic<uint64_t>>(1 << 20);
+  const auto log_start = [this] {
+    WORKS(a.node->drop_log_prefix(Clock::now() + std::chrono::minutes(1)).status());
+    return a.node->status().log_start;
+  };
+  a.options.log_hold = [after, limit_bytes] { return LogHold{*after, *limit_bytes}; };
+  a.start();
+  a.found();
+  write_many(a, 10);
+  a.checkpoint();
+  LONGS_EQUAL(0, log_start());
+  *after = 5;
+  CHECK(eventually([&] { return log_start() == 5; }));
+  *limit_bytes = 10;
+  CHECK(eventually([&] { return log_start() >= 10; }));
+}
+
 TEST(NodeRestart, a_state_behind_the_beginning_of_its_log_is_refused) {
   a.options.log_tail_bytes = 0;
   a.start();

@@ -1,0 +1,287 @@
+// Who writes what and when; the drill; deletion.
+#include "tests/extension/archive/model_cluster.h"
+
+namespace dqlite::extension::archive::model {
+
+using Fault = MemoryStore::Fault;
+
+TEST_GROUP(ArchiveWriter) {
+  World world{{.keep = 48h}};
+  ModelCluster cluster{world, 1};
+  MemoryStore& store = *world.store;
+
+  void setup() override {
+    cluster.write();
+    cluster.run(3min);
+  }
+  void refuse(const std::string& refused) {
+    store.fault = [refused](const std::string& verb) {
+      return refused == "all" || refused == verb ? Fault::kRefused : Fault::kNone;
+    };
+  }
+  void write_for(std::chrono::seconds time) {
+    for (; time > 0s; time -= 2s) {
+      cluster.write();
+      cluster.run(2s);
+    }
+  }
+  void check_all_warn(const std::string& part) {
+    for (Member& member : cluster.members) CHECK_HAS(part, member.warnings());
+  }
+  void check_none_warns() {
+    for (Member& member : cluster.members) CHECK_IS("", member.warnings() + member.state().problem);
+  }
+  size_t spans() {
+    return list_spans(world.objects, [] { return false; })->size();
+  }
+  size_t count(const std::string& folder) {
+    return store.names("/" + folder + "/").size();
+  }
+};
+
+TEST(ArchiveWriter, a_new_cluster_writes_one_base_drills_it_and_then_sends_nothing_while_it_is_idle) {
+  CHECK_EQUAL(1, count("base"));
+  CHECK_EQUAL(1, count("drill"));
+  for (Member& member : cluster.members) {
+    CHECK_EQUAL(cluster.last(), member.state().index);
+    CHECK_EQUAL(0, member.state().lag.count());
+  }
+  store.requests = 0;
+  cluster.run(23h, 1min);
+  CHECK_EQUAL(0, store.requests);
+  check_none_warns();
+}
+
+TEST(ArchiveWriter, three_busy_members_send_at_most_nine_requests_a_minute) {
+  store.requests = 0;
+  write_for(20min);
+  CHECK(store.requests <= 9 * 20);
+  CHECK(count("log") >= 6 * 20);
+  CHECK(cluster.leader().state().lag <= 10s);
+  check_none_warns();
+}
+
+TEST(ArchiveWriter, a_base_is_due_after_a_day_with_writes_and_after_a_week_without) {
+  cluster.checkpoint();
+  cluster.write();
+  cluster.checkpoint();
+  cluster.run(25h, 10min);
+  CHECK_EQUAL(2, count("base"));
+  CHECK_EQUAL(2, count("drill"));
+  cluster.run(6 * 24h, 10min);
+  CHECK_EQUAL(2, count("base"));
+  const UtcTime idle_since = world.now;
+  cluster.run(30 * 24h, 1h);
+  CHECK(cluster.leader().state().base_time > world.now - 7 * 24h);
+  CHECK(count("base") <= 3);
+  CHECK_IS("right", cluster.restores("latest", cluster.last()));
+  CHECK_IS("right", cluster.restores(time_text(idle_since + 28 * 24h), cluster.last()));
+  check_none_warns();
+}
+
+TEST(ArchiveWriter, a_base_is_due_when_the_pieces_outweigh_it) {
+  for (int i = 0; i < 4200; i++) {
+    cluster.checkpoint();
+    cluster.run(10s, 10s);
+  }
+  CHECK_EQUAL(2, count("base"));
+}
+
+TEST(ArchiveWriter, a_follower_stands_in_for_a_leader_without_an_archive) {
+  cluster.leader().has_archive = false;
+  store.objects.clear();
+  for (Member& member : cluster.members) member.restart();
+  write_for(6min);
+  CHECK_EQUAL(1, count("base"));
+  cluster.work_for(27h);
+  CHECK_EQUAL(2, count("base"));
+  cluster.run(3min);
+  CHECK_EQUAL(1, spans());
+  CHECK_IS("right", cluster.restores("latest", cluster.last()));
+  CHECK_IS("", cluster.member(1).warnings() + cluster.member(2).warnings());
+}
+
+TEST(ArchiveWriter, all_members_warn_with_the_error_of_the_store_and_hold_the_log_for_the_next_leader) {
+  for (const char* verb : {"all", "put"}) {
+    refuse(verb);
+    write_for(4min);
+    cluster.checkpoint();
+    CHECK_HAS("the store does not", cluster.leader().state().problem);
+    for (Member& member : cluster.members) CHECK_IS("", member.warnings());
+    cluster.elect((cluster.leader_rank + 1) % 3);
+    write_for(2min);
+    check_all_warn("are not archived: the store does not");
+    CHECK_HAS("the store does not", cluster.member(2).archive_now().message());
+    store.fault = nullptr;
+    cluster.run(3min);
+    check_none_warns();
+    CHECK_EQUAL(1, spans());
+    CHECK_IS("right", cluster.restores("latest", cluster.last()));
+  }
+}
+
+TEST(ArchiveWriter, all_members_warn_when_a_base_is_a_day_overdue) {
+  refuse("put");
+  cluster.run(9 * 24h, 10min);
+  check_all_warn("a base of the archive is more than a day overdue: the store does not put");
+}
+
+TEST(ArchiveWriter, after_the_hold_has_ended_there_is_a_base_and_times_in_the_gap_are_refused) {
+  write_for(20s);
+  cluster.run(2min);
+  const raft::Index before = cluster.last();
+  refuse("all");
+  write_for(10s);
+  const UtcTime in_gap = world.now;
+  write_for(10s);
+  for (Member& member : cluster.members) member.holds_log = false;
+  cluster.checkpoint();
+  for (Member& member : cluster.members) member.holds_log = true;
+  store.fault = nullptr;
+  write_for(4min);
+  cluster.run(10s);
+  check_all_warn("the archive has a gap");
+  CHECK_EQUAL(2, count("base"));
+  CHECK_EQUAL(2, spans());
+  CHECK_HAS("does not have the state of", cluster.restores(time_text(in_gap), 0));
+  CHECK_IS("right", cluster.restores(cluster.position(before), before));
+  CHECK_IS("right", cluster.restores("latest", cluster.last()));
+  cluster.work_for(26h);
+  check_none_warns();
+}
+
+TEST(ArchiveWriter, a_store_that_was_emptied_gets_a_base_within_the_hour) {
+  cluster.checkpoint();
+  store.objects.clear();
+  cluster.work_for(2h);
+  CHECK_HAS("the archive has a gap", cluster.leader().warnings());
+  CHECK_IS("right", cluster.restores("latest", cluster.last()));
+}
+
+TEST(ArchiveWriter, a_damaged_newest_piece_is_written_again) {
+  write_for(10s);
+  cluster.run(10s);
+  store.objects[store.names("/log/").back()].pop_back();
+  CHECK_SUCCEEDS(cluster.leader().archive_now());
+  CHECK_IS("right", cluster.restores("latest", cluster.last()));
+}
+
+TEST(ArchiveWriter, deletion_keeps_every_state_within_keep_and_little_more) {
+  for (int day = 0; day < 6; day++) {
+    cluster.work_for(24h);
+    for (raft::Index index = 5; index <= cluster.last(); index += 7) {
+      if (cluster.log.slots[index].time >= world.now - 48h)
+        CHECK_IS("right", cluster.restores(cluster.position(index), index));
+    }
+  }
+  CHECK(count("base") <= 4 && count("pages") <= 4 && count("drill") <= 4);
+  CHECK(count("log") <= 4 * 24);
+  check_none_warns();
+}
+
+TEST(ArchiveWriter, a_failed_drill_deletes_nothing_causes_a_base_and_makes_all_members_warn) {
+  cluster.work_for(4 * 24h + 2h);
+  for (const char* folder : {"/base/", "/pages/", "/log/"}) {
+    store.objects[store.names(folder).back()][70] ^= 1;
+    if (folder == std::string("/log/")) cluster.write();  // so that no inspection replaces it
+    const std::vector<std::string> before = store.names();
+    cluster.run(10s);
+    cluster.work_for(24h);
+    check_all_warn("the archive's drill has failed");
+    CHECK_HAS("has failed", list_spans(world.objects, [] { return false; })->back().drill_problem);
+    for (const std::string& name : before) CHECK(store.objects.contains(name));
+    CHECK_IS("right", cluster.restores("latest", cluster.last()));
+    cluster.work_for(24h);
+    check_none_warns();
+  }
+}
+
+TEST(ArchiveWriter, a_drill_without_room_is_left_out_with_a_warning_and_deletes_nothing) {
+  cluster.leader().claimed_bytes = uint64_t{1} << 60;
+  cluster.work_for(5 * 24h + 2h);
+  check_all_warn("drill was left out");
+  CHECK_EQUAL(6, count("base"));
+}
+
+TEST(ArchiveWriter, a_deletion_that_ends_at_any_step_leaves_only_bases_that_can_be_restored) {
+  int allowed = 0;
+  store.fault = [&](const std::string& verb) {
+    return verb == "remove" && allowed-- <= 0 ? Fault::kRefused : Fault::kNone;
+  };
+  cluster.work_for(4 * 24h + 2h);
+  check_all_warn("cannot delete expired objects from the archive: the store does not remove");
+  for (int steps = 1; steps < 8; steps++) {
+    allowed = steps;
+    cluster.work_for(24h);
+    CHECK_EQUAL(1, spans());
+    for (const std::string& head : store.names("/base/")) {
+      const raft::Index index = parse_name(head).value_or(ParsedName{}).object.last.index;
+      CHECK_IS("right", cluster.restores(cluster.position(index), index));
+    }
+  }
+}
+
+TEST(ArchiveWriter, a_clock_that_jumps_by_years_deletes_two_bases_and_stops_nothing) {
+  refuse("remove");
+  cluster.work_for(6 * 24h + 2h);
+  store.fault = nullptr;
+  const size_t bases = count("base");
+  for (const auto jump : {5 * 365 * 24h, -5 * 365 * 24h}) {
+    world.now += jump;
+    write_for(20s);
+    cluster.run(10s);
+    if (jump > 0h) CHECK_EQUAL(bases - 2 + 1, count("base"));
+    CHECK_IS("right", cluster.restores("latest", cluster.last()));
+  }
+  const size_t after = count("base");
+  cluster.run(1h, 1min);
+  CHECK_EQUAL(after, count("base"));
+}
+
+TEST(ArchiveWriter, the_folders_of_other_clusters_are_never_deleted) {
+  const std::vector<std::string> foreign = store.names();
+  ModelCluster next(world, 2);
+  next.work_for(5 * 24h);
+  for (const std::string& name : foreign) CHECK(store.objects.contains(name));
+}
+
+TEST_GROUP(ArchiveModel){};
+
+// Restarts and elections meet a store that refuses requests and loses answers. The log is always held, so nothing within
+// `keep` may be missing.
+TEST(ArchiveModel, no_state_is_lost_in_random_histories) {
+  const unsigned seeds = std::getenv("DQLITE_LONG") != nullptr ? 500 : 12;
+  for (unsigned seed = 1; seed <= seeds; seed++) {
+    World world({.keep = 48h});
+    world.random.seed(seed);
+    ModelCluster cluster(world, 1);
+    cluster.run(1s);
+    std::mt19937 faults(seed);
+    world.store->fault = [&](const std::string&) {
+      return faults() % 6 != 0 ? Fault::kNone : Fault(1 + faults() % 2);
+    };
+    for (int round = 0; round < 200; round++) {
+      const std::string name = world.random() % 2 == 0 ? "a" : "b";
+      const auto event = world.random() % 20;
+      if (event < 2) cluster.member(world.random() % 3).restart();
+      if (event == 2) cluster.elect(world.random() % 3);
+      if (event == 3) cluster.drop(name);
+      if (event == 4 || event == 5) cluster.checkpoint();
+      if (event == 6) cluster.run(12h, 4h);
+      if (event > 6) cluster.write(name, event == 7 ? 2 : 0);
+      cluster.run(std::chrono::seconds(world.random() % 40), 10s);
+    }
+    world.store->fault = nullptr;
+    CHECK_SUCCEEDS(cluster.leader().archive_now());
+    const std::string label = "seed " + std::to_string(seed) + ": ";
+    CHECK_IS(label + "right", label + cluster.restores("latest", cluster.last()));
+    for (raft::Index index = 1 + seed % 5; index <= cluster.last(); index += 5) {
+      if (cluster.log.slots[index].time >= world.now - 48h)
+        CHECK_IS(label + "right", label + cluster.restores(cluster.position(index), index));
+    }
+    for (Member& member : cluster.members)
+      CHECK_TEXT(member.warnings().find("gap") == std::string::npos, label.c_str());
+  }
+}
+
+}  // namespace dqlite::extension::archive::model
