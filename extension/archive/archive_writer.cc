@@ -11,7 +11,7 @@
 #include "codec/base/event_log.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
-#include "extension/archive/base_reader.h"
+#include "extension/archive/base_writer.h"
 #include "extension/archive/drill.h"
 
 namespace dqlite::extension::archive {
@@ -268,57 +268,33 @@ Result<bool> ArchiveWriter::has_turn_for_base() {
 }
 
 Status ArchiveWriter::write_base() {
-  Result<std::unique_ptr<raft::SnapshotSource>> stream = source_.open_base();
-  Result<Bytes> content = stream ? (*stream)->read(0, vfs::kSnapshotPrefixBytes) : stream.status();
-  if (content) content = (*stream)->read(0, vfs::snapshot_header_size(*content));
-  const Result<vfs::SnapshotHeader> header =
-      content ? vfs::decode_snapshot_header(*content) : content.status();
-  if (!header) return header.status().in("cannot read the databases for a base");
-  Object head{ObjectKind::kHead, last_entry_of(*header), (*stream)->last(), source_.now()};
-  const raft::ClusterId cluster = facts_.cluster;
+  BaseWriter writer(objects_, facts_.cluster, is_cancelled_);
+  if (Status begun = writer.begin(source_); !begun) return begun;
+  const Object& head = writer.head();
   if (!base_ && (restorable_ || (had_base_ && is_leader()))) note_incident(gap_before(head.last.index + 1));
   if (!progress_ || progress_->origin.index > head.previous.index)
     progress_ = Progress{head.previous, head.previous};
   publish();
 
-  Status status = write_parts(**stream, content->size(), head);
-  stream->reset();  // checkpoints need not keep old pages any longer
+  Status status;
+  while (status && progress_ && writer.has_parts_left()) {
+    status = writer.write_part();
+    if (status) status = keep_up();
+  }
   refresh();
   if (status) status = write_pieces();
   if (status && (!progress_ || progress_->tip.index < head.last.index))
     status = {Code::kBusy, "the Raft log was compacted while a base was written"};
-  if (!status) {
-    // The next attempt has another name, and these parts may be what fills the store.
-    for (Object part = head; part.part-- > 0 && !is_cancelled_();) {
-      part.kind = ObjectKind::kPart;
-      if (!objects_.store().remove(name_of(cluster, part), is_cancelled_)) break;
-    }
-    return status;
-  }
-  const Result<uint64_t> size = objects_.write(name_of(cluster, head), *content, is_cancelled_);
-  if (!size) return size.status();
+  if (!status) writer.abandon();
+  if (status) status = writer.write_head();
+  if (!status) return status;
+
   drill_ = base_ ? DrillState::kIdle : DrillState::kDue;
   drill_has_failed_ = false;
-  base_ = NewestBase{head.last.index, head.time, head.size_bytes + *size};
+  base_ = NewestBase{head.last.index, head.time, head.size_bytes};
   had_base_ = true;
   base::log_event(base::Level::kInfo, "base archived",
-                  {{"index", head.last.index}, {"bytes", base_->size_bytes}});
-  return Status::ok();
-}
-
-// Counts the parts that were begun in `head.part`, and their size in `head.size_bytes`.
-Status ArchiveWriter::write_parts(raft::SnapshotSource& stream, uint64_t header_bytes, Object& head) {
-  for (uint64_t offset = header_bytes; offset < stream.size_bytes() && progress_; offset += kPartBytes) {
-    Object part = head;
-    part.kind = ObjectKind::kPart;
-    head.part++;
-    const Result<Bytes> pages = is_cancelled_() ? cancelled() : stream.read(offset, kPartBytes);
-    const Result<uint64_t> size =
-        pages ? objects_.write(name_of(facts_.cluster, part), *pages, is_cancelled_) : pages.status();
-    if (!size) return size.status();
-    head.size_bytes += *size;
-    if (Status kept = keep_up(); !kept) return kept;
-  }
+                  {{"index", head.last.index}, {"bytes", head.size_bytes}});
   return Status::ok();
 }
 

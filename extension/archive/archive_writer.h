@@ -56,7 +56,6 @@ class ArchiveWriter {
   [[nodiscard]] bool is_base_due() const;
   Result<bool> has_turn_for_base();
   Status write_base();
-  Status write_parts(raft::SnapshotSource& stream, uint64_t header_bytes, Object& head);
   Status run_drill();
 
   [[nodiscard]] bool is_leader() const { return facts_.role == LogFacts::Role::kLeader; }

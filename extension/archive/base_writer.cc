@@ -1,0 +1,47 @@
+#include "extension/archive/base_writer.h"
+
+#include "extension/archive/base_reader.h"
+
+namespace dqlite::extension::archive {
+
+Status BaseWriter::begin(LogSource& source) {
+  Result<std::unique_ptr<raft::SnapshotSource>> stream = source.open_base();
+  Result<Bytes> bytes = stream ? (*stream)->read(0, vfs::kSnapshotPrefixBytes) : stream.status();
+  if (bytes) bytes = (*stream)->read(0, vfs::snapshot_header_size(*bytes));
+  const Result<vfs::SnapshotHeader> header = bytes ? vfs::decode_snapshot_header(*bytes) : bytes.status();
+  if (!header) return header.status().in("cannot read the databases for a base");
+  header_ = std::move(*bytes);
+  head_ = {ObjectKind::kHead, last_entry_of(*header), (*stream)->last(), source.now()};
+  if ((*stream)->size_bytes() > header_.size()) stream_ = std::move(*stream);
+  return Status::ok();
+}
+
+std::string BaseWriter::part_name(uint64_t number) const {
+  return name_of(cluster_, {ObjectKind::kPart, head_.last, head_.previous, head_.time, number});
+}
+
+Status BaseWriter::write_part() {
+  if (is_cancelled_()) return cancelled();
+  const uint64_t offset = header_.size() + begun_parts_ * kPartBytes;
+  const Result<Bytes> pages = stream_->read(offset, kPartBytes);
+  if (!pages) return pages.status().in("cannot read the databases for a base");
+  if (offset + pages->size() == stream_->size_bytes()) stream_.reset();
+  const Result<uint64_t> size = objects_.write(part_name(begun_parts_++), *pages, is_cancelled_);
+  if (size) head_.size_bytes += *size;
+  return size.status();
+}
+
+Status BaseWriter::write_head() {
+  const Result<uint64_t> size = objects_.write(name_of(cluster_, head_), header_, is_cancelled_);
+  if (size) head_.size_bytes += *size;
+  return size.status();
+}
+
+void BaseWriter::abandon() {
+  stream_.reset();
+  while (begun_parts_ > 0 && !is_cancelled_() &&
+         objects_.store().remove(part_name(--begun_parts_), is_cancelled_)) {
+  }
+}
+
+}  // namespace dqlite::extension::archive
