@@ -13,6 +13,7 @@
 #include "codec/base/thread.h"
 #include "extension/archive/base_writer.h"
 #include "extension/archive/drill.h"
+#include "extension/archive/fetcher.h"
 
 namespace dqlite::extension::archive {
 namespace {
