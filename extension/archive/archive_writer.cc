@@ -122,6 +122,17 @@ bool ArchiveWriter::is_inspection_due() const {
          (facts_.applied > inspected_index_ && age_of(inspected_at_) >= kInspectionInterval);
 }
 
+// A compaction may drop the entries that are being compared. The log then has another start to compare with.
+Result<std::optional<raft::EntryId>> ArchiveWriter::find_own_end(const Listing& listing,
+                                                                 std::string* objection) {
+  for (;;) {
+    const raft::EntryId start = facts_.start;
+    Result<std::optional<raft::EntryId>> end = copier_.find_own_end(listing, objection);
+    if (!end) refresh();
+    if (facts_.start == start || facts_.cluster != listing.cluster) return end;
+  }
+}
+
 Status ArchiveWriter::inspect() {
   const Result<Listing> listing = list_cluster(objects_.store(), facts_.cluster, is_cancelled_);
   if (!listing) return listing.status();
@@ -129,7 +140,7 @@ Status ArchiveWriter::inspect() {
   refresh();  // the node may have applied what was written during the listing
   if (facts_.cluster != cluster) return {Code::kBusy, "the cluster's ID has changed"};
   std::string objection;
-  const Result<std::optional<raft::EntryId>> end = copier_.find_own_end(*listing, &objection);
+  const Result<std::optional<raft::EntryId>> end = find_own_end(*listing, &objection);
   if (!end) return end.status();
   if (!objection.empty())
     note_incident("the archive has a piece that this node cannot continue: " + objection);
@@ -188,7 +199,7 @@ Status ArchiveWriter::follow() {
                                                folder_of(facts_.cluster, ObjectKind::kPiece),
                                                name_of(facts_.cluster, {.last = {tip.index + 1, 0}}));
   const Result<std::optional<raft::EntryId>> found =
-      listing ? copier_.find_own_end(*listing, nullptr) : listing.status();
+      listing ? find_own_end(*listing, nullptr) : listing.status();
   if (!found) return found.status();
   const std::optional<raft::EntryId>& end = *found;
   if (!end) return Status::ok();

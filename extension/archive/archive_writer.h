@@ -44,6 +44,7 @@ class ArchiveWriter {
   void note_incident(const std::string& incident);
 
   [[nodiscard]] bool is_inspection_due() const;
+  Result<std::optional<raft::EntryId>> find_own_end(const Listing& listing, std::string* objection);
   Status inspect();
   void adopt(const Listing& listing, const Branch& branch);
   Status read_drill_report(const Listing& listing);
