@@ -80,6 +80,19 @@ void remove_if_abandoned(const std::string& folder_path, const std::string& name
     ::unlink(path.c_str());
 }
 
+// Returns the sorted names in a folder. A scan may miss a file that appears meanwhile and yet find a later one, which would
+// look like a gap. So a first scan only finds the last name, and a second one all names up to it.
+std::vector<std::string> names_without_holes(const std::string& folder, int& error) {
+  std::string last;
+  for (const std::string& name : base::names_in(folder, error)) {
+    if (is_object_name(name) && name > last) last = name;
+  }
+  std::vector<std::string> names = base::names_in(folder, error);
+  std::erase_if(names, [&](const std::string& name) { return name > last && is_object_name(name); });
+  std::ranges::sort(names);
+  return names;
+}
+
 }  // namespace
 
 // Never kNotFound, which would mean that an object is missing.
@@ -123,7 +136,7 @@ Status DirectoryStore::list(const std::string& prefix, const std::string& after,
                             const IsCancelled& is_cancelled) {
   const std::string folder = path_of(prefix);
   int error = 0;
-  const std::vector<std::string> entries = base::names_in(folder, error);
+  const std::vector<std::string> entries = names_without_holes(folder, error);
   if (error != 0) return error == ENOENT ? check_root() : file_failure("list", folder, error);
   const bool may_descend = std::count(prefix.begin(), prefix.end(), '/') < kMostFolderLevels;
   for (const std::string& entry : entries) {

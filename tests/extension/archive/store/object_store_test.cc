@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <fstream>
 #include <set>
+#include <thread>
 
 #include "codec/archive_object.h"
 #include "extension/archive/store/texts.h"
@@ -166,4 +167,29 @@ TEST(ArchiveObjectStore, a_changed_or_missing_file_of_settings_is_noticed) {
   CHECK(objects->is_outdated() && !changed->is_outdated());
   std::filesystem::remove(file);
   CHECK(changed->is_outdated());
+}
+
+// On a disk, the order of a scan is not that in which the files were created.
+TEST(ArchiveObjectStore, a_listing_beside_a_writer_has_no_hole) {
+  const TemporaryDirectory on_disk;
+  constexpr int kFirst = 10000;
+  constexpr int kEnd = 14000;
+  std::thread writer([&] {
+    for (int number = kFirst; number < kEnd; number++)
+      std::ofstream(on_disk.path() + "/" + std::to_string(number));
+  });
+  const std::unique_ptr<archive::ObjectStore> objects =
+      std::move(*archive::ObjectStore::open(on_disk.path()));
+  bool has_hole = false;
+  Status status;
+  for (int next = kFirst; status && next < kEnd && !has_hole;) {
+    next = kFirst;
+    const auto visit = [&](const std::string& name, uint64_t) {
+      has_hole |= name != std::to_string(next++);
+      return Status::ok();
+    };
+    status = objects->store().list("", "", visit, {});
+  }
+  writer.join();
+  CHECK(status && !has_hole);
 }
