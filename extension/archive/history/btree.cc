@@ -74,7 +74,6 @@ Status TreeReader::open(uint32_t page_count, ReadPage read) {
   page_count_ = page_count;
   read_ = std::move(read);
   visited_.clear();
-  if (parents_ != nullptr) parents_->resize(size_t{page_count} + 1);
   if (page_count == 0) return Status::ok();
   const Result<SharedBytes> first = read_(1);
   if (!first) return first.status();
@@ -94,7 +93,7 @@ Status TreeReader::visit(uint32_t number) {
 
 Status TreeReader::link(uint32_t parent, uint32_t child) {
   Status status = check_number(child);
-  if (status && parents_ != nullptr) (*parents_)[child] = parent;
+  if (status && parents_ != nullptr) parents_->set(child, parent);
   return status;
 }
 

@@ -49,7 +49,7 @@ struct TreePage {
 class TreeReader {
  public:
   // If `parents` is given, it gets the page that points to each page that a cursor passes, by page number.
-  explicit TreeReader(std::vector<uint32_t>* parents = nullptr) : parents_(parents) {}
+  explicit TreeReader(SparseArray<uint32_t>* parents = nullptr) : parents_(parents) {}
 
   // Begins to read another state. It is empty if `page_count` is 0.
   Status open(uint32_t page_count, ReadPage read);
@@ -72,7 +72,7 @@ class TreeReader {
   Status visit(uint32_t number);
   Status link(uint32_t parent, uint32_t child);
 
-  std::vector<uint32_t>* const parents_;
+  SparseArray<uint32_t>* const parents_;
   ReadPage read_;
   uint32_t page_count_ = 0;
   uint32_t usable_size_ = 0;

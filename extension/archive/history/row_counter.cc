@@ -39,7 +39,7 @@ void add_change(std::vector<TableChange>& changes, const std::string& name, cons
 
 Status RowCounter::page_changing(uint32_t number, ByteView previous) {
   uint32_t page = number;
-  while (page != 0 && flagged_.insert(page)) page = page < parents_.size() ? parents_[page] : 0;
+  while (page != 0 && flagged_.insert(page)) page = parents_.get(page);
   return number <= after_.page_count() ? saved_.save(number, previous) : Status::ok();
 }
 

@@ -45,7 +45,7 @@ class RowCounter {
   RowCounter(const RowCounter&) = delete;
   RowCounter& operator=(const RowCounter&) = delete;
 
-  // Must be called once for each page that the transaction replaces, adds or cuts off.
+  // Must be called for each page that the transaction replaces, adds or cuts off.
   Status page_changing(uint32_t number, ByteView previous);
   // Ends the transaction, and returns the tables with changed rows, sorted by name. `read` returns the pages as they are
   // now. A `page_count` of 0 drops the database; `read` must then still return its pages.
@@ -68,7 +68,7 @@ class RowCounter {
   Result<bool> is_same_record(const TreeRow& old_row, const TreeRow& row);
 
   const Scratch scratch_;
-  std::vector<uint32_t> parents_;
+  SparseArray<uint32_t> parents_;
   Schema schema_;  // before the transaction
   SavedPages saved_{scratch_};
   PageSet flagged_;

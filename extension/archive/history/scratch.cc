@@ -36,7 +36,7 @@ Status SavedPages::save(uint32_t number, ByteView page) {
     in_memory_.emplace(number, std::make_shared<const Bytes>(page.begin(), page.end()));
     return Status::ok();
   }
-  in_file_.insert(number);
+  if (!in_file_.insert(number)) return Status::ok();
   return write_scratch(scratch_, file_, uint64_t{number - 1} * page_size_, page);
 }
 

@@ -24,6 +24,7 @@ class SavedPages {
  public:
   explicit SavedPages(const Scratch& scratch) : scratch_(scratch) {}
 
+  // Keeps the first content of a page that is saved twice.
   Status save(uint32_t number, ByteView page);
   // Returns null for a page that was not saved.
   Result<SharedBytes> find(uint32_t number) const;

@@ -371,6 +371,24 @@ TEST(RowCounter, cycles_shared_pages_and_deep_trees_are_errors) {
   CHECK_HAS("page 22 is too deep", outcome(chain));
 }
 
+TEST(RowCounter, the_highest_page_number_and_a_page_that_changes_twice_are_counted) {
+  database.run("CREATE TABLE t(k, v)");
+  const SharedBytes first = database.pages()[0];
+  Bytes root = *table_page({255});
+  std::fill_n(&root[8], 4, 255);
+  const TemporaryDirectory directory(TemporaryDirectory::Place::kMemory);
+  RowCounter counter(
+      {.create_file = [&] { return vfs::posix_files().create_new(directory.path() + "/file"); },
+       .memory_bytes = 0});
+  const ReadPage read = [&](uint32_t number) {
+    return number == 1 ? first : number == 2 ? std::make_shared<const Bytes>(root) : table_page({});
+  };
+  CHECK_IS("sqlite_schema +1 ~0 -0; ", changes_text(counter.commit(UINT32_MAX, read)));
+  CHECK_SUCCEEDS(counter.page_changing(2, root));
+  CHECK_SUCCEEDS(counter.page_changing(2, Bytes(512)));
+  CHECK_IS("", changes_text(counter.commit(UINT32_MAX, read)));
+}
+
 TEST(RowCounter, mutated_pages_give_counts_or_an_error_after_few_reads) {
   database.run("CREATE TABLE t(k INTEGER PRIMARY KEY, v); CREATE TABLE w(k PRIMARY KEY, v) WITHOUT ROWID;" +
                fill_table("t", 1, 60) + fill_table("w", 1, 60) + fill_table("t", 9, 10, "1200") +
