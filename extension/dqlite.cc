@@ -11,9 +11,10 @@
 #include "extension/application_sqlite.h"
 #include "extension/process/fork_handlers.h"
 #include "extension/process/node_registry.h"
-#include "extension/sql/connection_node.h"
 #include "extension/sql/archive_functions.h"
+#include "extension/sql/connection_node.h"
 #include "extension/sql/health_table.h"
+#include "extension/sql/history_table.h"
 #include "extension/sql/query_table.h"
 #include "extension/sql/sql_functions.h"
 #include "extension/sql/tables.h"
@@ -41,6 +42,7 @@ int register_on(sqlite3* handle, char** error_message) {
   if (rc == SQLITE_BUSY) return SQLITE_OK;
   if (rc == SQLITE_OK) rc = register_query_table(handle);
   if (rc == SQLITE_OK) rc = register_health_table(handle);
+  if (rc == SQLITE_OK) rc = register_history_table(handle);
   if (rc == SQLITE_OK) rc = register_archive_table(handle);
   if (rc == SQLITE_OK) rc = register_tables(handle);
   return rc == SQLITE_OK ? rc : failed(error_message, "cannot register the SQL functions", rc);

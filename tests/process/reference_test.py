@@ -60,7 +60,7 @@ for row in node.execute({sql!r}): print(*row)
                          set(self.lines("SELECT name FROM pragma_module_list WHERE name LIKE 'dqlite%'")))
 
     def test_the_columns_of_tables_are_those_of_the_extension(self):
-        for table in ("dqlite_cluster", "dqlite_health", "dqlite_verify", "dqlite_archive"):
+        for table in ("dqlite_cluster", "dqlite_health", "dqlite_verify", "dqlite_history", "dqlite_archive"):
             self.assertEqual(names(table, "column"), self.lines(f"SELECT name FROM pragma_table_info('{table}')"))
 
     def test_the_names_in_dqlite_status_are_those_of_the_extension(self):

@@ -1,0 +1,72 @@
+#include "extension/archive/history/history_reader.h"
+
+#include <utility>
+
+#include "extension/archive/fragment_spool.h"
+
+namespace dqlite::extension::archive {
+
+HistoryReader::HistoryReader(ReplayOptions options)
+    : options_(std::move(options)),
+      counter_({.create_file = [this] { return create_scratch_file(options_.scratch_directory); },
+                .pause = [this] { return pause(); }}) {}
+
+Status HistoryReader::begin(ObjectStore& objects, const RestorePlan& plan) {
+  cluster_ = plan.branch.cluster();
+  const Result<std::shared_ptr<vfs::DataFile>> file = create_scratch_file(options_.scratch_directory);
+  if (!file) return file.status();
+  options_.open_image = [file = *file](const std::string&) { return file; };
+  Result<std::unique_ptr<Replay>> begun = Replay::begin(objects, plan, options_);
+  if (!begun) return begun.status();
+  replay_ = std::move(*begun);
+  if (Status status = replay_->advance_to(plan.from); !status) return status;
+  // The counter learns the first state as one transaction, whose rows are not reported.
+  for (DatabaseImage* image : replay_->images()) {
+    if (Status status = committed(*image, plan.from, {}); !status) return status;
+  }
+  rows_.clear();
+  replay_->observe(*this);
+  return Status::ok();
+}
+
+Result<std::optional<HistoryRow>> HistoryReader::next() {
+  while (rows_.empty()) {
+    if (replay_->is_at_end()) return std::optional<HistoryRow>();
+    if (Status status = pause(); !status) return status;
+    if (Status status = replay_->advance_to(replay_->index() + 1); !status) return status;
+  }
+  std::optional<HistoryRow> row = std::move(rows_.front());
+  rows_.pop_front();
+  return row;
+}
+
+Status HistoryReader::page_changing(uint32_t number, ByteView previous) {
+  return counter_.page_changing(number, previous);
+}
+
+Status HistoryReader::committed(DatabaseImage& image, raft::Index index, UtcTime time) {
+  return add_rows(image, image.page_count(), index, time);
+}
+
+Status HistoryReader::dropping(DatabaseImage& image, raft::Index index, UtcTime time) {
+  return add_rows(image, 0, index, time);
+}
+
+Status HistoryReader::add_rows(DatabaseImage& image, uint32_t page_count, raft::Index index, UtcTime time) {
+  has_found_database_ = true;
+  Result<std::vector<TableChange>> changes =
+      counter_.commit(page_count, [&image](uint32_t number) { return image.page(number); });
+  if (const Status status = changes.status(); !status) {
+    // A malformed database is no damage to the archive, and can be restored.
+    return {status.code() == Code::kCorrupt ? Code::kRefused : status.code(),
+            "cannot count the rows at " + position_text(cluster_, index) + ": " + status.message()};
+  }
+  for (TableChange& change : *changes) rows_.push_back({time, index, std::move(change)});
+  return Status::ok();
+}
+
+Status HistoryReader::pause() {
+  return ++pause_count_ % 256 == 0 && options_.is_cancelled() ? cancelled() : Status::ok();
+}
+
+}  // namespace dqlite::extension::archive
