@@ -23,6 +23,8 @@ from processes import HERE, free_port, wait_until
 
 PROGRAMS = pathlib.Path(os.environ.get("DQLITE_S3_SERVERS", HERE.parent.parent / "build" / "s3")) / "bin"
 ID, SECRET = "IDOFTHETEST", "secret/of+the-test"
+needs_real_servers = unittest.skipUnless(all((PROGRAMS / each).exists() for each in ("minio", "rclone")),
+                                         f"MinIO and rclone are not in {PROGRAMS}; .ci/run installs them")
 
 
 def make_certificate(folder):
@@ -44,11 +46,9 @@ class Server:
 
 
 class RealServer(Server):
-    """`name` is "minio" or "rclone". Skips the test if they are not installed."""
+    """`name` is "minio" or "rclone". Its tests must have the decorator `needs_real_servers`."""
 
     def __init__(self, name, directory):
-        if not all((PROGRAMS / each).exists() for each in ("minio", "rclone")):
-            raise unittest.SkipTest(f"MinIO and rclone are not in {PROGRAMS}; .ci/run installs them")
         self.address = f"127.0.0.1:{free_port()}"
         self.url = f"https://{self.address}"
         self.ca = make_certificate(directory / "certs")
@@ -155,9 +155,15 @@ class MockServer(Server, http.server.ThreadingHTTPServer):
 
     request_queue_size = 64
 
-    def __init__(self):
+    def __init__(self, certificate=None):
+        """With a result of `make_certificate`, it speaks TLS 1.2."""
         super().__init__(("127.0.0.1", 0), MockHandler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.url, self.ca = f"{'https' if certificate else 'http'}://127.0.0.1:{self.server_port}", certificate
+        if certificate:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.maximum_version = ssl.TLSVersion.TLSv1_2
+            context.load_cert_chain(certificate, certificate.with_name("private.key"))
+            self.socket = context.wrap_socket(self.socket, server_side=True)
         self.objects, self.requests, self.fault = {}, [], None
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
