@@ -18,6 +18,11 @@ void ArchiveMonitor::publish(const WriterStatus& status) {
   status_ = status;
 }
 
+WriterStatus ArchiveMonitor::published() const {
+  const MutexLock lock(mutex_);
+  return status_;
+}
+
 void ArchiveMonitor::set_settings_problem(const std::string& problem) {
   const MutexLock lock(mutex_);
   settings_problem_ = problem;

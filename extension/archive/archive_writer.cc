@@ -43,6 +43,8 @@ std::string gap_before(raft::Index index) {
 ArchiveWriter::ArchiveWriter(LogSource& source, ObjectStore& objects, ArchiveMonitor& monitor,
                              IsCancelled is_cancelled)
     : source_(source), objects_(objects), monitor_(monitor), is_cancelled_(std::move(is_cancelled)) {
+  // New settings, such as a renewed token, end no warning and restart no timer.
+  status_ = monitor.published();
   status_.every = objects.settings().every;
 }
 

@@ -12,6 +12,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kLongestStep{1000};
 constexpr std::chrono::milliseconds kRequestCheck{50};
+constexpr std::chrono::milliseconds kEndTime{300};
 constexpr std::chrono::seconds kCatchUpTime{5};
 
 }  // namespace
@@ -28,6 +29,11 @@ void Archiver::stop() {
 void Archiver::join() {
   stop();
   if (thread_.joinable()) thread_.join();
+}
+
+void Archiver::join_unless_hung() {
+  stop();
+  if (thread_.joinable() && ended_.wait(Clock::now() + kEndTime)) thread_.join();
 }
 
 Result<raft::Index> Archiver::archive_now(const IsCancelled& is_cancelled) {
@@ -61,6 +67,7 @@ void Archiver::run() {
       wait(kLongestStep);  // there was no memory or no thread; a new writer begins with an inspection
     }
   }
+  ended_.complete(true);
 }
 
 void Archiver::write_until_outdated() {

@@ -12,6 +12,7 @@
 #include "extension/archive/archive_monitor.h"
 #include "extension/archive/log_source.h"
 #include "extension/archive/store/store.h"
+#include "raft/loop/completion.h"
 
 namespace dqlite::extension::archive {
 
@@ -35,6 +36,8 @@ class Archiver {
   // Cancels what is under way. `join` waits until the thread has ended, which a hung disk may delay.
   void stop();
   void join();
+  // Like `join`, but gives up soon. A thread that returns from a hung store afterwards changes no file of the node.
+  void join_unless_hung();
 
  private:
   void run();
@@ -46,6 +49,7 @@ class Archiver {
   ArchiveMonitor monitor_;
   std::atomic<bool> is_stopping_{false};
   base::Wakeup wakeup_;
+  raft::Completion<bool> ended_;
   std::thread thread_;
 };
 

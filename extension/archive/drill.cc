@@ -12,7 +12,9 @@ namespace {
 // removes files with their prefix when it starts (vfs/pages/spill_file.h).
 class DrillFiles {
  public:
-  explicit DrillFiles(const std::string& directory) : prefix_(directory + "/spill-drill-") {}
+  // The names have the drill's time, because the drill of an earlier host may still hang in the store.
+  DrillFiles(const std::string& directory, UtcTime time)
+      : prefix_(directory + "/spill-drill-" + std::to_string(time.time_since_epoch().count()) + "-") {}
   ~DrillFiles() {
     for (const auto& [name, path] : paths_) (void)vfs::posix_files().remove(path);
   }
@@ -56,7 +58,7 @@ Drill::Outcome Drill::restore_and_delete(const Listing& listing) const {
 }
 
 Status Drill::restore(const Listing& listing) const {
-  DrillFiles files(scratch_directory);
+  DrillFiles files(scratch_directory, now);
   const Result<std::unique_ptr<Replay>> replay =
       Replay::begin(objects, {Branch(listing, tip), tip.index, tip.index},
                     {.open_image = std::bind_front(&DrillFiles::open, &files),

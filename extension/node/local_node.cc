@@ -446,7 +446,7 @@ void LocalNode::stop_as_last(Deadline deadline) {
 bool LocalNode::release_locks(Deadline deadline) {
   if (!lease_server_->close(deadline) || !consensus_->leave(deadline)) return false;
   leader_balancer_->join();
-  if (archive_) archiver()->join();
+  if (archive_) archiver()->join_unless_hung();
   if (deleted_files_) deleted_files_->stop();
   access_->note_release();
   databases_->release_files();
