@@ -23,9 +23,11 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
   if (target.location().is_local()) {
     // The named database may have been dropped, so any other one serves for the connection.
     const Status opened = database.empty() ? target.open_database(which) : target.open_any_database();
-    if (!opened && (archive.empty() || stop_signal() != 0))
+    if (opened.code() == Code::kInvalid || stop_signal() != 0) return opened ? check_not_stopped() : opened;
+    if (!opened && archive.empty())
       return Status(opened.code(), opened.message() + "; with --archive no node is needed");
-    if (!opened) std::cerr << "warning: reading DQLITE_ARCHIVE without the node: " << one_line(opened.message()) << "\n";
+    if (!opened)
+      std::cerr << "warning: reading DQLITE_ARCHIVE without the node: " << one_line(opened.message()) << "\n";
     if (opened) archive.clear();
   }
   parameters.insert(parameters.begin(), {archive, database});
@@ -37,8 +39,8 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
     return target.connection().query_with_progress(sql, parameters, percent);
   }();
   // The node could not archive its newest transactions first.
-  const Result<Table> note = target.connection().query(
-      "SELECT dqlite_last_error() AS text WHERE text LIKE 'the archive may lack%'");
+  const Result<Table> note =
+      target.connection().query("SELECT dqlite_last_error() AS text WHERE text LIKE 'the archive may lack%'");
   if (note && !note->rows.empty()) std::cerr << "warning: " << one_line(note->at(0, "text").text) << "\n";
   return result;
 }
@@ -47,8 +49,9 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
 Result<std::string> moment_of(Target& target, const std::string& typed) {
   const std::optional<int> seconds = vfs::amount_of(typed, 0, kLargestAmount, kAgeUnits);
   if (!seconds) return typed;
-  const Result<Table> time = target.connection().query(
-      "SELECT strftime('%Y-%m-%d %H:%M:%f', 'now', ?) AS time", {"-" + std::to_string(*seconds) + " seconds"});
+  const Result<Table> time =
+      target.connection().query("SELECT strftime('%Y-%m-%d %H:%M:%f', 'now', ?) AS time",
+                                {"-" + std::to_string(*seconds) + " seconds"});
   if (!time) return time.status();
   return time->at(0, "time").text;
 }
@@ -60,7 +63,8 @@ Status show_archive(const Invocation& invocation) {
       query_archive(invocation.target, Target::Database::kAny, "listing the archive",
                     "SELECT * FROM dqlite_archive(nullif(?1, '')) WHERE ?2 IS NOT NULL");
   if (!spans) return spans.status();
-  if (spans->rows.empty()) return {Code::kNotFound, "nothing can be restored: the archive has no complete base"};
+  if (spans->rows.empty())
+    return {Code::kNotFound, "nothing can be restored: the archive has no complete base"};
   Table shown{{"CLUSTER", "FROM", "TO", "POSITION", "SIZE", "DRILL"}};
   std::string warnings;
   bool has_failed = false;  // the drill of the newest span
@@ -71,8 +75,12 @@ Status show_archive(const Invocation& invocation) {
     if (has_failed) warnings += "warning: " + one_line(cluster + ": " + value("drill_problem").text) + "\n";
     Cell drill = value("drill_time");
     if (drill.type != Cell::Type::kNull) drill.text = (has_failed ? "failed " : "passed ") + drill.text;
-    shown.rows.push_back({{Cell::Type::kText, cluster}, value("first_time"), value("last_time"), value("position"),
-                          {Cell::Type::kText, size_text(std::stoull(value("bytes").text))}, drill});
+    shown.rows.push_back({{Cell::Type::kText, cluster},
+                          value("first_time"),
+                          value("last_time"),
+                          value("position"),
+                          {Cell::Type::kText, size_text(std::stoull(value("bytes").text))},
+                          drill});
   }
   std::cout << (invocation.wants_json() ? json_array(*spans) + "\n" : aligned_text(shown) + warnings);
   return has_failed ? Status(Code::kRefused, "") : Status::ok();  // the rows have said why
@@ -82,7 +90,8 @@ Status show_history(const Invocation& invocation) {
   const std::string most = vfs::lower_case(invocation.option("most"));
   if (!most.empty() && most != "deleted" && most != "updated" && most != "inserted")
     return {Code::kInvalid, "invalid --most '" + most + "': expected deleted, updated or inserted"};
-  const std::string typed_limit = invocation.option("limit", most.empty() ? std::to_string(kLargestAmount) : "10");
+  const std::string typed_limit =
+      invocation.option("limit", most.empty() ? std::to_string(kLargestAmount) : "10");
   const std::optional<int> limit = vfs::amount_of(typed_limit, 1, kLargestAmount, kRowUnits);
   if (!limit) return {Code::kInvalid, "invalid --limit '" + typed_limit + "': expected a number of rows"};
   const Result<std::string> since = moment_of(invocation.target, invocation.option("since", "1h"));
@@ -91,16 +100,18 @@ Status show_history(const Invocation& invocation) {
   const Result<Table> changes = query_archive(
       invocation.target, Target::Database::kOnly, "reading the history",
       "SELECT * FROM dqlite_history(?3, ?4, nullif(?1, ''), nullif(?2, '')) WHERE (?5 = '' OR name = ?5 COLLATE NOCASE)" +
-          (most.empty() ? "" : " AND " + most + " > 0 ORDER BY " + most + " DESC") + " LIMIT " + std::to_string(*limit),
+          (most.empty() ? "" : " AND " + most + " > 0 ORDER BY " + most + " DESC") + " LIMIT " +
+          std::to_string(*limit),
       {*since, *until, invocation.option("table")});
   if (!changes) return changes.status();
   Table shown{{"TIME", "TABLE", "INSERTED", "UPDATED", "DELETED", "BEFORE"}};
   for (size_t row = 0; row < changes->rows.size(); row++) {
     const auto value = [&](const char* column) { return changes->at(row, column); };
-    shown.rows.push_back(
-        {value("time"), value("name"), value("inserted"), value("updated"), value("deleted"), value("before")});
+    shown.rows.push_back({value("time"), value("name"), value("inserted"), value("updated"), value("deleted"),
+                          value("before")});
   }
-  if (shown.rows.empty() && !invocation.wants_json()) std::cerr << "no such changes since " << one_line(*since) << "\n";
+  if (shown.rows.empty() && !invocation.wants_json())
+    std::cerr << "no such changes since " << one_line(*since) << "\n";
   std::cout << (invocation.wants_json() ? json_array(*changes) + "\n" : aligned_text(shown));
   return Status::ok();
 }
@@ -108,10 +119,12 @@ Status show_history(const Invocation& invocation) {
 Status restore_moment(const Invocation& invocation) {
   const std::string path = vfs::with_home(invocation.option("to"));
   if (path.empty() || invocation.option("at").empty() || !invocation.arguments.empty())
-    return {Code::kInvalid, "a restore from the archive writes a new file; give --at MOMENT and --to FILE, and no argument"};
+    return {Code::kInvalid,
+            "a restore from the archive writes a new file; give --at MOMENT and --to FILE, and no argument"};
   const Result<Table> json =
       query_archive(invocation.target, Target::Database::kOnly, "restoring " + one_line(path),
-                    "SELECT dqlite_restore(?3, ?4, nullif(?1, ''), nullif(?2, '')) AS json", {path, invocation.option("at")});
+                    "SELECT dqlite_restore(?3, ?4, nullif(?1, ''), nullif(?2, '')) AS json",
+                    {path, invocation.option("at")});
   if (!json) return json.status();
   const Result<Table> result = invocation.target.connection().query(
       "SELECT ?1 AS file, json_extract(?2, '$.position') AS position, json_extract(?2, '$.time') AS time, "
