@@ -23,7 +23,25 @@ Status ClusterBootstrap::found(Deadline deadline) {
   return unclaimed ? found_by_force(deadline) : unclaimed;
 }
 
+// If another cluster misses a member at this address, the node is to join that one.
+Status ClusterBootstrap::maybe_restore(Deadline deadline) {
+  if (node_.node_state() != NodeState::kNew || !restore_.is_requested()) return Status::ok();
+  const Status unclaimed = check_unclaimed(false, deadline);
+  if (!unclaimed) return unclaimed.code() == Code::kNotLeader ? Status::ok() : unclaimed;
+  const Result<raft::Index> restored = restore_.wait(deadline);
+  return restored && *restored != 0 ? found_now(Deadline::max()) : restored.status();
+}
+
+// The consensus asks `restore_`, too. Asking first leaves a node that is refused free to adopt or to join.
 Status ClusterBootstrap::found_by_force(Deadline deadline) {
+  if (node_.node_state() != NodeState::kNew || databases_.has_data()) return found_now(deadline);
+  const Deadline began = Clock::now();
+  const Result<raft::Index> restored = restore_.wait(deadline);
+  if (!restored) return restored.status();
+  return found_now(*restored != 0 ? Deadline::max() : deadline + (Clock::now() - began));
+}
+
+Status ClusterBootstrap::found_now(Deadline deadline) {
   const MutexLock lock(mutex_);
   // A checkpoint record in a new node is left of an adoption that was cut off before the cluster was founded.
   bool adopted = node_.node_state() == NodeState::kNew && !empty_founded_ && databases_.has_data();

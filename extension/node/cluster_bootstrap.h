@@ -1,5 +1,5 @@
 // How a new node becomes a member of a cluster: it founds one, adopts an existing file as the first state of
-// one [B8], or joins one.
+// one [B8], restores one from an archive, or joins one.
 //
 // A new node does this once. One mutex serialises the decisions. Founding and adopting hold it until they are
 // done, disk and network included; a join only registers itself under it, so that nothing is adopted
@@ -11,6 +11,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "extension/node/founding_gate.h"
+#include "extension/node/founding_restore.h"
 #include "raft/node.h"
 #include "vfs/replica/database_set.h"
 
@@ -18,14 +19,18 @@ namespace dqlite::extension {
 
 class ClusterBootstrap {
  public:
-  // `node`, `databases` and `gate` must outlive this object. `listen` is the node's address, or empty.
-  ClusterBootstrap(raft::Node& node, vfs::DatabaseSet& databases, FoundingGate& gate, std::string listen)
-      : node_(node), databases_(databases), gate_(gate), listen_(std::move(listen)) {}
+  // `node`, `databases`, `gate` and `restore` must outlive this object. `listen` is the node's address, or empty.
+  ClusterBootstrap(raft::Node& node, vfs::DatabaseSet& databases, FoundingGate& gate,
+                   FoundingRestore& restore, std::string listen)
+      : node_(node), databases_(databases), gate_(gate), restore_(restore), listen_(std::move(listen)) {}
 
   // Founds a cluster of one, whose first state is what the databases hold, and returns when this node may
   // write. Ok if it is a member already. kNotLeader: another cluster has a member at this address
-  // (raft::Node::check_unclaimed).
+  // (raft::Node::check_unclaimed), or the archive has a cluster (FoundingRestore).
   Status found(Deadline deadline);
+  // Founds a cluster with the databases from the archive, if this node is new, `restore=` asks for that, and there are
+  // any. Like an adoption, a restore that has begun is not limited by `deadline`.
+  Status maybe_restore(Deadline deadline);
   // Makes the file of `database`, which has content of its own, the first state of a new cluster. False,
   // and nothing is done, if this node belongs to a cluster or is joining one.
   Result<bool> adopt(vfs::Database& database, Deadline deadline);
@@ -36,16 +41,19 @@ class ClusterBootstrap {
   // this address; or lets a founder commit without them. Only a user may ask for this.
   Status found_without_missing(Deadline deadline);
   [[nodiscard]] FoundingGate& gate() { return gate_; }
+  [[nodiscard]] FoundingRestore& restore() { return restore_; }
 
  private:
   Status check_unclaimed(bool has_data, Deadline& deadline);
   Status found_by_force(Deadline deadline);
+  Status found_now(Deadline deadline);
   Status begin_join(size_t addresses);
   Status await_leader(Deadline deadline);
 
   raft::Node& node_;
   vfs::DatabaseSet& databases_;
   FoundingGate& gate_;
+  FoundingRestore& restore_;
   const std::string listen_;
   Mutex mutex_;  // serializes the decisions
   bool empty_founded_ DQLITE_GUARDED_BY(mutex_) =

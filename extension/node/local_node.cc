@@ -139,12 +139,15 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   if (!opened) return opened.status();
   if (!opened->notice.empty()) add_notice(opened->notice);
   databases_ = std::move(opened->databases);
+  databases_->attach(replicator_);  // before anything can fail, because the destructor stops the checkpointer
   adoption_refusal_ = std::move(opened->refusal);
+  founding_restore_ = std::make_unique<FoundingRestore>(
+      *databases_, parameters.archive.value_or(remembered->value(kArchiveParameter)));
+  if (Status status = founding_restore_->begin(file->identity(), parameters.restore); !status) return status;
   if (parameters.on_delete) remembered->set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
   const bool drops_deleted = remembered->value("on_delete") == "drop";
   if (Status status = vfs::OpenMark::enable(directory(), drops_deleted); !status) return status;
   databases_->defer_restores(drops_deleted);
-  databases_->attach(replicator_);
   inherits_guests_ = how == Start::kTakeOver || hooks_.has_guests();
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
   founding_gate_ =
@@ -236,6 +239,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   options.failure_domain = identity.failure_domain;
   options.weight = identity.weight;
   options.security = security_.settings();
+  options.first_state = founding_restore_.get();
   options.client_arrived = hooks_.client_arrived;
   options.serves_http =
       addresses_.http_at_listen && (!options.security.keyring || options.security.allows_plaintext);
@@ -253,7 +257,8 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
         "cluster with the new ID " +
         now.text());
   }
-  cluster_bootstrap_ = std::make_unique<ClusterBootstrap>(*consensus_, *databases_, *founding_gate_, listen_);
+  cluster_bootstrap_ = std::make_unique<ClusterBootstrap>(*consensus_, *databases_, *founding_gate_,
+                                                          *founding_restore_, listen_);
   replicator_.connect(*consensus_, *cluster_bootstrap_);
   databases_->begin_reading();
   // An adoption was cut off after the checkpoint record was written, and before the cluster was founded.
@@ -307,6 +312,8 @@ HealthFacts LocalNode::health_facts() {
   facts.expired_certificate = security_.expiry();
   facts.storage_faults.push_back(databases_->apply_waits_for());
   facts.problems.push_back(why_unreachable(facts.status));
+  if (facts.status.node_state == raft::NodeState::kNew)
+    facts.problems.push_back(founding_restore_->progress());
   if (const std::string cause = lease_server_->refusals().cause(Clock::now()); !cause.empty())
     facts.storage_faults.push_back(
         "the host process cannot serve other processes and needs higher resource limits: " + cause);
@@ -345,6 +352,7 @@ void LocalNode::check_health() {
 Status LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(timeout_ms_);
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
+  if (Status restored = maybe_restore(request.parameters); !restored) return restored;
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
   if (Status settled = settle_file(request.path.name); !settled) return settled;
   if (adopter_->is_needed(request.path.name)) {
@@ -352,6 +360,12 @@ Status LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
     if (Status adopted = adopter_->adopt(request, timeout_ms); !adopted) return adopted;
   }
   return vfs::open_on_node(*databases_, request, create, timeout_ms, prepare);
+}
+
+Status LocalNode::maybe_restore(const vfs::OpenParameters& parameters) {
+  if (consensus_->node_state() > raft::NodeState::kJoining) return Status::ok();
+  if (Status requested = founding_restore_->request(parameters.restore); !requested) return requested;
+  return parameters.join || is_meant_to_join_ ? Status::ok() : cluster_bootstrap_->maybe_restore(deadline());
 }
 
 Status LocalNode::settle_file(const std::string& name) {
@@ -393,6 +407,9 @@ Status LocalNode::find_cluster(const vfs::OpenParameters& parameters) {
     return Status::ok();
   }
   Status joined = cluster_bootstrap_->join(*parameters.join, deadline());
+  // A program that exited after the time-out would never let its node complete the restore.
+  while (joined.code() == Code::kTimeout && founding_restore_->is_working())
+    joined = cluster_bootstrap_->join(*parameters.join, deadline());
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
   base::queue_log(joined.message());  // the join continues in the background
   return Status::ok();
@@ -419,6 +436,7 @@ bool LocalNode::begin_stop() {
   if (stopped_.exchange(true)) return false;
   if (archive_) archiver()->stop();
   state_machine_->expect_stop();
+  founding_restore_->cancel();
   return true;
 }
 
@@ -447,6 +465,7 @@ bool LocalNode::release_locks(Deadline deadline) {
   if (!lease_server_->close(deadline) || !consensus_->leave(deadline)) return false;
   leader_balancer_->join();
   if (archive_) archiver()->join_unless_hung();
+  founding_restore_->stop();
   if (deleted_files_) deleted_files_->stop();
   access_->note_release();
   databases_->release_files();

@@ -88,7 +88,8 @@ class LocalNode {
   // Checks that the URI of a further open, in this process or in a guest, fits the running node.
   Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
   // Opens a database of this node: adopts the content of its file if that is new [B8], and joins the cluster
-  // that the URI names. A join that outlasts the node's time-out continues in the background.
+  // that the URI names. A join that outlasts the node's time-out continues in the background. A restore
+  // from the archive is waited for.
   Status open_database(const vfs::OpenRequest& request, bool create);
   // Makes this node a cluster of one: see raft::Node::recover.
   Result<std::string> recover(bool force, Deadline deadline);
@@ -124,6 +125,7 @@ class LocalNode {
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
   void start_lease_server();
   void log_start();
+  Status maybe_restore(const vfs::OpenParameters& parameters);
   // Deals with a file that was deleted, or that was unusable at the start, before its database is opened.
   Status settle_file(const std::string& name);
   void drop_deleted_at_exit(Deadline deadline);
@@ -157,6 +159,7 @@ class LocalNode {
   NodeMonitor monitor_;
   NodeReplicator replicator_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
+  std::unique_ptr<FoundingRestore> founding_restore_;
   std::unique_ptr<FoundingGate> founding_gate_;
   std::unique_ptr<ReplicatedDatabases> state_machine_;
   std::unique_ptr<NodeArchive> archive_;  // null without archive=; its thread uses the consensus, too

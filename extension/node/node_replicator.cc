@@ -106,12 +106,14 @@ bool NodeReplicator::is_caught_up() {
   return opened != nullptr && opened->is_caught_up();
 }
 
-// A joining node has no state yet. A member has one when it has applied the entry that made it a member,
+// A node that joins or restores has no state yet. A member has one when it has applied the entry that made it a member,
 // whose index is its id.
 bool NodeReplicator::awaits_first_state() {
   raft::Node* opened = node();
   if (opened == nullptr || has_state_.load(std::memory_order_relaxed)) return false;
   switch (opened->node_state()) {
+    case raft::NodeState::kNew:
+      return !cluster_bootstrap_->restore().progress().empty();
     case raft::NodeState::kJoining:
       return true;
     case raft::NodeState::kLeader:

@@ -53,6 +53,24 @@ class MixedTest(ScratchTest):
             said = run(other, f".open 'file:{other}/app.db?vfs=dqlite&read=linearizable'\nSELECT count(*), max(id) FROM t;")
             self.assertEqual(expected, said, other)
 
+    def test_an_older_version_joins_and_continues_a_cluster_that_was_restored_from_an_archive(self):
+        cluster = self.cluster
+        (self.directory / "store").mkdir()
+        archive = f"archive={self.directory}/store"
+        attach = "ATTACH 'file:{0}/second.db?vfs=dqlite' AS second;"
+        self.assertEqual([], cluster.open("lost", archive))
+        cluster.run("lost", attach.format("lost") + "CREATE TABLE main.t(id INTEGER PRIMARY KEY, x);"
+                    "CREATE TABLE second.u AS SELECT 'there' AS x; SELECT dqlite_archive_now();")
+        cluster.kill("lost")
+        self.assertEqual([], cluster.open("n1", f"listen={cluster.address('n1')}&{archive}&restore=latest"))
+        self.open("n2", released(NEWEST), join="n1")
+        self.write_and_read("n1", ["n2"])
+        self.assertEqual(["there"], cluster.run("n2", attach.format("n2") + "SELECT x FROM u;"))
+        cluster.kill("n1")
+        self.open("n1", released(NEWEST))
+        self.assertEqual(["there", "too"], cluster.run("n1", attach.format("n1") + "INSERT INTO u VALUES('too'); SELECT x FROM u;"))
+        self.write_and_read("n1", ["n2"])
+
     def test_in_a_list_of_machines_an_older_one_is_waited_for(self):
         """It knows no list, and founds a cluster whenever somebody writes there."""
         old = released(FIRST)

@@ -119,6 +119,8 @@ bool DatabaseSet::wait_timed_out(std::chrono::milliseconds timeout) {
 
 Status DatabaseSet::has_state(Database& database) {
   if (!replicator_->awaits_first_state() || database.committed().mark.page_count != 0) return Status::ok();
+  if (replicator_->node_state() == NodeState::kNew)
+    return {Code::kBusy, "this node is restoring its databases from the archive"};
   const std::string in_the_way = replicator_->node_state() == NodeState::kJoining ? replicator_->fault() : "";
   return {Code::kBusy, "this node is joining a cluster and has not received its data yet" +
                            (in_the_way.empty() ? "" : ": " + in_the_way)};

@@ -1,0 +1,164 @@
+#include "extension/node/restored_files.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "codec/checksum.h"
+#include "codec/page.h"
+#include "raft/log/checked_file.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr const char* kRestoringFile = "restoring";
+constexpr const char* kRestoredPrefix = "restored-";
+
+Status read_restored_page(vfs::DataFile& file, uint32_t number, std::span<uint8_t> out) {
+  const Result<size_t> got = file.read(uint64_t{number - 1} * out.size(), out);
+  if (!got) return got.status();
+  if (*got != out.size()) return {Code::kCorrupt, "the file is truncated"};
+  if (number == 1) codec::make_canonical_page1(out);
+  return Status::ok();
+}
+
+Result<std::vector<uint64_t>> hash_restored_pages(vfs::Files& files, const std::string& path,
+                                                  const vfs::CheckpointRecord& record) {
+  const Result<std::shared_ptr<vfs::DataFile>> file = files.open(path, false);
+  if (!file) return file.status();
+  std::vector<uint64_t> hashes;
+  Bytes page(record.page_size);
+  while (hashes.size() < record.page_count) {
+    const auto number = static_cast<uint32_t>(hashes.size() + 1);
+    if (Status status = read_restored_page(**file, number, page); !status) return status;
+    hashes.push_back(codec::page_hash(number, page));
+  }
+  return hashes;
+}
+
+}  // namespace
+
+const std::string& RestoredFiles::node_directory() const {
+  return databases_.paths().node_directory;
+}
+
+std::string RestoredFiles::path_of(uint64_t id) const {
+  return node_directory() + "/" + kRestoredPrefix + std::to_string(id);
+}
+
+Result<std::string> RestoredFiles::recover(const raft::ClusterId& cluster) {
+  raft::Disk& disk = raft::posix_disk();
+  const Result<Bytes> at = raft::read_whole_file(disk, node_directory() + "/" + kRestoringFile);
+  if (at.status().code() == Code::kNotFound) return std::string();
+  if (!at) return at.status();
+  if (!cluster.is_set()) {
+    if (Status discarded = discard(); !discarded) return discarded;
+    return std::string(at->begin(), at->end());
+  }
+  const Result<Bytes> listed =
+      raft::read_whole_file(disk, node_directory() + "/" + kRestoredPrefix + cluster.text());
+  if (listed.status().code() != Code::kNotFound) {
+    Result<vfs::SnapshotHeader> header = listed ? vfs::decode_snapshot_header(*listed) : listed.status();
+    if (!header) return header.status().in("cannot read the list of the restored databases");
+    header_ = std::move(*header);
+  }
+  if (Status installed = install(); !installed) return installed;
+  return std::string();
+}
+
+Status RestoredFiles::remember(const std::string& at) {
+  return raft::replace_file(raft::posix_disk(), node_directory(), kRestoringFile,
+                            Bytes(at.begin(), at.end()));
+}
+
+Result<raft::Index> RestoredFiles::download(archive::ObjectStore& objects, archive::RestorePlan plan,
+                                            archive::ReplayOptions options) {
+  const Status replayed = replay_all(objects, std::move(plan), std::move(options));
+  if (replayed) return header_.last.index;
+  (void)discard();  // the next start repeats this
+  return replayed;
+}
+
+// The ID of a database must be below the index of every entry of the log, like that of a CREATE entry.
+Status RestoredFiles::replay_all(archive::ObjectStore& objects, archive::RestorePlan plan,
+                                 archive::ReplayOptions options) {
+  vfs::Files& files = databases_.files();
+  std::map<std::string, uint64_t> ids;
+  const archive::OpenImage open = [&](const std::string& name) -> Result<std::shared_ptr<vfs::DataFile>> {
+    const auto [known, is_new] = ids.try_emplace(name, ids.size() + 1);
+    const std::string path = databases_.paths().directory + "/" + name;
+    if (vfs::is_occupied(files, path)) {
+      return Status(Code::kRefused, path +
+                                        " exists, and the archive has a database of that name; move the file "
+                                        "away, or use restore=none to adopt it instead");
+    }
+    return files.open(path_of(known->second), is_new);
+  };
+  options.open_image = open;
+  options.scratch_directory = node_directory();
+  const auto replay = archive::Replay::begin(objects, std::move(plan), std::move(options));
+  if (!replay) return replay.status();
+  if (Status finished = (*replay)->finish(); !finished) return finished;
+  header_ = {};
+  for (const archive::DatabaseImage* image : (*replay)->images()) {
+    const Result<std::shared_ptr<vfs::DataFile>> file = open(image->name());
+    if (Status synced = file ? (*file)->sync() : file.status(); !synced) return synced;
+    header_.databases.push_back({ids[image->name()], image->name(), image->page_size(), image->page_count(),
+                                 0, 1, image->checksum()});
+  }
+  header_.last = {std::max<uint64_t>(ids.size(), 1), 1};
+  for (vfs::CheckpointRecord& record : header_.databases) record.index = header_.last.index;
+  return files.sync_directory(node_directory());
+}
+
+Status RestoredFiles::prepare(const raft::ClusterId& cluster) {
+  return raft::replace_file(raft::posix_disk(), node_directory(), kRestoredPrefix + cluster.text(),
+                            vfs::encode(header_));
+}
+
+// The last removal must be durable. Otherwise a start could look for a database that has been dropped since.
+Status RestoredFiles::install() {
+  for (const vfs::CheckpointRecord& record : header_.databases) {
+    if (Status installed = install(record); !installed) {
+      return {installed.code(), "cannot install the restored database " + record.name + ": " +
+                                    installed.message() + "; the next start of this node continues with it"};
+    }
+  }
+  if (!header_.databases.empty()) databases_.installed(header_.last);
+  header_ = {};
+  if (Status discarded = discard(); !discarded) return discarded;
+  return raft::remove_file(raft::posix_disk(), node_directory(), kRestoringFile);
+}
+
+// Renames the file if it can, and copies it if another process has the empty database open.
+Status RestoredFiles::install(const vfs::CheckpointRecord& record) {
+  const vfs::SharedDatabase known = databases_.find_id(record.database);
+  if (known != nullptr && known->committed().mark.index >= record.index) return Status::ok();
+  const std::string path = path_of(record.database);
+  if (record.page_count != 0) {
+    Result<std::vector<uint64_t>> hashes = hash_restored_pages(databases_.files(), path, record);
+    if (!hashes) return hashes.status();
+    Status renamed = databases_.install_file(record, path, std::move(*hashes));
+    if (renamed.code() != Code::kUnsupported) return renamed;
+  }
+  const Result<std::shared_ptr<vfs::DataFile>> file = databases_.files().open(path, false);
+  if (!file) return file.status();
+  const Result<bool> copied = databases_.install(record, [&](uint32_t number, std::span<uint8_t> out) {
+    return read_restored_page(**file, number, out);
+  });
+  return copied ? databases_.files().remove(path) : copied.status();
+}
+
+Status RestoredFiles::discard() {
+  const Result<std::vector<std::string>> names = databases_.files().list(node_directory());
+  if (!names) return names.status();
+  for (const std::string& name : *names) {
+    if (!name.starts_with(kRestoredPrefix)) continue;
+    if (Status removed = databases_.files().remove(node_directory() + "/" + name); !removed) return removed;
+  }
+  return Status::ok();
+}
+
+}  // namespace dqlite::extension

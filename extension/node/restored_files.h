@@ -1,0 +1,52 @@
+// The databases that a new node has restored from an archive, from their download until they are its own. These files
+// are in the node's directory meanwhile:
+//
+//   restoring             the value of `restore=`; written first, and removed last
+//   restored-<id>         the database that gets this ID, as a plain file
+//   restored-<cluster>    the header of a snapshot (vfs/replica/snapshot_header.h) that lists the databases
+//
+// The header is written just before the node becomes the founder of that cluster. A start that finds such a member
+// completes the installation. Any other start discards the databases.
+//
+// One thread at a time. All calls block on the disk.
+#pragma once
+
+#include <string>
+
+#include "extension/archive/replay.h"
+#include "vfs/replica/snapshot_header.h"
+
+namespace dqlite::vfs {
+class DatabaseSet;
+}
+
+namespace dqlite::extension {
+
+class RestoredFiles {
+ public:
+  explicit RestoredFiles(vfs::DatabaseSet& databases) : databases_(databases) {}
+
+  // Called when the node starts; `cluster` is unset unless it is a member. Returns the value of `restore=` of an
+  // earlier start that has not made the node a member, or an empty text.
+  Result<std::string> recover(const raft::ClusterId& cluster);
+  Status remember(const std::string& at);
+  // Restores all databases, durably, and returns the index of the entry that stands for them. `options` needs only
+  // `is_cancelled` and `progress`. kRefused: another file has the name of a database. A failure leaves no database.
+  Result<raft::Index> download(archive::ObjectStore& objects, archive::RestorePlan plan,
+                               archive::ReplayOptions options);
+  // See raft::FirstState.
+  Status prepare(const raft::ClusterId& cluster);
+  Status install();
+
+ private:
+  Status replay_all(archive::ObjectStore& objects, archive::RestorePlan plan, archive::ReplayOptions options);
+  Status install(const vfs::CheckpointRecord& record);
+  Status discard();
+  [[nodiscard]] const std::string& node_directory() const;
+  [[nodiscard]] std::string path_of(uint64_t id) const;
+
+  vfs::DatabaseSet& databases_;
+  vfs::SnapshotHeader header_;
+};
+
+}  // namespace dqlite::extension
