@@ -310,6 +310,16 @@ class FoundingFromArchiveTest(DiskTest):
         node.process.send_signal(signal.SIGCONT)
         self.assertEqual([{"rows": [[2]]}] * 2, [node.answer(), guest.answer()])
 
+    def test_connections_that_had_the_empty_database_open_see_the_restored_one(self):
+        self.lose_cluster()
+        node, guest = Node(self, "n1", self.archive), Node(self, "n1", self.archive)
+        for each in (node, guest):
+            self.assertEqual(0, each.value("SELECT count(*) FROM sqlite_schema"))
+        self.assertEqual(2, node.value("SELECT count(*) FROM t", "users.db?vfs=dqlite&restore=latest&ignored="))
+        for each in (node, guest):
+            self.assertEqual(2, each.value("SELECT count(*) FROM t"))
+            self.assert_restored(each)
+
     def test_a_full_disk_fails_the_restore_until_there_is_space(self):
         self.lose_cluster()
         (self.directory / "n1").mkdir()
