@@ -67,7 +67,7 @@ class DamageTest(DaysTest):
             other.unlink()
         path.write_bytes(content)
 
-    def check_damaged_piece(self, path, damage, newest_base):
+    def check_damaged_piece(self, path, damage, newest_base, is_last):
         errors = self.check_right_or_refused()
         first = int(path.name.split("-")[2], 16) + 1
         self.assertEqual([], [state for state in errors if state.index < first], errors)
@@ -79,7 +79,7 @@ class DamageTest(DaysTest):
                 if damage is not remove:
                     self.assertIn(path.name[:60], error)
             # Nothing tells of a last piece that is missing.
-            if damage is not remove or path != self.objects_before[-1]:
+            if damage is not remove or not is_last:
                 self.refusal("latest")
                 self.refusal(later[-1].time)
 
@@ -90,13 +90,12 @@ class DamageTest(DaysTest):
         for _ in range(3):
             self.write_piece()
         self.end("n1")
-        self.objects_before = self.objects("log")
-        newest_base = last_index(self.objects("base")[-1])
+        newest_base, last_piece = last_index(self.objects("base")[-1]), self.objects("log")[-1]
         for path in self.objects():
             for damage in DAMAGES:
                 with self.subTest(path=path.relative_to(self.store), damage=damage.__name__), self.damaged(path, damage):
                     if path.parent.name == "log":
-                        self.check_damaged_piece(path, damage, newest_base)
+                        self.check_damaged_piece(path, damage, newest_base, path == last_piece)
                     elif path.parent.name == "drill" or last_index(path) == newest_base:
                         self.check_whole()  # the older base serves
                     else:
@@ -111,8 +110,6 @@ class DamageTest(DaysTest):
         self.node.sql("SELECT dqlite_checkpoint()")  # the next base begins at the newest checkpoint
         self.write_piece()
         self.configure(keep="1h")
-        self.node.archive_now()
-        self.settle()
         pieces = [path for path in self.objects("log") if last_index(path) >= self.states[-2].index]
         damage(pieces[0] if folder == "log" else self.objects(folder)[-1])
         kept = set(self.objects()) - set(self.objects("drill"))
@@ -120,7 +117,8 @@ class DamageTest(DaysTest):
         # A listing shows that a piece or a head is missing. The drill then follows the new base, and passes.
         if damage is not remove or folder == "pages":
             self.assertEqual(set(), kept - set(self.objects()))
-        self.assertTrue(self.node.warning())
+        if (folder, damage) != ("base", remove):  # the older base still leads to every state
+            self.assertTrue(self.node.warning())
         self.check_restore(self.write_piece(), "latest")
         self.check_right_or_refused()
 
@@ -157,8 +155,6 @@ class DeletionTest(DaysTest):
         self.pass_days(3)
         self.write_piece()
         self.configure(keep="1h")
-        self.node.archive_now()
-        self.settle()
 
     def test_old_objects_are_deleted_and_each_moment_within_keep_remains(self):
         self.begin(keep="2d")
@@ -180,8 +176,10 @@ class DeletionTest(DaysTest):
             self.faults("n1").heal()
             self.check_kept(HOUR)
             self.assertEqual(1, len(self.spans()))
-            self.node = self.open("n1")
             self.configure(keep="forever")
+            self.node = self.open("n1")
+            self.node.archive_now()
+            self.settle()
             self.pass_days(2)
             self.write_piece()
             self.configure(keep="1h")

@@ -2,7 +2,7 @@
 
 import errno
 import os
-import shutil
+import select
 import unittest
 
 from archiving import AFTER_RENAME, ANY_CALL, CREATE, DAY, HANG, HOUR, MINUTE, NODES, RENAME, ArchiveTest
@@ -10,6 +10,7 @@ from disks import DiskTest
 from processes import IS_LONG
 
 LARGE = "INSERT INTO t SELECT randomblob(100000) FROM (WITH s(i) AS (SELECT 1 UNION SELECT i + 1 FROM s WHERE i < 120) SELECT i FROM s)"
+REPLACE = "REPLACE INTO t(rowid, x) VALUES(100, randomblob(2000000))"
 
 
 class KillTest(ArchiveTest):
@@ -42,7 +43,7 @@ class KillTest(ArchiveTest):
         watcher = self.open(victim)
         begin = watcher.status("commit_index")
         self.nodes[victim].tell(f"sql({LARGE!r})")
-        while watcher.status("commit_index") < begin + 3:
+        while watcher.status("commit_index") < begin + 3 and not select.select([self.nodes[victim].process.stdout], [], [], 0.001)[0]:
             pass
         self.nodes[victim].kill()
         watcher.kill()
@@ -156,8 +157,7 @@ class OutageTest(ArchiveTest):
         node = self.alone()
         self.wait(lambda: self.objects("drill"), "the drill")
         self.wait_archived(self.write(node))
-        for folder in self.store.iterdir():
-            shutil.rmtree(folder)
+        next(self.store.iterdir()).rename(self.directory / "removed")
         self.write(node)
         self.advance(HOUR + MINUTE)
         state = self.write(node)
@@ -209,8 +209,8 @@ class GapTest(ArchiveTest, DiskTest):
         return super().uri(self.directory / name, archive, parameters)
 
     def replace_rows(self):
-        self.node.attempt("REPLACE INTO t(rowid, x) VALUES(100, randomblob(2000000))")
-        self.node.attempt("SELECT dqlite_checkpoint()")
+        self.node.sql(REPLACE)
+        self.node.sql("SELECT dqlite_checkpoint()")
 
     def check_gap(self):
         self.advance(MINUTE)
@@ -219,7 +219,6 @@ class GapTest(ArchiveTest, DiskTest):
         after = self.write(self.node)
         self.node.archive_now()
         self.configure(keep="8d")  # new settings end no warning
-        self.settle()
         self.node.archive_now()
         self.assertIn("gap", self.node.warning())
         self.assertEqual(2, len(self.spans()))
@@ -231,8 +230,7 @@ class GapTest(ArchiveTest, DiskTest):
 
     def test_a_store_that_stays_away_costs_a_gap_and_no_commit(self):
         while self.node.status("log_start") <= self.lost.index:
-            self.node.sql("REPLACE INTO t(rowid, x) VALUES(100, randomblob(2000000))")
-            self.node.sql("SELECT dqlite_checkpoint()")
+            self.replace_rows()
         self.check_gap()
 
     @unittest.skipUnless(IS_LONG, "belongs to the long run")
@@ -243,7 +241,8 @@ class GapTest(ArchiveTest, DiskTest):
         with open(self.path("n1/filler"), "wb", buffering=0) as filler, self.assertRaises(OSError):
             while True:
                 filler.write(bytes(1 << 20))
-        self.wait(lambda: self.replace_rows() or self.node.status("log_start") > self.lost.index, "the end of the hold")
+        self.wait(lambda: self.node.attempt(REPLACE) and self.node.status("log_start") > self.lost.index, "the end of the hold")
+        self.node.insist(REPLACE)
         self.path("n1/filler").unlink()
         self.check_gap()
 
@@ -277,7 +276,6 @@ class WriterTest(ArchiveTest):
 
         def has_second_base():
             self.configure(keep=f"{8 + next(self.numbers)}d")
-            self.settle()
             return len(self.objects("base")) == 2
         self.wait_with_clock(has_second_base, "the base", 20 * MINUTE, 3 * HOUR)
         self.check_restore(self.states[-1], "latest")

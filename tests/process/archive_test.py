@@ -136,6 +136,7 @@ class WritingTest(ArchiveTest):
 
     def test_idle_nodes_send_no_request_until_the_weekly_base(self):
         self.form()
+        term = self.nodes["n1"].status("term")
         state = self.write()
         self.nodes[self.leader()].insist("SELECT dqlite_checkpoint()")
         self.wait_with_clock(lambda: self.objects("drill") and all((node.status("archive_index") or 0) >= state.index for node in self.nodes.values()),
@@ -146,15 +147,15 @@ class WritingTest(ArchiveTest):
             self.settle()
 
         def traffic():
-            return [(self.nodes[name].status("term"), self.faults(name).requests) for name in NODES]
+            return [self.faults(name).requests for name in NODES]
 
-        before, objects = traffic(), self.objects()
+        before = traffic(), self.objects()
         for seconds in (MINUTE, HOUR, DAY, 3 * DAY):
             self.advance(seconds)
             self.settle()
-        if [term for term, _ in before] == [term for term, _ in traffic()]:  # a new leader lists the store
-            self.assertEqual(before, traffic())
-        self.assertEqual(objects, self.objects())
+        after = traffic(), self.objects()
+        if all(node.status("term") == term for node in self.nodes.values()):  # a new leader lists the store, and has an entry to write
+            self.assertEqual(before, after)
         self.assertEqual([""] * 3, [node.warning() for node in self.nodes.values()])
         bases = set(self.objects("base"))
         self.wait_with_clock(lambda: set(self.objects("base")) - bases, "the weekly base", DAY, 4 * DAY)

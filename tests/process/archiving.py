@@ -120,8 +120,8 @@ class ArchiveTest(SharingTest):
         super().setUp()
         self.store, self.settings = self.directory / "store", self.directory / "archive.conf"
         self.store.mkdir()
-        self.configure()
         self.nodes, self.states, self.machines = {}, [], {}
+        self.configure()
         self.addresses = collections.defaultdict(lambda: f"127.0.0.1:{free_port()}")
         self.shift_s = 0
         self.numbers = itertools.count()
@@ -131,6 +131,7 @@ class ArchiveTest(SharingTest):
         new = self.settings.with_suffix(".new")
         new.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
         new.rename(self.settings)
+        self.settle()
 
     # Processes
 
@@ -212,6 +213,9 @@ class ArchiveTest(SharingTest):
     def wait_with_clock(self, condition, what, step_s=MINUTE, most_s=10 * MINUTE):
         """Waits like `wait`, and moves the clock whenever all archive threads have nothing to do."""
         end_s = self.shift_s + most_s
+        written = self.states[-1].index if self.states else 0
+        self.wait(lambda: all(node.status("is_caught_up") and node.status("applied_index") >= written for node in self.nodes.values()), "all to catch up")
+        self.settle()
 
         def is_met():
             if met := condition():
@@ -223,7 +227,7 @@ class ArchiveTest(SharingTest):
 
     def settle(self):
         """Waits until each node's archive thread has done what is due."""
-        threads = [self.faults(name) for name in self.nodes if self.faults(name).pauses]
+        threads = [self.faults(name) for name, node in self.nodes.items() if "archive_lag_ms" in node.report()]
         before = [thread.pauses for thread in threads]
         self.wait(lambda: all(thread.pauses >= pauses + 2 for thread, pauses in zip(threads, before)), "the archive threads to pause")
 
