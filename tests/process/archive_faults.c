@@ -8,7 +8,9 @@
 #include <fnmatch.h>
 #include <limits.h>
 #include <linux/futex.h>
+#include <pthread.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -68,6 +70,32 @@ static int is_archive_thread(void) {
   return prctl(PR_GET_NAME, name) == 0 && strcmp(name, "dqlite-archive") == 0;
 }
 
+/* A drill has a thread of its own. A pause counts only if no drill has run since the last pause. */
+static atomic_int drill_threads;
+static atomic_int has_drilled;
+
+struct Start {
+  void* (*run)(void*);
+  void* argument;
+};
+
+static void* run_drill_thread(void* start) {
+  const struct Start own = *(struct Start*)start;
+  free(start);
+  void* const result = own.run(own.argument);
+  has_drilled = 1;
+  drill_threads--;
+  return result;
+}
+
+int pthread_create(pthread_t* thread, const pthread_attr_t* attributes, void* (*run)(void*), void* argument) {
+  if (!is_archive_thread()) return REAL(pthread_create)(thread, attributes, run, argument);
+  struct Start* const start = malloc(sizeof(*start));
+  *start = (struct Start){run, argument};
+  drill_threads++;
+  return REAL(pthread_create)(thread, attributes, run_drill_thread, start);
+}
+
 /* Counts the pauses of the archive's thread, and shortens them, so that it soon notices a shifted clock. */
 long syscall(long number, ...) {
   long values[6];
@@ -79,7 +107,7 @@ long syscall(long number, ...) {
     return REAL(syscall)(number, values[0], values[1], values[2], values[3], values[4], values[5]);
   const struct timespec* wanted = (const struct timespec*)values[3];
   const struct timespec pause = {0, kPauseNs};
-  control->pauses++;
+  if (drill_threads == 0 && !atomic_exchange(&has_drilled, 0)) control->pauses++;
   skipped_ns += wanted->tv_sec * kSecondNs + wanted->tv_nsec;
   return REAL(syscall)(number, values[0], values[1], values[2], &pause);
 }
