@@ -10,7 +10,8 @@ Result<SqlRows> locate_archive(LocalNode& node, const CommandCall&) {
   if (node.archiver() == nullptr) return SqlRows{};
   const std::string& location = node.archiver()->location();
   const Result<std::unique_ptr<archive::ObjectStore>> objects = archive::ObjectStore::open(location);
-  return SqlRows{SqlRow{location, objects ? (*objects)->store().description() : SqlValue()}};
+  return SqlRows{SqlRow{location, objects ? (*objects)->store().description() : SqlValue(),
+                        node.consensus().status().identity.cluster_id.text()}};
 }
 
 Result<SqlRows> archive_applied(LocalNode& node, const CommandCall& call) {

@@ -18,11 +18,6 @@ void ArchiveMonitor::publish(const WriterStatus& status) {
   status_ = status;
 }
 
-WriterStatus ArchiveMonitor::published() const {
-  const MutexLock lock(mutex_);
-  return status_;
-}
-
 void ArchiveMonitor::set_settings_problem(const std::string& problem) {
   const MutexLock lock(mutex_);
   settings_problem_ = problem;
@@ -45,8 +40,8 @@ ArchiveState ArchiveMonitor::sample(raft::Index newest_change, UtcTime now) {
   ArchiveState state{.index = status_.restorable, .base_time = status_.base_time};
   if (!unarchived_.empty()) state.lag = time_between(now, unarchived_.front().time);
   state.warnings = warnings(state, now);
-  state.problem =
-      !status_.failure.empty() || state.warnings.empty() ? status_.failure : state.warnings.front();
+  state.problem = settings_problem_.empty() ? status_.failure : settings_problem_;
+  if (state.problem.empty() && !state.warnings.empty()) state.problem = state.warnings.front();
   return state;
 }
 

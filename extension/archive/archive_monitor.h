@@ -36,7 +36,6 @@ struct WriterStatus {
 class ArchiveMonitor {
  public:
   void publish(const WriterStatus& status);
-  [[nodiscard]] WriterStatus published() const;
   // An empty text ends the problem.
   void set_settings_problem(const std::string& problem);
   [[nodiscard]] raft::Index hold_after() const;

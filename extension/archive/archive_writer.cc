@@ -1,18 +1,9 @@
 #include "extension/archive/archive_writer.h"
 
-#include <sys/resource.h>
-#include <sys/syscall.h>
-#include <unistd.h>
-
 #include <algorithm>
-#include <future>
 #include <utility>
 
 #include "codec/base/event_log.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
-#include "extension/archive/base_writer.h"
-#include "extension/archive/drill.h"
 #include "extension/archive/fetcher.h"
 
 namespace dqlite::extension::archive {
@@ -20,7 +11,6 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr std::chrono::seconds kLongestBackoff = 1min;
 constexpr auto kInspectionInterval = 1h;
 constexpr auto kFollowerDelay = 50s;  // beyond `every`
 constexpr auto kDelayPerRank = 10s;
@@ -28,6 +18,8 @@ constexpr size_t kHighestRank = 9;
 constexpr auto kFollowerBaseDelay = 1h;
 constexpr std::chrono::days kBusyBaseInterval{1};
 constexpr std::chrono::days kIdleBaseInterval{7};
+constexpr auto kLongestBaseStall = 10min;  // checkpoints keep old pages for a base that is being written
+constexpr int kMostInterruptedDrills = 2;
 // These two bound the time of a restore, in which each piece costs a request.
 constexpr uint64_t kLeastBytesBetweenBases = 64 << 20;
 constexpr uint64_t kLeastPieceWeight = 16 << 10;
@@ -40,44 +32,51 @@ std::string gap_before(raft::Index index) {
 
 }  // namespace
 
-ArchiveWriter::ArchiveWriter(LogSource& source, ObjectStore& objects, ArchiveMonitor& monitor,
-                             IsCancelled is_cancelled)
-    : source_(source), objects_(objects), monitor_(monitor), is_cancelled_(std::move(is_cancelled)) {
-  // New settings, such as a renewed token, end no warning and restart no timer.
-  status_ = monitor.published();
-  status_.every = objects.settings().every;
+void ArchiveWriter::use(std::shared_ptr<ObjectStore> objects) {
+  if (objects_ && objects_->store().description() != objects->store().description()) base_writer_.reset();
+  objects_ = std::move(objects);
+  status_.every = objects_->settings().every;
+  needs_inspection_ = true;
+  piece_retry_.reset();
+  task_retry_.reset();
 }
 
-void ArchiveWriter::step() {
-  const std::optional<ArchiveMonitor::Request> request = monitor_.open_request();
+bool ArchiveWriter::step(const std::optional<ArchiveMonitor::Request>& request) {
+  const auto now = [this] { return source_.now(); };
+  const auto answer = [&](const Status& status) {
+    publish();
+    if (request) monitor_.answer(request->number, status);
+  };
   refresh();
-  Status outcome(Code::kRefused, "this node has no data: it is a spare, or belongs to no cluster");
-  if (facts_.role == LogFacts::Role::kStarting) outcome = {Code::kNoQuorum, "this node is still catching up"};
-  if (facts_.role >= LogFacts::Role::kFollower && (request || age_of(failed_at_) >= backoff_)) {
-    needs_inspection_ |= request && request->checks_store;
-    outcome = work(request.has_value());
-    needs_inspection_ |= !outcome;
-    // A follower that waits for its next turn to write a base has not succeeded yet.
-    if (!outcome || !is_base_due()) status_.failure = outcome.message();
-    failed_at_ = source_.now();
-    backoff_ = outcome ? 0s : std::clamp(2 * backoff_, 1s, kLongestBackoff);
+  if (facts_.role < LogFacts::Role::kFollower) {
+    answer(facts_.role == LogFacts::Role::kStarting
+               ? Status(Code::kNoQuorum, "this node is still catching up")
+               : Status(Code::kRefused, "this node has no data: it is a spare, or belongs to no cluster"));
+    return false;
   }
-  publish();
-  if (request) monitor_.answer(request->number, outcome);
-}
+  const bool is_failing = !piece_retry_.failure() || !task_retry_.failure();
+  if (base_writer_ && is_failing && age_of(base_advanced_at_) > kLongestBaseStall) abandon_base();
+  if (!request && !piece_retry_.is_due(now())) {
+    publish();
+    return false;
+  }
+  if (request && request->checks_store &&
+      std::exchange(inspected_request_, request->number) != request->number)
+    needs_inspection_ = true;
+  if (!piece_retry_.attempt([&] { return copy_log(request.has_value()); }, now)) {
+    needs_inspection_ = true;
+    answer(piece_retry_.failure());
+    return false;
+  }
+  piece_retry_.reset();
+  if (base_) answer(Status::ok());
 
-Status ArchiveWriter::work(bool is_requested) {
-  Status status = is_inspection_due() ? inspect() : Status::ok();
-  if (status) status = keep_up();
-  if (!status) return status;
-  const Result<bool> has_turn = is_requested && !base_ ? true : has_turn_for_base();
-  if (!has_turn) return has_turn.status();
-  // A drill precedes each base but the first, and follows that one.
-  if (drill_ == DrillState::kDone && !is_base_due()) drill_ = DrillState::kIdle;
-  if (*has_turn && drill_ == DrillState::kIdle) drill_ = DrillState::kDue;
-  if (base_ && drill_ == DrillState::kDue) status = run_drill();
-  if (!status || (!*has_turn && !drill_has_failed_)) return status;
-  return write_base();
+  const bool is_base_requested = request && !base_;
+  const bool has_advanced = (is_base_requested || task_retry_.is_due(now())) &&
+                            task_retry_.attempt([&] { return advance_tasks(is_base_requested); }, now);
+  publish();
+  if (is_base_requested && (base_ || !has_advanced)) answer(base_ ? Status::ok() : task_retry_.failure());
+  return has_advanced && !tasks_.empty() && !is_drilling();
 }
 
 // A forced recovery gives the node another cluster, and so another folder.
@@ -94,10 +93,11 @@ void ArchiveWriter::refresh() {
 
 void ArchiveWriter::publish() {
   if (base_ && progress_) restorable_ = progress_->tip;
-  status_.has_data = facts_.role != LogFacts::Role::kNone;
+  status_.has_data = facts_.role >= LogFacts::Role::kFollower;
   status_.hold_after = progress_ ? progress_->tip.index : 0;
   status_.restorable = restorable_ ? restorable_->index : 0;
   status_.base_time = base_ ? std::optional(base_->time) : std::nullopt;
+  status_.failure = (piece_retry_.failure() ? task_retry_ : piece_retry_).failure().message();
   if (!status_.has_data || !is_base_due()) {
     status_.base_due_since.reset();
   } else if (!status_.base_due_since) {
@@ -129,14 +129,14 @@ Result<std::optional<raft::EntryId>> ArchiveWriter::find_own_end(const Listing& 
                                                                  std::string* objection) {
   for (;;) {
     const raft::EntryId start = facts_.start;
-    Result<std::optional<raft::EntryId>> end = copier_.find_own_end(listing, objection);
+    Result<std::optional<raft::EntryId>> end = copier().find_own_end(listing, objection);
     if (!end) refresh();
     if (facts_.start == start || facts_.cluster != listing.cluster) return end;
   }
 }
 
 Status ArchiveWriter::inspect() {
-  const Result<Listing> listing = list_cluster(objects_.store(), facts_.cluster, is_cancelled_);
+  const Result<Listing> listing = list_cluster(objects_->store(), facts_.cluster, is_cancelled_);
   if (!listing) return listing.status();
   const raft::ClusterId cluster = facts_.cluster;
   refresh();  // the node may have applied what was written during the listing
@@ -146,15 +146,21 @@ Status ArchiveWriter::inspect() {
   if (!end) return end.status();
   if (!objection.empty())
     note_incident("the archive has a piece that this node cannot continue: " + objection);
+  const std::optional<Branch> branch = *end ? std::optional(Branch(*listing, **end)) : std::nullopt;
+  // A member that began with a snapshot may have left a gap, which this one can close.
+  if (branch && base_ && progress_ && progress_->tip.index < branch->origin().index &&
+      progress_->tip.index >= facts_.start.index) {
+    const Status written = write_pieces(branch->origin().index);
+    return written ? inspect() : written;
+  }
   const std::optional<NewestBase> known = std::exchange(base_, std::nullopt);
   progress_.reset();
-  if (const std::optional<raft::EntryId>& tip = *end) {
-    const Branch branch(*listing, *tip);
-    adopt(*listing, branch);
-    const bool has_lost_base = known && branch.first_time() > known->time + 1s;
-    if (base_ && (has_lost_base ||
-                  (restorable_ && restorable_->index <= tip->index && !branch.contains(*restorable_))))
-      note_incident(gap_before(branch.origin().index + 1));
+  if (branch) {
+    adopt(*listing, *branch);
+    const bool has_lost_base = known && branch->first_time() > known->time + 1s;
+    const bool has_lost_tip =
+        restorable_ && restorable_->index <= branch->tip().index && !branch->contains(*restorable_);
+    if (base_ && (has_lost_base || has_lost_tip)) note_incident(gap_before(branch->origin().index + 1));
   }
   had_base_ |= !listing->heads.empty();
   orphan_parts_ = static_cast<size_t>(std::ranges::count_if(listing->parts, [&](const Object& part) {
@@ -177,16 +183,21 @@ void ArchiveWriter::adopt(const Listing& listing, const Branch& branch) {
   const Object& head = *std::ranges::min_element(
       branch.heads(), {}, [now](const Object& each) { return time_between(now, each.time); });
   base_ = NewestBase{head.last.index, head.time, listing.base_bytes(head)};
+  std::optional<UtcTime> written_at;
   for (const Object& piece : branch.pieces()) {
-    if (piece.time > head.time && piece.last > head.last)
-      base_->later_bytes += std::max(piece.size_bytes, kLeastPieceWeight);
+    if (piece.time <= head.time || piece.last <= head.last) continue;
+    add_piece(piece);
+    if (!written_at) written_at = piece.time;
   }
+  // A restart must not restart the wait for a base that is overdue.
+  if (!restorable_ && head.time + base_interval() <= now)
+    status_.base_due_since = std::max(head.time + base_interval(), written_at.value_or(head.time));
 }
 
 Status ArchiveWriter::read_drill_report(const Listing& listing) {
   const Object* drill = listing.newest_drill();
   if (drill == nullptr || age_of(drill->time) >= age_of(drill_at_)) return Status::ok();
-  const Result<Bytes> report = objects_.read(name_of(facts_.cluster, *drill), is_cancelled_);
+  const Result<Bytes> report = objects_->read(name_of(facts_.cluster, *drill), is_cancelled_);
   if (!report) return is_damage(report.status()) ? Status::ok() : report.status();
   drill_at_ = drill->time;
   status_.drill_problem = drill_problem_in(*report);
@@ -197,7 +208,7 @@ Status ArchiveWriter::read_drill_report(const Listing& listing) {
 Status ArchiveWriter::follow() {
   if (!progress_) return Status::ok();
   const raft::EntryId tip = progress_->tip;
-  const Result<Listing> listing = list_cluster(objects_.store(), facts_.cluster, is_cancelled_,
+  const Result<Listing> listing = list_cluster(objects_->store(), facts_.cluster, is_cancelled_,
                                                folder_of(facts_.cluster, ObjectKind::kPiece),
                                                name_of(facts_.cluster, {.last = {tip.index + 1, 0}}));
   const Result<std::optional<raft::EntryId>> found =
@@ -218,39 +229,36 @@ Status ArchiveWriter::follow() {
 
 // --- pieces ---
 
-// Writes the pieces that are due. Also called between the parts of a base, and during a drill.
-Status ArchiveWriter::keep_up() {
-  const std::optional<ArchiveMonitor::Request> request = monitor_.open_request();
-  refresh();
+Status ArchiveWriter::copy_log(bool is_requested) {
+  if (Status inspected = is_inspection_due() ? inspect() : Status::ok(); !inspected) return inspected;
   const auto is_overdue = [this] {
-    return base_ && !needs_inspection_ &&
+    return base_ && progress_ && progress_->tip.index < facts_.applied && !needs_inspection_ &&
            monitor_.sample(source_.newest_change(), source_.now()).lag >= follower_delay();
   };
-  bool is_due = request.has_value();
+  bool is_due = is_requested;
   if (!is_due && is_leader())
     is_due = age_of(piece_at_) >= status_.every || facts_.appended_bytes >= appended_at_piece_ + kPieceBytes;
   if (!is_due && !is_leader() && is_overdue()) {
     if (Status followed = follow(); !followed) return followed;
     is_due = is_overdue();
   }
-  Status status = is_due ? write_pieces() : Status::ok();
-  if (status && request && base_) monitor_.answer(request->number, status);
-  return status;
+  return is_due ? write_pieces(facts_.applied) : Status::ok();
 }
 
-Status ArchiveWriter::write_pieces() {
-  while (progress_ && progress_->tip.index < facts_.applied) {
-    const UtcTime begun = source_.now();
-    const Result<Object> piece = copier_.write_piece(progress_->tip);
+// If the log does not have the entries any more, the branch is given up, and a base is due.
+Status ArchiveWriter::write_pieces(raft::Index end) {
+  while (progress_ && progress_->tip.index < end) {
+    const Result<Object> piece = copier().write_piece(progress_->tip, end);
     if (piece.status().code() == Code::kNotFound) {
       progress_.reset();
       base_.reset();
+      abandon_base();
     } else if (!piece) {
       return piece.status();
     } else {
       progress_->tip = piece->last;
       add_piece(*piece);
-      piece_at_ = begun;
+      piece_at_ = facts_.time;
       appended_at_piece_ = facts_.appended_bytes;
     }
     publish();
@@ -264,10 +272,13 @@ void ArchiveWriter::add_piece(const Object& piece) {
 
 // --- bases and drills ---
 
+std::chrono::milliseconds ArchiveWriter::base_interval() const {
+  return base_ && source_.newest_change() <= base_->last ? kIdleBaseInterval : kBusyBaseInterval;
+}
+
 bool ArchiveWriter::is_base_due() const {
   return !base_ || base_->later_bytes > std::max(base_->size_bytes, kLeastBytesBetweenBases) ||
-         age_of(base_->time) >=
-             (source_.newest_change() > base_->last ? kBusyBaseInterval : kIdleBaseInterval);
+         age_of(base_->time) >= base_interval();
 }
 
 // A follower inspects the store first, and waits on while parts of another member's base are arriving.
@@ -281,73 +292,93 @@ Result<bool> ArchiveWriter::has_turn_for_base() {
   return is_base_due() && orphan_parts_ <= before;
 }
 
-Status ArchiveWriter::write_base() {
-  BaseWriter writer(objects_, facts_.cluster, is_cancelled_);
-  if (Status begun = writer.begin(source_); !begun) return begun;
-  const Object& head = writer.head();
-  if (!base_ && (restorable_ || (had_base_ && is_leader()))) note_incident(gap_before(head.last.index + 1));
-  if (!progress_ || progress_->origin.index > head.previous.index)
-    progress_ = Progress{head.previous, head.previous};
-  publish();
-
-  Status status;
-  while (status && progress_ && writer.has_parts_left()) {
-    status = writer.write_part();
-    if (status) status = keep_up();
+// A drill precedes each base but the first, and follows that one.
+Status ArchiveWriter::advance_tasks(bool is_base_requested) {
+  if (is_drilling()) return drill_.wait_for(0s) == std::future_status::ready ? finish_drill() : Status::ok();
+  if (base_writer_) return continue_base();
+  // A drill needs a base, and another member may have written the one that was due.
+  while (!tasks_.empty() &&
+         (tasks_.front() == Task::kDrill ? !base_ : tasks_.front() == Task::kBase && !is_base_due()))
+    tasks_.pop_front();
+  if (tasks_.empty()) {
+    const Result<bool> has_turn = is_base_requested ? true : has_turn_for_base();
+    if (has_turn) task_retry_.reset();
+    if (!has_turn || !*has_turn) return has_turn.status();
+    tasks_ = base_ ? std::deque{Task::kDrill, Task::kBase} : std::deque{Task::kBase, Task::kDrill};
   }
-  refresh();
-  if (status) status = write_pieces();
-  if (status && (!progress_ || progress_->tip.index < head.last.index))
-    status = {Code::kBusy, "the Raft log was compacted while a base was written"};
-  if (!status) writer.abandon();
-  if (status) status = writer.write_head();
-  if (!status) return status;
-
-  drill_ = base_ ? DrillState::kIdle : DrillState::kDue;
-  drill_has_failed_ = false;
-  base_ = NewestBase{head.last.index, head.time, head.size_bytes};
-  had_base_ = true;
-  base::log_event(base::Level::kInfo, "base archived",
-                  {{"index", head.last.index}, {"bytes", head.size_bytes}});
+  if (tasks_.front() != Task::kDrill) return begin_base();
+  begin_drill();
   return Status::ok();
 }
 
-// The drill has a thread of low priority, and this one continues to write pieces.
-Status ArchiveWriter::run_drill() {
-  if (!progress_) return Status::ok();
-  const Drill drill{objects_,
-                    facts_.cluster,
-                    progress_->tip,
-                    source_.now(),
-                    source_.scratch_directory(),
-                    source_.database_bytes(),
-                    is_cancelled_};
-  std::future<Result<Drill::Outcome>> running;  // its destructor waits
-  {
-    const base::BlockedSignals blocked;
-    running = std::async(std::launch::async, [&drill] {
-      base::have_thread_data();
-      (void)::setpriority(PRIO_PROCESS, static_cast<id_t>(::syscall(SYS_gettid)), 19);
-      return drill.run();
-    });
-  }
-  Status kept;
-  while (running.wait_for(20ms) != std::future_status::ready) {
-    if (kept) kept = keep_up();
-    if (kept) continue;
-    status_.failure = kept.message();
-    publish();
-    if (const auto request = monitor_.open_request()) monitor_.answer(request->number, kept);
-  }
-  const Result<Drill::Outcome> outcome = running.get();
+Status ArchiveWriter::begin_base() {
+  BaseWriter writer(facts_.cluster, is_cancelled_);
+  if (Status begun = writer.begin(source_); !begun) return begun;
+  const Object head = base_writer_.emplace(std::move(writer)).head();
+  base_advanced_at_ = source_.now();
+  if (!base_ && (restorable_ || (had_base_ && is_leader()))) note_incident(gap_before(head.last.index + 1));
+  if (tasks_.front() == Task::kRepair && progress_) progress_->tip = std::min(progress_->tip, head.previous);
+  return continue_base();
+}
+
+Status ArchiveWriter::continue_base() {
+  refresh();
+  if (base_writer_ && base_writer_->cluster() != facts_.cluster) abandon_base();
+  if (!base_writer_) return Status::ok();
+  const Object head = base_writer_->head();
+  if (!progress_ || progress_->origin.index > head.previous.index)
+    progress_ = Progress{head.previous, head.previous};
+  publish();
+  const bool is_last = !base_writer_->has_parts_left();
+  Status status =
+      is_last ? write_pieces(std::max(facts_.applied, head.last.index)) : base_writer_->write_part(*objects_);
+  if (!base_writer_) return {Code::kBusy, "the Raft log was compacted while a base was written"};
+  if (status && is_last) status = base_writer_->write_head(*objects_);
+  if (!status) return status;
+  task_retry_.reset();
+  base_advanced_at_ = source_.now();
+  if (!is_last) return status;
+
+  base_ = NewestBase{head.last.index, head.time, base_writer_->head().size_bytes};
+  had_base_ = true;
+  base_writer_.reset();
+  tasks_.pop_front();
+  base::log_event(base::Level::kInfo, "base archived",
+                  {{"index", head.last.index}, {"bytes", base_->size_bytes}});
+  return status;
+}
+
+// Its task stays, so another base is begun.
+void ArchiveWriter::abandon_base() {
+  if (base_writer_) base_writer_->remove_parts(*objects_);
+  base_writer_.reset();
+}
+
+void ArchiveWriter::begin_drill() {
+  drill_at_ = source_.now();
+  drill_ = Drill{.objects = objects_,
+                 .cluster = facts_.cluster,
+                 .tip = progress_ ? progress_->tip : raft::EntryId{},
+                 .now = drill_at_,
+                 .scratch_directory = source_.scratch_directory(),
+                 .database_bytes = source_.database_bytes(),
+                 .is_last_attempt = interrupted_drills_ >= kMostInterruptedDrills,
+                 .is_cancelled = is_cancelled_}
+               .start();
+}
+
+Status ArchiveWriter::finish_drill() {
+  interrupted_drills_++;
+  const Result<Drill::Outcome> outcome = drill_.get();
   if (!outcome) return outcome.status();
-  drill_ = DrillState::kDone;
-  drill_at_ = drill.now;
-  drill_has_failed_ = outcome->has_failed;
+  interrupted_drills_ = 0;
+  task_retry_.reset();
+  tasks_.pop_front();
+  if (outcome->has_failed) tasks_ = {Task::kRepair};
+  needs_inspection_ = true;  // the deletion has moved the branch's origin
   status_.drill_problem = outcome->problem;
-  if (outcome->problem.empty())
-    base::log_event(base::Level::kInfo, "drill passed", {{"index", drill.tip.index}});
-  return kept;
+  if (outcome->problem.empty()) base::log_event(base::Level::kInfo, "drill passed");
+  return Status::ok();
 }
 
 }  // namespace dqlite::extension::archive

@@ -10,20 +10,31 @@
 // One thread. All timers use LogSource::now.
 #pragma once
 
+#include <deque>
+#include <future>
+#include <memory>
 #include <optional>
 
 #include "extension/archive/archive_monitor.h"
+#include "extension/archive/base_writer.h"
+#include "extension/archive/drill.h"
 #include "extension/archive/log_copier.h"
+#include "extension/archive/retry.h"
 
 namespace dqlite::extension::archive {
 
 class ArchiveWriter {
  public:
-  // The arguments must outlive the writer. `is_cancelled` is called on other threads, too.
-  ArchiveWriter(LogSource& source, ObjectStore& objects, ArchiveMonitor& monitor, IsCancelled is_cancelled);
+  // The references must outlive the writer. `is_cancelled` is called on the thread of a drill, too.
+  ArchiveWriter(LogSource& source, ArchiveMonitor& monitor, IsCancelled is_cancelled)
+      : source_(source), monitor_(monitor), is_cancelled_(std::move(is_cancelled)) {}
 
-  // Does what is due, and answers the monitor's requests. Called at least once a second.
-  void step();
+  // Called before the first step, and when the settings have changed. A base that was begun is continued.
+  void use(std::shared_ptr<ObjectStore> objects);
+  // Writes the pieces that are due, and then one part of a base, so that neither waits long for the other. Answers
+  // `request` unless that needs further steps. Called at least once a second, and again at once if it returns true.
+  bool step(const std::optional<ArchiveMonitor::Request>& request);
+  [[nodiscard]] bool is_drilling() const { return drill_.valid(); }
 
  private:
   // The node's branch in the store.
@@ -37,8 +48,9 @@ class ArchiveWriter {
     uint64_t size_bytes = 0;
     uint64_t later_bytes = 0;  // the weight of the pieces since
   };
+  // A repair is a base whose pieces are written again, too.
+  enum class Task : uint8_t { kDrill, kBase, kRepair };
 
-  Status work(bool is_requested);
   void refresh();
   void publish();
   void note_incident(const std::string& incident);
@@ -50,15 +62,21 @@ class ArchiveWriter {
   Status read_drill_report(const Listing& listing);
   Status follow();
 
-  Status keep_up();
-  Status write_pieces();
+  Status copy_log(bool is_requested);
+  Status write_pieces(raft::Index end);
   void add_piece(const Object& piece);
 
+  [[nodiscard]] std::chrono::milliseconds base_interval() const;
   [[nodiscard]] bool is_base_due() const;
   Result<bool> has_turn_for_base();
-  Status write_base();
-  Status run_drill();
+  Status advance_tasks(bool is_base_requested);
+  Status begin_base();
+  Status continue_base();
+  void abandon_base();
+  void begin_drill();
+  Status finish_drill();
 
+  [[nodiscard]] LogCopier copier() const { return {source_, facts_, *objects_, is_cancelled_}; }
   [[nodiscard]] bool is_leader() const { return facts_.role == LogFacts::Role::kLeader; }
   [[nodiscard]] std::chrono::milliseconds age_of(UtcTime time) const {
     return time_between(source_.now(), time);
@@ -66,13 +84,13 @@ class ArchiveWriter {
   [[nodiscard]] std::chrono::milliseconds follower_delay() const;
 
   LogSource& source_;
-  ObjectStore& objects_;
   ArchiveMonitor& monitor_;
   const IsCancelled is_cancelled_;
+  std::shared_ptr<ObjectStore> objects_;
   LogFacts facts_;
-  const LogCopier copier_{source_, facts_, objects_, is_cancelled_};
   WriterStatus status_;
 
+  // What is known of the store.
   std::optional<Progress> progress_;
   std::optional<NewestBase> base_;           // set only with `progress_`
   std::optional<raft::EntryId> restorable_;  // the tip when the branch last had a base
@@ -80,15 +98,21 @@ class ArchiveWriter {
   bool needs_inspection_ = true;
   UtcTime inspected_at_;
   raft::Index inspected_index_ = 0;
+  uint64_t inspected_request_ = 0;
   raft::Term led_term_ = 0;
   size_t orphan_parts_ = 0;  // of no listed head, at the last inspection
+
+  Retry piece_retry_;
   UtcTime piece_at_;
   uint64_t appended_at_piece_ = 0;
-  enum class DrillState : uint8_t { kIdle, kDue, kDone } drill_ = DrillState::kIdle;  // until the next base
+
+  Retry task_retry_;
+  std::deque<Task> tasks_;
+  std::optional<BaseWriter> base_writer_;
+  UtcTime base_advanced_at_;
   UtcTime drill_at_;
-  bool drill_has_failed_ = false;  // since the last base
-  UtcTime failed_at_;
-  std::chrono::seconds backoff_{0};
+  int interrupted_drills_ = 0;
+  std::future<Result<Drill::Outcome>> drill_;  // last: its destructor waits
 };
 
 }  // namespace dqlite::extension::archive

@@ -36,54 +36,63 @@ void Archiver::join_unless_hung() {
   if (thread_.joinable() && ended_.wait(Clock::now() + kEndTime)) thread_.join();
 }
 
-Result<raft::Index> Archiver::archive_now(const IsCancelled& is_cancelled) {
+// A COMMIT returns a moment before its entry counts as applied, so one request may not cover it.
+Result<raft::Index> Archiver::request(bool checks_store, const IsCancelled& is_cancelled) {
+  const raft::Index wanted = source_.newest_change();
   for (const Deadline caught_up = Clock::now() + kCatchUpTime;; std::this_thread::sleep_for(kRequestCheck)) {
-    const uint64_t request = monitor_.request(true);
+    const uint64_t number = monitor_.request(checks_store);
     wakeup_.wake();
     std::optional<Status> answer;
-    while (!(answer = monitor_.await(request, Clock::now() + kRequestCheck))) {
+    while (!answer) {
       if (is_cancelled()) return cancelled();
       if (is_stopping_) return Status(Code::kBusy, "cannot archive now: the node is stopping");
+      answer = monitor_.await(number, Clock::now() + kRequestCheck);
     }
-    if (*answer) return state().index;
-    if (answer->code() != Code::kNoQuorum || Clock::now() >= caught_up)
-      return answer->in("cannot archive now");
+    const raft::Index index = state().index;
+    if (*answer && index >= wanted) return index;
+    const Status failure =
+        *answer ? Status(Code::kNoQuorum, "this node is still applying transactions") : *answer;
+    if (failure.code() != Code::kNoQuorum || Clock::now() >= caught_up)
+      return failure.in("cannot archive now");
   }
 }
 
 void Archiver::flush(Deadline deadline) {
-  if (is_stopping_ || source_.newest_change() <= state().index) return;
-  const uint64_t request = monitor_.request(false);
-  wakeup_.wake();
-  (void)monitor_.await(request, deadline);
+  if (source_.newest_change() > state().index)
+    (void)request(false, [deadline] { return Clock::now() >= deadline; });
 }
 
 void Archiver::run() {
   base::have_thread_data();
   while (!is_stopping_) {
     try {
-      write_until_outdated();
+      write_until_stopped();
     } catch (const std::exception&) {
-      wait(kLongestStep);  // there was no memory or no thread; a new writer begins with an inspection
+      wait(kLongestStep);  // there was no memory; a new writer begins with an inspection
     }
   }
   ended_.complete(true);
 }
 
-void Archiver::write_until_outdated() {
-  const Result<std::unique_ptr<ObjectStore>> objects = ObjectStore::open(location_);
-  monitor_.set_settings_problem(objects.status().in("nothing is archived").message());
-  if (!objects) {
-    if (const auto request = monitor_.open_request()) monitor_.answer(request->number, objects.status());
-    return wait(kLongestStep);
-  }
-  ArchiveWriter writer(source_, **objects, monitor_, [this] { return is_stopping_.load(); });
+void Archiver::write_until_stopped() {
+  ArchiveWriter writer(source_, monitor_, [this] { return is_stopping_.load(); });
+  std::shared_ptr<ObjectStore> objects;
   raft::Index held_after = 0;
-  do {
-    writer.step();
+  while (!is_stopping_) {
+    // The settings are checked after the request is read, so that it is answered with those that its caller has written.
+    const std::optional<ArchiveMonitor::Request> open = monitor_.open_request();
+    if (objects == nullptr || objects->is_outdated()) {
+      Result<std::unique_ptr<ObjectStore>> opened = ObjectStore::open(location_);
+      monitor_.set_settings_problem(opened.status().in("nothing is archived").message());
+      objects = opened ? std::move(*opened) : nullptr;
+      if (opened) writer.use(objects);
+      if (!opened && open) monitor_.answer(open->number, opened.status());
+    }
+    const bool has_more = objects != nullptr && writer.step(open);
     if (const raft::Index now = hold_after(); std::exchange(held_after, now) != now) source_.hold_moved();
-    wait(std::min((*objects)->settings().every, kLongestStep));
-  } while (!is_stopping_ && !(*objects)->is_outdated());
+    if (!has_more)
+      wait(objects != nullptr ? std::min(objects->settings().every, kLongestStep) : kLongestStep);
+  }
 }
 
 void Archiver::wait(std::chrono::milliseconds longest) {

@@ -30,7 +30,7 @@ class Archiver {
   ArchiveState state() { return monitor_.sample(source_.newest_change(), source_.now()); }
   [[nodiscard]] raft::Index hold_after() const { return monitor_.hold_after(); }
   // Checks the store, and writes all that this node has applied and the store lacks. Returns the last archived entry.
-  Result<raft::Index> archive_now(const IsCancelled& is_cancelled);
+  Result<raft::Index> archive_now(const IsCancelled& is_cancelled) { return request(true, is_cancelled); }
   // Writes the transactions that are not archived yet, as far as `deadline` allows.
   void flush(Deadline deadline);
   // Cancels what is under way. `join` waits until the thread has ended, which a hung disk may delay.
@@ -40,8 +40,9 @@ class Archiver {
   void join_unless_hung();
 
  private:
+  Result<raft::Index> request(bool checks_store, const IsCancelled& is_cancelled);
   void run();
-  void write_until_outdated();
+  void write_until_stopped();
   void wait(std::chrono::milliseconds longest);
 
   const std::string location_;

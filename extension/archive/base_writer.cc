@@ -20,27 +20,29 @@ std::string BaseWriter::part_name(uint64_t number) const {
   return name_of(cluster_, {ObjectKind::kPart, head_.last, head_.previous, head_.time, number});
 }
 
-Status BaseWriter::write_part() {
-  if (is_cancelled_()) return cancelled();
-  const uint64_t offset = header_.size() + begun_parts_ * kPartBytes;
+Status BaseWriter::write_part(ObjectStore& objects) {
+  const uint64_t offset = header_.size() + written_parts_ * kPartBytes;
   const Result<Bytes> pages = stream_->read(offset, kPartBytes);
   if (!pages) return pages.status().in("cannot read the databases for a base");
+  const Result<uint64_t> size = objects.write(part_name(written_parts_), *pages, is_cancelled_);
+  if (!size) return size.status();
+  written_parts_++;
+  head_.size_bytes += *size;
   if (offset + pages->size() == stream_->size_bytes()) stream_.reset();
-  const Result<uint64_t> size = objects_.write(part_name(begun_parts_++), *pages, is_cancelled_);
+  return Status::ok();
+}
+
+Status BaseWriter::write_head(ObjectStore& objects) {
+  may_have_head_ = true;
+  const Result<uint64_t> size = objects.write(name_of(cluster_, head_), header_, is_cancelled_);
   if (size) head_.size_bytes += *size;
   return size.status();
 }
 
-Status BaseWriter::write_head() {
-  const Result<uint64_t> size = objects_.write(name_of(cluster_, head_), header_, is_cancelled_);
-  if (size) head_.size_bytes += *size;
-  return size.status();
-}
-
-void BaseWriter::abandon() {
+void BaseWriter::remove_parts(ObjectStore& objects) {
   stream_.reset();
-  while (begun_parts_ > 0 && !is_cancelled_() &&
-         objects_.store().remove(part_name(--begun_parts_), is_cancelled_)) {
+  while (!may_have_head_ && written_parts_ > 0 && !is_cancelled_() &&
+         objects.store().remove(part_name(--written_parts_), is_cancelled_)) {
   }
 }
 

@@ -12,31 +12,32 @@ namespace dqlite::extension::archive {
 
 class BaseWriter {
  public:
-  // The references must outlive it.
-  BaseWriter(ObjectStore& objects, const raft::ClusterId& cluster, const IsCancelled& is_cancelled)
-      : objects_(objects), cluster_(cluster), is_cancelled_(is_cancelled) {}
+  BaseWriter(const raft::ClusterId& cluster, IsCancelled is_cancelled)
+      : cluster_(cluster), is_cancelled_(std::move(is_cancelled)) {}
 
   // Opens the databases, and writes nothing yet.
   Status begin(LogSource& source);
   // `size_bytes` is that of all objects that were written so far.
   [[nodiscard]] const Object& head() const { return head_; }
   [[nodiscard]] bool has_parts_left() const { return stream_ != nullptr; }
-  Status write_part();
-  // The caller has written the pieces up to the base's last entry.
-  Status write_head();
+  [[nodiscard]] const raft::ClusterId& cluster() const { return cluster_; }
+  // These two may be called again after a failure. The caller has written the pieces up to the base's last entry before
+  // the head.
+  Status write_part(ObjectStore& objects);
+  Status write_head(ObjectStore& objects);
   // Removes the parts, if the store allows it: they may be what fills the store, and the next base has another name.
-  void abandon();
+  void remove_parts(ObjectStore& objects);
 
  private:
   [[nodiscard]] std::string part_name(uint64_t number) const;
 
-  ObjectStore& objects_;
-  const raft::ClusterId cluster_;
-  const IsCancelled& is_cancelled_;
+  raft::ClusterId cluster_;
+  IsCancelled is_cancelled_;
   std::unique_ptr<raft::SnapshotSource> stream_;
   Bytes header_;
   Object head_;
-  uint64_t begun_parts_ = 0;
+  uint64_t written_parts_ = 0;
+  bool may_have_head_ = false;
 };
 
 }  // namespace dqlite::extension::archive

@@ -1,7 +1,14 @@
 #include "extension/archive/drill.h"
 
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
 #include <map>
 
+#include "codec/base/memory_retry.h"
+#include "codec/base/thread.h"
+#include "extension/archive/fetcher.h"
 #include "extension/archive/replay.h"
 #include "extension/archive/retention.h"
 
@@ -34,33 +41,47 @@ class DrillFiles {
 
 }  // namespace
 
+std::future<Result<Drill::Outcome>> Drill::start() const {
+  const base::BlockedSignals blocked;
+  return std::async(std::launch::async, [drill = *this] {
+    base::have_thread_data();
+    (void)::setpriority(PRIO_PROCESS, static_cast<id_t>(::syscall(SYS_gettid)), 19);
+    return drill.run();
+  });
+}
+
 Result<Drill::Outcome> Drill::run() const {
-  const Result<Listing> listing = list_cluster(objects.store(), cluster, is_cancelled);
+  const Result<Listing> listing = list_cluster(objects->store(), cluster, is_cancelled);
   if (!listing) return listing.status();
-  Outcome outcome = restore_and_delete(*listing);
+  Result<Outcome> outcome = restore_and_delete(*listing);
   if (is_cancelled()) return cancelled();
+  if (!outcome) return outcome;
   // If the store does not take the report, it does not take the next piece either, which is reported.
-  (void)objects.write(name_of(cluster, {.kind = ObjectKind::kDrill, .last = tip, .time = now}),
-                      Bytes(outcome.problem.begin(), outcome.problem.end()), is_cancelled);
+  (void)objects->write(name_of(cluster, {.kind = ObjectKind::kDrill, .last = tip, .time = now}),
+                       Bytes(outcome->problem.begin(), outcome->problem.end()), is_cancelled);
   return outcome;
 }
 
-Drill::Outcome Drill::restore_and_delete(const Listing& listing) const {
+Result<Drill::Outcome> Drill::restore_and_delete(const Listing& listing) const {
   const Result<uint64_t> free = vfs::posix_files().free_bytes(scratch_directory);
   if (free && *free / 2 < database_bytes) {
-    return {false, "the archive's drill was left out, and nothing was deleted from it: " + scratch_directory +
-                       " needs twice the size of the databases in free space"};
+    return Outcome{false, "the archive's drill was left out, and nothing was deleted from it: " +
+                              scratch_directory + " needs twice the size of the databases in free space"};
   }
-  if (const Status restored = restore(listing); !restored)
-    return {true, "the archive's drill has failed, so states before the next base may be lost: " +
-                      restored.message()};
-  return {false, delete_expired(listing).in("cannot delete expired objects from the archive").message()};
+  const Status restored = restore(listing);
+  if (!restored && !is_damage(restored) && !is_last_attempt)
+    return restored.in("the archive's drill was interrupted");
+  if (!restored)
+    return Outcome{true, "the archive's drill has failed, so states before the next base may be lost: " +
+                             restored.message()};
+  return Outcome{false,
+                 delete_expired(listing).in("cannot delete expired objects from the archive").message()};
 }
 
 Status Drill::restore(const Listing& listing) const {
   DrillFiles files(scratch_directory, now);
   const Result<std::unique_ptr<Replay>> replay =
-      Replay::begin(objects, {Branch(listing, tip), tip.index, tip.index},
+      Replay::begin(*objects, {Branch(listing, tip), tip.index, tip.index},
                     {.open_image = std::bind_front(&DrillFiles::open, &files),
                      .scratch_directory = scratch_directory,
                      .may_use_older_base = false,
@@ -69,13 +90,13 @@ Status Drill::restore(const Listing& listing) const {
 }
 
 Status Drill::delete_expired(const Listing& listing) const {
-  const std::optional<std::chrono::milliseconds> keep = objects.settings().keep;
+  const std::optional<std::chrono::milliseconds> keep = objects->settings().keep;
   if (!keep) return Status::ok();
   const Result<std::vector<Object>> expired = expired_objects(listing, tip, now - *keep);
   if (!expired) return expired.status();
   for (const Object& object : *expired) {
     const Status removed =
-        is_cancelled() ? cancelled() : objects.store().remove(name_of(cluster, object), is_cancelled);
+        is_cancelled() ? cancelled() : objects->store().remove(name_of(cluster, object), is_cancelled);
     if (!removed) return removed;
   }
   return Status::ok();

@@ -1,8 +1,8 @@
 // The drill: a real restore of the newest state of a node's branch, and the deletion that may follow it.
-//
-// Any thread. It blocks for as long as a restore takes.
 #pragma once
 
+#include <future>
+#include <memory>
 #include <string>
 
 #include "extension/archive/listing.h"
@@ -16,20 +16,22 @@ struct Drill {
     std::string problem;      // also if it was left out, or the deletion has failed
   };
 
-  // Restores, deletes what has expired if that succeeded, and writes the report. Returns an error only if it was
-  // cancelled or could not list the store.
-  [[nodiscard]] Result<Outcome> run() const;
+  // Restores, deletes what has expired if that succeeded, and writes the report, on a thread of the lowest priority. An
+  // error says that the drill was interrupted, by the store or the disk, and is to be repeated.
+  [[nodiscard]] std::future<Result<Outcome>> start() const;
 
-  ObjectStore& objects;
+  std::shared_ptr<ObjectStore> objects;
   raft::ClusterId cluster;
   raft::EntryId tip;
   UtcTime now;
   std::string scratch_directory;
-  uint64_t database_bytes;
-  const IsCancelled& is_cancelled;
+  uint64_t database_bytes = 0;
+  bool is_last_attempt = false;  // an interrupted restore has failed
+  IsCancelled is_cancelled;
 
  private:
-  [[nodiscard]] Outcome restore_and_delete(const Listing& listing) const;
+  [[nodiscard]] Result<Outcome> run() const;
+  [[nodiscard]] Result<Outcome> restore_and_delete(const Listing& listing) const;
   Status restore(const Listing& listing) const;
   Status delete_expired(const Listing& listing) const;
 };

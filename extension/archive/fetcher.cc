@@ -76,7 +76,7 @@ void Fetcher::run() {
 
 Result<Bytes> Fetcher::fetch(size_t number) {
   try {
-    return store_.store().get(name_of(cluster_, objects_[number]), [this] { return is_ending_.load(); });
+    return store_.fetch(name_of(cluster_, objects_[number]), [this] { return is_ending_.load(); });
   } catch (const std::exception&) {
     return Status(Code::kFull, "out of memory");
   }

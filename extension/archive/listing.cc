@@ -10,7 +10,10 @@ namespace {
 
 // A piece every ten seconds gives three million objects a year.
 constexpr size_t kMostObjects = 32'000'000;
+// Each branch is searched among all pieces, and has a copy of those on it.
 constexpr size_t kMostBranches = 1000;
+constexpr size_t kMostSearchedPieces = 200'000'000;
+constexpr size_t kMostSharedPieces = 1'000'000;
 constexpr size_t kMostClusters = 10'000;
 
 Result<std::vector<Listing>> list_objects(Store& store, const std::string& prefix, const std::string& after,
@@ -122,14 +125,17 @@ Result<std::vector<Branch>> find_branches(const Listing& listing) {
   }
   std::ranges::sort(ends, std::greater());
   std::vector<Branch> branches;
+  size_t copied = 0;
   for (const raft::EntryId end : ends) {
     if (std::ranges::any_of(branches, [end](const Branch& branch) { return branch.contains(end); })) continue;
-    if (branches.size() == kMostBranches) {
+    if (branches.size() == kMostBranches || branches.size() * ends.size() > kMostSearchedPieces ||
+        copied > ends.size() + kMostSharedPieces) {
       return Status(Code::kCorrupt, "the archive of cluster " + listing.cluster.text() + " has more than " +
-                                        std::to_string(kMostBranches) +
-                                        " unconnected parts; check the store");
+                                        std::to_string(branches.size()) +
+                                        " forks or gaps; move the objects of old ones out of the store");
     }
-    branches.emplace_back(listing, end);
+    const Branch& added = branches.emplace_back(listing, end);
+    copied += added.pieces().size() + added.heads().size();
   }
   return branches;
 }

@@ -69,20 +69,21 @@ Status LogCopier::compare(const Object& piece) const {
   return Status::ok();
 }
 
-Result<Object> LogCopier::write_piece(raft::EntryId previous) const {
+Result<Object> LogCopier::write_piece(raft::EntryId previous, raft::Index end) const {
   const Result<std::vector<raft::Entry>> read = source.read(previous.index + 1, kPieceBytes);
   if (!read) return read.status();
   if (read->empty()) return Status(Code::kBusy, "the Raft log is still being written");
   const auto is_beyond = [&](const raft::Entry& entry) {
-    return entry.term != read->front().term || entry.index > facts.applied ||
+    return entry.term != read->front().term || entry.index > end ||
            entry.index - previous.index > kMostPieceEntries;
   };
   const std::span<const raft::Entry> entries(read->begin(), std::ranges::find_if(*read, is_beyond));
-  // A piece has every transaction up to its time. So one that leaves later entries to the next piece is dated back.
-  const UtcTime now = source.now();
-  const UtcTime marked = latest_time_of(entries).value_or(now);
+  // A piece says that the archive has every transaction up to its time. Only a leader that writes all it has knows that
+  // of the present.
+  const UtcTime marked = latest_time_of(entries).value_or(facts.time);
+  const bool is_complete = facts.role == LogFacts::Role::kLeader && entries.back().index == facts.applied;
   Object piece{ObjectKind::kPiece, entries.back().id(), previous,
-               entries.back().index < facts.applied ? marked : std::max(now, marked)};
+               is_complete ? std::max(facts.time, marked) : marked};
   const Result<uint64_t> size =
       objects.write(name_of(facts.cluster, piece), encode_piece(entries), is_cancelled);
   if (!size) return Status(Code::kIo, size.status().message());

@@ -25,6 +25,7 @@ struct LogFacts {
   raft::EntryId start{};  // the log begins after this entry
   raft::Index applied = 0;
   uint64_t appended_bytes = 0;  // only grows
+  UtcTime time{};               // read after `applied`
 };
 
 class LogSource {

@@ -12,6 +12,7 @@ namespace {
 
 constexpr size_t kImageCacheBytes = 32 << 20;
 constexpr raft::Index kEntriesBetweenChecks = 256;
+constexpr uint32_t kPagesBetweenChecks = 4096;
 
 }  // namespace
 
@@ -151,7 +152,11 @@ Status Replay::State::apply(const TimedEntry& entry, const codec::Transaction& c
     };
     Status status = command.set == 0 ? image->apply_pages(change, page_observer)
                                      : spool.replay(command, change.database, apply_pages);
-    if (status) status = image->commit(change, index, page_observer);
+    const auto cutting = [this](uint32_t number, ByteView page) {
+      if (number % kPagesBetweenChecks == 0 && options.is_cancelled()) return cancelled();
+      return page_observer ? page_observer(number, page) : Status::ok();
+    };
+    if (status) status = image->commit(change, index, cutting);
     if (status && observer != nullptr) status = observer->committed(*image, index, entry.time);
     if (!status) return status;
   }

@@ -86,7 +86,7 @@ class Planner {
       : objects_(objects), is_cancelled_(is_cancelled) {}
 
   Status list();
-  Result<RestorePlan> plan(const Moment& moment);
+  Result<RestorePlan> plan(const Moment& moment, const std::string& own_cluster);
   Result<raft::Index> begin_of_history(const Branch& branch, const Moment& from);
   Result<std::vector<Span>> spans();
 
@@ -205,7 +205,7 @@ Result<Choice> Planner::locate(const Branch& branch, UtcTime time) {
   return Choice{&branch, branch.entry_at(index).value_or(branch.tip())};
 }
 
-Result<RestorePlan> Planner::plan(const Moment& moment) {
+Result<RestorePlan> Planner::plan(const Moment& moment, const std::string& own_cluster) {
   if (branches_.empty()) {
     return Status(Code::kNotFound, "there is no archive in " + objects_.store().description() +
                                        "; pass the value of archive= that the nodes have");
@@ -214,6 +214,12 @@ Result<RestorePlan> Planner::plan(const Moment& moment) {
                                 : !moment.position.empty() ? choose_position(moment)
                                                            : choose_latest();
   if (!choice) return choice.status();
+  const auto is_own = [&](const Branch& each) {
+    return each.cluster().text() == own_cluster && each.first_time() <= moment.time.value_or(UtcTime::max());
+  };
+  const auto own = std::find_if(branches_.rbegin(), branches_.rend(), is_own);
+  if (moment.position.empty() && own != branches_.rend() && own->cluster() != choice->branch->cluster())
+    return only_one({{&*own, own->tip()}, *choice}).status();
   Branch branch(listing_of(*choice->branch), choice->entry);
   if (!branch.heads().empty())
     return RestorePlan{std::move(branch), choice->entry.index, choice->entry.index};
@@ -273,23 +279,23 @@ std::string position_text(const raft::ClusterId& cluster, raft::Index index) {
   return text.data();
 }
 
-Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at,
-                                 const IsCancelled& is_cancelled) {
+Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, const IsCancelled& is_cancelled,
+                                 const std::string& own_cluster) {
   const Result<Moment> moment = parse_moment(at);
   if (!moment) return moment.status();
   Planner planner(objects, is_cancelled);
   const Status listed = planner.list();
-  return listed ? planner.plan(*moment) : listed;
+  return listed ? planner.plan(*moment, own_cluster) : listed;
 }
 
 Result<RestorePlan> plan_history(ObjectStore& objects, const std::string& from, const std::string& to,
-                                 const IsCancelled& is_cancelled) {
+                                 const IsCancelled& is_cancelled, const std::string& own_cluster) {
   const Result<Moment> begin = parse_moment(from);
   const Result<Moment> end = begin ? parse_moment(to) : begin;
   if (!end) return end.status();
   Planner planner(objects, is_cancelled);
   const Status listed = planner.list();
-  Result<RestorePlan> plan = listed ? planner.plan(*end) : listed;
+  Result<RestorePlan> plan = listed ? planner.plan(*end, own_cluster) : listed;
   const Result<raft::Index> index = plan ? planner.begin_of_history(plan->branch, *begin) : plan.status();
   if (!index) return index.status();
   plan->from = *index;

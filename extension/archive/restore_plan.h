@@ -22,14 +22,17 @@ std::string position_text(const raft::ClusterId& cluster, raft::Index index);
 
 // `at` is 'latest', a position with or without "/term", or a time (utc_time.h). `from` is `end`.
 //
+// `own_cluster` is the id of a cluster that is known to be running, or empty. Its history lasts until now, however long it
+// has been idle.
+//
 // kInvalid: `at` is none of these. kNotFound: the store has no archive. kRefused: the archive does not have that state,
 // or has several; the message says what can be had.
-Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at,
-                                 const IsCancelled& is_cancelled);
+Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, const IsCancelled& is_cancelled,
+                                 const std::string& own_cluster = "");
 // Plans a replay of the transactions after `from` up to `to`, which are texts like `at`. A time before the archive
 // begins means its beginning. Refuses to pass over a gap.
 Result<RestorePlan> plan_history(ObjectStore& objects, const std::string& from, const std::string& to,
-                                 const IsCancelled& is_cancelled);
+                                 const IsCancelled& is_cancelled, const std::string& own_cluster = "");
 
 // A branch that can be restored.
 struct Span {

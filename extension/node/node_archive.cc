@@ -48,7 +48,8 @@ archive::LogFacts NodeArchive::facts() {
                           .rank = static_cast<size_t>(self - status.members.begin()),
                           .start = {status.log_start, status.log_start_term},
                           .applied = databases_.applied_point().index,
-                          .appended_bytes = status.log_bytes + status.log_bytes_dropped};
+                          .appended_bytes = status.log_bytes + status.log_bytes_dropped,
+                          .time = now()};
   if (!is_caught_up || facts.applied == 0) facts.role = Role::kStarting;
   if (!is_member || is_spare(status)) facts.role = Role::kNone;
   return facts;

@@ -14,11 +14,15 @@
 namespace dqlite::extension {
 namespace {
 
-using OpenedArchive = Result<std::unique_ptr<archive::ObjectStore>>;
+Result<OpenedArchive> open_location(const std::string& location, const std::string& own_cluster = "") {
+  Result<std::unique_ptr<archive::ObjectStore>> objects = archive::ObjectStore::open(location);
+  if (!objects) return objects.status();
+  return OpenedArchive{std::move(*objects), own_cluster};
+}
 
-OpenedArchive open_given_archive(const std::string& typed) {
+Result<OpenedArchive> open_given_archive(const std::string& typed) {
   const Result<std::string> location = vfs::archive_location_of(typed);
-  if (location && !location->empty()) return archive::ObjectStore::open(*location);
+  if (location && !location->empty()) return open_location(*location);
   return Status(Code::kInvalid,
                 "invalid archive: expected a directory, a file of settings, or s3://bucket/prefix");
 }
@@ -27,21 +31,25 @@ OpenedArchive open_given_archive(const std::string& typed) {
 Status check_guest_access(archive::Store& store, const std::string& store_of_host,
                           const archive::IsCancelled& is_cancelled) {
   if (!store_of_host.empty() && store.description() != store_of_host)
-    return {Code::kRefused, "its store is " + store_of_host + ", but this process would read " + store.description()};
+    return {Code::kRefused,
+            "its store is " + store_of_host + ", but this process would read " + store.description()};
   const auto ignore = [](const std::string&, uint64_t) { return Status::ok(); };
   return store.list("0/", "", ignore, is_cancelled);  // no object has this prefix
 }
 
-OpenedArchive open_archive_of(const ConnectionNode& node, const archive::IsCancelled& is_cancelled) {
+Result<OpenedArchive> open_archive_of(const ConnectionNode& node, const archive::IsCancelled& is_cancelled) {
   const Result<SqlRows> rows = node.run(kArchiveLocationCommand, {.is_cancelled = is_cancelled});
-  if (!rows) return rows.status().in("cannot ask the node for its archive, which an argument can name instead");
+  if (!rows)
+    return rows.status().in("cannot ask the node for its archive, which an argument can name instead");
   if (rows->empty())
-    return Status(Code::kRefused, "this node has no archive: it was started without archive=; name an archive in the call");
-  OpenedArchive objects = archive::ObjectStore::open(text_at(rows->front(), 0));
-  if (node.local() != nullptr) return objects;
+    return Status(Code::kRefused,
+                  "this node has no archive: it was started without archive=; name an archive in the call");
+  Result<OpenedArchive> opened = open_location(text_at(rows->front(), 0), text_at(rows->front(), 2));
+  if (node.local() != nullptr) return opened;
   const Status usable =
-      objects ? check_guest_access((*objects)->store(), text_at(rows->front(), 1), is_cancelled) : objects.status();
-  if (usable) return objects;
+      opened ? check_guest_access(opened->objects->store(), text_at(rows->front(), 1), is_cancelled)
+             : opened.status();
+  if (usable) return opened;
   return Status(Code::kRefused, "cannot read the archive of the node: " + usable.message() +
                                     "; this process is a guest and reads the store itself, so it needs the "
                                     "permissions and the AWS_ variables of the host, or settings of its own");
@@ -62,19 +70,21 @@ std::string databases_text(const std::vector<std::string>& names) {
   constexpr size_t kMostNames = 10;
   std::string text = names.empty() ? "none" : names.front();
   for (size_t i = 1; i < std::min(names.size(), kMostNames); i++) text += ", " + names[i];
-  return names.size() > kMostNames ? text + " and " + std::to_string(names.size() - kMostNames) + " more" : text;
+  return names.size() > kMostNames ? text + " and " + std::to_string(names.size() - kMostNames) + " more"
+                                   : text;
 }
 
 }  // namespace
 
-OpenedArchive open_archive(sqlite3* handle, const std::optional<std::string>& location,
-                           const archive::IsCancelled& is_cancelled, ArchiveFirst first) {
+Result<OpenedArchive> open_archive(sqlite3* handle, const std::optional<std::string>& location,
+                                   const archive::IsCancelled& is_cancelled, ArchiveFirst first) {
   if (is_client_connection(handle)) return Status(Code::kRefused, "not authorized");
   const Result<ConnectionNode> node = node_of_connection(handle);
   if (!location && !node) return node.status().in("no archive was named");
-  OpenedArchive objects = location ? open_given_archive(*location) : open_archive_of(*node, is_cancelled);
-  if (objects && node && first == ArchiveFirst::kYes) try_to_archive(*node, is_cancelled);
-  return objects;
+  Result<OpenedArchive> opened =
+      location ? open_given_archive(*location) : open_archive_of(*node, is_cancelled);
+  if (opened && node && first == ArchiveFirst::kYes) try_to_archive(*node, is_cancelled);
+  return opened;
 }
 
 Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std::string>& given,
@@ -92,19 +102,22 @@ Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std
   if (Status status = replay ? (*replay)->advance_to(plan.end) : replay.status(); !status) return status;
   const std::vector<std::string> names = (*replay)->names();
   if (names.size() == 1) return names.front();
-  return Status(Code::kRefused, "no database was named, and the archive has " + std::to_string(names.size()) +
-                                    " databases at " + archive::position_text(plan.branch.cluster(), plan.end) +
-                                    (names.empty() ? "; choose another moment" : "; name one of " + databases_text(names)));
+  return Status(Code::kRefused,
+                "no database was named, and the archive has " + std::to_string(names.size()) +
+                    " databases at " + archive::position_text(plan.branch.cluster(), plan.end) +
+                    (names.empty() ? "; choose another moment" : "; name one of " + databases_text(names)));
 }
 
-Status no_such_database(const std::string& name, const std::string& position, const std::vector<std::string>& names) {
+Status no_such_database(const std::string& name, const std::string& position,
+                        const std::vector<std::string>& names) {
   return {Code::kNotFound, "no such database: '" + name + "' does not exist at " + position +
                                "; the databases at that position are: " + databases_text(names)};
 }
 
 std::function<void(uint64_t, uint64_t)> progress_reporter(sqlite3* handle) {
   return [handle](uint64_t done, uint64_t total) {
-    const std::string sql = "SELECT dqlite_progress(" + std::to_string(done) + ", " + std::to_string(total) + ")";
+    const std::string sql =
+        "SELECT dqlite_progress(" + std::to_string(done) + ", " + std::to_string(total) + ")";
     sqlite3_exec(handle, sql.c_str(), nullptr, nullptr, nullptr);
   };
 }

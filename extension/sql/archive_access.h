@@ -16,14 +16,18 @@ namespace dqlite::extension {
 
 enum class ArchiveFirst : bool { kNo, kYes };
 
+struct OpenedArchive {
+  std::unique_ptr<archive::ObjectStore> objects;
+  std::string own_cluster{};  // the id of the connection's cluster, if this is its archive
+};
+
 // Opens `location`, which is a value of `archive=`, or else the archive of the connection's node. Refuses clients.
 //
 // With kYes, the connection's node first archives what it has applied, within the connection's timeout. If that fails,
 // the call continues, and dqlite_last_error() has the reason.
-Result<std::unique_ptr<archive::ObjectStore>> open_archive(sqlite3* handle,
-                                                           const std::optional<std::string>& location,
-                                                           const archive::IsCancelled& is_cancelled,
-                                                           ArchiveFirst first = ArchiveFirst::kYes);
+Result<OpenedArchive> open_archive(sqlite3* handle, const std::optional<std::string>& location,
+                                   const archive::IsCancelled& is_cancelled,
+                                   ArchiveFirst first = ArchiveFirst::kYes);
 
 // Returns `given`, or else the name of the connection's main database if that is replicated, or else that of the only
 // database at the end of `plan`. The last case reads the pieces of the plan.

@@ -33,7 +33,8 @@ struct RestoredFile {
 Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archive::RestorePlan& plan,
                                       const std::string& name, archive::ReplayOptions options) {
   options.database = name;
-  const Result<std::unique_ptr<archive::Replay>> begun = archive::Replay::begin(objects, plan, std::move(options));
+  const Result<std::unique_ptr<archive::Replay>> begun =
+      archive::Replay::begin(objects, plan, std::move(options));
   if (!begun) return begun.status();
   archive::Replay& replay = **begun;
   if (Status status = replay.finish(); !status) return status;
@@ -41,7 +42,8 @@ Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archi
   if (replay.images().empty()) return no_such_database(name, position, replay.names());
   const archive::DatabaseImage& image = *replay.images().front();
   if (image.page_count() == 0)
-    return Status(Code::kNotFound, "nothing to restore: " + name + " is still empty at " + position + "; choose a later moment");
+    return Status(Code::kNotFound, "nothing to restore: " + name + " is still empty at " + position +
+                                       "; choose a later moment");
   std::array<char, 17> checksum{};
   std::snprintf(checksum.data(), checksum.size(), "%016" PRIx64, image.checksum());
   const std::optional<archive::UtcTime> time = replay.time();
@@ -52,14 +54,14 @@ Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archi
 
 Result<SqlRows> rows_of_spans(sqlite3* handle, const std::optional<std::string>& location,
                               const archive::IsCancelled& is_cancelled) {
-  const auto objects = open_archive(handle, location, is_cancelled, ArchiveFirst::kNo);
-  if (!objects) return objects.status();
-  const Result<std::vector<archive::Span>> spans = archive::list_spans(**objects, is_cancelled);
+  const Result<OpenedArchive> opened = open_archive(handle, location, is_cancelled, ArchiveFirst::kNo);
+  if (!opened) return opened.status();
+  const Result<std::vector<archive::Span>> spans = archive::list_spans(*opened->objects, is_cancelled);
   if (!spans) return spans.status();
   SqlRows rows;
   for (const archive::Span& span : *spans) {
-    rows.push_back({span.cluster.text(), archive::time_text(span.first_time), archive::time_text(span.last_time),
-                    span.position, static_cast<int64_t>(span.size_bytes),
+    rows.push_back({span.cluster.text(), archive::time_text(span.first_time),
+                    archive::time_text(span.last_time), span.position, static_cast<int64_t>(span.size_bytes),
                     span.drill_time ? archive::time_text(*span.drill_time) : SqlValue(),
                     text_or_null(span.drill_problem)});
   }
@@ -87,8 +89,9 @@ struct ArchiveCursor : RowCursor {
     auto& table = *static_cast<ArchiveTable*>(pVtab);
     vfs::pass_on_log_lines();
     InterruptProbe probe(table.handle);
-    Result<SqlRows> rows = rows_of_spans(table.handle, archive_argument({values, static_cast<size_t>(count)}, 0),
-                                         [&probe] { return probe.is_interrupted(); });
+    Result<SqlRows> rows =
+        rows_of_spans(table.handle, archive_argument({values, static_cast<size_t>(count)}, 0),
+                      [&probe] { return probe.is_interrupted(); });
     if (rows) return start_with(std::move(*rows));
     return probe.is_interrupted() ? table.fail(SQLITE_INTERRUPT, "interrupted")
                                   : table.fail(SQLITE_ERROR, rows.status().message());
@@ -103,27 +106,31 @@ Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_valu
   const std::string at = archive_argument(arguments, 1).value_or("");
   const std::optional<std::string> database = archive_argument(arguments, 3);
   if (!is_file_path(path) || at.empty() || (database && database->empty())) {
-    return Status(Code::kInvalid,
-                  "invalid arguments to dqlite_restore(): expected the path of a new file, a time or position, and "
-                  "optionally an archive and a database name, all as text, as in dqlite_restore('/tmp/old.db', 'latest')");
+    return Status(
+        Code::kInvalid,
+        "invalid arguments to dqlite_restore(): expected the path of a new file, a time or position, and "
+        "optionally an archive and a database name, all as text, as in dqlite_restore('/tmp/old.db', 'latest')");
   }
   const Result<std::string> target = check_backup_target(path);
   if (!target) return target.status();
   vfs::BackupFile file(vfs::posix_files(), *target);
   if (Status status = file.begin(); !status) return status;
 
-  const auto objects = open_archive(handle, archive_argument(arguments, 2), is_cancelled);
-  if (!objects) return objects.status();
-  const Result<archive::RestorePlan> plan = archive::plan_restore(**objects, at, is_cancelled);
+  const Result<OpenedArchive> opened = open_archive(handle, archive_argument(arguments, 2), is_cancelled);
+  if (!opened) return opened.status();
+  const Result<archive::RestorePlan> plan =
+      archive::plan_restore(*opened->objects, at, is_cancelled, opened->own_cluster);
   if (!plan) return plan.status();
-  const Result<std::string> name = database_to_restore(handle, database, **objects, *plan, is_cancelled);
+  const Result<std::string> name =
+      database_to_restore(handle, database, *opened->objects, *plan, is_cancelled);
   if (!name) return name.status();
   const auto progress = [&file, report = progress_reporter(handle)](uint64_t done, uint64_t total) {
-    file.data()->begin_write_back();  // so that a Raft log on the same disk does not wait behind the last sync
+    file.data()
+        ->begin_write_back();  // so that a Raft log on the same disk does not wait behind the last sync
     report(done, total);
   };
   const Result<RestoredFile> restored =
-      replay_into_file(**objects, *plan, *name,
+      replay_into_file(*opened->objects, *plan, *name,
                        {.open_image = [&file](const std::string&) { return Result(file.data()); },
                         .scratch_directory = std::filesystem::path(*target).parent_path(),
                         .is_cancelled = is_cancelled,

@@ -131,11 +131,11 @@ class HistoryCursor : public sqlite3_vtab_cursor {
     if (!from) return {Code::kInvalid, kHistoryUsage};
     sqlite3* handle = table().handle;
     const archive::IsCancelled is_cancelled = [this] { return probe_->is_interrupted(); };
-    Result<std::unique_ptr<archive::ObjectStore>> objects = open_archive(handle, location, is_cancelled);
-    if (!objects) return objects.status();
-    objects_ = std::move(*objects);
+    Result<OpenedArchive> opened = open_archive(handle, location, is_cancelled);
+    if (!opened) return opened.status();
+    objects_ = std::move(opened->objects);
     const Result<archive::RestorePlan> plan =
-        archive::plan_history(*objects_, *from, to.value_or("latest"), is_cancelled);
+        archive::plan_history(*objects_, *from, to.value_or("latest"), is_cancelled, opened->own_cluster);
     if (!plan) return plan.status();
     const Result<std::string> name = database_to_restore(handle, database, *objects_, *plan, is_cancelled);
     if (!name) return name.status();

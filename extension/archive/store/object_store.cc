@@ -128,8 +128,14 @@ Result<Bytes> ObjectStore::unpack(const std::string& name, ByteView stored) cons
   return content;
 }
 
+Result<Bytes> ObjectStore::fetch(const std::string& name, const IsCancelled& is_cancelled) {
+  Result<Bytes> stored = store_->get(name, is_cancelled);
+  if (stored.status().code() == Code::kRefused) return Status(Code::kIo, stored.status().message());
+  return stored;
+}
+
 Result<Bytes> ObjectStore::read(const std::string& name, const IsCancelled& is_cancelled) {
-  const Result<Bytes> stored = store_->get(name, is_cancelled);
+  const Result<Bytes> stored = fetch(name, is_cancelled);
   if (!stored) return stored.status();
   return unpack(name, *stored);
 }

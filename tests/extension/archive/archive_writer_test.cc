@@ -126,6 +126,65 @@ TEST(ArchiveWriter, all_members_warn_when_a_base_is_a_day_overdue) {
   check_all_warn("a base of the archive is more than a day overdue: the store does not put");
 }
 
+TEST(ArchiveWriter, the_warning_of_an_overdue_base_outlasts_new_settings_and_restarts) {
+  refuse("put");
+  for (int hour = 0; hour < 9 * 24; hour++) {
+    cluster.leader().renew_settings();
+    cluster.member(1).restart();
+    cluster.run(1h, 1h);
+  }
+  check_all_warn("more than a day overdue");
+}
+
+TEST(ArchiveWriter, a_base_continues_after_a_failed_request_and_an_interrupted_drill_is_repeated) {
+  cluster.write();
+  cluster.checkpoint();
+  cluster.run(23h, 1h);
+  const size_t parts = count("pages");
+  std::map<std::string, int> requests;
+  store.fault = [&](const std::string& verb) {
+    return verb != "list" && ++requests[verb] == 3 ? Fault::kRefused : Fault::kNone;
+  };
+  cluster.run(1h, 1h);
+  cluster.run(10s);
+  CHECK_COMPARE(requests["get"], >, 3);
+  CHECK_COMPARE(requests["put"], >, 3);
+  CHECK_EQUAL(2, count("base"));
+  CHECK_EQUAL(parts + 1, count("pages"));
+  CHECK_IS("", cluster.leader().warnings() + cluster.leader().state().problem);
+}
+
+TEST(ArchiveWriter, a_member_that_may_not_read_reports_that_and_writes_no_base) {
+  refuse("get");
+  for (int i = 0; i < 3; i++) CHECK_HAS("the store does not get", cluster.leader().archive_now().message());
+  CHECK_EQUAL(1, count("base"));
+}
+
+TEST(ArchiveWriter, the_gap_of_a_leader_that_began_with_a_snapshot_is_closed_by_a_member_with_the_log) {
+  refuse("all");
+  write_for(10s);
+  const raft::Index in_gap = cluster.last();
+  cluster.member(1).holds_log = false;
+  cluster.checkpoint();
+  cluster.member(1).restart();
+  cluster.elect(1);
+  store.fault = nullptr;
+  cluster.leader().step();
+  CHECK_EQUAL(2, spans());
+  cluster.run(3min);
+  CHECK_EQUAL(1, spans());
+  CHECK_IS("right", cluster.restores(cluster.position(in_gap), in_gap));
+}
+
+TEST(ArchiveWriter, the_base_after_a_failed_drill_needs_no_damaged_piece) {
+  write_for(30s);
+  const std::vector<std::string> pieces = store.names("/log/");
+  store.objects[pieces[pieces.size() - 2]].pop_back();
+  cluster.run(24h, 1h);
+  CHECK_HAS("drill has failed", cluster.leader().warnings());
+  CHECK_IS("right", cluster.restores("latest", cluster.last()));
+}
+
 TEST(ArchiveWriter, after_the_hold_has_ended_there_is_a_base_and_times_in_the_gap_are_refused) {
   write_for(20s);
   cluster.run(2min);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <thread>
 #include <utility>
 
 #include "codec/checksum.h"
@@ -53,7 +54,7 @@ Status MemoryStore::serve(const std::string& verb, const std::function<void()>& 
   requests++;
   const Fault met = fault ? fault(verb) : Fault::kNone;
   if (met != Fault::kRefused) action();
-  return met == Fault::kNone ? Status::ok() : Status(Code::kIo, "the store does not " + verb);
+  return met == Fault::kNone ? Status::ok() : Status(Code::kRefused, "the store does not " + verb);
 }
 
 Status MemoryStore::put(const std::string& name, ByteView bytes, const IsCancelled&) {
@@ -117,13 +118,21 @@ Member::Member(ModelCluster& cluster, size_t rank) : cluster_(cluster), rank_(ra
 void Member::restart() {
   writer_.reset();
   monitor = std::make_unique<ArchiveMonitor>();
-  writer_ = std::make_unique<ArchiveWriter>(*this, cluster_.world.objects, *monitor, [] { return false; });
+  writer_ = std::make_unique<ArchiveWriter>(*this, *monitor, [] { return false; });
+  renew_settings();
 }
 
+void Member::renew_settings() {
+  writer_->use({std::shared_ptr<void>(), &cluster_.world.objects});
+}
+
+// A drill ends within the step, so that the test may use the store afterwards.
 void Member::step() {
   if (!has_archive) return;
   state();
-  writer_->step();
+  while (writer_->step(monitor->open_request()) || writer_->is_drilling()) {
+    if (writer_->is_drilling()) std::this_thread::yield();
+  }
 }
 
 std::string Member::warnings() {
@@ -157,7 +166,8 @@ LogFacts Member::facts() {
           .term = log.slots.back().entry.term,
           .rank = rank_,
           .start = log.slots[start].entry.id(),
-          .applied = cluster_.last()};
+          .applied = cluster_.last(),
+          .time = now()};
 }
 
 // At most 40 at a time, so that a backlog takes several pieces.

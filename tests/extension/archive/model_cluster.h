@@ -84,6 +84,7 @@ class Member final : public LogSource {
 
   // Forgets all that the writer knows.
   void restart();
+  void renew_settings();
   void step();
   ArchiveState state() { return monitor->sample(newest_change(), now()); }
   // Returns the warnings as one text.

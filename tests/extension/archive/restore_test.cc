@@ -173,6 +173,19 @@ TEST(ArchiveRestore, latest_is_the_newer_cluster_unless_the_older_one_is_still_w
   CHECK_HAS(next.position(next.last()) + "/1", cluster.restores("latest", 0));
 }
 
+TEST(ArchiveRestore, a_running_cluster_that_is_idle_is_not_given_the_state_of_its_copy) {
+  write_pieces(cluster, 1);
+  ModelCluster copy(world, 2);
+  write_pieces(copy, 2);
+  for (const std::string& at : {std::string("latest"), time_text(world.now - 5s)}) {
+    const Result<RestorePlan> plan = plan_restore(
+        world.objects, at, [] { return false; }, cluster.log.cluster.text());
+    CHECK_HAS("choose the position " + cluster.position(cluster.last()), plan.status().message());
+    CHECK_SUCCEEDS(plan_restore(
+        world.objects, at, [] { return false; }, copy.log.cluster.text()));
+  }
+}
+
 TEST(ArchiveRestore, a_clone_in_the_same_term_is_noticed_by_the_restore_and_by_the_writer) {
   const raft::Index shared = write_pieces(cluster, 1);
   ModelCluster clone(world, cluster.log);
