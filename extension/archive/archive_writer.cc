@@ -26,14 +26,14 @@ constexpr uint64_t kLeastPieceWeight = 16 << 10;
 
 std::string gap_before(raft::Index index) {
   return "the archive has a gap before Raft log entry " + std::to_string(index) +
-         ": objects were lost, or the store was away for longer than the log could be held; dqlite_archive shows "
+         ": objects or their key were lost, or the store was away for longer than the log could be held; dqlite_archive shows "
          "what can be restored";
 }
 
 }  // namespace
 
 void ArchiveWriter::use(std::shared_ptr<ObjectStore> objects) {
-  if (objects_ && objects_->store().description() != objects->store().description()) base_writer_.reset();
+  if (objects_ && objects_->store().description() != objects->store().description()) forget_store();
   objects_ = std::move(objects);
   status_.every = objects_->settings().every;
   needs_inspection_ = true;
@@ -83,10 +83,14 @@ bool ArchiveWriter::step(const std::optional<ArchiveMonitor::Request>& request) 
 void ArchiveWriter::refresh() {
   const raft::ClusterId cluster = facts_.cluster;
   facts_ = source_.facts();
-  if (facts_.cluster == cluster) return;
+  if (facts_.cluster != cluster) forget_store();
+}
+
+void ArchiveWriter::forget_store() {
   progress_.reset();
   base_.reset();
   restorable_.reset();
+  base_writer_.reset();
   had_base_ = false;
   needs_inspection_ = true;
 }
@@ -96,7 +100,7 @@ void ArchiveWriter::publish() {
   status_.has_data = facts_.role >= LogFacts::Role::kFollower;
   status_.hold_after = progress_ ? progress_->tip.index : 0;
   status_.restorable = restorable_ ? restorable_->index : 0;
-  status_.base_time = base_ ? std::optional(base_->time) : std::nullopt;
+  status_.base_time = base_ ? std::optional(base_->head.time) : std::nullopt;
   status_.failure = (piece_retry_.failure() ? task_retry_ : piece_retry_).failure().message();
   if (!status_.has_data || !is_base_due()) {
     status_.base_due_since.reset();
@@ -157,11 +161,12 @@ Status ArchiveWriter::inspect() {
   progress_.reset();
   if (branch) {
     adopt(*listing, *branch);
-    const bool has_lost_base = known && branch->first_time() > known->time + 1s;
+    const bool has_lost_base = known && branch->first_time() > known->head.time + 1s;
     const bool has_lost_tip =
         restorable_ && restorable_->index <= branch->tip().index && !branch->contains(*restorable_);
     if (base_ && (has_lost_base || has_lost_tip)) note_incident(gap_before(branch->origin().index + 1));
   }
+  if (Status checked = check_key(); !checked) return checked;
   had_base_ |= !listing->heads.empty();
   orphan_parts_ = static_cast<size_t>(std::ranges::count_if(listing->parts, [&](const Object& part) {
     return std::ranges::none_of(listing->heads, std::bind_front(is_same_base, part));
@@ -182,7 +187,7 @@ void ArchiveWriter::adopt(const Listing& listing, const Branch& branch) {
   const UtcTime now = source_.now();
   const Object& head = *std::ranges::min_element(
       branch.heads(), {}, [now](const Object& each) { return time_between(now, each.time); });
-  base_ = NewestBase{head.last.index, head.time, listing.base_bytes(head)};
+  base_ = NewestBase{head, listing.base_bytes(head)};
   std::optional<UtcTime> written_at;
   for (const Object& piece : branch.pieces()) {
     if (piece.time <= head.time || piece.last <= head.last) continue;
@@ -192,6 +197,16 @@ void ArchiveWriter::adopt(const Listing& listing, const Branch& branch) {
   // A restart must not restart the wait for a base that is overdue.
   if (!restorable_ && head.time + base_interval() <= now)
     status_.base_due_since = std::max(head.time + base_interval(), written_at.value_or(head.time));
+}
+
+// A branch is not continued if its base needs a key that has been removed from the settings.
+Status ArchiveWriter::check_key() {
+  if (!base_) return Status::ok();
+  const Status read = objects_->read(name_of(facts_.cluster, base_->head), is_cancelled_).status();
+  if (read.code() != Code::kRefused) return is_damage(read) ? Status::ok() : read;
+  progress_.reset();
+  base_.reset();
+  return Status::ok();
 }
 
 Status ArchiveWriter::read_drill_report(const Listing& listing) {
@@ -273,12 +288,12 @@ void ArchiveWriter::add_piece(const Object& piece) {
 // --- bases and drills ---
 
 std::chrono::milliseconds ArchiveWriter::base_interval() const {
-  return base_ && source_.newest_change() <= base_->last ? kIdleBaseInterval : kBusyBaseInterval;
+  return base_ && source_.newest_change() <= base_->head.last.index ? kIdleBaseInterval : kBusyBaseInterval;
 }
 
 bool ArchiveWriter::is_base_due() const {
   return !base_ || base_->later_bytes > std::max(base_->size_bytes, kLeastBytesBetweenBases) ||
-         age_of(base_->time) >= base_interval();
+         age_of(base_->head.time) >= base_interval();
 }
 
 // A follower inspects the store first, and waits on while parts of another member's base are arriving.
@@ -323,7 +338,6 @@ Status ArchiveWriter::begin_base() {
 
 Status ArchiveWriter::continue_base() {
   refresh();
-  if (base_writer_ && base_writer_->cluster() != facts_.cluster) abandon_base();
   if (!base_writer_) return Status::ok();
   const Object head = base_writer_->head();
   if (!progress_ || progress_->origin.index > head.previous.index)
@@ -339,7 +353,7 @@ Status ArchiveWriter::continue_base() {
   base_advanced_at_ = source_.now();
   if (!is_last) return status;
 
-  base_ = NewestBase{head.last.index, head.time, base_writer_->head().size_bytes};
+  base_ = NewestBase{head, base_writer_->head().size_bytes};
   had_base_ = true;
   base_writer_.reset();
   tasks_.pop_front();

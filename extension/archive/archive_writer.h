@@ -43,8 +43,7 @@ class ArchiveWriter {
     raft::EntryId tip;
   };
   struct NewestBase {
-    raft::Index last = 0;
-    UtcTime time;
+    Object head;
     uint64_t size_bytes = 0;
     uint64_t later_bytes = 0;  // the weight of the pieces since
   };
@@ -52,6 +51,7 @@ class ArchiveWriter {
   enum class Task : uint8_t { kDrill, kBase, kRepair };
 
   void refresh();
+  void forget_store();
   void publish();
   void note_incident(const std::string& incident);
 
@@ -59,6 +59,7 @@ class ArchiveWriter {
   Result<std::optional<raft::EntryId>> find_own_end(const Listing& listing, std::string* objection);
   Status inspect();
   void adopt(const Listing& listing, const Branch& branch);
+  Status check_key();
   Status read_drill_report(const Listing& listing);
   Status follow();
 

@@ -20,7 +20,6 @@ class BaseWriter {
   // `size_bytes` is that of all objects that were written so far.
   [[nodiscard]] const Object& head() const { return head_; }
   [[nodiscard]] bool has_parts_left() const { return stream_ != nullptr; }
-  [[nodiscard]] const raft::ClusterId& cluster() const { return cluster_; }
   // These two may be called again after a failure. The caller has written the pieces up to the base's last entry before
   // the head.
   Status write_part(ObjectStore& objects);
