@@ -67,7 +67,8 @@ std::string period_of(const Branch& branch) {
   return time_text(branch.first_time()) + " to " + time_text(branch.last_time());
 }
 
-// Returns the time of the first object of `branch` that does not also end on `other`.
+// Returns the time of the first object of `branch` that does not also end on `other`, or that of its first base if
+// that is later: after a forced recovery the first pieces have the transactions, and so the times, of the old cluster.
 UtcTime time_of_fork(const Branch& branch, const Branch& other) {
   UtcTime time = UtcTime::max();
   for (const std::vector<Object>* objects : {&branch.pieces(), &branch.heads()}) {
@@ -76,7 +77,7 @@ UtcTime time_of_fork(const Branch& branch, const Branch& other) {
       if (!is_shared) time = std::min(time, object.time);
     }
   }
-  return time;
+  return std::max(time, branch.first_time());
 }
 
 // All branches of all clusters in a store.

@@ -111,6 +111,7 @@ class RecoveryTest(ArchiveTest):
         new = self.write(node)
         node.archive_now()
         self.assertEqual(2, len(set(self.spans("cluster_id"))))
+        self.check_restore(new, "latest")
         for state in (old, new):
             self.check_restore(state)
             self.check_restore(state, state.time)
