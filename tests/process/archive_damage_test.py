@@ -107,7 +107,6 @@ class DamageTest(DaysTest):
         self.configure(keep="forever")
         self.pass_days(2)
         self.write_piece()
-        self.node.sql("SELECT dqlite_checkpoint()")  # the next base begins at the newest checkpoint
         self.write_piece()
         self.configure(keep="1h")
         pieces = [path for path in self.objects("log") if last_index(path) >= self.states[-2].index]

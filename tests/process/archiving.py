@@ -161,11 +161,12 @@ class ArchiveTest(SharingTest):
         return node
 
     def alone(self, archive=True, parameters="", **how):
-        """Returns the node n1 with the table t, when its first base is in the store."""
+        """Returns the node n1 with the table t, after its first base and drill."""
         node = self.open("n1", archive, parameters, **how)
         node.insist("CREATE TABLE IF NOT EXISTS t(x)")
         if archive:
             node.archive_now()
+            self.settle()
         return node
 
     def form(self, archives=None, extensions=None):
