@@ -195,7 +195,7 @@ class TimeTest(ArchiveTest):
         self.advance(MINUTE)
         first = self.write(node)
         self.advance(HOUR)
-        self.write(node)
+        self.wait_archived(self.write(node))
         self.advance(-HOUR // 2)
         last = self.write(node)
         self.wait_archived(last)
