@@ -19,7 +19,7 @@ constexpr auto kFollowerBaseDelay = 1h;
 constexpr std::chrono::days kBusyBaseInterval{1};
 constexpr std::chrono::days kIdleBaseInterval{7};
 constexpr auto kLongestBaseStall = 10min;  // checkpoints keep old pages for a base that is being written
-constexpr int kMostInterruptedDrills = 2;
+constexpr int kMostInterruptedDrills = 7;  // the backoffs between them take two minutes
 // These two bound the time of a restore, in which each piece costs a request.
 constexpr uint64_t kLeastBytesBetweenBases = 64 << 20;
 constexpr uint64_t kLeastPieceWeight = 16 << 10;
@@ -34,6 +34,7 @@ std::string gap_before(raft::Index index) {
 
 void ArchiveWriter::use(std::shared_ptr<ObjectStore> objects) {
   if (objects_ && objects_->store().description() != objects->store().description()) forget_store();
+  if (objects_ && objects_->settings().keys.front() != objects->settings().keys.front()) abandon_base();
   objects_ = std::move(objects);
   status_.every = objects_->settings().every;
   needs_inspection_ = true;
@@ -49,6 +50,7 @@ bool ArchiveWriter::step(const std::optional<ArchiveMonitor::Request>& request) 
   };
   refresh();
   if (facts_.role < LogFacts::Role::kFollower) {
+    abandon_base();
     answer(facts_.role == LogFacts::Role::kStarting
                ? Status(Code::kNoQuorum, "this node is still catching up")
                : Status(Code::kRefused, "this node has no data: it is a spare, or belongs to no cluster"));
@@ -204,7 +206,7 @@ Status ArchiveWriter::check_key() {
   if (!base_) return Status::ok();
   const Status read = objects_->read(name_of(facts_.cluster, base_->head), is_cancelled_).status();
   if (read.code() != Code::kRefused) return is_damage(read) ? Status::ok() : read;
-  progress_.reset();
+  if (!base_writer_) progress_.reset();
   base_.reset();
   return Status::ok();
 }
@@ -362,7 +364,6 @@ Status ArchiveWriter::continue_base() {
   return status;
 }
 
-// Its task stays, so another base is begun.
 void ArchiveWriter::abandon_base() {
   if (base_writer_) base_writer_->remove_parts(*objects_);
   base_writer_.reset();

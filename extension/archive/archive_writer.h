@@ -34,6 +34,8 @@ class ArchiveWriter {
   // Writes the pieces that are due, and then one part of a base, so that neither waits long for the other. Answers
   // `request` unless that needs further steps. Called at least once a second, and again at once if it returns true.
   bool step(const std::optional<ArchiveMonitor::Request>& request);
+  // Releases the database files that a base pins. Called when steps are suspended; a later one begins the base anew.
+  void abandon_base();
   [[nodiscard]] bool is_drilling() const { return drill_.valid(); }
 
  private:
@@ -73,7 +75,6 @@ class ArchiveWriter {
   Status advance_tasks(bool is_base_requested);
   Status begin_base();
   Status continue_base();
-  void abandon_base();
   void begin_drill();
   Status finish_drill();
 

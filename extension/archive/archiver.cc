@@ -86,6 +86,7 @@ void Archiver::write_until_stopped() {
       monitor_.set_settings_problem(opened.status().in("nothing is archived").message());
       objects = opened ? std::move(*opened) : nullptr;
       if (opened) writer.use(objects);
+      if (!opened) writer.abandon_base();
       if (!opened && open) monitor_.answer(open->number, opened.status());
     }
     const bool has_more = objects != nullptr && writer.step(open);

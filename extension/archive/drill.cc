@@ -69,8 +69,10 @@ Result<Drill::Outcome> Drill::restore_and_delete(const Listing& listing) const {
                               scratch_directory + " needs twice the size of the databases in free space"};
   }
   const Status restored = restore(listing);
-  if (!restored && !is_damage(restored) && !is_last_attempt)
-    return restored.in("the archive's drill was interrupted");
+  if (!restored && !is_damage(restored)) {
+    const Status interrupted = restored.in("the archive's drill could not be completed");
+    return is_last_attempt ? Result(Outcome{false, interrupted.message()}) : interrupted;
+  }
   if (!restored)
     return Outcome{true, "the archive's drill has failed, so states before the next base may be lost: " +
                              restored.message()};

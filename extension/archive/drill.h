@@ -26,7 +26,7 @@ struct Drill {
   UtcTime now;
   std::string scratch_directory;
   uint64_t database_bytes = 0;
-  bool is_last_attempt = false;  // an interrupted restore has failed
+  bool is_last_attempt = false;  // an interruption is then reported as the outcome
   IsCancelled is_cancelled;
 
  private:

@@ -60,6 +60,17 @@ Result<std::vector<Listing>> list_clusters(Store& store, const IsCancelled& is_c
   return list_objects(store, "", "", is_cancelled);
 }
 
+Result<bool> has_any_base(Store& store, const IsCancelled& is_cancelled) {
+  bool has_base = false;
+  const auto visit = [&](const std::string& name, uint64_t) {
+    const std::optional<ParsedName> parsed = parse_name(name);
+    has_base = parsed && parsed->object.kind == ObjectKind::kHead;
+    return has_base ? cancelled() : Status::ok();
+  };
+  const Status listed = store.list("", "", visit, is_cancelled);
+  return has_base || listed ? Result<bool>(has_base) : listed;
+}
+
 Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const IsCancelled& is_cancelled,
                              const std::string& prefix, const std::string& after) {
   Result<std::vector<Listing>> listings =

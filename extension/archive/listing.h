@@ -4,7 +4,7 @@
 // again, so the pieces form a tree. A gap or a missing piece splits it into several. A branch is found by walking back
 // from an entry through the pieces that hold its predecessors. Pieces may overlap.
 //
-// Only `list_clusters` and `list_cluster` call the store. The rest are pure functions of names.
+// The functions that take a store block on it. The rest are pure functions of names.
 #pragma once
 
 #include <optional>
@@ -31,6 +31,8 @@ struct Listing {
 
 // Objects with foreign names are ignored.
 Result<std::vector<Listing>> list_clusters(Store& store, const IsCancelled& is_cancelled);
+// Ends the listing at the first head, so that it is quick however many pieces there are.
+Result<bool> has_any_base(Store& store, const IsCancelled& is_cancelled);
 // Lists only the names that begin with `prefix` and sort after `after`, if these are not empty.
 Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const IsCancelled& is_cancelled,
                              const std::string& prefix = "", const std::string& after = "");

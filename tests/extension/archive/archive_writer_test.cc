@@ -154,6 +154,23 @@ TEST(ArchiveWriter, a_base_continues_after_a_failed_request_and_an_interrupted_d
   CHECK_IS("", cluster.leader().warnings() + cluster.leader().state().problem);
 }
 
+TEST(ArchiveWriter, a_base_is_begun_anew_when_the_key_changes) {
+  cluster.checkpoint();
+  store.objects.clear();
+  int puts = 0;
+  store.fault = [&](const std::string& verb) {
+    return verb == "put" && ++puts == 2 ? Fault::kRefused : Fault::kNone;
+  };
+  CHECK_HAS("does not put", cluster.leader().archive_now().message());  // the head, after the only part
+  auto same = std::make_unique<MemoryStore>();
+  same->objects = store.objects;
+  const auto encrypted = std::make_shared<ObjectStore>(Settings{.keys = {Bytes(32, 7)}}, std::move(same));
+  cluster.leader().renew_settings(encrypted);
+  world.now += 1s;
+  CHECK_SUCCEEDS(cluster.leader().archive_now());
+  CHECK_IS("", list_spans(*encrypted, [] { return false; })->at(0).drill_problem);
+}
+
 TEST(ArchiveWriter, a_member_that_may_not_read_reports_that_and_writes_no_base) {
   refuse("get");
   for (int i = 0; i < 3; i++) CHECK_HAS("the store does not get", cluster.leader().archive_now().message());

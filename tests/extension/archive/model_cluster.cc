@@ -122,8 +122,9 @@ void Member::restart() {
   renew_settings();
 }
 
-void Member::renew_settings() {
-  writer_->use({std::shared_ptr<void>(), &cluster_.world.objects});
+void Member::renew_settings(std::shared_ptr<ObjectStore> objects) {
+  if (objects == nullptr) objects = {std::shared_ptr<void>(), &cluster_.world.objects};
+  writer_->use(std::move(objects));
 }
 
 // A drill ends within the step, so that the test may use the store afterwards.

@@ -84,7 +84,8 @@ class Member final : public LogSource {
 
   // Forgets all that the writer knows.
   void restart();
-  void renew_settings();
+  // Null: the world's.
+  void renew_settings(std::shared_ptr<ObjectStore> objects = nullptr);
   void step();
   ArchiveState state() { return monitor->sample(newest_change(), now()); }
   // Returns the warnings as one text.
