@@ -26,10 +26,14 @@ Status ClusterBootstrap::found(Deadline deadline) {
 // If another cluster misses a member at this address, the node is to join that one.
 Status ClusterBootstrap::maybe_restore(Deadline deadline) {
   if (node_.node_state() != NodeState::kNew || !restore_.is_requested()) return Status::ok();
-  const Status unclaimed = check_unclaimed(false, deadline);
-  if (!unclaimed) return unclaimed.code() == Code::kNotLeader ? Status::ok() : unclaimed;
-  const Result<raft::Index> restored = restore_.wait(deadline);
-  return restored && *restored != 0 ? found_now(Deadline::max()) : restored.status();
+  Status unclaimed = check_unclaimed(false, deadline);
+  if (unclaimed) {
+    const Result<raft::Index> restored = restore_.wait(deadline);
+    if (!restored || *restored == 0) return restored.status();
+    unclaimed = check_unclaimed(false, deadline);  // a claim may have arrived during the download
+  }
+  if (unclaimed) return found_now(Deadline::max());
+  return unclaimed.code() == Code::kNotLeader ? Status::ok() : unclaimed;
 }
 
 // The consensus asks `restore_`, too. Asking first leaves a node that is refused free to adopt or to join.

@@ -37,6 +37,11 @@ Status FoundingRestore::request(const std::optional<std::string>& at) {
                                 "remove restore="};
   }
   const MutexLock lock(mutex_);
+  const bool gives_up_listing = phase_ == Phase::kListing && *at == "none";
+  if (at_ != *at && !at_.empty() && phase_ != Phase::kIdle && !gives_up_listing) {
+    return {Code::kRefused, "cannot apply restore=" + *at + ": this node has begun with restore=" + at_ +
+                                "; restart the process that runs it"};
+  }
   if (std::exchange(at_, *at) != *at) valid_until_ = Deadline::min();
   return Status::ok();
 }
@@ -106,11 +111,15 @@ void FoundingRestore::run(const std::string& at, bool may_be_empty) {
 Result<raft::Index> FoundingRestore::attempt(const std::string& at, bool may_be_empty) {
   const Result<std::unique_ptr<archive::ObjectStore>> objects = archive::ObjectStore::open(archive_);
   if (!objects) return unanswered(objects.status().message());
-  const auto clusters = archive::list_clusters((*objects)->store(), [this] { return is_cancelled_.load(); });
-  if (!clusters) return unanswered(clusters.status().message());
-  const bool has_base =
-      std::ranges::any_of(*clusters, [](const archive::Listing& each) { return !each.heads.empty(); });
-  if (!has_base && may_be_empty) return raft::Index{0};
+  const Result<bool> found =
+      archive::has_any_base((*objects)->store(), [this] { return is_cancelled_.load(); });
+  if (!found) return unanswered(found.status().message());
+  const bool has_base = *found;
+  if (!has_base && may_be_empty) {
+    if (!at.empty())
+      base::queue_log("restore=latest restores nothing: the archive " + archive_ + " is empty");
+    return raft::Index{0};
+  }
   // kNotLeader, because a write must not wait for this in its busy handler.
   if (at.empty()) {
     return Status(Code::kNotLeader,
