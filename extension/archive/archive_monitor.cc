@@ -8,7 +8,7 @@ namespace {
 constexpr std::chrono::minutes kToleratedLag{5};  // beyond `every`
 constexpr std::chrono::days kToleratedBaseDelay{1};
 constexpr std::chrono::days kIncidentShown{1};
-// The newest sample is extended beyond this number, which can only make the lag appear longer.
+// With this many samples, the newest one is extended instead of adding another. That can only overstate the lag.
 constexpr size_t kMostSamples = 4096;
 
 }  // namespace
@@ -45,7 +45,7 @@ ArchiveState ArchiveMonitor::sample(raft::Index newest_change, UtcTime now) {
   return state;
 }
 
-// The texts have no figure that grows, because the event log has a line for each new one.
+// The texts contain no growing number, because each new text adds a line to the event log.
 std::vector<std::string> ArchiveMonitor::warnings(const ArchiveState& state, UtcTime now) const {
   const std::string cause =
       ": " + (status_.failure.empty() ? "the store is slow or does not answer" : status_.failure);

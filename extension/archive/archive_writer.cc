@@ -153,7 +153,7 @@ Status ArchiveWriter::inspect() {
   if (!objection.empty())
     note_incident("the archive has a piece that this node cannot continue: " + objection);
   const std::optional<Branch> branch = *end ? std::optional(Branch(*listing, **end)) : std::nullopt;
-  // A member that began with a snapshot may have left a gap, which this one can close.
+  // A member that began with a snapshot may have left a gap, which this node can close.
   if (branch && base_ && progress_ && progress_->tip.index < branch->origin().index &&
       progress_->tip.index >= facts_.start.index) {
     const Status written = write_pieces(branch->origin().index);
@@ -221,7 +221,7 @@ Status ArchiveWriter::read_drill_report(const Listing& listing) {
   return Status::ok();
 }
 
-// Lists only the pieces after the tip, and moves the tip to the last one that ends in the log.
+// Lists only the pieces after the tip, and moves the tip to the last piece that ends in the Raft log.
 Status ArchiveWriter::follow() {
   if (!progress_) return Status::ok();
   const raft::EntryId tip = progress_->tip;
@@ -262,7 +262,7 @@ Status ArchiveWriter::copy_log(bool is_requested) {
   return is_due ? write_pieces(facts_.applied) : Status::ok();
 }
 
-// If the log does not have the entries any more, the branch is given up, and a base is due.
+// If the Raft log no longer has the entries, the branch is abandoned, and a base is due.
 Status ArchiveWriter::write_pieces(raft::Index end) {
   while (progress_ && progress_->tip.index < end) {
     const Result<Object> piece = copier().write_piece(progress_->tip, end);
@@ -298,7 +298,7 @@ bool ArchiveWriter::is_base_due() const {
          age_of(base_->head.time) >= base_interval();
 }
 
-// A follower inspects the store first, and waits on while parts of another member's base are arriving.
+// A follower inspects the store first, and keeps waiting while parts of another member's base are arriving.
 Result<bool> ArchiveWriter::has_turn_for_base() {
   if (!is_base_due() || is_leader()) return is_base_due();
   if (!status_.base_due_since || age_of(inspected_at_) < follower_delay() ||
@@ -309,11 +309,11 @@ Result<bool> ArchiveWriter::has_turn_for_base() {
   return is_base_due() && orphan_parts_ <= before;
 }
 
-// A drill precedes each base but the first, and follows that one.
+// A drill follows the first base, and precedes each later base.
 Status ArchiveWriter::advance_tasks(bool is_base_requested) {
   if (is_drilling()) return drill_.wait_for(0s) == std::future_status::ready ? finish_drill() : Status::ok();
   if (base_writer_) return continue_base();
-  // A drill needs a base, and another member may have written the one that was due.
+  // A drill needs a base, and another member may have written the base that was due.
   while (!tasks_.empty() &&
          (tasks_.front() == Task::kDrill ? !base_ : tasks_.front() == Task::kBase && !is_base_due()))
     tasks_.pop_front();

@@ -68,7 +68,7 @@ void Archiver::run() {
     try {
       write_until_stopped();
     } catch (const std::exception&) {
-      wait(kLongestStep);  // there was no memory; a new writer begins with an inspection
+      wait(kLongestStep);  // out of memory; a new writer begins with an inspection
     }
   }
   ended_.complete(true);
@@ -79,7 +79,7 @@ void Archiver::write_until_stopped() {
   std::shared_ptr<ObjectStore> objects;
   raft::Index held_after = 0;
   while (!is_stopping_) {
-    // The settings are checked after the request is read, so that it is answered with those that its caller has written.
+    // The request is read first, so that it is answered with the settings that its caller has just written.
     const std::optional<ArchiveMonitor::Request> open = monitor_.open_request();
     if (objects == nullptr || objects->is_outdated()) {
       Result<std::unique_ptr<ObjectStore>> opened = ObjectStore::open(location_);

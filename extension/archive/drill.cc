@@ -56,7 +56,7 @@ Result<Drill::Outcome> Drill::run() const {
   Result<Outcome> outcome = restore_and_delete(*listing);
   if (is_cancelled()) return cancelled();
   if (!outcome) return outcome;
-  // If the store does not take the report, it does not take the next piece either, which is reported.
+  // The error is ignored, because a store that refuses the report also refuses the next piece, which is reported.
   (void)objects->write(name_of(cluster, {.kind = ObjectKind::kDrill, .last = tip, .time = now}),
                        Bytes(outcome->problem.begin(), outcome->problem.end()), is_cancelled);
   return outcome;

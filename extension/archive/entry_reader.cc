@@ -17,7 +17,7 @@ std::optional<UtcTime> mark_in(ByteView command) {
   return time_ms ? std::optional(UtcTime(std::chrono::milliseconds(*time_ms))) : std::nullopt;
 }
 
-// The size spares the decoding of every transaction.
+// Checking the size first avoids decoding every transaction.
 bool is_drop_command(ByteView command) {
   constexpr size_t kDropBytes = 10;
   if (command.size() != kDropBytes) return false;
@@ -69,7 +69,7 @@ Status EntryReader::check_rest(const IsCancelled& is_cancelled) {
   return Status::ok();
 }
 
-// A damaged piece is no error yet, and leaves no entries.
+// A corrupt piece yields no entries. That is not an error yet, because another piece may overlap it.
 Status EntryReader::load_piece(const IsCancelled& is_cancelled) {
   const Object piece = *fetcher_.upcoming();
   entries_.clear();

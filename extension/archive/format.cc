@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::array<std::string_view, 4> kFolders = {"log", "base", "pages", "drill"};  // by ObjectKind
 constexpr size_t kDigits = 16;
-// No writer comes near these, and arithmetic on smaller numbers cannot overflow.
+// No writer approaches these limits, and arithmetic below them cannot overflow.
 constexpr uint64_t kIndexLimit = uint64_t{1} << 62;
 constexpr uint64_t kTimeLimitMs = uint64_t{1} << 47;
 

@@ -94,7 +94,7 @@ Branch::Branch(const Listing& listing, raft::EntryId tip) : cluster_(listing.clu
   std::ranges::sort(heads_, {}, [](const Object& head) { return std::pair(head.last, head.time); });
   for (const Object& object : heads_.empty() ? pieces_ : heads_)
     first_time_ = std::min(first_time_, object.time);
-  // A user who passes its text on, which has hundredths of a second, must get a time that can be restored.
+  // The time is displayed in hundredths of a second, and the displayed time must be restorable.
   if (!heads_.empty())
     first_time_ = std::chrono::ceil<std::chrono::duration<int64_t, std::centi>>(first_time_);
   last_time_ = first_time_;

@@ -46,7 +46,7 @@ Result<bool> LogCopier::is_in_log(raft::EntryId entry) const {
   return !entries->empty() && entries->front().id() == entry;
 }
 
-// Compares as many of its entries as the log has.
+// Compares those entries of `piece` that the Raft log still has.
 Status LogCopier::compare(const Object& piece) const {
   const std::string name = name_of(facts.cluster, piece);
   const Result<Bytes> content = objects.read(name, is_cancelled);
@@ -78,8 +78,8 @@ Result<Object> LogCopier::write_piece(raft::EntryId previous, raft::Index end) c
            entry.index - previous.index > kMostPieceEntries;
   };
   const std::span<const raft::Entry> entries(read->begin(), std::ranges::find_if(*read, is_beyond));
-  // A piece says that the archive has every transaction up to its time. Only a leader that writes all it has knows that
-  // of the present.
+  // The archive must have every transaction up to the time of a piece. Therefore only a leader that writes all its
+  // applied entries may use the current time.
   const UtcTime marked = latest_time_of(entries).value_or(facts.time);
   const bool is_complete = facts.role == LogFacts::Role::kLeader && entries.back().index == facts.applied;
   Object piece{ObjectKind::kPiece, entries.back().id(), previous,

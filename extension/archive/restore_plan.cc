@@ -171,7 +171,7 @@ Result<Choice> Planner::choose_position(const Moment& moment) const {
 Result<Choice> Planner::choose_time(UtcTime time) {
   if (time > branches_.back().last_time()) return choose_latest();
   std::vector<Choice> choices;
-  // A history that has ended by then is still a choice if another one has not left it yet.
+  // A branch that ends before `time` is still a choice if it contains the entry that was chosen on another branch.
   for (auto branch = branches_.rbegin(); branch != branches_.rend(); ++branch) {
     const auto is_on_it = [&](const Choice& choice) {
       return choice.branch->cluster() == branch->cluster() && branch->contains(choice.entry);

@@ -65,7 +65,7 @@ Result<std::vector<Object>> expired_objects(const Listing& listing, raft::EntryI
       if (bases.contains(key_of(head))) needed_after = std::min(needed_after, head.previous.index);
     }
     for (const Object& piece : branch.pieces()) {
-      // All that follows a young piece stays, so that the branch is not split.
+      // All pieces after an unexpired piece are retained, so that the branch is not split.
       if (!is_old(piece)) needed_after = std::min(needed_after, piece.previous.index);
       if (branch.last_in(piece) > needed_after) pieces.insert(key_of(piece));
     }

@@ -83,7 +83,7 @@ Status show_archive(const Invocation& invocation) {
                           drill});
   }
   std::cout << (invocation.wants_json() ? json_array(*spans) + "\n" : aligned_text(shown) + warnings);
-  return has_failed ? Status(Code::kRefused, "") : Status::ok();  // the rows have said why
+  return has_failed ? Status(Code::kRefused, "") : Status::ok();  // the reason was printed above
 }
 
 Status show_history(const Invocation& invocation) {

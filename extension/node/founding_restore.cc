@@ -94,7 +94,7 @@ void FoundingRestore::run(const std::string& at, bool may_be_empty) {
   try {
     outcome = attempt(at, may_be_empty);
   } catch (const std::exception&) {
-    // The outcome says so.
+    // `outcome` already holds the error for this case.
   }
   const MutexLock lock(mutex_);
   valid_until_ = Clock::now() + kOutcomeLifetime;

@@ -169,7 +169,7 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   return Status::ok();
 }
 
-// A mistake in the settings is refused on a new node. A member starts whatever has become of them, and warns.
+// A new node refuses invalid settings. A member starts even if they are invalid, and warns.
 Status LocalNode::settle_archive(const vfs::OpenParameters& parameters, RememberedParameters& remembered,
                                  bool is_new) {
   if (parameters.archive) remembered.set(kArchiveParameter, *parameters.archive);
@@ -407,7 +407,7 @@ Status LocalNode::find_cluster(const vfs::OpenParameters& parameters) {
     return Status::ok();
   }
   Status joined = cluster_bootstrap_->join(*parameters.join, deadline());
-  // A program that exited after the time-out would never let its node complete the restore.
+  // A program that exited after the timeout would never let its node complete the restore.
   while (joined.code() == Code::kTimeout && founding_restore_->is_working())
     joined = cluster_bootstrap_->join(*parameters.join, deadline());
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;

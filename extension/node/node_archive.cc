@@ -27,7 +27,7 @@ void NodeArchive::begin(raft::Node& node) {
   archiver_.begin();
 }
 
-// Beyond the size of the databases a new base is cheaper than the log.
+// If the held Raft log exceeds the size of the databases, a new base is cheaper than archiving that log.
 raft::LogHold NodeArchive::hold() {
   return {archiver_.hold_after(), std::max(kLeastHoldBytes, database_bytes())};
 }

@@ -92,7 +92,8 @@ Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std
                                         const archive::IsCancelled& is_cancelled) {
   if (given) return *given;
   if (const vfs::Connection* main = vfs::connection_of(handle, "main")) return main->name();
-  // The names in the base are not enough, because later entries create and drop databases. None has an empty name.
+  // The names in the base are not enough, because later entries create and drop databases. The empty name
+  // selects no database.
   std::error_code ignored;
   const Result<std::unique_ptr<archive::Replay>> replay =
       archive::Replay::begin(objects, plan,

@@ -57,7 +57,7 @@ Status HistoryReader::add_rows(DatabaseImage& image, uint32_t page_count, raft::
   Result<std::vector<TableChange>> changes =
       counter_.commit(page_count, [&image](uint32_t number) { return image.page(number); });
   if (const Status status = changes.status(); !status) {
-    // A malformed database is no damage to the archive, and can be restored.
+    // A malformed database does not mean that the archive is corrupt, and can still be restored.
     return {status.code() == Code::kCorrupt ? Code::kRefused : status.code(),
             "cannot count the rows at " + position_text(cluster_, index) + ": " + status.message()};
   }

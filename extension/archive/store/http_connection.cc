@@ -17,7 +17,7 @@
 namespace dqlite::extension::archive {
 namespace {
 
-constexpr int kWireBytes = 64 << 10;  // are encrypted, sent or received at once
+constexpr int kWireBytes = 64 << 10;  // the most that one call encrypts, sends or receives
 constexpr size_t kLeastBytesPerMs = 16;
 constexpr std::chrono::milliseconds kCancelCheckInterval{50};
 // A router may forget an idle connection without telling either side.

@@ -13,7 +13,7 @@ namespace dqlite::extension::archive {
 namespace {
 
 constexpr size_t kMostXmlBytes = 4 << 20;  // a page of 1,000 keys has about 400 KB
-// An endless listing ends with an error at either limit. They are three years of a piece every ten seconds.
+// An endless listing fails at either limit. The limits allow a piece every ten seconds for three years.
 constexpr size_t kMostListedObjects = 10'000'000;
 constexpr size_t kMostListingPages = 20'000;
 // The pauses before the retries, in steps. The first retry is at once: a server may have closed a kept connection.
