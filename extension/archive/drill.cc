@@ -97,7 +97,7 @@ Status Drill::delete_expired(const Listing& listing) const {
   const Result<std::vector<Object>> expired = expired_objects(listing, tip, now - *keep);
   if (!expired) return expired.status();
   for (const Object& object : *expired) {
-    const Status removed =
+    Status removed =
         is_cancelled() ? cancelled() : objects->store().remove(name_of(cluster, object), is_cancelled);
     if (!removed) return removed;
   }

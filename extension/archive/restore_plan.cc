@@ -179,7 +179,7 @@ Result<Choice> Planner::choose_time(UtcTime time) {
     if (branch->heads().empty() || time < branch->first_time() ||
         (time > branch->last_time() && std::ranges::none_of(choices, is_on_it)))
       continue;
-    const Result<Choice> choice = locate(*branch, time);
+    Result<Choice> choice = locate(*branch, time);
     if (!choice) return choice;
     choices.push_back(*choice);
   }

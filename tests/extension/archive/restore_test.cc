@@ -118,7 +118,7 @@ TEST(ArchiveRestore, with_any_object_missing_or_damaged_the_result_is_right_or_r
         world.store->objects[name] = intact.at(name == newest_piece ? intact.begin()->first : newest_piece);
       for (const auto& [at, index] : moments) {
         const std::string outcome = cluster.restores(at, index);
-        CHECK_TEXT(outcome != "wrong", (name + " at " + at).c_str());
+        CHECK_TEXT(outcome != "wrong", name.c_str());
         // The base before serves for the newest one.
         if (at == "latest" && name.find("/log/") == name.npos) CHECK_IS("right", outcome);
       }
