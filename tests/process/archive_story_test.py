@@ -3,12 +3,11 @@
 import json
 import shutil
 import subprocess
-import unittest
 
 from archiving import NODES
 from controlling import CTL
 from processes import Worker, WritersTest, wait_until
-from s3_servers import RealServer
+from s3_servers import PROGRAMS, RealServer
 from sharing import EVALUATOR, TIMEOUT_S, Program
 
 ORDERS = 2000
@@ -20,10 +19,9 @@ class ArchiveStoryTest(WritersTest):
         """Returns the settings for a bucket of MinIO, or for a directory if that is not installed."""
         store = self.directory / "store"
         store.mkdir()
-        try:
-            server = RealServer("minio", store)
-        except unittest.SkipTest:
+        if not (PROGRAMS / "minio").exists():
             return f"store={store}\n"
+        server = RealServer("minio", store)
         self.addCleanup(server.end)
         server.wait_until_ready()
         return server.settings()
