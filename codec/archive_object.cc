@@ -44,14 +44,14 @@ void finish_archive_object(std::string_view name, Bytes& object) {
 Result<ArchiveObject> decode_archive_object(std::string_view name, ByteView stored, size_t most_bytes) {
   const ByteView checked = stored.first(stored.size() - std::min(stored.size(), kArchiveChecksumBytes));
   Reader in(checked);
-  if (in.u32() != kArchiveMagic) return Status(Code::kCorrupt, "damaged object: it has no valid header");
+  if (in.u32() != kArchiveMagic) return Status(Code::kCorrupt, "corrupt object: it has no valid header");
   if (Reader(stored.last(kArchiveChecksumBytes)).u64() != archive_checksum(name, checked))
-    return Status(Code::kCorrupt, "damaged object: checksum mismatch; it was changed, truncated or renamed");
+    return Status(Code::kCorrupt, "corrupt object: checksum mismatch; it was changed, truncated or renamed");
   if (const uint32_t version = in.u32(); version > kArchiveVersion) {
     return Status(Code::kUnsupported, "unsupported archive format " + std::to_string(version) +
                                           "; use a later version of dqlite");
   } else if (version == 0) {
-    return Status(Code::kCorrupt, "damaged object: it has no version");
+    return Status(Code::kCorrupt, "corrupt object: it has no version");
   }
   ArchiveObject object;
   object.header.fingerprint = in.u64();
@@ -60,7 +60,7 @@ Result<ArchiveObject> decode_archive_object(std::string_view name, ByteView stor
   object.header.content_bytes = in.u32();
   object.block = in.rest();
   if (object.block.empty() || object.block.size() > most_bytes || object.header.content_bytes > most_bytes)
-    return Status(Code::kCorrupt, "damaged object: its size is out of range");
+    return Status(Code::kCorrupt, "corrupt object: its size is out of range");
   return object;
 }
 
@@ -70,7 +70,7 @@ Result<Bytes> archive_object_content(const ArchiveObject& object) {
       reinterpret_cast<const char*>(object.block.data()), reinterpret_cast<char*>(content.data()),
       static_cast<int>(object.block.size()), static_cast<int>(content.size()));
   if (size != static_cast<int>(content.size()))
-    return Status(Code::kCorrupt, "damaged object: its content cannot be decompressed");
+    return Status(Code::kCorrupt, "corrupt object: its content cannot be decompressed");
   return content;
 }
 

@@ -26,7 +26,7 @@ constexpr uint64_t kLeastPieceWeight = 16 << 10;
 
 std::string gap_before(raft::Index index) {
   return "the archive has a gap before Raft log entry " + std::to_string(index) +
-         ": objects or their key were lost, or the store was away for longer than the log could be held; dqlite_archive shows "
+         ": objects or their key were lost, or the store was unavailable for longer than the log could be held; dqlite_archive shows "
          "what can be restored";
 }
 

@@ -4,7 +4,7 @@
 // none, or its branch has no base, a base is due. Every member inspects at its start and after a failure; a leader also
 // when its term begins, and after each hour with writes.
 //
-// The leader writes a piece each `every`, or when one is full, and each base that is due. A follower stands in for a leader
+// The leader writes a piece each `every`, or when one is full, and each base that is due. A follower replaces a leader
 // that does not: it writes what is still missing after a delay that depends on its rank. Two writers do no harm.
 //
 // One thread. All timers use LogSource::now.

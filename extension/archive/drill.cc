@@ -65,7 +65,7 @@ Result<Drill::Outcome> Drill::run() const {
 Result<Drill::Outcome> Drill::restore_and_delete(const Listing& listing) const {
   const Result<uint64_t> free = vfs::posix_files().free_bytes(scratch_directory);
   if (free && *free / 2 < database_bytes) {
-    return Outcome{false, "the archive's drill was left out, and nothing was deleted from it: " +
+    return Outcome{false, "the archive's drill was skipped, and nothing was deleted from it: " +
                               scratch_directory + " needs twice the size of the databases in free space"};
   }
   const Status restored = restore(listing);

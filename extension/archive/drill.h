@@ -13,7 +13,7 @@ namespace dqlite::extension::archive {
 struct Drill {
   struct Outcome {
     bool has_failed = false;  // the restore has
-    std::string problem;      // also if it was left out, or the deletion has failed
+    std::string problem;      // also if it was skipped, or the deletion has failed
   };
 
   // Restores, deletes what has expired if that succeeded, and writes the report, on a thread of the lowest priority. An

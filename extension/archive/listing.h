@@ -1,6 +1,6 @@
 // The objects of one cluster, and the branches that they form.
 //
-// An index and a term identify an entry and all entries before it. Node directories that were all set back use indexes
+// An index and a term identify an entry and all entries before it. Node directories that were all restored from copies use indexes
 // again, so the pieces form a tree. A gap or a missing piece splits it into several. A branch is found by walking back
 // from an entry through the pieces that hold its predecessors. Pieces may overlap.
 //

@@ -15,7 +15,7 @@ constexpr size_t kPieceBytes = 8 << 20;
 // The references must outlive it.
 struct LogCopier {
   // Returns the last entry of the newest piece or base that ends in the node's log. With `objection` the content of a
-  // piece must equal the log, too; why one was passed over is then stored there.
+  // piece must equal the log, too; why one was rejected is then stored there.
   Result<std::optional<raft::EntryId>> find_own_end(const Listing& listing, std::string* objection) const;
   // Writes the entries after `previous` up to `end`, which is applied, as far as they fit one piece. kNotFound: the log does
   // not have them any more. Errors of the store never have that code.

@@ -88,7 +88,8 @@ class Planner {
 
   Status list();
   Result<RestorePlan> plan(const Moment& moment, const std::string& own_cluster);
-  Result<raft::Index> begin_of_history(const Branch& branch, const Moment& from);
+  Result<raft::Index> begin_of_history(const Branch& branch, const Moment& from,
+                                       const std::string& own_cluster);
   Result<std::vector<Span>> spans();
 
  private:
@@ -231,7 +232,8 @@ Result<RestorePlan> Planner::plan(const Moment& moment, const std::string& own_c
                 piece.substr(0, piece.rfind('/') + 1 + kEntryDigits) + "*, is missing");
 }
 
-Result<raft::Index> Planner::begin_of_history(const Branch& branch, const Moment& from) {
+Result<raft::Index> Planner::begin_of_history(const Branch& branch, const Moment& from,
+                                              const std::string& own_cluster) {
   const raft::Index first = branch.heads().front().last.index;
   if (!from.time && from.position.empty()) return branch.tip().index;
   if (!from.time) {
@@ -244,6 +246,8 @@ Result<raft::Index> Planner::begin_of_history(const Branch& branch, const Moment
     return choice ? Result<raft::Index>(choice->entry.index) : choice.status();
   }
   for (const Branch& other : branches_) {
+    // The history of a running cluster begins with that cluster.
+    if (branch.cluster().text() == own_cluster && other.cluster() != branch.cluster()) continue;
     if (other.first_time() < branch.first_time() && other.last_time() >= *from.time)
       return refuse("that period has more than one history, or a gap; ask for one span at a time");
   }
@@ -297,7 +301,8 @@ Result<RestorePlan> plan_history(ObjectStore& objects, const std::string& from, 
   Planner planner(objects, is_cancelled);
   const Status listed = planner.list();
   Result<RestorePlan> plan = listed ? planner.plan(*end, own_cluster) : listed;
-  const Result<raft::Index> index = plan ? planner.begin_of_history(plan->branch, *begin) : plan.status();
+  const Result<raft::Index> index =
+      plan ? planner.begin_of_history(plan->branch, *begin, own_cluster) : plan.status();
   if (!index) return index.status();
   plan->from = *index;
   return plan;

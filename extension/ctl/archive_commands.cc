@@ -11,7 +11,8 @@ namespace dqlite::ctl {
 namespace {
 
 constexpr int kLargestAmount = std::numeric_limits<int>::max();
-constexpr vfs::Unit kAgeUnits[] = {{"s", 1}, {"m", 60}, {"min", 60}, {"h", 3600}, {"d", 86400}};
+constexpr vfs::Unit kAgeUnits[] = {{"s", 1},    {"m", 60},    {"min", 60},
+                                   {"h", 3600}, {"d", 86400}, {"w", 604800}};
 constexpr vfs::Unit kRowUnits[] = {{"", 1}};
 
 // Runs a statement whose parameters ?1 and ?2 are the archive and the database, followed by `parameters`. These two are
@@ -67,14 +68,14 @@ Status show_archive(const Invocation& invocation) {
     return {Code::kNotFound, "nothing can be restored: the archive has no complete base"};
   Table shown{{"CLUSTER", "FROM", "TO", "POSITION", "SIZE", "DRILL"}};
   std::string warnings;
-  bool has_failed = false;  // the drill of the newest span
+  bool has_problem = false;  // the drill of the newest span
   for (size_t row = 0; row < spans->rows.size(); row++) {
     const auto value = [&](const char* column) { return spans->at(row, column); };
     const std::string cluster = value("cluster_id").text.substr(0, 8);
-    has_failed = value("drill_problem").type != Cell::Type::kNull;
-    if (has_failed) warnings += "warning: " + one_line(cluster + ": " + value("drill_problem").text) + "\n";
+    has_problem = value("drill_problem").type != Cell::Type::kNull;
+    if (has_problem) warnings += "warning: " + one_line(cluster + ": " + value("drill_problem").text) + "\n";
     Cell drill = value("drill_time");
-    if (drill.type != Cell::Type::kNull) drill.text = (has_failed ? "failed " : "passed ") + drill.text;
+    if (drill.type != Cell::Type::kNull) drill.text = (has_problem ? "problem " : "passed ") + drill.text;
     shown.rows.push_back({{Cell::Type::kText, cluster},
                           value("first_time"),
                           value("last_time"),
@@ -83,7 +84,7 @@ Status show_archive(const Invocation& invocation) {
                           drill});
   }
   std::cout << (invocation.wants_json() ? json_array(*spans) + "\n" : aligned_text(shown) + warnings);
-  return has_failed ? Status(Code::kRefused, "") : Status::ok();  // the reason was printed above
+  return has_problem ? Status(Code::kRefused, "") : Status::ok();  // the reason was printed above
 }
 
 Status show_history(const Invocation& invocation) {
@@ -133,7 +134,7 @@ Status restore_moment(const Invocation& invocation) {
   if (!result) return result.status();
   const std::string time = result->at(0, "time").text;
   invocation.report(*result, "wrote " + path + ", the state at " + result->at(0, "position").text +
-                                 (time.empty() ? "" : "; its last transaction is of " + time + " UTC"));
+                                 (time.empty() ? "" : "; its last transaction was at " + time + " UTC"));
   return Status::ok();
 }
 

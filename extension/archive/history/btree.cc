@@ -107,7 +107,7 @@ Result<TreePage> TreeReader::tree_page(uint32_t number, size_t depth) const {
   const uint8_t type = (*page.bytes)[header];
   page.is_leaf = type == 10 || type == 13;
   page.has_rowid = type == 5 || type == 13;
-  if (!page.is_leaf && !page.has_rowid && type != 2) return malformed_page(number, "is no b-tree page");
+  if (!page.is_leaf && !page.has_rowid && type != 2) return malformed_page(number, "is not a b-tree page");
   page.cell_count = static_cast<uint32_t>(big_endian(ByteView(*page.bytes).subspan(header + 3, 2)));
   page.pointers_offset = header + (page.is_leaf ? 8 : 12);
   const uint32_t pointers_end = page.pointers_offset + 2 * page.cell_count;

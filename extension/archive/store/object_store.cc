@@ -58,7 +58,7 @@ Result<Bytes> unpack_object(const std::vector<Bytes>& keys, const std::string& n
   if (key->empty()) return codec::archive_object_content(*object);
   Bytes block(object->block.begin(), object->block.end());
   if (!raft::tls::gcm_decrypt(object_secret(*key, object->header.salt), header_and_name(stored, name), block))
-    return Status(Code::kCorrupt, "damaged object: authentication failed; it was changed or renamed");
+    return Status(Code::kCorrupt, "corrupt object: authentication failed; it was changed or renamed");
   return codec::archive_object_content({object->header, block});
 }
 

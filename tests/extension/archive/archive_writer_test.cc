@@ -275,7 +275,7 @@ TEST(ArchiveWriter, a_failed_drill_deletes_nothing_causes_a_base_and_makes_all_m
 TEST(ArchiveWriter, a_drill_without_room_is_left_out_with_a_warning_and_deletes_nothing) {
   cluster.leader().claimed_bytes = uint64_t{1} << 60;
   cluster.work_for(5 * 24h + 2h);
-  check_all_warn("drill was left out");
+  check_all_warn("drill was skipped");
   CHECK_EQUAL(6, count("base"));
 }
 
