@@ -77,7 +77,7 @@ Status BaseReader::read(const IsCancelled& is_cancelled) {
 // A page spans two parts if a database with smaller pages comes before it.
 Status BaseReader::read_pages(DatabaseImage& image, uint64_t begin, uint64_t end,
                               const IsCancelled& is_cancelled) {
-  Bytes pages;
+  Bytes split;
   while (begin < end) {
     if (part_number_ != begin / kPartBytes) {
       part_ = Bytes();
@@ -90,11 +90,18 @@ Status BaseReader::read_pages(DatabaseImage& image, uint64_t begin, uint64_t end
     const size_t size = std::min<uint64_t>(end - begin, kPartBytes - offset);
     if (offset + size > part_.size())
       return {Code::kCorrupt, name_ + " is corrupt: one of its parts is too short"};
-    codec::Writer(pages).raw(ByteView(part_).subspan(offset, size));
-    begin += size;
-    const size_t whole = pages.size() - pages.size() % image.page_size();
-    if (Status appended = image.append(ByteView(pages).first(whole)); !appended) return appended;
-    pages.erase(pages.begin(), pages.begin() + static_cast<ptrdiff_t>(whole));
+    const ByteView bytes = ByteView(part_).subspan(offset, size);
+    const bool is_whole = split.empty() && size >= image.page_size();
+    ByteView taken = bytes.first(is_whole ? size - size % image.page_size()
+                                          : std::min(size, image.page_size() - split.size()));
+    begin += taken.size();
+    if (!is_whole) {
+      codec::Writer(split).raw(taken);
+      if (split.size() < image.page_size()) continue;
+      taken = split;
+    }
+    if (Status appended = image.append(taken); !appended) return appended;
+    split.clear();
   }
   return Status::ok();
 }

@@ -11,7 +11,7 @@ namespace dqlite::extension::archive {
 namespace {
 
 constexpr size_t kFetchThreads = 8;
-constexpr uint64_t kAheadBytes = 12 << 20;  // no further object is begun beyond this
+constexpr uint64_t kAheadBytes = 9 << 20;  // no further object is begun beyond this
 constexpr std::chrono::milliseconds kCancelCheck{50};
 
 }  // namespace

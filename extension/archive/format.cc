@@ -64,7 +64,10 @@ std::optional<ParsedName> parse_name(std::string_view name) {
 }
 
 Bytes encode_piece(std::span<const raft::Entry> entries) {
+  size_t size = 0;
+  for (const raft::Entry& entry : entries) size += sizeof(uint8_t) + sizeof(uint32_t) + entry.size_bytes();
   Bytes content;
+  content.reserve(size);
   codec::Writer writer(content);
   for (const raft::Entry& entry : entries) {
     writer.u8(static_cast<uint8_t>(entry.kind));

@@ -70,7 +70,7 @@ Status LogCopier::compare(const Object& piece) const {
 }
 
 Result<Object> LogCopier::write_piece(raft::EntryId previous, raft::Index end) const {
-  const Result<std::vector<raft::Entry>> read = source.read(previous.index + 1, kPieceBytes);
+  Result<std::vector<raft::Entry>> read = source.read(previous.index + 1, kPieceBytes);
   if (!read) return read.status();
   if (read->empty()) return Status(Code::kBusy, "the Raft log is still being written");
   const auto is_beyond = [&](const raft::Entry& entry) {
@@ -84,8 +84,9 @@ Result<Object> LogCopier::write_piece(raft::EntryId previous, raft::Index end) c
   const bool is_complete = facts.role == LogFacts::Role::kLeader && entries.back().index == facts.applied;
   Object piece{ObjectKind::kPiece, entries.back().id(), previous,
                is_complete ? std::max(facts.time, marked) : marked};
-  const Result<uint64_t> size =
-      objects.write(name_of(facts.cluster, piece), encode_piece(entries), is_cancelled);
+  const Bytes content = encode_piece(entries);
+  read->clear();  // frees their memory before the compression takes as much again
+  const Result<uint64_t> size = objects.write(name_of(facts.cluster, piece), content, is_cancelled);
   if (!size) return Status(Code::kIo, size.status().message());
   piece.size_bytes = *size;
   return piece;

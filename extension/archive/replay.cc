@@ -10,7 +10,7 @@
 namespace dqlite::extension::archive {
 namespace {
 
-constexpr size_t kImageCacheBytes = 32 << 20;
+constexpr size_t kImageCacheBytes = 16 << 20;
 constexpr raft::Index kEntriesBetweenChecks = 256;
 constexpr uint32_t kPagesBetweenChecks = 4096;
 
