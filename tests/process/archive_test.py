@@ -218,6 +218,21 @@ class DatabasesTest(ArchiveTest):
         node.archive_now()
         self.check_whole()
 
+    def test_a_page_may_span_two_parts_of_a_base(self):
+        node = self.open("n1", "off", "&page_size=512")
+        node.insist("CREATE TABLE t(x)")
+        self.write(node)
+        node.attach("large.db", "large")
+        node.sql("PRAGMA large.page_size = 65536")
+        node.sql("CREATE TABLE large.t(x)")
+        self.write(node, 9_000_000, "large.t")
+        node.sql("SELECT dqlite_checkpoint()")
+        self.end("n1")
+        position = self.open("n1").archive_now()
+        self.assertEqual(2, len(self.objects("pages")))
+        for state in self.states:
+            self.check_restore(state, position)
+
     def test_a_database_may_be_newer_than_the_base_and_have_the_name_of_a_dropped_one(self):
         node = self.alone()
         before = self.write(node)
