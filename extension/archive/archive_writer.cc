@@ -26,8 +26,8 @@ constexpr uint64_t kLeastPieceWeight = 16 << 10;
 
 std::string gap_before(raft::Index index) {
   return "the archive has a gap before Raft log entry " + std::to_string(index) +
-         ": objects or their key were lost, or the store was unavailable for longer than the log could be held; dqlite_archive shows "
-         "what can be restored";
+         ": objects or their key were lost, or the store was unavailable for longer than the log could be "
+         "held; dqlite_archive shows what can be restored";
 }
 
 }  // namespace
@@ -56,7 +56,7 @@ bool ArchiveWriter::step(const std::optional<ArchiveMonitor::Request>& request) 
                : Status(Code::kRefused, "this node has no data: it is a spare, or belongs to no cluster"));
     return false;
   }
-  const bool is_failing = !piece_retry_.failure() || !task_retry_.failure();
+  const bool is_failing = piece_retry_.has_failed() || task_retry_.has_failed();
   if (base_writer_ && is_failing && age_of(base_advanced_at_) > kLongestBaseStall) abandon_base();
   if (!request && !piece_retry_.is_due(now())) {
     publish();
@@ -103,7 +103,7 @@ void ArchiveWriter::publish() {
   status_.hold_after = progress_ ? progress_->tip.index : 0;
   status_.restorable = restorable_ ? restorable_->index : 0;
   status_.base_time = base_ ? std::optional(base_->head.time) : std::nullopt;
-  status_.failure = (piece_retry_.failure() ? task_retry_ : piece_retry_).failure().message();
+  status_.failure = (piece_retry_.has_failed() ? piece_retry_ : task_retry_).failure().message();
   if (!status_.has_data || !is_base_due()) {
     status_.base_due_since.reset();
   } else if (!status_.base_due_since) {

@@ -11,7 +11,7 @@ namespace dqlite::extension::archive {
 class Retry {
  public:
   [[nodiscard]] bool is_due(UtcTime now) const { return time_between(now, failed_at_) >= backoff_; }
-  // Ok after `reset`.
+  [[nodiscard]] bool has_failed() const { return !failure_.is_ok(); }
   [[nodiscard]] const Status& failure() const { return failure_; }
   void reset() { *this = {}; }
 
