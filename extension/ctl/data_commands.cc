@@ -114,7 +114,8 @@ Status back_up(const Invocation& invocation) {
 
 Status restore(const Invocation& invocation) {
   if (invocation.line.values.contains("at")) return restore_moment(invocation);
-  if (invocation.arguments.empty() || invocation.line.values.contains("to") || invocation.line.values.contains("archive"))
+  if (invocation.arguments.empty() || invocation.line.values.contains("to") ||
+      invocation.line.values.contains("archive"))
     return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
   Target& target = invocation.target;
   const std::string path = vfs::with_home(invocation.arguments[0]);

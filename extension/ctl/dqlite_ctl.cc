@@ -60,8 +60,9 @@ std::string help_of(const Subcommand& subcommand) {
   const std::string name(subcommand.name);
   return "dqlite-ctl " + name + ": " + std::string(subcommand.summary) + "\n\n" + usage_of(subcommand) +
          "\n\n" + std::string(subcommand.details) + "\n\nOptions:\n" + kDatabaseHelp +
-         (subcommand.node == Subcommand::Node::kAny ? kNodeHelp : "") + (has_option(subcommand, "archive") ? kArchiveHelp : "") + kCommonHelp +
-         "\nExample:\n  dqlite-ctl " + name + " " + std::string(subcommand.example) + "\n";
+         (subcommand.node == Subcommand::Node::kAny ? kNodeHelp : "") +
+         (has_option(subcommand, "archive") ? kArchiveHelp : "") + kCommonHelp + "\nExample:\n  dqlite-ctl " +
+         name + " " + std::string(subcommand.example) + "\n";
 }
 
 Result<const Subcommand*> find_subcommand(const std::string& name) {
@@ -94,10 +95,12 @@ Result<Location> location_for(const Subcommand& subcommand, const launcher::Comm
   for (const Subcommand& other : subcommands()) {
     for (const std::string_view name : other.options) {
       if (line.values.contains(std::string(name)) && !has_option(subcommand, name))
-        return Status(Code::kInvalid, launcher::option_text(name) + " is not an option of '" + std::string(subcommand.name) + "'");
+        return Status(Code::kInvalid, launcher::option_text(name) + " is not an option of '" +
+                                          std::string(subcommand.name) + "'");
     }
   }
-  if (subcommand.node == Subcommand::Node::kArchive || line.values.contains("at") || line.values.contains("archive"))
+  if (subcommand.node == Subcommand::Node::kArchive || line.values.contains("at") ||
+      line.values.contains("archive"))
     return read_archive_location(line, vfs::settings_in(environ));
   Result<Location> location = read_location(line, vfs::settings_in(environ));
   if (!location || location->is_local() || subcommand.node == Subcommand::Node::kAny) return location;
@@ -129,8 +132,9 @@ Status run_subcommand(const Subcommand& subcommand, const launcher::CommandLine&
 
 Status run(const std::vector<std::string>& arguments) {
   Result<launcher::CommandLine> line = launcher::read_command_line(
-      arguments,
-      {.flags = {"json", "yes", "read_only"}, .options = {"database", "node", "tls", "timeout", "client", "archive", "at", "to", "since", "until", "most", "limit", "table"}});
+      arguments, {.flags = {"json", "yes", "read_only"},
+                  .options = {"database", "node", "tls", "timeout", "client", "archive", "at", "to", "since",
+                              "until", "most", "limit", "table"}});
   if (!line) return line.status();
   if (line->wants_version) return std::cout << "dqlite-ctl " DQLITE_VERSION "\n", Status::ok();
   std::vector<std::string> words = line->words;

@@ -33,7 +33,8 @@ class SqlConnection {
   // Runs one statement. Its parameters are texts.
   Result<Table> query(const std::string& sql, const Parameters& parameters = {});
   // As `query`. While the statement reads the archive, `percent` tells how much of it has been fetched.
-  Result<Table> query_with_progress(const std::string& sql, const Parameters& parameters, std::atomic<int>& percent);
+  Result<Table> query_with_progress(const std::string& sql, const Parameters& parameters,
+                                    std::atomic<int>& percent);
   // Runs the statements of `sql` until one fails or a stop signal arrives, and passes the result of each to `take`.
   Status run_script(const std::string& sql, const std::function<void(const Table&)>& take);
   [[nodiscard]] bool has_open_transaction() const;

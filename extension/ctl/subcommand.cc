@@ -118,7 +118,8 @@ constexpr Subcommand kSubcommands[] = {
      .node = Node::kArchive,
      .options = {"archive"},
      .summary = "show what can be restored from the archive, and the last drill",
-     .details = "Times are UTC. The exit status is 1 if nothing can be restored or the last drill has failed.",
+     .details =
+         "Times are UTC. The exit status is 1 if nothing can be restored or the last drill had a problem.",
      .example = "--archive /etc/app/archive.conf",
      .run = show_archive},
     {.name = "drop",

@@ -78,16 +78,19 @@ Result<Location> read_location(const launcher::CommandLine& line, const vfs::Set
 
 Result<Location> read_archive_location(const launcher::CommandLine& line, const vfs::Settings& variables) {
   if (line.values.contains("node"))
-    return Status(Code::kInvalid, "reading the archive does not work with --node; give --archive or --database");
-  const std::string database = value_in(line.values.contains("database") ? line.values : variables, "database");
+    return Status(Code::kInvalid,
+                  "reading the archive does not work with --node; give --archive or --database");
+  const std::string database =
+      value_in(line.values.contains("database") ? line.values : variables, "database");
   const std::string archive = value_in(line.values.contains("archive") ? line.values : variables, "archive");
   Result<Location> location = database.empty() ? Location{} : local_location(database);
   if (!location) return location;
   if (line.values.contains("archive")) location->directory.clear();
   if (!vfs::means_off(vfs::lower_case(archive))) location->archive = archive;
   if (location->is_local() || !location->archive.empty()) return location;
-  return Status(Code::kInvalid,
-                "no archive was specified; give --database FILE on a machine of the cluster, or --archive LOCATION on any machine");
+  return Status(
+      Code::kInvalid,
+      "no archive was specified; give --database FILE on a machine of the cluster, or --archive LOCATION on any machine");
 }
 
 void prepare_environment(bool may_host) {

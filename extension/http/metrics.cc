@@ -123,11 +123,15 @@ void write_archive(Exposition& out, const archive::ArchiveState& state) {
     out.family(name, Type::kGauge, help);
     out.sample(exact_text(std::chrono::duration<double>(time).count()));
   };
-  out.gauge("archive_index", "Index of the latest Raft log entry that this node knows to be archived.", state.index);
-  write_seconds("archive_lag_seconds", "Age of the oldest transaction that this node does not know to be archived.", state.lag);
-  write_seconds("archive_base_time_seconds", "Unix time of the newest base in the archive; 0 if none is known.",
+  out.gauge("archive_index", "Index of the latest Raft log entry that this node knows to be archived.",
+            state.index);
+  write_seconds("archive_lag_seconds",
+                "Age of the oldest transaction that this node does not know to be archived.", state.lag);
+  write_seconds("archive_base_time_seconds",
+                "Unix time of the newest base in the archive; 0 if none is known.",
                 state.base_time.value_or(archive::UtcTime()).time_since_epoch());
-  out.gauge("archive_problem", "1 while the archive has a problem. Its text is in the archive_problem field of /status.",
+  out.gauge("archive_problem",
+            "1 while the archive has a problem. Its text is in the archive_problem field of /status.",
             state.problem.empty() ? 0 : 1);
 }
 

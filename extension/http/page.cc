@@ -195,8 +195,8 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
       (node.addresses().is_guessed ? " &middot; address detected automatically; set advertise= to override it"
                                    : "") +
       "</small>\n";
-  html +=
-      summary_html(node, status, health) + members_html(status) + commits_html(node) + databases_html(node) + archive_html(node);
+  html += summary_html(node, status, health) + members_html(status) + commits_html(node) +
+          databases_html(node) + archive_html(node);
   html +=
       "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
       " &middot; commit index " + std::to_string(status.commit_index) + " &middot; Raft log " +

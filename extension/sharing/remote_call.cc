@@ -24,12 +24,30 @@ constexpr AdminCommand kPingCommand = {"ping",
                                        [](LocalNode&, const CommandCall&) { return Result(SqlRows{}); }};
 
 const AdminCommand* find_command(const std::string& name) {
-  for (const AdminCommand* command :
-       {&kPingCommand,    &kJoinCommand,     &kFoundCommand,    &kLeaderCommand, &kCheckpointCommand,
-        &kDropCommand,    &kRecoverCommand,  &kTransferCommand, &kRemoveCommand, &kRoleCommand,
-        &kClusterCommand, &kStatusCommand,   &kVerifyCommand,   &kRouteCommand,  &kFirstWriteCommand,
-        &kCatchUpCommand, &kSecurityCommand, &kPositionCommand, &kWaitCommand,   &kOutcomeCommand,
-        &kHealthCommand,  &kDatabasesCommand, &kArchiveLocationCommand, &kArchiveNowCommand}) {
+  for (const AdminCommand* command : {&kPingCommand,
+                                      &kJoinCommand,
+                                      &kFoundCommand,
+                                      &kLeaderCommand,
+                                      &kCheckpointCommand,
+                                      &kDropCommand,
+                                      &kRecoverCommand,
+                                      &kTransferCommand,
+                                      &kRemoveCommand,
+                                      &kRoleCommand,
+                                      &kClusterCommand,
+                                      &kStatusCommand,
+                                      &kVerifyCommand,
+                                      &kRouteCommand,
+                                      &kFirstWriteCommand,
+                                      &kCatchUpCommand,
+                                      &kSecurityCommand,
+                                      &kPositionCommand,
+                                      &kWaitCommand,
+                                      &kOutcomeCommand,
+                                      &kHealthCommand,
+                                      &kDatabasesCommand,
+                                      &kArchiveLocationCommand,
+                                      &kArchiveNowCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

@@ -70,7 +70,11 @@ constexpr const char* kStatusNames[] = {"directory",
                                         "key",
                                         "tls_library",
                                         "advertise",
-                                        "feature_level", "archive_index", "archive_lag_ms", "archive_base_time", "archive_problem"};
+                                        "feature_level",
+                                        "archive_index",
+                                        "archive_lag_ms",
+                                        "archive_base_time",
+                                        "archive_problem"};
 
 Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
   return node.run(kClusterCommand);

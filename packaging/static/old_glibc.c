@@ -23,13 +23,15 @@
 #define AT_PLT ""
 #endif
 #define HIDDEN __attribute__((visibility("hidden")))
-#define FROM(name, version)                                                                              \
-  __asm__(".text\n.symver old_" #name "," #name "@" version "\n.globl " #name "\n.hidden " #name        \
-          "\n.type " #name ",%function\n" #name ":\n" JUMP "old_" #name AT_PLT "\n.size " #name ",.-" #name "\n");
+#define FROM(name, version)                                                                                 \
+  __asm__(".text\n.symver old_" #name "," #name "@" version "\n.globl " #name "\n.hidden " #name            \
+          "\n.type " #name ",%function\n" #name ":\n" JUMP "old_" #name AT_PLT "\n.size " #name ",.-" #name \
+          "\n");
 #define OLD(name) FROM(name, OLDEST)
 
 /* 2.33: stat and its kin were inline before */
-__asm__(".symver old_xstat,__xstat@" OLDEST "\n.symver old_fxstat,__fxstat@" OLDEST "\n.symver old_lxstat,__lxstat@" OLDEST);
+__asm__(".symver old_xstat,__xstat@" OLDEST "\n.symver old_fxstat,__fxstat@" OLDEST
+        "\n.symver old_lxstat,__lxstat@" OLDEST);
 int old_xstat(int, const char*, struct stat*);
 int old_fxstat(int, int, struct stat*);
 int old_lxstat(int, const char*, struct stat*);
@@ -38,44 +40,58 @@ int old_lxstat(int, const char*, struct stat*);
 #else
 #define STAT_VERSION 0
 #endif
-HIDDEN int stat(const char* path, struct stat* out) { return old_xstat(STAT_VERSION, path, out); }
-HIDDEN int fstat(int descriptor, struct stat* out) { return old_fxstat(STAT_VERSION, descriptor, out); }
-HIDDEN int lstat(const char* path, struct stat* out) { return old_lxstat(STAT_VERSION, path, out); }
-HIDDEN int stat64(const char* path, struct stat64* out) { return old_xstat(STAT_VERSION, path, (struct stat*)out); }
-HIDDEN int fstat64(int descriptor, struct stat64* out) { return old_fxstat(STAT_VERSION, descriptor, (struct stat*)out); }
-HIDDEN int lstat64(const char* path, struct stat64* out) { return old_lxstat(STAT_VERSION, path, (struct stat*)out); }
+HIDDEN int stat(const char* path, struct stat* out) {
+  return old_xstat(STAT_VERSION, path, out);
+}
+HIDDEN int fstat(int descriptor, struct stat* out) {
+  return old_fxstat(STAT_VERSION, descriptor, out);
+}
+HIDDEN int lstat(const char* path, struct stat* out) {
+  return old_lxstat(STAT_VERSION, path, out);
+}
+HIDDEN int stat64(const char* path, struct stat64* out) {
+  return old_xstat(STAT_VERSION, path, (struct stat*)out);
+}
+HIDDEN int fstat64(int descriptor, struct stat64* out) {
+  return old_fxstat(STAT_VERSION, descriptor, (struct stat*)out);
+}
+HIDDEN int lstat64(const char* path, struct stat64* out) {
+  return old_lxstat(STAT_VERSION, path, (struct stat*)out);
+}
 
 #ifdef DQLITE_DL_ALONE /* for a library that defines dlopen() itself, and uses nothing else that has moved, but stat() */
-OLD(dlerror) OLD(dlsym)
+OLD(dlerror)
+OLD(dlsym)
 #if defined(__x86_64__)
-FROM(dlinfo, "GLIBC_2.3.3")
-FROM(dladdr1, "GLIBC_2.3.3")
+    FROM(dlinfo, "GLIBC_2.3.3") FROM(dladdr1, "GLIBC_2.3.3")
 #else
-OLD(dlinfo) OLD(dladdr1)
+    OLD(dlinfo) OLD(dladdr1)
 #endif
 #else
 
 /* 2.32 and 2.34: from libpthread and libdl into libc */
-OLD(pthread_sigmask) OLD(pthread_attr_setstacksize) OLD(pthread_barrier_destroy) OLD(pthread_barrier_init)
-OLD(pthread_barrier_wait) OLD(pthread_create) OLD(pthread_detach) OLD(pthread_getspecific)
-OLD(pthread_join) OLD(pthread_key_create) OLD(pthread_key_delete) OLD(pthread_mutex_timedlock)
-OLD(pthread_mutex_trylock)
-OLD(pthread_mutexattr_destroy) OLD(pthread_mutexattr_init) OLD(pthread_mutexattr_settype) OLD(pthread_once)
-OLD(pthread_rwlock_destroy) OLD(pthread_rwlock_init) OLD(pthread_rwlock_rdlock) OLD(pthread_rwlock_tryrdlock)
-OLD(pthread_rwlock_trywrlock) OLD(pthread_rwlock_unlock) OLD(pthread_rwlock_wrlock) OLD(pthread_setspecific)
-OLD(sem_destroy) OLD(sem_init) OLD(sem_post) OLD(sem_trywait) OLD(sem_wait)
-OLD(__pthread_key_create) OLD(dlclose) OLD(dlerror) OLD(dlopen) OLD(dlsym) OLD(dladdr)
+OLD(pthread_sigmask)
+OLD(pthread_attr_setstacksize) OLD(pthread_barrier_destroy) OLD(pthread_barrier_init)
+    OLD(pthread_barrier_wait) OLD(pthread_create) OLD(pthread_detach) OLD(pthread_getspecific)
+        OLD(pthread_join) OLD(pthread_key_create) OLD(pthread_key_delete) OLD(pthread_mutex_timedlock)
+            OLD(pthread_mutex_trylock) OLD(pthread_mutexattr_destroy) OLD(pthread_mutexattr_init)
+                OLD(pthread_mutexattr_settype) OLD(pthread_once) OLD(pthread_rwlock_destroy)
+                    OLD(pthread_rwlock_init) OLD(pthread_rwlock_rdlock) OLD(pthread_rwlock_tryrdlock)
+                        OLD(pthread_rwlock_trywrlock) OLD(pthread_rwlock_unlock) OLD(pthread_rwlock_wrlock)
+                            OLD(pthread_setspecific) OLD(sem_destroy) OLD(sem_init) OLD(sem_post)
+                                OLD(sem_trywait) OLD(sem_wait) OLD(__pthread_key_create) OLD(dlclose)
+                                    OLD(dlerror) OLD(dlopen) OLD(dlsym) OLD(dladdr)
 #if defined(__x86_64__)
-FROM(pthread_condattr_setclock, "GLIBC_2.3.3")
-FROM(pthread_setname_np, "GLIBC_2.12")
+                                        FROM(pthread_condattr_setclock, "GLIBC_2.3.3")
+                                            FROM(pthread_setname_np, "GLIBC_2.12")
 #else
-OLD(pthread_condattr_setclock) OLD(pthread_setname_np)
+                                        OLD(pthread_condattr_setclock) OLD(pthread_setname_np)
 #endif
 
-FROM(pthread_cond_clockwait, "GLIBC_2.30")
+                                                FROM(pthread_cond_clockwait, "GLIBC_2.30")
 
-/* 2.32: "this process has one thread": never sure here */
-HIDDEN char __libc_single_threaded = 0;
+    /* 2.32: "this process has one thread": never sure here */
+    HIDDEN char __libc_single_threaded = 0;
 
 /* 2.36 */
 HIDDEN uint32_t arc4random(void) {
@@ -129,7 +145,8 @@ typedef void Constructor(int, char**, char**);
 extern Constructor* __init_array_start[] HIDDEN;
 extern Constructor* __init_array_end[] HIDDEN;
 static void construct(int count, char** arguments, char** environment) {
-  for (Constructor** each = __init_array_start; each != __init_array_end; each++) (*each)(count, arguments, environment);
+  for (Constructor** each = __init_array_start; each != __init_array_end; each++)
+    (*each)(count, arguments, environment);
 }
 __asm__(".symver old_start,__libc_start_main@" OLDEST);
 int old_start(Main*, int, char**, Constructor*, void (*)(void), void (*)(void), void*);
