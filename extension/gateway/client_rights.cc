@@ -31,7 +31,8 @@ constexpr LimitedFunction kLimitedFunctions[] = {
     {"dqlite_serve", Caller::kNobody},      {"dqlite_exec", Caller::kNobody},
     {"dqlite_key", Caller::kNobody},        {"dqlite_client_key", Caller::kNobody},
     {"load_extension", Caller::kNobody},    {"dqlite_start", Caller::kNobody},
-    {"dqlite_restore", Caller::kNobody},    {"dqlite_archive_now", Caller::kNobody}};
+    {"dqlite_restore", Caller::kNobody},    {"dqlite_archive_now", Caller::kNobody},
+    {"dqlite_progress", Caller::kNobody}};
 constexpr int kMostLimitedArguments = 4;
 constexpr const char* kDeniedTables[] = {"dqlite_query", "dqlite_archive", "dqlite_history"};
 
