@@ -2,9 +2,8 @@
 
 import os
 import pathlib
-import shutil
 
-from processes import free_port, wait_until
+from processes import free_port, remove_while_running, wait_until
 from sharing import URI, SharingTest
 
 TABLES = "SELECT name FROM sqlite_schema"
@@ -20,7 +19,7 @@ def threads_of(program):
 
 class DeletedDirectoryTest(SharingTest):
     def make_again(self):
-        shutil.rmtree(self.directory / "n1")
+        remove_while_running(self.directory / "n1")
         (self.directory / "n1").mkdir()
 
     def test_an_open_starts_a_new_node_on_the_same_port(self):
@@ -53,7 +52,7 @@ class DeletedDirectoryTest(SharingTest):
         host, guest = self.found(), self.enter()
         for program in (host, guest):
             program.do("node.close()")
-        shutil.rmtree(self.directory / "n1")
+        remove_while_running(self.directory / "n1")
         wait_until(lambda: not threads_of(host) and not threads_of(guest), "the threads to end")
         host.end()
         guest.end()
@@ -66,7 +65,7 @@ def case():
     node = connect(f"file:{directory}/app.db?vfs=dqlite")
     node.execute("CREATE TABLE t(x)")
     node.close()
-    shutil.rmtree(directory)
+    while os.path.exists(directory): shutil.rmtree(directory, ignore_errors=True)
 def counts(): return len(os.listdir("/proc/self/fd")), len(os.listdir("/proc/self/task"))
 for _ in range(10): case()
 before = counts()

@@ -34,6 +34,11 @@ node.execute("CREATE TABLE second.t(row TEXT)")
 """
 
 
+def remove_while_running(directory):
+    """Removes the directory of a running node, which may create a file in it meanwhile."""
+    wait_until(lambda: shutil.rmtree(directory, ignore_errors=True) or not directory.exists(), "the directory to be removed")
+
+
 class Worker:
     """A worker.py process and its output. `tried`, `acknowledged` and `refused` are sets of ids."""
 

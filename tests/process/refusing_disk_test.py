@@ -10,7 +10,7 @@ import shutil
 import subprocess
 
 from disks import DiskTest, Program
-from processes import AS_NOBODY, HERE, NOBODY, wait_until
+from processes import AS_NOBODY, HERE, NOBODY, remove_while_running, wait_until
 
 MB = 1 << 20
 
@@ -89,7 +89,7 @@ class RefusingDiskTest(DiskTest):
 
     def test_a_directory_that_is_removed_takes_no_acknowledged_row_with_it(self):
         node = self.begin()
-        shutil.rmtree(self.directory / "n1" / "dqlite-node")
+        remove_while_running(self.directory / "n1" / "dqlite-node")
         said = node.ask("rows 101 101")
         self.assertNotEqual("done", said)
         self.assertIn("was deleted", node.ask("SELECT dqlite_last_error()"))
