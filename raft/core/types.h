@@ -26,6 +26,7 @@ constexpr uint32_t kSupportedFeatureLevel = 2;     // the highest that this buil
 struct EntryId {
   Index index = 0;
   Term term = 0;
+  // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 takes the 0 in the generated comparison for a pointer
   auto operator<=>(const EntryId&) const = default;
 };
 
