@@ -77,6 +77,7 @@ class PlainDatabase {
   using Rows = std::map<std::string, std::string>;  // by rowid; without one, by all values
 
   explicit PlainDatabase(const std::string& settings = "PRAGMA page_size = 512", int reserved_bytes = 0) {
+    extension::test::load_extension();  // sets the table through which the extension's headers call SQLite
     sqlite3_open(":memory:", &handle_);
     run(settings);
     reserve(reserved_bytes);
